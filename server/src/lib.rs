@@ -37,4 +37,5 @@ pub mod shutdown_permission;
 pub mod storage;
 pub mod tree;
 pub mod txn;
+pub mod usage;
 pub mod zab;
