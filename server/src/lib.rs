@@ -1,7 +1,7 @@
 //! A ZooKeeper server: Apache ZooKeeper 3.9's client protocol, quorum protocol and disk formats.
 //!
 //! Reading order: `ids` (numeric types), `jute` (encoding), `proto` and `quorum_proto` (records),
-//! `auth`; the state machines without I/O, `tree`, `txn`, `zab`, `sessions` and the one that grants
+//! `auth`; the state machines without I/O, `tree`, `usage`, `txn`, `zab`, `sessions` and the one that grants
 //! shutdown permissions; the modules with I/O, `config`, `audit`, `storage`, `service`, `net` and `admin`;
 //! last `node`, which owns and runs everything, and `cli`.
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::UNIX_EPOCH;
 
 /// Names in Java's order, with their short forms.
-pub(super) const COMMANDS: [(&str, &[&str]); 28] = [
+pub(super) const COMMANDS: [(&str, &[&str]); 29] = [
     ("configuration", &["conf", "config"]),
     ("connection_stat_reset", &["crst"]),
     ("connections", &["cons"]),
@@ -33,6 +33,7 @@ pub(super) const COMMANDS: [(&str, &[&str]); 28] = [
     ("stat_reset", &["srst"]),
     ("stats", &["stat"]),
     ("system_properties", &["sysp"]),
+    ("usage", &[]),
     ("voting_view", &[]),
     ("watch_summary", &["wchs"]),
     ("watches", &["wchc"]),
@@ -149,7 +150,7 @@ fn snake_case(name: &str) -> String {
     out
 }
 
-fn object(value: Value) -> Map<String, Value> {
+pub(super) fn object(value: Value) -> Map<String, Value> {
     match value {
         Value::Object(map) => map,
         _ => Map::new(),

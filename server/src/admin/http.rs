@@ -8,6 +8,7 @@ use super::hand_over::hand_over;
 use super::leave::{self, leave};
 use super::page_text::render_page;
 use super::serve::serve;
+use super::usage::{count_seconds, usage};
 use super::{VERSION, values};
 use crate::config::AdminConfig;
 use crate::net::peer::PeerSecurity;
@@ -171,7 +172,9 @@ impl AdminServer {
         }
         // Kubernetes' probes have no certificate.
         app = app.route("/live", get(live)).route("/ready", get(ready));
-        serve(self.socket, app.with_state(Arc::new(admin)), security).await;
+        let seconds = count_seconds(Arc::clone(&admin.service));
+        let pages = serve(self.socket, app.with_state(Arc::new(admin)), security);
+        tokio::join!(seconds, pages);
     }
 }
 
@@ -298,6 +301,10 @@ async fn get_command(
     };
     match name {
         "snapshot" => snapshot(&admin, &asked, &arguments, &request, from).await,
+        "usage" => {
+            let window = arguments.get("window").map(String::as_str);
+            usage(&admin, window, &request, from).await
+        }
         "restore" => {
             let text = "use POST to restore a snapshot";
             page(StatusCode::METHOD_NOT_ALLOWED, name, error_body(text))

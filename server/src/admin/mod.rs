@@ -11,6 +11,7 @@ pub(crate) mod leave;
 mod metrics;
 mod page_text;
 mod serve;
+mod usage;
 mod values;
 
 pub use http::{AdminServer, Certificates};

@@ -211,7 +211,7 @@ fn from_txn(client: Event, op: OpCode, txn: &Txn) -> Option<Event> {
 }
 
 /// Source: `AuditConstants.java` for changes, and for others the name of the client's method.
-fn operation_name(op: OpCode) -> &'static str {
+pub(crate) fn operation_name(op: OpCode) -> &'static str {
     match op {
         OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER | OpCode::CREATE_TTL => {
             "create"
@@ -229,6 +229,13 @@ fn operation_name(op: OpCode) -> &'static str {
         OpCode::GET_ALL_CHILDREN_NUMBER => "getAllChildrenNumber",
         OpCode::MULTI_READ => "multiRead",
         OpCode::SYNC => "sync",
+        OpCode::GET_EPHEMERALS => "getEphemerals",
+        OpCode::ADD_WATCH => "addWatch",
+        OpCode::SET_WATCHES | OpCode::SET_WATCHES2 => "setWatches",
+        OpCode::CHECK_WATCHES => "checkWatches",
+        OpCode::REMOVE_WATCHES => "removeWatches",
+        OpCode::WHO_AM_I => "whoAmI",
+        OpCode::NOTIFICATION => "notification",
         _ => "other",
     }
 }

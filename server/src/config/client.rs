@@ -7,6 +7,7 @@ use super::key::{
 use super::settings::Settings;
 use crate::ensemble::HostPort;
 use crate::tree::WatchLimits;
+use crate::usage::Limit;
 
 section! {
     /// Ports for clients.
@@ -85,6 +86,8 @@ section! {
         session_watch_bytes_max: Option<usize> =
             number("sessionWatchMaxBytes", 1 << 10, usize::MAX, 0).optional()
                 .default_text("a quarter of `watchMaxBytes`").only_here();
+        /// Limits for users and subtrees.
+        limits: Vec<Limit> = computed(Vec::new());
         /// Refuses writes above a quota, instead of logging a warning.
         enforce_quota: bool = flag("enforceQuota", false);
         /// Refuses writes above the quotas of this node and of the nodes below it, without
@@ -152,6 +155,7 @@ pub(super) fn read(settings: &mut Settings, tick_time_ms: i32) -> Result<ClientC
             ),
         ));
     }
+    client.limits = super::limits::read(settings)?;
     client.connection_throttle = connection_throttle(settings, client.local_sessions_enabled)?;
     for (port, port_key, address, address_key) in [
         (

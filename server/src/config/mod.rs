@@ -14,6 +14,7 @@ mod dynamic;
 mod error;
 mod ignored;
 mod key;
+mod limits;
 mod memory;
 mod peer_auth;
 mod quorum;

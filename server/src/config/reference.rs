@@ -9,11 +9,12 @@ use super::peer_auth::PeerAuthConfig;
 use super::quorum::QuorumConfig;
 use super::server::ServerConfig;
 use super::storage::{ContainerConfig, PurgeConfig, StorageConfig};
-use super::{auth, ignored, tls};
+use super::{auth, ignored, limits, tls};
 use std::fmt::{self, Write as _};
 
 /// Keys whose names have a part that the user chooses.
-const PATTERNS: [(&str, &[(&str, &str)]); 2] = [
+const PATTERNS: [(&str, &[(&str, &str)]); 3] = [
+    ("Clients and sessions", limits::KEYS),
     (
         "Server and ensemble",
         &[

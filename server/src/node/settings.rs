@@ -59,6 +59,7 @@ pub(super) fn preparer_settings(config: &ServerConfig) -> PrepareSettings {
             true => Some("/".to_owned()),
             false => config.client.enforce_quota_below.clone(),
         },
+        limits: config.client.limits.clone(),
         extended_types: config.container.extended_types_enabled,
         digest: config.storage.digest_enabled,
         reconfig_enabled: config.reconfig_enabled,

@@ -6,13 +6,37 @@
 use super::OpCode;
 use super::create::CreateMode;
 use super::multi::MultiHeader;
-use crate::jute::{JuteError, Reader, Record};
+use crate::jute::{JuteError, Reader, Record, text};
+use std::borrow::Cow;
 
 /// Whether `body` starts with a well-formed record of `op`. Also true if `op` is not a change, and
 /// for most malformed multis, which do get a zxid in Java.
 #[must_use]
 pub fn is_well_formed(op: OpCode, body: &[u8]) -> bool {
     skip(op, &mut Reader::new(body)).is_ok()
+}
+
+/// The path of a client's request, or of each operation of a multi, up to the first malformed one.
+pub(crate) fn paths_in_request(op: OpCode, body: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
+    let has_none = matches!(
+        op,
+        OpCode::RECONFIG | OpCode::SET_WATCHES | OpCode::SET_WATCHES2
+    );
+    let mut rest = (!has_none).then(|| Reader::new(body));
+    std::iter::from_fn(move || {
+        let mut input = rest.take()?;
+        if matches!(op, OpCode::MULTI | OpCode::MULTI_READ) {
+            let header = MultiHeader::read(&mut input).ok().filter(|it| !it.done)?;
+            let next = rest.insert(input.clone());
+            match header.op {
+                OpCode::GET_DATA | OpCode::GET_CHILDREN => {
+                    next.buffer_or_null().and_then(|_| next.boolean()).ok()?;
+                }
+                op => skip_multi_op(op, next).ok()?,
+            }
+        }
+        Some(text(input.buffer_or_null().ok()?.unwrap_or_default()))
+    })
 }
 
 fn skip(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError> {

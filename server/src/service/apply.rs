@@ -6,6 +6,7 @@ use super::incoming::short_name;
 use super::reads::WatchAccess;
 use super::registry::Registry;
 use super::stats::Latency;
+use super::usage::{LARGE_BYTES, Sample};
 use super::{Service, WriteRequest};
 use crate::ids::{ConnId, Xid};
 use crate::jute::Reader;
@@ -14,6 +15,7 @@ use crate::proto::{ErrorCode, OpCode, Perms};
 use crate::sessions::SessionPasswords;
 use crate::tree::{Applied, Database, EventSink, FiredEvent, write_reply};
 use crate::txn::{Txn, TxnEntry};
+use crate::usage::Counts;
 use bytes::Bytes;
 use std::iter;
 use std::sync::Arc;
@@ -68,9 +70,11 @@ impl Service {
         let now = Instant::now();
         for entry in piece {
             let asker = registry.by_session(entry.header.client_id);
+            let mut sample = None;
             if let Some(connection) = asker {
                 let mut state = connection.state.lock();
                 self.answer_ready_reads(connection, &mut state, &db, &mut watches);
+                sample = self.usage.sample(&mut state);
             }
             let mut delivery = Delivery {
                 service: self,
@@ -79,6 +83,9 @@ impl Service {
             };
             let applied = db.apply(entry, &mut delivery, watches.lock());
             if let Some(connection) = asker {
+                if sample.is_some() {
+                    self.record_applied(sample, connection, entry, applied.err);
+                }
                 if entry.header.op == OpCode::CREATE_SESSION {
                     self.complete_session(connection, &db);
                 } else {
@@ -89,6 +96,33 @@ impl Service {
         self.note_applied(&db);
         self.count_quotas(&db);
         barriers
+    }
+
+    /// Adds the time and the result to a write that was counted when it arrived.
+    fn record_applied(
+        &self,
+        sample: Option<Sample>,
+        connection: &Connection,
+        entry: &TxnEntry,
+        err: ErrorCode,
+    ) {
+        let counts = Counts {
+            refused: (err == ErrorCode::QUOTA_EXCEEDED).into(),
+            ..Counts::default()
+        };
+        let path = match &entry.txn {
+            Txn::Multi { txns } => txns.first().and_then(|(_, first)| first.path()),
+            txn => txn.path(),
+        };
+        let state = connection.state.lock();
+        // The transaction of a refused request does not name the operation.
+        let op = match state.queue.front() {
+            Some(Queued::Write { op, .. }) if state.expects(&entry.header) => *op,
+            _ => return,
+        };
+        self.usage.record(sample, op, counts, || {
+            (connection.usage_key(&state), path.unwrap_or_default())
+        });
     }
 
     fn deliver(&self, registry: &Registry, fired: &FiredEvent, wake: &mut Vec<Arc<Connection>>) {
@@ -107,7 +141,18 @@ impl Service {
         if !visible {
             return;
         }
+        let (sample, start) = (self.usage.sample(&mut state), state.out.len());
         state.write_event(&fired.event);
+        let bytes = state.out.len() - start;
+        if sample.is_some() || bytes >= LARGE_BYTES {
+            let counts = Counts {
+                bytes: bytes as u64,
+                ..Counts::default()
+            };
+            let describe = || (connection.usage_key(&state), &fired.event.path);
+            self.usage
+                .record(sample, OpCode::NOTIFICATION, counts, describe);
+        }
         let bytes_max = self.memory.event_bytes_max(registry.len());
         if state.exceeds_output_limit(bytes_max.min(self.settings.output_bytes_max)) {
             tracing::warn!(peer = %connection.peer, session = %state.session,

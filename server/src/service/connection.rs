@@ -4,6 +4,7 @@ use super::WriteRequest;
 use super::arrivals::Arrivals;
 use super::long_reads::Permit;
 use super::memory::{AccountedMutex, ConnectionMemory};
+use super::rate_limits::ConnectionRates;
 use super::stats::Latency;
 use crate::auth::digest_md5::Exchange;
 use crate::ids::{ConnId, SessionId, Xid, Zxid};
@@ -13,6 +14,7 @@ use crate::proto::watches::SetWatches;
 use crate::proto::{ErrorCode, Id, OpCode};
 use crate::tree::WatchEvent;
 use crate::txn::{Request, TxnHeader};
+use crate::usage::Sampler;
 use atomic_waker::AtomicWaker;
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -208,6 +210,7 @@ pub(crate) struct ConnState {
     /// How much of the incomplete request had arrived when it was last checked.
     pub(crate) received_bytes: usize,
     pub(crate) is_in_wake_list: bool,
+    pub(super) sampler: Sampler,
     pub(crate) info: ConnInfo,
 }
 
@@ -254,6 +257,7 @@ pub struct Connection {
     pub(crate) established: SystemTime,
     pub(crate) state: AccountedMutex,
     pub(crate) waker: AtomicWaker,
+    pub(super) rates: ConnectionRates,
     /// Not set for connections with TLS.
     socket: OnceLock<Weak<dyn TryWrite>>,
     /// The task has something to send, serve or close.
@@ -307,10 +311,12 @@ impl Connection {
                     waits_for_client: false,
                     received_bytes: 0,
                     is_in_wake_list: false,
+                    sampler: Sampler::new(id.0),
                     info: ConnInfo::default(),
                 },
             ),
             waker: AtomicWaker::new(),
+            rates: ConnectionRates::default(),
             socket: OnceLock::new(),
             signalled: AtomicBool::new(false),
             was_active: AtomicBool::new(false),

@@ -71,6 +71,16 @@ pub(super) fn is_throttlable(op: OpCode) -> bool {
     op != OpCode::PING && op != OpCode::CLOSE_SESSION
 }
 
+/// Whether the rates of users and subtrees apply. Clients ignore an error of setWatches, and would
+/// miss events.
+pub(super) fn is_limitable(op: OpCode) -> bool {
+    is_throttlable(op)
+        && !matches!(
+            op,
+            OpCode::AUTH | OpCode::SASL | OpCode::SET_WATCHES | OpCode::SET_WATCHES2
+        )
+}
+
 /// The name that `cons` shows. Source: `FinalRequestProcessor.java` lastOp.
 pub(super) fn short_name(op: OpCode) -> &'static str {
     match op {

@@ -26,6 +26,7 @@ mod memory;
 #[cfg(test)]
 mod memory_tests;
 mod quota_counts;
+mod rate_limits;
 mod reads;
 mod registry;
 #[cfg(test)]
@@ -37,6 +38,7 @@ mod stats;
 mod status;
 #[cfg(test)]
 pub(crate) mod test_client;
+mod usage;
 
 pub(crate) use auth::{identities, random_bytes, random_nonce};
 pub use connection::{CloseReason, Connection};
@@ -61,10 +63,12 @@ use large_writes::LargeWrites;
 use log_limit::LogLimit;
 use long_reads::LongReads;
 use parking_lot::{Mutex, RwLock};
+use rate_limits::RateLimit;
 use request_throttle::RequestThrottle;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
+use usage::Usage;
 
 /// A hundred years: the answer deadline while no other member can expire this server's sessions.
 const NO_LIMIT_MS: u64 = 100 * 365 * 86_400_000;
@@ -124,6 +128,8 @@ pub struct Service {
     pub(crate) request_throttle: RequestThrottle,
     /// Memory that all connections use together.
     pub memory: Arc<ConnectionMemory>,
+    pub(crate) usage: Usage,
+    rate_limits: Vec<RateLimit>,
     pub(crate) long_reads: LongReads,
     pub(crate) large_writes: LargeWrites,
     connection_throttle: Mutex<ConnectionThrottle>,
@@ -165,6 +171,13 @@ impl Service {
             is_writing_log: AtomicBool::new(false),
             request_throttle: RequestThrottle::new(&settings.client),
             memory: Arc::new(ConnectionMemory::new(settings.client.connection_bytes_max)),
+            usage: Usage::default(),
+            rate_limits: settings
+                .client
+                .limits
+                .iter()
+                .filter_map(RateLimit::new)
+                .collect(),
             long_reads: LongReads::default(),
             large_writes: LargeWrites::default(),
             connection_throttle: Mutex::new(ConnectionThrottle::new(
@@ -176,7 +189,7 @@ impl Service {
             wrong_password_log: LogLimit::default(),
             plaintext_log: LogLimit::default(),
             started: Instant::now(),
-            watches: Mutex::new(Watches::with_limits(settings.client.watches())),
+            watches: Mutex::new(settings.empty_watches()),
             settings,
             database: RwLock::new(database),
             status: RwLock::new(status),
@@ -265,7 +278,7 @@ impl Service {
         for connection in dropped {
             connection.close(CloseReason::NotServing);
         }
-        *self.watches.lock() = Watches::with_limits(self.settings.client.watches());
+        *self.watches.lock() = self.settings.empty_watches();
     }
 
     /// Sets the time until which clients are answered. The node extends it while it has contact

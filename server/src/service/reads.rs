@@ -13,6 +13,7 @@ use crate::tree::{
     Database, FrozenDatabase, NodeRef, PreviousWatches, WatchEvent, WatchMode, WatcherType,
     Watches, WatchesFull,
 };
+use crate::usage::Limit;
 use parking_lot::{Mutex, MutexGuard};
 
 /// The watches, locked from their first use until the batch ends.
@@ -99,6 +100,8 @@ pub(super) struct ReadContext<'a, 'w, 't> {
     pub(super) session: SessionId,
     pub(super) auth: &'a [Id],
     pub(super) skip_acl: bool,
+    pub(super) limits: &'a [Limit],
+    pub(super) has_set_watch: bool,
     /// The first path that the client may not read, for the audit log.
     pub(super) refused: Option<String>,
 }
@@ -148,7 +151,11 @@ impl<'a> ReadContext<'a, '_, '_> {
                 let path = read_watched_path(&mut input)?;
                 let mode = WatchMode::from_request(input.int()?)
                     .ok_or(Refusal::Bare(ErrorCode::MARSHALLING_ERROR))?;
-                self.watches.lock().add(&path, self.conn, mode)?;
+                let kind = match mode {
+                    WatchMode::PersistentRecursive => WatcherType::PersistentRecursive,
+                    _ => WatcherType::Persistent,
+                };
+                self.add_watch(&path, kind)?;
                 out.int(0);
             }
             OpCode::SET_WATCHES | OpCode::SET_WATCHES2 => {
@@ -172,6 +179,30 @@ impl<'a> ReadContext<'a, '_, '_> {
             _ => return Err(Refusal::Bare(ErrorCode::UNIMPLEMENTED)),
         }
         Ok(Answer::Written)
+    }
+
+    fn add_watch(&mut self, path: &str, kind: WatcherType) -> Result<(), Refusal> {
+        let (watches, conn) = (self.watches.lock(), self.conn);
+        for limit in self.limits {
+            if let Some(max) = limit.watches_per_session
+                && limit.covers(path)
+                && limit.applies_to(self.auth)
+                && watches.len_in_subtree(conn, &limit.path) >= max.get()
+                && !watches.contains(path, conn, kind)
+            {
+                return Err(ErrorCode::QUOTA_EXCEEDED.into());
+            }
+        }
+        match kind {
+            WatcherType::Data | WatcherType::Any => watches.add_data(path, conn),
+            WatcherType::Children => watches.add_child(path, conn),
+            WatcherType::Persistent => watches.add(path, conn, WatchMode::Persistent),
+            WatcherType::PersistentRecursive => {
+                watches.add(path, conn, WatchMode::PersistentRecursive)
+            }
+        }?;
+        self.has_set_watch = true;
+        Ok(())
     }
 
     fn allows(&self, node: &NodeRef<'_>, wanted: Perms) -> bool {
@@ -208,8 +239,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         }
         // The watch is set even if there is no node: some clients wait for its creation.
         if request.watch {
-            let watches = self.watches.lock();
-            watches.add_data(&request.path, self.conn)?;
+            self.add_watch(&request.path, WatcherType::Data)?;
         }
         let node = node.ok_or(Refusal::Bare(ErrorCode::NO_NODE))?;
         node.stat().write(out);
@@ -219,7 +249,7 @@ impl<'a> ReadContext<'a, '_, '_> {
     fn get_data(&mut self, path: &str, watch: bool, out: &mut Writer) -> Result<(), Refusal> {
         write_data(&self.readable(path)?, out);
         if watch {
-            self.watches.lock().add_data(path, self.conn)?;
+            self.add_watch(path, WatcherType::Data)?;
         }
         Ok(())
     }
@@ -234,7 +264,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         let node = self.readable(path)?;
         let is_short = self.budget.try_spend(node.num_children())?;
         if watch {
-            self.watches.lock().add_child(path, self.conn)?;
+            self.add_watch(path, WatcherType::Children)?;
         }
         if is_short {
             write_children(&node, with_stat, out);

@@ -12,14 +12,17 @@ use super::memory::has_long_reply;
 use super::reads::{Answer, ReadContext, Refusal, WatchAccess, WriteBody, restore_watches};
 use super::stats::Latency;
 use super::status::Serving;
+use super::usage::{LARGE_BYTES, Sample};
 use super::{Service, WriteRequest};
 use crate::audit::path_in_request;
 use crate::ids::{Xid, Zxid};
 use crate::jute::Writer;
-use crate::proto::reply::{FRAME_PREFIX, Frame, PING_XID, write_bare_reply};
+use crate::proto::record::paths_in_request;
+use crate::proto::reply::{FRAME_PREFIX, Frame, PING_XID, REQUEST_HEADER, write_bare_reply};
 use crate::proto::{ErrorCode, OpCode};
 use crate::tree::{Database, FrozenDatabase, WatchesFull};
 use crate::txn::Request;
+use crate::usage::Counts;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -43,6 +46,8 @@ pub struct ServeOutcome {
     pub(crate) waits_at_throttle: bool,
     /// They wait until other connections use less memory: retry soon.
     pub(crate) lacks_memory: bool,
+    /// They wait because a limit has refused too many requests: retry soon.
+    pub(crate) is_paused: bool,
     /// A long read needs a permit from [`LongReads::acquire`].
     pub(crate) needs_read_permit: bool,
     /// A large write needs a permit for this many kilobytes from [`super::large_writes`].
@@ -103,6 +108,11 @@ impl Service {
                 batch.state.close(CloseReason::BadPacket);
                 break;
             };
+            if self.must_pause(connection, op) {
+                served.held_back = true;
+                served.is_paused = true;
+                break;
+            }
             let waits_for_all = needs_empty_queue(op) && !batch.state.queue.is_empty();
             let is_write = class_of_op(op) == Class::Write;
             let _until_counted = is_write.then(|| self.request_throttle.lock_admission());
@@ -139,7 +149,7 @@ impl Service {
             }
             let waited = batch.state.arrivals.remove(now, len);
             if class != Class::Auth && self.request_throttle.is_late(waited) && is_throttlable(op) {
-                batch.refuse_late(xid, op);
+                batch.refuse_throttled(xid, op);
                 continue;
             }
             match class {
@@ -172,7 +182,19 @@ impl Service {
                     })
                 }
                 Class::Read => batch.refuse_large(body.len()),
-                Class::Write => batch.enqueue_write(serving, xid, op, body, place, &mut writes),
+                Class::Write => {
+                    let sample = self.usage.sample(batch.state);
+                    let is_admitted = self.admit(connection, batch.state, op, body);
+                    if is_admitted {
+                        self.charge(connection, &batch.state.auth, op, body, len);
+                        batch.enqueue_write(serving, xid, op, body, place, &mut writes);
+                    } else {
+                        batch.refuse_throttled(xid, op);
+                    }
+                    if sample.is_some() || len >= LARGE_BYTES {
+                        batch.record_usage(sample, op, body, one_request(len, false, !is_admitted));
+                    }
+                }
                 Class::Auth => {
                     // Hashing credentials takes long, and thousands of them may arrive at once.
                     watches = WatchAccess::Unlocked(&self.watches);
@@ -324,8 +346,8 @@ impl Batch<'_> {
         !let_in
     }
 
-    /// Refuses, in its turn, a request that has waited too long at the request throttle.
-    fn refuse_late(&mut self, xid: Xid, op: OpCode) {
+    /// Refuses, in its turn, a request that exceeds a rate or has waited too long at the throttle.
+    fn refuse_throttled(&mut self, xid: Xid, op: OpCode) {
         let state = &mut *self.state;
         if state.queue.is_empty() {
             let zxid = self.service.applied().max(state.newest_zxid);
@@ -428,6 +450,9 @@ impl Batch<'_> {
         let state = &mut *self.state;
         // A ping's reply always has this xid. Source: FinalRequestProcessor.java processRequest.
         let xid = if op == OpCode::PING { PING_XID } else { xid };
+        let sample = self.service.usage.sample(state);
+        let is_admitted = self.service.admit(self.connection, state, op, body);
+        let reply_start = state.out.len();
         let mut reads = ReadContext {
             db,
             watches,
@@ -436,10 +461,19 @@ impl Batch<'_> {
             session: state.session,
             auth: &state.auth,
             skip_acl: self.service.settings.auth.skip_acl,
+            limits: &self.service.settings.client.limits,
+            has_set_watch: false,
             refused: None,
         };
         let frame = Frame::begin_reply(&mut state.out, xid, zxid, ErrorCode::OK);
-        let answer = reads.answer(op, body, &mut state.out);
+        let answer = match is_admitted {
+            true => reads.answer(op, body, &mut state.out),
+            false => Err(Refusal::Bare(ErrorCode::THROTTLED_OP)),
+        };
+        let has_set_watch = reads.has_set_watch;
+        let is_long = matches!(answer, Ok(Answer::Long(_)));
+        let is_over_limit =
+            !is_admitted || matches!(answer, Err(Refusal::Bare(ErrorCode::QUOTA_EXCEEDED)));
         let refused = reads.refused.take();
         match answer {
             Err(Refusal::Postponed) => {
@@ -454,15 +488,37 @@ impl Batch<'_> {
                     at,
                     watches: watches_lost,
                 }));
+                self.record_usage(
+                    Some(Sample::start(1)),
+                    op,
+                    body,
+                    one_request(request_bytes(body), false, false),
+                );
                 self.continue_watch_restore(db, watches);
                 return true;
             }
             Ok(Answer::Long(write)) => {
                 frame.discard(&mut state.out);
-                self.begin_long_read(db.freeze(), xid, write);
+                let account = self.long_read_accounting(op, body, has_set_watch);
+                self.begin_long_read(db.freeze(), xid, write, account);
             }
             Ok(Answer::Written) => frame.end(&mut state.out),
             Err(refusal) => end_refused(frame, &refusal, xid, zxid, &mut state.out),
+        }
+        if !is_long {
+            let bytes = request_bytes(body) + self.state.out.len() - reply_start;
+            if is_admitted {
+                self.service
+                    .charge(self.connection, &self.state.auth, op, body, bytes);
+            }
+            if (sample.is_some() || bytes >= LARGE_BYTES) && op != OpCode::PING {
+                self.record_usage(
+                    sample,
+                    op,
+                    body,
+                    one_request(bytes, has_set_watch, is_over_limit),
+                );
+            }
         }
         if refused.is_some() {
             self.record_refusal(op, refused, ErrorCode::NO_AUTH);
@@ -472,18 +528,60 @@ impl Batch<'_> {
         true
     }
 
+    fn record_usage(&self, sample: Option<Sample>, op: OpCode, body: &[u8], counts: Counts) {
+        self.service.usage.record(sample, op, counts, || {
+            let path = paths_in_request(op, body).next().unwrap_or_default();
+            (self.connection.usage_key(self.state), path)
+        });
+    }
+
+    /// Returns a function that counts a long read, given the bytes of its reply.
+    fn long_read_accounting(
+        &self,
+        op: OpCode,
+        body: &[u8],
+        has_set_watch: bool,
+    ) -> impl FnOnce(Sample, usize) + Send + use<> {
+        let (service, connection) = (self.service.weak_self.clone(), Arc::clone(self.connection));
+        let (client, auth) = (
+            connection.usage_key(self.state),
+            Arc::clone(&self.state.auth),
+        );
+        let body = body.to_vec();
+        move |sample, reply_bytes| {
+            let Some(service) = service.upgrade() else {
+                return;
+            };
+            let bytes = request_bytes(&body) + reply_bytes;
+            service.charge(&connection, &auth, op, &body, bytes);
+            let path = paths_in_request(op, &body).next().unwrap_or_default();
+            let counts = one_request(bytes, has_set_watch, false);
+            service
+                .usage
+                .record(Some(sample), op, counts, || (client, path));
+        }
+    }
+
     /// Has a background thread write the reply from `view`.
-    fn begin_long_read(&mut self, view: FrozenDatabase, xid: Xid, write: WriteBody) {
+    fn begin_long_read(
+        &mut self,
+        view: FrozenDatabase,
+        xid: Xid,
+        write: WriteBody,
+        account: impl FnOnce(Sample, usize) + Send + 'static,
+    ) {
         let Some(permit) = self.budget.permit.take() else {
             return;
         };
         let reply = move |out: &mut Writer| {
+            let sample = Sample::start(1);
             let zxid = view.last_processed();
             let frame = Frame::begin_reply(out, xid, zxid, ErrorCode::OK);
             match write(&view, out) {
                 Ok(()) => frame.end(out),
                 Err(refusal) => end_refused(frame, &refusal, xid, zxid, out),
             }
+            account(sample, out.len());
         };
         let state = &mut *self.state;
         let unfinished = LongReads::start(self.connection, permit, &mut state.out, reply);
@@ -496,7 +594,14 @@ impl Batch<'_> {
             return;
         };
         let (conn, lost) = (self.connection.id, &mut restoring.watches);
-        let err = match restore_watches(db, watches, conn, lost, WATCHES_AT_ONCE) {
+        let (before, sample) = (watches.lock().len(), Sample::start(1));
+        let restored = restore_watches(db, watches, conn, lost, WATCHES_AT_ONCE);
+        let counts = Counts {
+            watches: (watches.lock().len() - before) as u64,
+            ..Counts::default()
+        };
+        self.record_usage(Some(sample), restoring.op, &[], counts);
+        let err = match restored {
             Ok(missed) => {
                 for event in missed {
                     self.state.write_event(&event);
@@ -648,6 +753,20 @@ impl Batch<'_> {
         }
         state.note_answered(&latency);
         service.stats.answered(&latency);
+    }
+}
+
+fn request_bytes(body: &[u8]) -> usize {
+    FRAME_PREFIX + REQUEST_HEADER + body.len()
+}
+
+fn one_request(bytes: usize, has_set_watch: bool, is_refused: bool) -> Counts {
+    Counts {
+        requests: 1,
+        bytes: bytes as u64,
+        watches: has_set_watch.into(),
+        time_ns: 0,
+        refused: is_refused.into(),
     }
 }
 

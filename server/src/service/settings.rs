@@ -3,6 +3,7 @@
 use crate::auth::Users;
 use crate::config::{AuthConfig, ClientConfig};
 use crate::ids::ServerId;
+use crate::tree::Watches;
 use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read};
@@ -62,6 +63,15 @@ impl Settings {
             client,
             auth,
         }
+    }
+
+    pub(super) fn empty_watches(&self) -> Watches {
+        let mut watches = Watches::with_limits(self.client.watches());
+        let limits = self.client.limits.iter();
+        for limit in limits.filter(|limit| limit.watches_per_session.is_some()) {
+            watches.count_subtree(&limit.path);
+        }
+        watches
     }
 }
 

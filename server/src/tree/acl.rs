@@ -6,12 +6,12 @@ use crate::proto::{Acl, Id};
 use hashbrown::HashSet;
 
 /// Every access list allows such an identity.
-pub(super) fn is_super(id: &Id) -> bool {
+pub(crate) fn is_super(id: &Id) -> bool {
     id.scheme == "super"
 }
 
 /// Whether a client's identity matches `named`, an identity in an access list.
-pub(super) fn matches(id: &Id, named: &Id) -> bool {
+pub(crate) fn matches(id: &Id, named: &Id) -> bool {
     if id.scheme != named.scheme {
         return false;
     }

@@ -6,6 +6,7 @@
 
 use super::access_list::AccessList;
 use super::path_set::PathSet;
+use super::paths::is_same_or_below;
 use super::sharded::ShardedTable;
 use super::store::Tree;
 use super::watch_memory::{PATH_BYTES, WATCHER_BYTES, WatchLimits, WatchesFull, session_cost};
@@ -137,6 +138,8 @@ struct Table {
     by_conn: HashMap<ConnId, ConnWatches>,
     /// Paths with recursive watches.
     recursive: PathSet,
+    /// See [`Watches::count_subtree`].
+    subtrees: Vec<SubtreeCounts>,
     total: usize,
     /// Estimated memory.
     bytes: usize,
@@ -147,6 +150,12 @@ struct ConnWatches {
     paths: HashSet<Arc<str>>,
     /// Their [`session_cost`].
     bytes: usize,
+}
+
+#[derive(Debug)]
+struct SubtreeCounts {
+    root: String,
+    by_conn: HashMap<ConnId, u64>,
 }
 
 #[derive(Debug)]
@@ -190,11 +199,23 @@ impl Table {
             let owned = self.by_conn.entry(conn).or_default();
             owned.paths.insert(Arc::clone(path));
             owned.bytes += session_cost(path);
+            self.update_subtrees(conn, path, 1);
             self.total += 1;
             self.bytes += WATCHER_BYTES;
         }
         if !before & mode.bit() & WatchMode::PersistentRecursive.bit() != 0 {
             self.recursive.add(path);
+        }
+    }
+
+    fn update_subtrees(&mut self, conn: ConnId, path: &str, change: i64) {
+        let all = self.subtrees.iter_mut();
+        for subtree in all.filter(|subtree| is_same_or_below(path, &subtree.root)) {
+            let count = subtree.by_conn.entry(conn).or_default();
+            *count = count.saturating_add_signed(change);
+            if *count == 0 {
+                subtree.by_conn.remove(&conn);
+            }
         }
     }
 
@@ -240,6 +261,7 @@ impl Table {
     }
 
     fn remove_from_conn(&mut self, conn: ConnId, path: &str) {
+        self.update_subtrees(conn, path, -1);
         self.total -= 1;
         self.bytes -= WATCHER_BYTES;
         if let Some(owned) = self.by_conn.get_mut(&conn) {
@@ -335,6 +357,25 @@ impl Watches {
             limits,
             ..Self::default()
         }
+    }
+
+    /// Enables [`Watches::len_in_subtree`] for `root`. Call it before any watch is added.
+    pub(crate) fn count_subtree(&mut self, root: &str) {
+        for table in [&mut self.data, &mut self.child] {
+            table.subtrees.push(SubtreeCounts {
+                root: root.to_owned(),
+                by_conn: HashMap::new(),
+            });
+        }
+    }
+
+    /// Like [`Watches::len`], for one connection and subtree.
+    pub(crate) fn len_in_subtree(&self, conn: ConnId, root: &str) -> u64 {
+        let count = |table: &Table| {
+            let subtree = table.subtrees.iter().find(|subtree| subtree.root == root)?;
+            subtree.by_conn.get(&conn).copied()
+        };
+        count(&self.data).unwrap_or(0) + count(&self.child).unwrap_or(0)
     }
 
     /// Adds a one-shot watch of getData, or of exists (where the node may be missing).

@@ -1,6 +1,7 @@
 //! The page `/commands/usage`, as the server writes it and the tools read it.
 
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::net::SocketAddr;
 
 /// The period that a report covers.
@@ -61,7 +62,7 @@ pub struct Counts {
     pub bytes: u64,
     /// Watches that were set.
     pub watches: u64,
-    /// Nanoseconds spent on answering reads and applying writes.
+    /// Nanoseconds spent on answering reads, and on receiving and applying writes.
     pub time_ns: u64,
     /// Requests that a limit or a quota has refused.
     pub refused: u64,
@@ -87,6 +88,18 @@ impl Measure {
         Self::Time,
         Self::Refused,
     ];
+}
+
+impl fmt::Display for Window {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
+}
+
+impl fmt::Display for Measure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
 }
 
 impl Counts {

@@ -21,8 +21,8 @@ use tokio::time::{Instant, Sleep};
 const READ_BYTES: usize = 64 << 10;
 /// Capacity that an idle connection's buffers may keep.
 const IDLE_CAPACITY: usize = 4 << 10;
-/// Delay before a connection that waits for memory retries.
-const MEMORY_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Delay before a connection that waits for memory, or is paused by a limit, retries.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The longest connect request. Clients send 45 bytes, and none is authenticated yet.
 const CONNECT_BYTES_MAX: usize = 1 << 10;
 /// How long a closed connection may take to send its last bytes.
@@ -67,7 +67,7 @@ pub(super) struct Task<S> {
     held_back: bool,
     /// Requests wait at the throttle. More input is buffered up to a limit, with its arrival time.
     waits_at_throttle: bool,
-    lacks_memory: bool,
+    must_retry: bool,
     /// For a long read that waits to start.
     long_read_permit: Option<PendingPermit>,
     /// For a large write that waits to start.
@@ -98,7 +98,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             input: Vec::new(),
             held_back: false,
             waits_at_throttle: false,
-            lacks_memory: false,
+            must_retry: false,
             long_read_permit: None,
             large_write_permit: None,
             sending: Vec::new(),
@@ -170,11 +170,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 Err(_) => return Poll::Ready(End::Abrupt),
             }
             if !progress {
-                if self.lacks_memory {
+                if self.must_retry {
                     // The client is not silent: this task does not read.
                     self.connection.note_activity();
                     self.last_activity = Instant::now();
-                    let soon = self.last_activity + MEMORY_RETRY_DELAY;
+                    let soon = self.last_activity + RETRY_DELAY;
                     if timer.deadline() > soon {
                         timer.as_mut().reset(soon);
                     }
@@ -405,7 +405,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 let served = self.service.serve(&self.connection, input);
                 self.held_back = served.held_back;
                 self.waits_at_throttle = served.waits_at_throttle;
-                self.lacks_memory = served.lacks_memory;
+                self.must_retry = served.lacks_memory || served.is_paused;
                 if served.lacks_memory {
                     self.service.free_memory();
                 }

@@ -133,6 +133,7 @@ impl PrepareContext<'_> {
         }
         let length = data.as_ref().map_or(0, |data| data.len());
         self.check_quota(&path, 1, to_i64(length))?;
+        self.check_children(&parent_path, parent.num_children)?;
 
         let parent_cversion = parent.stat.cversion.wrapping_add(1);
         // As when the transaction is applied, the operation decides, not the flags.
@@ -174,6 +175,19 @@ impl PrepareContext<'_> {
                 parent_cversion,
             },
         })
+    }
+
+    /// Checks whether a node with this many children may get another one.
+    fn check_children(&self, parent: &str, children: u32) -> Result<(), ErrorCode> {
+        for limit in &self.settings.limits {
+            let is_full = limit
+                .children
+                .is_some_and(|max| u64::from(children) >= max.get());
+            if is_full && limit.covers(parent) && limit.applies_to(&self.request.auth) {
+                return Err(ErrorCode::QUOTA_EXCEEDED);
+            }
+        }
+        Ok(())
     }
 
     /// Whether the path is null and not just empty: Java answers these with different errors. In a

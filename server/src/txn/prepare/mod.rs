@@ -23,6 +23,7 @@ use crate::proto::{Acl, ErrorCode, OpCode, Perms};
 use crate::tree::acl::{self, AuthExpansionLimit, Schemes};
 use crate::tree::quota::{self, StatsTrack};
 use crate::tree::{DIGEST_VERSION, Database, SECRET_NODE, paths, secret_access_list};
+use crate::usage::Limit;
 use bytes::Bytes;
 use changes::{Changes, NodeState};
 
@@ -34,6 +35,8 @@ pub struct PrepareSettings {
     /// Hard quota limits of this node and of those below it are enforced (`enforceQuota`,
     /// `enforceQuotaBelow`). `None`: no limits are.
     pub enforced_quota_root: Option<String>,
+    /// Of these, only the limits on children concern transactions.
+    pub limits: Vec<Limit>,
     /// TTL nodes may be created (`extendedTypesEnabled`, off by default).
     pub extended_types: bool,
     /// The ensemble may be changed (`reconfigEnabled`, off by default).
@@ -49,6 +52,7 @@ impl Default for PrepareSettings {
         PrepareSettings {
             skip_acl: false,
             enforced_quota_root: None,
+            limits: Vec::new(),
             extended_types: false,
             reconfig_enabled: false,
             digest: true,
