@@ -1,6 +1,6 @@
 //! HTTP requests to the AdminServers of this ensemble.
 
-use super::connection::AdminSecurity;
+use super::connection::{AdminSecurity, Stream};
 use crate::ensemble::HostPort;
 use axum::body::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
@@ -31,7 +31,6 @@ pub(crate) async fn request(
     method: &str,
     path: &str,
 ) -> io::Result<Response> {
-    let invalid = |error| io::Error::new(ErrorKind::InvalidData, error);
     let exchange = async {
         let request = Request::builder()
             .method(method)
@@ -41,27 +40,37 @@ pub(crate) async fn request(
             .body(Empty::<Bytes>::new())
             .map_err(io::Error::other)?;
         let stream = security.connect(at).await.map_err(io::Error::other)?;
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
-            .await
-            .map_err(io::Error::other)?;
-        let response = async move {
-            let response = sender.send_request(request).await.map_err(invalid)?;
-            let status = response.status().as_u16();
-            let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
-            let body = body.collect().await;
-            let body = body.map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
-            let body = String::from_utf8(body.to_bytes().into())
-                .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
-            Ok(Response { status, body })
-        };
-        // `connection` does the I/O while it is polled. The request returns its errors, too.
-        let (response, _) = tokio::join!(response, connection);
-        response
+        send(stream, request, RESPONSE_BYTES_MAX).await
     };
     match tokio::time::timeout(TIMEOUT, exchange).await {
         Ok(response) => response,
         Err(_) => Err(ErrorKind::TimedOut.into()),
     }
+}
+
+/// Sends the only request of a connection. The caller sets a timeout.
+pub(crate) async fn send(
+    stream: Stream,
+    request: Request<Empty<Bytes>>,
+    bytes_max: usize,
+) -> io::Result<Response> {
+    let invalid = |error| io::Error::new(ErrorKind::InvalidData, error);
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
+        .await
+        .map_err(io::Error::other)?;
+    let response = async move {
+        let response = sender.send_request(request).await.map_err(invalid)?;
+        let status = response.status().as_u16();
+        let body = Limited::new(response.into_body(), bytes_max);
+        let body = body.collect().await;
+        let body = body.map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+        let body = String::from_utf8(body.to_bytes().into())
+            .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))?;
+        Ok(Response { status, body })
+    };
+    // `connection` does the I/O while it is polled. The request returns its errors, too.
+    let (response, _) = tokio::join!(response, connection);
+    response
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use tokio_util::either::Either;
 
-pub(super) type Stream = Either<TlsStream<TcpStream>, TcpStream>;
+pub(crate) type Stream = Either<TlsStream<TcpStream>, TcpStream>;
 
 /// What a connection tells about its client.
 #[derive(Clone, Debug, Default)]

@@ -12,7 +12,10 @@ mod memory;
 mod purge;
 mod ready;
 mod run;
+mod shell;
 mod snapshot;
+mod target;
+mod text;
 mod trim;
 mod txnlog;
 
@@ -22,6 +25,7 @@ use crate::net::tls::{PeerTls, TlsError};
 use clap::{Parser, Subcommand};
 use std::fmt::Display;
 use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -29,6 +33,8 @@ use std::sync::Arc;
 pub(crate) const FAILED: u8 = 1;
 /// The exit code for an invalid configuration or command line.
 pub(crate) const USAGE: u8 = 2;
+/// The name under which kubectl finds the program for `kubectl zk`.
+const PLUGIN: &str = "kubectl-zk";
 
 /// A ZooKeeper server with the protocols and disk formats of Apache ZooKeeper 3.9.
 #[derive(Parser)]
@@ -36,6 +42,29 @@ pub(crate) const USAGE: u8 = 2;
 struct Cli {
     #[command(subcommand)]
     command: Command,
+}
+
+/// Inspect a ZooKeeperCluster. Finds its members, forwards their ports and logs in by running kubectl.
+#[derive(Parser)]
+#[command(name = PLUGIN, bin_name = "kubectl zk", version = crate::admin::VERSION)]
+struct Plugin {
+    #[command(subcommand)]
+    tool: Tool,
+}
+
+/// The commands that the program has under both of its names.
+#[derive(Subcommand)]
+enum Tool {
+    /// Read and change nodes, with the commands of zkCli.sh and more.
+    Shell(shell::Shell),
+}
+
+impl Tool {
+    fn execute(self) -> ExitCode {
+        match self {
+            Tool::Shell(shell) => shell.execute(),
+        }
+    }
 }
 
 #[derive(Subcommand)]
@@ -66,11 +95,16 @@ enum Command {
     /// Print, verify, compare or trim transaction logs.
     #[command(subcommand)]
     Txnlog(txnlog::TxnLog),
+    #[command(flatten)]
+    Tool(Box<Tool>),
 }
 
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
+    if is_plugin() {
+        return Plugin::parse().tool.execute();
+    }
     let Cli { command } = Cli::parse();
     match command {
         Command::Run(run) => run.execute(),
@@ -86,12 +120,27 @@ pub fn main() -> ExitCode {
         Command::Purge(purge) => purge.execute(),
         Command::Snapshot(snapshot) => snapshot.execute(),
         Command::Txnlog(txnlog) => txnlog.execute(),
+        Command::Tool(tool) => tool.execute(),
     }
+}
+
+fn is_called(name: &str) -> bool {
+    let program = std::env::args_os().next().unwrap_or_default();
+    Path::new(&program).ends_with(name)
+}
+
+fn is_plugin() -> bool {
+    is_called(PLUGIN)
 }
 
 /// Prints the error as one line on standard error, and returns the exit code.
 fn fail(code: u8, error: impl Display) -> ExitCode {
-    eprintln!("zookeeper-server: {error}");
+    let name = if is_plugin() {
+        "kubectl zk"
+    } else {
+        "zookeeper-server"
+    };
+    eprintln!("{name}: {error}");
     ExitCode::from(code)
 }
 

@@ -6,6 +6,7 @@
 //! only TLS 1.2 and 1.3 with secure cipher suites are supported.
 
 mod certificate;
+mod client;
 mod error;
 mod material;
 mod peers;
@@ -17,6 +18,7 @@ mod trust;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use client::TlsClient;
 pub use error::{HandshakeError, TlsError};
 pub use material::CertificateReport;
 pub use peers::PeerTls;

@@ -1,0 +1,214 @@
+//! A client session. Concurrent requests are pipelined. A task keeps the session alive, and moves it
+//! to another server if the connection is lost.
+
+mod task;
+mod watches;
+
+pub(in crate::cli) use watches::WatchKind;
+
+use super::{Route, Target, TargetError};
+use crate::cli::text::printable;
+use crate::jute::{JuteError, Reader, Record, Writer};
+use crate::proto::{Acl, ErrorCode, OpCode, Stat};
+use std::time::Duration;
+use tokio::sync::{broadcast, mpsc, oneshot};
+
+/// Events that wait for a slow reader. The reader learns how many more were dropped.
+const EVENTS_MAX: usize = 4096;
+
+#[derive(Clone, Debug)]
+pub(in crate::cli) enum Event {
+    /// A watch fired. The name is Java's, such as `NodeDeleted`.
+    Watch {
+        name: &'static str,
+        path: String,
+    },
+    Disconnected,
+    Reconnected,
+    /// A new session has replaced the expired one.
+    Expired,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {} ({code})", printable(.path), explain(*.code))]
+pub(in crate::cli) struct RequestError {
+    pub(in crate::cli) code: ErrorCode,
+    /// The node, or what else the request was about.
+    pub(in crate::cli) path: String,
+}
+
+fn explain(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::NO_NODE => "the node does not exist",
+        ErrorCode::NODE_EXISTS => "the node already exists",
+        ErrorCode::NOT_EMPTY => "the node has children; deleteall deletes them, too",
+        ErrorCode::NO_AUTH => "permission denied; log in with --user",
+        ErrorCode::BAD_VERSION => "the current version is another one",
+        ErrorCode::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral node can't have children",
+        ErrorCode::INVALID_ACL => "the access control list is invalid",
+        ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH => "the server requires a login; use --user",
+        ErrorCode::NO_WATCHER => "the session has no such watch",
+        ErrorCode::NOT_READ_ONLY => "the server has no quorum and serves only reads",
+        ErrorCode::RECONFIG_DISABLED => "the servers need reconfigEnabled=true",
+        ErrorCode::QUOTA_EXCEEDED | ErrorCode::THROTTLED_OP => "a quota or limit is exceeded",
+        ErrorCode::UNIMPLEMENTED => {
+            "not supported; nodes with a TTL need extendedTypesEnabled=true"
+        }
+        ErrorCode::CONNECTION_LOSS => "the connection was lost; a write may have been applied",
+        ErrorCode::OPERATION_TIMEOUT => "no reply within --timeout; a write may still be applied",
+        _ => "the request failed",
+    }
+}
+
+struct Request {
+    op: OpCode,
+    body: Vec<u8>,
+    reply: oneshot::Sender<Result<Vec<u8>, ErrorCode>>,
+}
+
+pub(in crate::cli) struct Session {
+    requests: mpsc::UnboundedSender<Request>,
+    events: broadcast::WeakSender<Event>,
+    root: String,
+    timeout: Duration,
+}
+
+impl Session {
+    /// With `allows_read_only`, a server without a quorum may accept the session.
+    pub(in crate::cli) async fn open(
+        target: Target,
+        allows_read_only: bool,
+    ) -> Result<Self, TargetError> {
+        let (requests, queue) = mpsc::unbounded_channel();
+        let events = broadcast::Sender::new(EVENTS_MAX);
+        let root = match &target.route {
+            Route::Direct { servers, .. } => servers.root.clone(),
+            Route::Kubernetes(_) => String::new(),
+        };
+        let session = Session {
+            requests,
+            events: events.downgrade(),
+            root: root.clone(),
+            timeout: target.timeout,
+        };
+        let mut state = task::State::new(&target, allows_read_only, root, events);
+        let stream = state.connect(&target).await?;
+        tokio::spawn(state.run(target, stream, queue));
+        Ok(session)
+    }
+
+    /// The events from now on. `None` if the session is closed.
+    pub(in crate::cli) fn events(&self) -> Option<broadcast::Receiver<Event>> {
+        self.events.upgrade().map(|events| events.subscribe())
+    }
+
+    /// The server's name for a path of this session.
+    pub(in crate::cli) fn absolute(&self, path: &str) -> String {
+        match path {
+            "/" if !self.root.is_empty() => self.root.clone(),
+            _ => format!("{}{path}", self.root),
+        }
+    }
+
+    /// This session's name for a path of the server.
+    pub(in crate::cli) fn relative(&self, path: &str) -> String {
+        relative(&self.root, path)
+    }
+
+    /// Sends a request. `subject` is for the error.
+    pub(in crate::cli) async fn request<T>(
+        &self,
+        op: OpCode,
+        subject: &str,
+        body: Vec<u8>,
+        read: impl FnOnce(&mut Reader<'_>) -> Result<T, JuteError>,
+    ) -> Result<T, RequestError> {
+        let (reply, receiver) = oneshot::channel();
+        // If the task has ended, this drops `reply`.
+        drop(self.requests.send(Request { op, body, reply }));
+        let reply = match tokio::time::timeout(self.timeout, receiver).await {
+            Ok(reply) => reply.unwrap_or(Err(ErrorCode::CONNECTION_LOSS)),
+            Err(_) => Err(ErrorCode::OPERATION_TIMEOUT),
+        };
+        reply
+            .and_then(|body| read(&mut Reader::new(&body)).or(Err(ErrorCode::MARSHALLING_ERROR)))
+            .map_err(|code| RequestError {
+                code,
+                path: subject.to_owned(),
+            })
+    }
+
+    /// Sends a request that begins with a path. `write` appends the other fields.
+    pub(in crate::cli) async fn request_on<T>(
+        &self,
+        op: OpCode,
+        path: &str,
+        write: impl FnOnce(&mut Writer),
+        read: impl FnOnce(&mut Reader<'_>) -> Result<T, JuteError>,
+    ) -> Result<T, RequestError> {
+        let mut body = Writer::new();
+        body.string(&self.absolute(path));
+        write(&mut body);
+        self.request(op, path, body.into_vec(), read).await
+    }
+
+    /// The names of the children, sorted.
+    pub(in crate::cli) async fn children(
+        &self,
+        path: &str,
+    ) -> Result<(Vec<String>, Stat), RequestError> {
+        self.request_on(OpCode::GET_CHILDREN2, path, no_watch, read_children)
+            .await
+    }
+
+    pub(in crate::cli) async fn data(
+        &self,
+        path: &str,
+    ) -> Result<(Option<Vec<u8>>, Stat), RequestError> {
+        self.request_on(OpCode::GET_DATA, path, no_watch, read_data)
+            .await
+    }
+
+    pub(in crate::cli) async fn stat(&self, path: &str) -> Result<Stat, RequestError> {
+        self.request_on(OpCode::EXISTS, path, no_watch, Stat::read)
+            .await
+    }
+
+    pub(in crate::cli) async fn acl(&self, path: &str) -> Result<(Vec<Acl>, Stat), RequestError> {
+        let read = |reply: &mut Reader<'_>| Ok((reply.vector()?, Stat::read(reply)?));
+        self.request_on(OpCode::GET_ACL, path, |_| (), read).await
+    }
+
+    /// Ends the session. If no server is reachable, the session expires instead.
+    pub(in crate::cli) async fn close(&self) {
+        let closed = self.request(OpCode::CLOSE_SESSION, "", Vec::new(), |_| Ok(()));
+        drop(closed.await);
+    }
+}
+
+fn no_watch(body: &mut Writer) {
+    body.boolean(false);
+}
+
+pub(in crate::cli) fn read_children(
+    reply: &mut Reader<'_>,
+) -> Result<(Vec<String>, Stat), JuteError> {
+    let mut names = reply.strings()?;
+    names.sort_unstable();
+    Ok((names, Stat::read(reply)?))
+}
+
+pub(in crate::cli) fn read_data(
+    reply: &mut Reader<'_>,
+) -> Result<(Option<Vec<u8>>, Stat), JuteError> {
+    Ok((reply.buffer_or_null()?.map(Vec::from), Stat::read(reply)?))
+}
+
+/// `path` as seen with `root` as `/`. A path outside of `root` stays as it is.
+pub(in crate::cli) fn relative(root: &str, path: &str) -> String {
+    match path.strip_prefix(root) {
+        Some("") => "/".to_owned(),
+        Some(rest) if rest.starts_with('/') => rest.to_owned(),
+        _ => path.to_owned(),
+    }
+}

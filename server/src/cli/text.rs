@@ -1,0 +1,39 @@
+//! Text for terminals.
+
+/// Escapes the characters by which a client's text could control a terminal or reorder a line.
+pub(super) fn printable(text: &str) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for c in text.chars() {
+        if c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+            safe.extend(c.escape_default());
+        } else {
+            safe.push(c);
+        }
+    }
+    safe
+}
+
+/// Formats a size as `12 B` or `1.5 MiB`.
+pub(super) fn format_bytes(bytes: u64) -> String {
+    const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    let power = bytes.max(1).ilog(1024);
+    let value = bytes as f64 / 1024_u64.pow(power) as f64;
+    let decimals = usize::from(power > 0);
+    format!("{value:.decimals$} {}", UNITS[power as usize])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_control_characters_are_escaped() {
+        assert_eq!(printable("ä\x1b[2J\n\u{202e}"), r"ä\u{1b}[2J\n\u{202e}");
+    }
+
+    #[test]
+    fn sizes_have_the_largest_unit_that_fits() {
+        let sizes = [0, 1023, 3 << 19, u64::MAX].map(format_bytes);
+        assert_eq!(sizes, ["0 B", "1023 B", "1.5 MiB", "16.0 EiB"]);
+    }
+}

@@ -1,0 +1,38 @@
+//! The tools against real servers, in pipes and in a pseudo-terminal.
+
+#![allow(clippy::unwrap_used)]
+
+mod terminal;
+
+use harness::{Ensemble, Programs};
+use std::process::Command;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
+
+/// Starts servers whose sessions survive a machine that stalls.
+fn start(layout: &str, config: &str) -> Ensemble {
+    let config = format!("maxSessionTimeout=180000\n{config}");
+    Ensemble::start(&Programs::ours(PROGRAM), layout, &config).unwrap()
+}
+
+/// A tool with the addresses of all members.
+fn tool(name: &str, ensemble: &Ensemble) -> Command {
+    let mut command = Command::new(PROGRAM);
+    command.args([name, "--timeout=60", "--server", &ensemble.connect_string()]);
+    for member in &ensemble.members {
+        command.arg(format!("--admin=127.0.0.1:{}", member.admin_port));
+    }
+    command.env("XDG_STATE_HOME", ensemble.dir());
+    command
+}
+
+/// The exit code, standard output and standard error.
+fn run(command: &mut Command) -> (i32, String, String) {
+    let output = command.output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (
+        output.status.code().unwrap(),
+        text(output.stdout),
+        text(output.stderr),
+    )
+}
