@@ -166,6 +166,7 @@ pub(super) async fn snapshot(
                 .get("streaming")
                 .is_none_or(|text| text.eq_ignore_ascii_case("true"));
             let mut response = if streaming {
+                admin.service.status.write().last_backup = Some(Instant::now());
                 let file = tokio::fs::File::from_std(taken.file);
                 let mut response = Body::from_stream(ReaderStream::new(file)).into_response();
                 let headers = response.headers_mut();

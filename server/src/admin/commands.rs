@@ -1,18 +1,20 @@
 //! The AdminServer's commands, with Java's names and fields.
 //! Source: `Commands.java`, `JsonOutputter.java`.
 
-use super::page_text::CONNECTIONS;
+use super::environment::environment;
+use super::page_text::{CONNECTIONS, SECURE_CONNECTIONS};
 use super::values::{self, PageLimit};
-use crate::service::{LearnerStatus, MemberState, Role, Service, Serving};
+use crate::ensemble::{Ensemble, HostPort, Member, PeerAddress};
+use crate::service::{MemberState, Role, Service, Serving};
 use serde_json::{Map, Value, json};
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::UNIX_EPOCH;
 
-/// Names in Java's order, with their short forms.
-pub(super) const COMMANDS: [(&str, &[&str]); 29] = [
+/// Names in alphabetical order, with their short forms.
+pub(super) const COMMANDS: [(&str, &[&str]); 32] = [
     ("configuration", &["conf", "config"]),
     ("connection_stat_reset", &["crst"]),
     ("connections", &["cons"]),
+    ("diagnostics", &[]),
     ("dirs", &[]),
     ("dump", &[]),
     ("environment", &["env", "envi"]),
@@ -20,8 +22,10 @@ pub(super) const COMMANDS: [(&str, &[&str]); 29] = [
     ("hash", &[]),
     ("initial_configuration", &["icfg"]),
     ("is_read_only", &["isro"]),
+    ("largest_nodes", &[]),
     ("last_snapshot", &["lsnp"]),
     ("leader", &["lead"]),
+    ("log_level", &[]),
     ("monitor", &["mntr"]),
     ("observer_connection_stat_reset", &["orst"]),
     ("observers", &["obsr"]),
@@ -66,15 +70,13 @@ pub(super) struct CommandRequest {
 
 pub(super) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
 
+const ENGINE_BUSY: &str = "the member is starting or too busy to answer; try again";
+
 type PageResult = Result<Map<String, Value>, String>;
 
 /// Runs a command and returns its page. The caller adds the common fields and the list of
 /// connections. May read directories, so don't call it in an async task.
-pub(super) fn run_command(
-    service: &Service,
-    mask: &AtomicI64,
-    asked: &CommandRequest,
-) -> Map<String, Value> {
+pub(super) fn run_command(service: &Service, asked: &CommandRequest) -> Map<String, Value> {
     let answer = match asked.name {
         "stats" => stats(service, true),
         "server_stats" => stats(service, false),
@@ -94,9 +96,8 @@ pub(super) fn run_command(
         "hash" => Ok(hash(service)),
         "dirs" => dirs(service),
         "dump" => dump(service),
-        "environment" => Ok(string_fields(values::environment())),
-        // There are no Java system properties here.
-        "system_properties" => Ok(string_fields(values::environment())),
+        "environment" => Ok(string_fields(environment())),
+        "system_properties" => Ok(system_properties(service)),
         "watch_summary" => Ok(watch_summary(service)),
         "watches" => watches(service),
         "watches_by_path" => watches_by_path(service),
@@ -110,24 +111,32 @@ pub(super) fn run_command(
             });
             Ok(Map::new())
         }
-        "observers" => Ok(observers(service)),
+        "observers" => observers(service),
+        "observer_connection_stat_reset" => {
+            let reset = service
+                .maintenance()
+                .and_then(|node| node.reset_learner_connections());
+            reset.map(|()| Map::new()).ok_or(ENGINE_BUSY.to_owned())
+        }
         "voting_view" => Ok(voting_view(service)),
         "zabstate" => Ok(zabstate(service)),
-        "get_trace_mask" => Ok(object(json!({"tracemask": mask.load(Ordering::Relaxed)}))),
-        "set_trace_mask" => set_trace_mask(mask, asked.trace_mask.as_deref()),
-        // `ruok`, and `observer_connection_stat_reset`, which has nothing to reset here.
+        "get_trace_mask" => Ok(object(
+            json!({"tracemask": service.status.read().trace_mask}),
+        )),
+        "set_trace_mask" => set_trace_mask(service, asked.trace_mask.as_deref()),
+        // `ruok`.
         _ => Ok(Map::new()),
     };
     answer.unwrap_or_else(|text| super::http::error_body(&text))
 }
 
-fn set_trace_mask(mask: &AtomicI64, argument: Option<&str>) -> PageResult {
+fn set_trace_mask(service: &Service, argument: Option<&str>) -> PageResult {
     const WANTED: &str = "setTraceMask requires long traceMask argument";
     let text = argument.ok_or(WANTED)?;
     let value = text
         .parse::<i64>()
         .map_err(|_| format!("{WANTED}, got {text}"))?;
-    mask.store(value, Ordering::Relaxed);
+    service.status.write().trace_mask = value;
     Ok(object(json!({"tracemask": value})))
 }
 
@@ -136,6 +145,15 @@ fn string_fields(pairs: Vec<(&'static str, String)>) -> Map<String, Value> {
     pairs
         .map(|(key, value)| (key.to_owned(), Value::from(value)))
         .collect()
+}
+
+fn system_properties(service: &Service) -> Map<String, Value> {
+    let mut page = string_fields(environment());
+    for (key, value) in &service.settings.properties {
+        page.entry(format!("zookeeper.{key}"))
+            .or_insert(json!(value));
+    }
+    page
 }
 
 /// Converts `tickTime` to `tick_time`.
@@ -166,7 +184,7 @@ fn stats(service: &Service, clients: bool) -> PageResult {
     };
     let sizes = directory_sizes(service)?;
     let mut page = object(json!({
-        "version": super::FULL_VERSION,
+        "version": super::full_version(),
         "read_only": serving == Serving::ReadOnly,
         "server_stats": {
             "packets_sent": service.stats.packets_sent(),
@@ -193,7 +211,7 @@ fn stats(service: &Service, clients: bool) -> PageResult {
     }
     if clients {
         page.insert(CONNECTIONS.to_owned(), Value::Null);
-        page.insert("secure_connections".to_owned(), json!([]));
+        page.insert(SECURE_CONNECTIONS.to_owned(), Value::Null);
     }
     Ok(page)
 }
@@ -201,7 +219,7 @@ fn stats(service: &Service, clients: bool) -> PageResult {
 fn monitor(service: &Service) -> Map<String, Value> {
     let state = service.serving().map(Serving::as_str);
     let mut page = object(json!({
-        "version": super::FULL_VERSION,
+        "version": super::full_version(),
         "server_state": state,
     }));
     for (name, figure) in values::metrics(service) {
@@ -214,16 +232,14 @@ fn connections(service: &Service) -> PageResult {
     service.serving().ok_or(NOT_SERVING)?;
     Ok(object(json!({
         CONNECTIONS: null,
-        "secure_connections": [],
+        SECURE_CONNECTIONS: null,
     })))
 }
 
 fn configuration(service: &Service) -> Map<String, Value> {
-    // The lines of members are left out, since `membership` has them.
-    let configuration = service.configuration();
-    let pairs = configuration.iter();
-    let pairs = pairs.filter(|(key, _)| !key.contains(['.', ':']));
-    let mut page: Map<String, Value> = pairs
+    let mut page: Map<String, Value> = service
+        .configuration()
+        .iter()
         .map(|(key, value)| {
             let number = value.parse::<i64>().map(Value::from);
             (
@@ -242,21 +258,15 @@ fn leader(service: &Service) -> PageResult {
     if status.state == MemberState::Standalone {
         return Err("server is not initialized".to_owned());
     }
-    let address = status
-        .leader_id
-        .and_then(|leader| member_line(&status.config_text, leader.0))
-        .map(|line| line.split(':').next().unwrap_or_default().to_owned());
+    let ensemble = Ensemble::parse(&status.config_text).unwrap_or_default();
+    let leader = status.leader_id.and_then(|id| ensemble.members.get(&id));
+    let addresses = leader.iter().flat_map(|leader| &leader.addresses);
+    let hosts: Vec<_> = addresses.map(|address| address.host.as_str()).collect();
     Ok(object(json!({
         "is_leader": service.serving() == Some(Serving::Leader),
-        "leader_id": status.leader_id.map(|id| id.0),
-        "leader_ip": address.unwrap_or_default(),
+        "leader_id": status.leader_id.map_or(-1, |id| id.0),
+        "leader_ip": hosts.join("|"),
     })))
-}
-
-/// The value of `server.N=` in a configuration's text.
-fn member_line(config: &str, id: i64) -> Option<&str> {
-    let key = format!("server.{id}=");
-    config.lines().find_map(|line| line.strip_prefix(&key))
 }
 
 fn last_snapshot(service: &Service) -> PageResult {
@@ -294,7 +304,11 @@ fn dump(service: &Service) -> PageResult {
     let timeouts: Map<String, Value> = timeouts
         .map(|(session, timeout_ms)| (session.0.to_string(), json!(timeout_ms)))
         .collect();
+    let expiries = service
+        .maintenance()
+        .map(|node| node.session_expiries().ok_or(ENGINE_BUSY));
     Ok(object(json!({
+        "expiry_time_to_session_ids": expiries.transpose()?,
         "session_id_to_timeout_ms": timeouts,
         "session_id_to_ephemeral_paths": ephemerals,
     })))
@@ -302,16 +316,13 @@ fn dump(service: &Service) -> PageResult {
 
 fn hash(service: &Service) -> Map<String, Value> {
     let db = service.database.read();
-    object(json!({
-        "digests": [{
-            "zxid": db.last_processed().0,
-            "digest": format!("{:x}", db.digest()),
-            "digestVersion": crate::tree::DIGEST_VERSION,
-        }],
-    }))
+    let digests = db.digest_log().map(|(zxid, digest)| {
+json!({"zxid": zxid.0, "digest": digest, "digest_version": crate::tree::DIGEST_VERSION})
+});
+    object(json!({"digests": digests.collect::<Vec<_>>()}))
 }
 
-fn directory_sizes(service: &Service) -> Result<crate::service::DirectorySizes, String> {
+pub(super) fn directory_sizes(service: &Service) -> Result<crate::service::DirectorySizes, String> {
     match service.maintenance() {
         Some(maintenance) => maintenance.directory_sizes().map_err(|e| e.to_string()),
         None => Ok(crate::service::DirectorySizes::default()),
@@ -370,59 +381,57 @@ fn watches_by_path(service: &Service) -> PageResult {
     Ok(object(json!({"path_to_session_ids": map})))
 }
 
-fn observers(service: &Service) -> Map<String, Value> {
+fn observers(service: &Service) -> PageResult {
+    let connections = service
+        .maintenance()
+        .and_then(|node| node.learner_connections());
+    let mut synced = connections.ok_or(ENGINE_BUSY)?;
     let status = service.status.read();
-    let synced = status.learners.iter();
-    let synced: Vec<Value> = synced
-        .filter(|learner| learner.role == Role::Observer && learner.synced)
-        .map(|learner: &LearnerStatus| {
-            json!({"sid": learner.id.0, "last_zxid": learner.zxid.to_string()})
+    synced.retain(|connection| {
+        let mut learners = status.learners.iter();
+        learners.any(|learner| {
+            learner.id.0 == connection.sid && learner.role == Role::Observer && learner.synced
         })
-        .collect();
-    object(json!({"synced_observers": synced.len(), "observers": synced}))
+    });
+    Ok(object(
+        json!({"synced_observers": synced.len(), "observers": synced}),
+    ))
 }
 
 fn voting_view(service: &Service) -> Map<String, Value> {
-    let status = service.status.read();
-    let voters = status.voters.iter();
-    let voters: Map<String, Value> = voters
-        .map(|id| {
-            let line = member_line(&status.config_text, id.0).unwrap_or_default();
-            (id.0.to_string(), member_view(line))
-        })
-        .collect();
-    object(json!({"current_config": voters}))
+    let ensemble = Ensemble::parse(&service.status.read().config_text).unwrap_or_default();
+    let voters = ensemble
+        .voters()
+        .map(|voter| (voter.id.to_string(), voter_view(voter)));
+    object(json!({"current_config": voters.collect::<Map<_, _>>()}))
 }
 
-/// Parses a member's line, `host:quorum:election[:role][|…][;client]`.
-fn member_view(line: &str) -> Value {
-    let (addresses, client) = line.split_once(';').unwrap_or((line, ""));
-    let (mut quorum, mut election, mut role) = (Vec::new(), Vec::new(), "participant");
-    for address in addresses.split('|').filter(|address| !address.is_empty()) {
-        let mut address = address;
-        for known in ["participant", "observer"] {
-            if let Some(rest) = address
-                .strip_suffix(known)
-                .and_then(|rest| rest.strip_suffix(':'))
-            {
-                (address, role) = (rest, known);
-            }
-        }
-        // Split from the end, since an IPv6 host contains colons.
-        let mut parts = address.rsplitn(3, ':');
-        let (election_port, quorum_port) = (parts.next(), parts.next());
-        if let (Some(host), Some(quorum_port), Some(election_port)) =
-            (parts.next(), quorum_port, election_port)
-        {
-            quorum.push(format!("{host}:{quorum_port}"));
-            election.push(format!("{host}:{election_port}"));
-        }
-    }
+fn addresses(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Vec<String> {
+    member
+        .addresses
+        .iter()
+        .map(|address| port(address).to_string())
+        .collect()
+}
+
+fn voter_view(voter: &Member) -> Value {
     json!({
-        "server_addresses": quorum,
-        "election_addresses": election,
-        "client_address": client,
-        "learner_type": role,
+        "server_addresses": addresses(voter, PeerAddress::quorum),
+        "election_addresses": addresses(voter, PeerAddress::election),
+        "client_address": voter.client.as_ref().map(HostPort::to_string).unwrap_or_default(),
+        "learner_type": "participant",
+    })
+}
+
+/// Source: `MultipleAddresses.java`, without the fields for which Java probes the addresses.
+fn addresses_view(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Value {
+    let all = member.addresses.iter().map(port);
+    let (hosts, ports): (Vec<_>, Vec<_>) = all.map(|at| (at.host, at.port)).unzip();
+    json!({
+        "all_addresses": addresses(member, port),
+        "all_host_strings": hosts,
+        "all_ports": ports,
+        "one": port(member.address()).to_string(),
     })
 }
 
@@ -438,8 +447,16 @@ fn zabstate(service: &Service) -> Map<String, Value> {
         (_, Some(_)) => (status.role == Role::Participant, "broadcast"),
         (_, None) => (status.role == Role::Participant, "synchronization"),
     };
+    let ensemble = Ensemble::parse(&status.config_text).unwrap_or_default();
+    let own = ensemble.members.get(&status.server_id);
+    let client =
+        own.and_then(|own| own.client.as_ref())
+            .or(service.settings.client.address.as_ref());
     object(json!({
         "myid": status.server_id.0,
+        "quorum_address": own.map(|own| addresses_view(own, PeerAddress::quorum)),
+        "election_address": own.map(|own| addresses_view(own, PeerAddress::election)),
+        "client_address": client.map(HostPort::to_string),
         "is_leader": serving == Some(Serving::Leader),
         "voting": voting,
         "last_zxid": last_zxid.to_string(),
@@ -471,16 +488,16 @@ mod tests {
 
     #[test]
     fn a_member_is_shown_with_all_of_its_addresses() {
+        let ensemble = Ensemble::parse("server.1=a:1:2|b:3:4;0.0.0.0:2181").unwrap();
         assert_eq!(
-            member_view("a:1:2|[::1]:3:4:observer;0.0.0.0:2181"),
+            voter_view(ensemble.voters().next().unwrap()),
             json!({
-                "server_addresses": ["a:1", "[::1]:3"],
-                "election_addresses": ["a:2", "[::1]:4"],
+                "server_addresses": ["a:1", "b:3"],
+                "election_addresses": ["a:2", "b:4"],
                 "client_address": "0.0.0.0:2181",
-                "learner_type": "observer",
+                "learner_type": "participant",
             })
         );
-        assert_eq!(member_view("")["server_addresses"], json!([]));
     }
 
     #[test]

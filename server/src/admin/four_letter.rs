@@ -1,10 +1,11 @@
 //! Four-letter words, such as `echo srvr | nc host 2181`. Source: `server/command/*.java`.
 
+use crate::admin::commands::directory_sizes;
+use crate::admin::environment::environment;
 use crate::admin::values::PageLimit;
-use crate::admin::{FULL_VERSION, values};
+use crate::admin::{full_version, values};
 use crate::service::{Connection, Phase, Service, Serving};
 use std::fmt::Write as _;
-use std::time::UNIX_EPOCH;
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
@@ -25,11 +26,19 @@ pub fn word(input: &[u8]) -> Option<&'static str> {
     WORDS.into_iter().find(|word| word.as_bytes() == first)
 }
 
-/// Runs a four-letter word and returns the response.
+/// Runs a four-letter word and returns the response. `argument` is the input behind the word.
 #[must_use]
-pub fn execute(service: &Service, word: &str) -> String {
+pub fn execute(service: &Service, word: &str, argument: &[u8]) -> String {
     if !service.settings.client.allows_word(word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
+    }
+    if word == "stmk"
+        && let Some(mask) = argument.first_chunk()
+    {
+        service.status.write().trace_mask = i64::from_be_bytes(*mask);
+    }
+    if matches!(word, "gtmk" | "stmk") {
+        return service.status.read().trace_mask.to_string();
     }
     let Some(serving) = service.serving() else {
         return match word {
@@ -58,13 +67,10 @@ pub fn execute(service: &Service, word: &str) -> String {
             service.stats.reset();
             "Server stats reset.\n".to_owned()
         }
-        "dirs" => {
-            let status = service.status.read();
-            format!(
-                "datadir_size: {}\nlogdir_size: {}\n",
-                status.data_dir_bytes, status.log_dir_bytes
-            )
-        }
+        "dirs" => match directory_sizes(service) {
+            Ok(sizes) => format!("datadir_size: {}\nlogdir_size: {}\n", sizes.data, sizes.log),
+            Err(problem) => format!("{problem}\n"),
+        },
         "dump" | "wchp" | "wchc" => {
             let listing = match word {
                 "dump" => dump(service),
@@ -80,17 +86,17 @@ pub fn execute(service: &Service, word: &str) -> String {
         }
         "hash" => {
             let db = service.database.read();
-            format!("{:#x}: {:x}\n", db.last_processed().0, db.digest())
+            db.digest_log()
+                .map(|(zxid, digest)| format!("{:x}: {digest}\n", zxid.0))
+                .collect()
         }
-        // Trace masks only affect Java's log.
-        "gtmk" | "stmk" => "0".to_owned(),
         _ => format!("{word} is not implemented.\n"),
     }
 }
 
 /// Source: `StatCommand.java`, `ServerStats.java` toString.
 fn srvr(service: &Service, serving: Serving, clients: bool) -> String {
-    let mut out = format!("Zookeeper version: {FULL_VERSION}\n");
+    let mut out = format!("Zookeeper version: {}\n", full_version());
     if serving == Serving::ReadOnly {
         out.push_str("READ-ONLY mode; serving only read-only clients\n");
     }
@@ -137,16 +143,12 @@ fn describe(connection: &Connection, brief: bool, out: &mut String) {
         info.sent
     );
     if !brief && state.session.0 != 0 {
-        let ms = |time: Option<std::time::SystemTime>| {
-            time.and_then(|time| time.duration_since(UNIX_EPOCH).ok())
-                .map_or(0, |since| since.as_millis())
-        };
         let _ = write!(
             out,
             ",sid={},lop={},est={},to={}",
             state.session,
             info.last_op,
-            ms(Some(connection.established)),
+            values::epoch_ms(Some(connection.established)),
             state.timeout_ms
         );
         if info.last_cxid >= 0 {
@@ -157,7 +159,7 @@ fn describe(connection: &Connection, brief: bool, out: &mut String) {
             out,
             ",lzxid={:#x},lresp={},llat={},minlat={},avglat={},maxlat={}",
             info.last_zxid.0,
-            ms(info.last_response),
+            values::epoch_ms(info.last_response),
             info.last_latency_ms,
             info.latency.min_ms,
             average.unwrap_or(0),
@@ -177,7 +179,8 @@ fn cons(service: &Service) -> String {
 /// Source: `MonitorCommand.java`.
 fn mntr(service: &Service, serving: Serving) -> String {
     let mut out = format!(
-        "zk_version\t{FULL_VERSION}\nzk_server_state\t{}\n",
+        "zk_version\t{}\nzk_server_state\t{}\n",
+        full_version(),
         serving.as_str()
     );
     for (name, value) in values::metrics(service) {
@@ -189,27 +192,51 @@ fn mntr(service: &Service, serving: Serving) -> String {
 /// Source: `ZooKeeperServer.java` and `QuorumZooKeeperServer.java` dumpConf.
 fn conf(service: &Service) -> String {
     let mut out = String::new();
+    let sizes = directory_sizes(service);
     for (key, value) in &service.configuration() {
         let _ = writeln!(out, "{key}={value}");
+        let _ = match (key.as_str(), &sizes) {
+            ("dataDir", Ok(sizes)) => writeln!(out, "dataDirSize={}", sizes.data),
+            ("dataLogDir", Ok(sizes)) => writeln!(out, "dataLogSize={}", sizes.log),
+            _ => Ok(()),
+        };
     }
     let status = service.status.read();
-    if !status.config_text.is_empty() {
+    if service.serving() != Some(Serving::Standalone) {
         let _ = write!(out, "membership: \n{}", status.config_text);
     }
     out
 }
 
-/// Source: `DumpCommand.java`, `LearnerSessionTracker.java` dumpSessions, `DataTree.java`
-/// dumpEphemerals.
+/// Source: `DumpCommand.java`, `ExpiryQueue.java` dump, `LearnerSessionTracker.java` dumpSessions,
+/// `DataTree.java` dumpEphemerals.
 fn dump(service: &Service) -> Listing {
     let mut page = PageLimit::new(service);
     let mut out = String::from("SessionTracker dump:\n");
     let frozen = service.database.read().freeze();
-    let mut sessions: Vec<_> = frozen.sessions().iter().collect();
-    sessions.sort_unstable();
-    let _ = writeln!(out, "Global Sessions({}):", sessions.len());
-    for (session, timeout_ms) in sessions {
-        let _ = writeln!(out, "{session}\t{timeout_ms}ms");
+    let expires_sessions = matches!(
+        service.serving(),
+        Some(Serving::Leader | Serving::Standalone)
+    );
+    let node = service.maintenance().filter(|_| expires_sessions);
+    if let Some(expiries) = node.and_then(|node| node.session_expiries()) {
+        let count: usize = expiries.values().map(Vec::len).sum();
+        let _ = writeln!(out, "Session Sets ({})/({count}):", expiries.len());
+        for (at_ms, sessions) in expiries {
+            let at = jiff::Timestamp::from_millisecond(at_ms).unwrap_or_default();
+            let at = at.strftime("%a %b %d %T UTC %Y");
+            let _ = writeln!(out, "{} expire at {at}:", sessions.len());
+            for session in sessions {
+                let _ = writeln!(out, "\t{session:#x}");
+            }
+        }
+    } else {
+        let mut sessions: Vec<_> = frozen.sessions().iter().collect();
+        sessions.sort_unstable();
+        let _ = writeln!(out, "Global Sessions({}):", sessions.len());
+        for (session, timeout_ms) in sessions {
+            let _ = writeln!(out, "{session}\t{timeout_ms}ms");
+        }
     }
     let mut owners: Vec<_> = frozen.sessions_with_ephemerals().collect();
     owners.sort_unstable();
@@ -229,10 +256,10 @@ fn dump(service: &Service) -> Listing {
     Ok(out)
 }
 
-/// Source: `EnvCommand.java`, without the properties of the JVM.
+/// Source: `EnvCommand.java`.
 fn envi() -> String {
     let mut out = String::from("Environment:\n");
-    for (key, value) in values::environment() {
+    for (key, value) in environment() {
         let _ = writeln!(out, "{key}={value}");
     }
     out

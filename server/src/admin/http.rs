@@ -4,8 +4,10 @@
 use super::backup::{RateLimits, restore, snapshot};
 use super::commands::{self, CommandRequest};
 use super::connection::{AdminSecurity, Origin};
+use super::diagnostics::{RecentLookups, diagnostics, largest_nodes};
 use super::hand_over::hand_over;
 use super::leave::{self, leave};
+use super::log_level;
 use super::page_text::render_page;
 use super::serve::serve;
 use super::usage::{count_seconds, usage};
@@ -31,7 +33,6 @@ use std::collections::HashMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -69,15 +70,14 @@ pub(super) struct AdminState {
     /// serializeLastProcessedZxid.enabled.
     pub(super) snapshots_have_zxid: bool,
     pub(super) rate_limits: RateLimits,
-    /// Has no effect here: it selects what Java logs.
-    pub(super) trace_mask: AtomicI64,
+    pub(super) recent_lookups: RecentLookups,
     /// Times of shutdown requests count from here.
     pub(super) started: Instant,
     /// Where this server listens. The AdminServers of other members are expected on the same port.
     pub(super) address: SocketAddr,
     pub(super) leave_state: leave::SharedLeaveState,
     /// Permits for pages whose length depends on the number of sessions, connections or watches.
-    listing_permits: Arc<Semaphore>,
+    pub(super) listing_permits: Arc<Semaphore>,
 }
 
 impl AdminState {
@@ -96,7 +96,7 @@ impl AdminState {
             config,
             certificates,
             snapshots_have_zxid,
-            trace_mask: AtomicI64::new(TRACE_MASK),
+            recent_lookups: RecentLookups::default(),
             started: Instant::now(),
             address,
             leave_state: leave::SharedLeaveState::default(),
@@ -109,10 +109,6 @@ type Shared = State<Arc<AdminState>>;
 
 /// The number of [`AdminState::listing_permits`]. A page holds its permit until it is sent.
 const LISTINGS_MAX: usize = 2;
-
-/// The initial trace mask: client requests, sessions, server packets and warnings.
-/// Source: `ZooTrace.java` traceMask.
-const TRACE_MASK: i64 = 306;
 
 /// The AdminServer, bound to its port.
 #[derive(Debug)]
@@ -305,6 +301,13 @@ async fn get_command(
             let window = arguments.get("window").map(String::as_str);
             usage(&admin, window, &request, from).await
         }
+        "diagnostics" => diagnostics(admin).await,
+        "largest_nodes" => largest_nodes(&admin, &request, from).await,
+        log_level::NAME if arguments.is_empty() => log_level::show(),
+        log_level::NAME => {
+            let text = "use POST to change the log level";
+            page(StatusCode::METHOD_NOT_ALLOWED, name, error_body(text))
+        }
         "restore" => {
             let text = "use POST to restore a snapshot";
             page(StatusCode::METHOD_NOT_ALLOWED, name, error_body(text))
@@ -324,7 +327,7 @@ async fn get_command(
                 None
             };
             let written = tokio::task::spawn_blocking(move || {
-                let body = commands::run_command(&service, &admin.trace_mask, &asked);
+                let body = commands::run_command(&service, &asked);
                 render_page(&service, &with_common_fields(name, body))
             });
             let problem = match written.await {
@@ -344,6 +347,7 @@ async fn get_command(
 async fn post_command(
     State(admin): Shared,
     Path(asked): Path<String>,
+    Query(arguments): Query<HashMap<String, String>>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
     request: Parts,
     body: Body,
@@ -351,6 +355,7 @@ async fn post_command(
     match commands::full_name(&asked) {
         None if asked == "hand_over" => hand_over(&admin, &request, from).await,
         None => unknown_command(&asked),
+        Some(log_level::NAME) => log_level::change(&admin, arguments.get("level"), &request, from),
         Some("restore") => restore(&admin, &asked, &request, from, body).await,
         Some(name) => {
             let text = format!("use GET for {name}");

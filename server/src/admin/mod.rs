@@ -4,10 +4,13 @@ mod backup;
 pub(crate) mod client;
 mod commands;
 pub(crate) mod connection;
+pub(crate) mod diagnostics;
+mod environment;
 pub mod four_letter;
 mod hand_over;
 mod http;
 pub(crate) mod leave;
+pub(crate) mod log_level;
 mod metrics;
 mod page_text;
 mod serve;
@@ -20,10 +23,14 @@ pub(crate) use metrics::serve_metrics;
 /// The Apache ZooKeeper version that this server is compatible with, then its own version.
 pub const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));
 
-/// [`VERSION`] with a build date. Some clients parse it only in the form that Java used until 3.5
-/// (MM/DD/YYYY and GMT). No client uses the date, so it is a constant.
-pub const FULL_VERSION: &str = concat!(
-    "3.9.5-",
-    env!("CARGO_PKG_VERSION"),
-    ", built on 06/29/2018 04:05 GMT"
-);
+/// [`VERSION`] with the date that `build.rs` sets. Some clients parse it only in the form that Java
+/// used until 3.5 (MM/DD/YYYY and GMT).
+#[must_use]
+pub fn full_version() -> String {
+    let seconds = env!("BUILD_TIME").parse().unwrap_or_default();
+    let built = jiff::Timestamp::from_second(seconds).unwrap_or_default();
+    format!(
+        "{VERSION}, built on {}",
+        built.strftime("%m/%d/%Y %H:%M GMT")
+    )
+}

@@ -2,16 +2,18 @@
 //! thousand of them would take six times the memory of their text.
 
 use super::values;
-use crate::service::{Connection, Service};
+use crate::service::{Connection, Phase, Service};
 use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
 /// The field whose value [`render_page`] replaces with the list of connections.
 pub(super) const CONNECTIONS: &str = "connections";
+/// The same for the connections of the secure client port.
+pub(super) const SECURE_CONNECTIONS: &str = "secure_connections";
 
 /// The approximate length of a connection's text.
-const CONNECTION_BYTES: usize = 400;
+const CONNECTION_BYTES: usize = 450;
 
 /// Returns a page as JSON. The text can be long, so don't call this in an async task.
 pub(super) fn render_page(
@@ -34,8 +36,11 @@ struct Page<'a> {
 impl Serialize for Page<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map(self.page.iter().map(|(name, value)| {
-            let field = if name == CONNECTIONS {
-                Field::Connections(Connections(self.service))
+            let field = if name == CONNECTIONS || name == SECURE_CONNECTIONS {
+                Field::Connections(Connections {
+                    service: self.service,
+                    is_secure: name == SECURE_CONNECTIONS,
+                })
             } else {
                 Field::Value(value)
             };
@@ -51,14 +56,17 @@ enum Field<'a> {
     Connections(Connections<'a>),
 }
 
-struct Connections<'a>(&'a Service);
+struct Connections<'a> {
+    service: &'a Service,
+    is_secure: bool,
+}
 
 impl Serialize for Connections<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut list = serializer.serialize_seq(None)?;
         let mut written = Ok(());
-        self.0.for_each_connection(|connection| {
-            if written.is_ok() {
+        self.service.for_each_connection(|connection| {
+            if written.is_ok() && connection.state.lock().is_on_secure_port == self.is_secure {
                 written = list.serialize_element(&ConnectionInfo::of(connection));
             }
         });
@@ -72,9 +80,12 @@ impl Serialize for Connections<'_> {
 #[derive(Serialize)]
 struct ConnectionInfo {
     avg_latency: u64,
+    established: u128,
+    interest_ops: u8,
     last_cxid: i64,
     last_latency: u64,
     last_operation: &'static str,
+    last_response_time: u128,
     last_zxid: i64,
     max_latency: u64,
     min_latency: u64,
@@ -93,9 +104,12 @@ impl ConnectionInfo {
         let latency = &info.latency;
         ConnectionInfo {
             avg_latency: latency.total_ms.checked_div(latency.count).unwrap_or(0),
+            established: values::epoch_ms(Some(connection.established)),
+            interest_ops: u8::from(state.phase == Phase::Open),
             last_cxid: info.last_cxid,
             last_latency: info.last_latency_ms,
             last_operation: info.last_op,
+            last_response_time: values::epoch_ms(info.last_response),
             last_zxid: info.last_zxid.0,
             max_latency: latency.max_ms,
             min_latency: latency.min_ms,
@@ -129,9 +143,11 @@ mod tests {
         connections[0].state.lock().session = SessionId(7);
         let page = ["command", CONNECTIONS, "error"].map(|name| (name.to_owned(), Value::Null));
         let text = render_page(&service, &Map::from_iter(page)).unwrap();
-        let first = r#"{"command":null,"connections":[{"avg_latency":0,"last_cxid":-1,"last_latency":0,"last_operation":"NA","last_zxid":-1,"max_latency":0,"min_latency":0,"outstanding_requests":0,"packets_received":0,"packets_sent":0,"remote_socket_address":"127.0.0.1:1","session_id":7,"session_timeout":0},{"#;
+        let first = r#"{"command":null,"connections":[{"avg_latency":0,"established":TIME,"interest_ops":0,"last_cxid":-1,"last_latency":0,"last_operation":"NA","last_response_time":0,"last_zxid":-1,"max_latency":0,"min_latency":0,"outstanding_requests":0,"packets_received":0,"packets_sent":0,"remote_socket_address":"127.0.0.1:1","session_id":7,"session_timeout":0},{"#;
+        let established = values::epoch_ms(Some(connections[0].established));
+        let first = first.replace("TIME", &established.to_string());
         let text_of_page = std::str::from_utf8(&text).unwrap();
-        assert!(text_of_page.starts_with(first), "{text_of_page}");
+        assert!(text_of_page.starts_with(&first), "{text_of_page}");
         assert!(
             text_of_page.ends_with(r#"}],"error":null}"#),
             "{text_of_page}"

@@ -1,7 +1,6 @@
 //! Metrics and other values that several commands report.
 //! Source: `Commands.java`, `ServerMetrics.java`.
 
-use crate::admin::VERSION;
 use crate::ids::{ConnId, SessionId};
 use crate::service::{LearnerStatus, Role, Service, Serving};
 use crate::tree::Database;
@@ -149,19 +148,10 @@ fn file_descriptors() -> Option<(usize, u64)> {
     Some((open, limits.current.unwrap_or(u64::MAX)))
 }
 
-pub(super) fn environment() -> Vec<(&'static str, String)> {
-    let uname = rustix::system::uname();
-    let text = |part: &std::ffi::CStr| part.to_string_lossy().into_owned();
-    let directory = std::env::current_dir().unwrap_or_default();
-    vec![
-        ("zookeeper.version", super::FULL_VERSION.to_owned()),
-        ("host.name", text(uname.nodename())),
-        ("os.name", text(uname.sysname())),
-        ("os.arch", text(uname.machine())),
-        ("os.version", text(uname.release())),
-        ("user.dir", directory.display().to_string()),
-        ("server.version", VERSION.to_owned()),
-    ]
+/// Milliseconds since 1970; 0 for `None`.
+pub(super) fn epoch_ms(time: Option<std::time::SystemTime>) -> u128 {
+    let since = time.and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok());
+    since.map_or(0, |since| since.as_millis())
 }
 
 pub(super) fn sessions_by_connection(service: &Service) -> HashMap<ConnId, SessionId> {

@@ -1,14 +1,15 @@
 //! Logging to standard error, coloured only on a terminal.
 
+use crate::admin::log_level;
 use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use std::fmt;
 use std::io::IsTerminal;
 use tracing::warn;
-use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
+use tracing_subscriber::prelude::*;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Format {
@@ -30,9 +31,7 @@ pub(super) struct Logging {
 }
 
 fn filter(text: &str) -> Result<String, String> {
-    EnvFilter::try_new(text)
-        .map(|_| text.to_owned())
-        .map_err(|error| error.to_string())
+    log_level::parse(text).map(|_| text.to_owned())
 }
 
 /// Formats timestamps in a time zone.
@@ -66,16 +65,17 @@ impl Logging {
         let tz = std::env::var("TZ").ok();
         let zone = time_zone(tz.as_deref());
         let is_unknown = zone.is_none();
-        let subscriber = tracing_subscriber::fmt()
+        let logger =
+            tracing_subscriber::registry().with(log_level::replaceable_filter(&self.log_level));
+        let lines = tracing_subscriber::fmt::layer()
             .with_timer(Clock(zone.unwrap_or(TimeZone::UTC)))
-            .with_env_filter(EnvFilter::new(&self.log_level))
             .with_writer(std::io::stderr);
         match self.log_format {
-            Format::Json => subscriber.json().flatten_event(true).init(),
+            Format::Json => logger.with(lines.json().flatten_event(true)).init(),
             Format::Text => {
                 let colour =
                     std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-                subscriber.with_ansi(colour).init();
+                logger.with(lines.with_ansi(colour)).init();
             }
         }
         if is_unknown {

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 /// Bytes that the process may use: the limit of its cgroup, or what the machine has.
-pub(super) fn usable_bytes() -> u64 {
+pub(crate) fn usable_bytes() -> u64 {
     let machine = rustix::system::sysinfo();
     let machine = machine.totalram.saturating_mul(machine.mem_unit.into());
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();

@@ -35,6 +35,7 @@ pub use dynamic::DynamicConfig;
 pub use error::ConfigError;
 pub use ignored::IgnoredKey;
 pub use key::KeyInfo;
+pub(crate) use memory::usable_bytes;
 pub use peer_auth::PeerAuthConfig;
 pub use quorum::QuorumConfig;
 pub use reference::reference;

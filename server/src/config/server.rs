@@ -67,6 +67,8 @@ section! {
         peer_tls: PeerTlsConfig = computed(PeerTlsConfig::default());
         /// Logins between members.
         peer_auth: PeerAuthConfig = computed(PeerAuthConfig::default());
+        /// The keys of zoo.cfg and of the command line with their values, without secrets.
+        properties: Vec<(String, String)> = computed(Vec::new());
         /// What the server logs at its start: unknown keys, even ensembles, replaced values.
         warnings: Vec<String> = computed(Vec::new());
     }
@@ -162,6 +164,7 @@ fn build(mut settings: Settings, need: IdNeed, file: Option<&Path>) -> Result<Se
     }
     ignored::check(s)?;
     warn(s, &config);
+    config.properties = settings.without_secrets();
     config.warnings = settings.warnings;
     Ok(config)
 }

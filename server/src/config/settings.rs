@@ -132,6 +132,21 @@ impl Settings {
         self
     }
 
+    /// The known keys and their values, with passwords masked. An unknown key may be a misspelt
+    /// password's.
+    pub(super) fn without_secrets(&self) -> Vec<(String, String)> {
+        let known = self.by_key.iter().filter(|(_, (_, is_known))| *is_known);
+        let pairs = known.map(|(key, (setting, _))| {
+            let value = if is_secret(key) {
+                "***"
+            } else {
+                &setting.value
+            };
+            (key.clone(), value.to_owned())
+        });
+        pairs.collect()
+    }
+
     /// The file that the settings come from.
     pub(super) fn file(&self) -> &Path {
         &self.file

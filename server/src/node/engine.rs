@@ -550,6 +550,10 @@ impl Engine {
                 Ok(())
             }
             NodeEvent::Restore(restore) => self.restore(restore),
+            NodeEvent::Query(query) => {
+                query.0(self);
+                Ok(())
+            }
             NodeEvent::HandOver => self.step(Input::HandOver),
             // Handled by `run_loop`.
             NodeEvent::Shutdown => Ok(()),

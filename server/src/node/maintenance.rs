@@ -1,4 +1,4 @@
-//! The admin commands that read or write the disk: snapshots are taken and restored while the
+//! The admin commands that need the disk or the engine. Snapshots are taken and restored while the
 //! server runs.
 
 use super::NodeEvent;
@@ -6,13 +6,14 @@ use super::disk::run_with_heartbeat;
 use super::engine::{Engine, Mode};
 use super::error::NodeError;
 use crate::ids::Zxid;
-use crate::service::{DirectorySizes, Maintenance, RestoreError, TakenSnapshot};
+use crate::service::{DirectorySizes, LearnerConnection, Maintenance, RestoreError, TakenSnapshot};
 use crate::storage::{SnapshotDir, StorageError, read_snapshot_stream};
 use crate::tree::{Database, FrozenDatabase};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::sync::mpsc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use tracing::{info, warn};
 
 /// A snapshot that is to replace the tree.
@@ -20,6 +21,11 @@ pub(crate) struct RestoreRequest {
     database: Box<Database>,
     result: mpsc::Sender<Result<Zxid, RestoreError>>,
 }
+
+/// A function that the engine runs between two events.
+pub(crate) struct Query(pub(super) Box<dyn FnOnce(&Engine) + Send>);
+
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct DiskMaintenance {
     dir: SnapshotDir,
@@ -38,6 +44,15 @@ impl DiskMaintenance {
             extended_types,
             events,
         }
+    }
+
+    fn query<T: Send + 'static>(&self, read: fn(&Engine) -> T) -> Option<T> {
+        let (result, receiver) = mpsc::channel();
+        let query = Query(Box::new(move |engine| {
+            let _receiver_dropped = result.send(read(engine));
+        }));
+        self.events.send(NodeEvent::Query(query)).ok()?;
+        receiver.recv_timeout(QUERY_TIMEOUT).ok()
     }
 }
 
@@ -75,6 +90,37 @@ impl Maintenance for DiskMaintenance {
     fn directory_sizes(&self) -> Result<DirectorySizes, StorageError> {
         let (data, log) = self.dir.sizes()?;
         Ok(DirectorySizes { data, log })
+    }
+
+    fn session_expiries(&self) -> Option<BTreeMap<i64, Vec<i64>>> {
+        let (started_ms, expiries) = self.query(|engine| {
+            let started_ms = jiff::Timestamp::now().as_millisecond() - engine.now_ms();
+            (
+                started_ms,
+                engine.sessions.tracker.expiries().collect::<Vec<_>>(),
+            )
+        })?;
+        let mut by_second = BTreeMap::<_, Vec<_>>::new();
+        for (session, at_ms) in expiries {
+            let second = started_ms.saturating_add(at_ms) / 1000;
+            by_second.entry(second * 1000).or_default().push(session.0);
+        }
+        Some(by_second)
+    }
+
+    fn learner_connections(&self) -> Option<Vec<LearnerConnection>> {
+        self.query(|engine| match &engine.mode {
+            Mode::Member(member) => member.peers.learners.connections(),
+            Mode::Standalone(_) => Vec::new(),
+        })
+    }
+
+    fn reset_learner_connections(&self) -> Option<()> {
+        self.query(|engine| {
+            if let Mode::Member(member) = &engine.mode {
+                member.peers.learners.reset_counters();
+            }
+        })
     }
 }
 

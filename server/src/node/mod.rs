@@ -85,6 +85,8 @@ pub(crate) enum NodeEvent {
     SnapshotDone(Result<Zxid, StorageError>),
     /// An administrator sent a snapshot that is to replace the tree.
     Restore(maintenance::RestoreRequest),
+    /// An admin command reads the engine's state.
+    Query(maintenance::Query),
     /// Hand over leadership if another member can lead.
     HandOver,
     /// Complete the writes in progress, then stop.

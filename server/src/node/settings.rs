@@ -76,6 +76,7 @@ pub(super) fn service_settings(config: &ServerConfig, me: ServerId) -> ServiceSe
     ServiceSettings {
         configuration: configuration_lines(config, me),
         initial_configuration: initial_configuration(config),
+        properties: config.properties.clone(),
         ..ServiceSettings::new(me, config.tick_time_ms, client, auth)
     }
 }
@@ -148,12 +149,6 @@ fn configuration_lines(config: &ServerConfig, me: ServerId) -> Vec<(String, Stri
         }
         let observer = config.role() == crate::config::Role::Observer;
         line("peerType", i32::from(observer).to_string());
-        line("membership: ", String::new());
-        for member in config.ensemble.to_string().lines() {
-            if let Some((key, value)) = member.split_once('=') {
-                line(key, value.to_owned());
-            }
-        }
     }
     lines
 }

@@ -185,6 +185,7 @@ pub(crate) struct ConnState {
     pub(crate) timeout_ms: i32,
     /// Whether the client knows of read-only servers: the connect response then has the flag.
     pub(crate) supports_read_only: bool,
+    pub(crate) is_on_secure_port: bool,
     pub(crate) auth: Arc<[Id]>,
     /// Memory that `auth` takes; 0 while it has only the client's address.
     pub(crate) identity_bytes: usize,
@@ -297,6 +298,7 @@ impl Connection {
                     session: SessionId(0),
                     timeout_ms: 0,
                     supports_read_only: false,
+                    is_on_secure_port: false,
                     auth: Arc::from([Id::new("ip", super::auth::host_address(peer.ip()))]),
                     identity_bytes: 0,
                     sasl: None,

@@ -1,8 +1,9 @@
-//! Access to a running member's disk for the admin commands.
+//! Access to a running member's disk and engine for the admin commands.
 
 use crate::ids::Zxid;
 use crate::storage::StorageError;
 use crate::tree::FrozenDatabase;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::time::SystemTime;
@@ -43,7 +44,24 @@ pub enum RestoreError {
     Failed,
 }
 
-/// Access to the disk. All calls block until the disk is done.
+/// A learner's connection, with Java's field names. Source: `LearnerHandler.java`
+/// getLearnerHandlerInfo.
+#[derive(Debug, serde::Serialize)]
+pub struct LearnerConnection {
+    pub(crate) sid: i64,
+    pub(crate) remote_socket_address: String,
+    /// Milliseconds since 1970.
+    pub(crate) established: i64,
+    pub(crate) queued_packets_size: usize,
+    pub(crate) packets_received: usize,
+    pub(crate) packets_sent: usize,
+    pub(crate) requests: usize,
+    /// Of the last transaction that was sent; -1 before the first.
+    pub(crate) last_zxid: i64,
+}
+
+/// Access to the disk and the engine. All calls block. Those that return an [`Option`] return `None`
+/// if the engine does not answer in time.
 pub trait Maintenance: Send + Sync {
     /// Writes a snapshot of this view of the tree.
     ///
@@ -68,4 +86,14 @@ pub trait Maintenance: Send + Sync {
     /// # Errors
     /// [`StorageError::Io`].
     fn directory_sizes(&self) -> Result<DirectorySizes, StorageError>;
+
+    /// The ids of global sessions by the time at which they expire without further activity, in
+    /// milliseconds since 1970. Empty on followers and observers.
+    fn session_expiries(&self) -> Option<BTreeMap<i64, Vec<i64>>>;
+
+    /// The connections of this member's learners.
+    fn learner_connections(&self) -> Option<Vec<LearnerConnection>>;
+
+    /// Resets the counters of those connections.
+    fn reset_learner_connections(&self) -> Option<()>;
 }

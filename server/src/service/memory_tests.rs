@@ -132,12 +132,12 @@ fn a_list_of_paths_is_omitted_if_it_is_far_longer_than_the_stored_paths() {
     let service = service();
     let long = format!("/{}", "x".repeat(LONG));
     let _few: Vec<_> = (0..10).map(|_| watcher(&service, &long)).collect();
-    let page = four_letter::execute(&service, "wchc");
+    let page = four_letter::execute(&service, "wchc", &[]);
     assert!(page.len() > 10 * LONG, "{page}");
     let _many: Vec<_> = (0..100).map(|_| watcher(&service, &long)).collect();
-    let page = four_letter::execute(&service, "wchc");
+    let page = four_letter::execute(&service, "wchc", &[]);
     assert!(page.len() < LONG, "{} bytes", page.len());
-    assert!(four_letter::execute(&service, "wchp").len() > LONG);
+    assert!(four_letter::execute(&service, "wchp", &[]).len() > LONG);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn of_slow_clients_the_one_that_holds_most_is_disconnected_first() {
 
 #[test]
 fn mntr_has_all_metrics_named_in_the_document_on_limits() {
-    let mntr = four_letter::execute(&service(), "mntr");
+    let mntr = four_letter::execute(&service(), "mntr", &[]);
     let page = include_str!("../../../docs/reference/limits.md");
     let rows = page.lines().filter(|line| line.starts_with('|'));
     // The last cell; the page's other tables have no metrics there.

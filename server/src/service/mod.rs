@@ -45,7 +45,9 @@ pub use connection::{CloseReason, Connection};
 pub(crate) use connection::{Phase, Queued, TryWrite};
 pub(crate) use incoming::{NextFrame, next_frame};
 pub(crate) use long_reads::Permit;
-pub use maintenance::{DirectorySizes, Maintenance, RestoreError, TakenSnapshot};
+pub use maintenance::{
+    DirectorySizes, LearnerConnection, Maintenance, RestoreError, TakenSnapshot,
+};
 pub use memory::ConnectionMemory;
 pub(crate) use registry::Registry;
 pub use serve::ServeOutcome;

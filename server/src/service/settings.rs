@@ -39,6 +39,8 @@ pub struct Settings {
     pub configuration: Vec<(String, String)>,
     /// zoo.cfg as it was at the start, without secrets.
     pub initial_configuration: String,
+    /// The keys of zoo.cfg and of the command line with their values, without secrets.
+    pub properties: Vec<(String, String)>,
 }
 
 impl Settings {
@@ -60,6 +62,7 @@ impl Settings {
             handshake_timeout_ms: 10_000,
             configuration: Vec::new(),
             initial_configuration: String::new(),
+            properties: Vec::new(),
             client,
             auth,
         }

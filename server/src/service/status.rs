@@ -140,10 +140,10 @@ pub struct NodeStatus {
     pub proposal_bytes: (i64, i64, i64),
     /// Bytes of the committed transactions that are kept in memory for learners.
     pub commit_log_bytes: usize,
-    /// Bytes of snapshots.
-    pub data_dir_bytes: u64,
-    /// Bytes of logs.
-    pub log_dir_bytes: u64,
+    /// When the AdminServer last began to send a snapshot.
+    pub last_backup: Option<Instant>,
+    /// The value of `gtmk` and `stmk`. It has no effect: it selects what Java logs.
+    pub trace_mask: i64,
 }
 
 impl Default for NodeStatus {
@@ -168,8 +168,9 @@ impl Default for NodeStatus {
             heartbeat: Instant::now(),
             proposal_bytes: (-1, -1, -1),
             commit_log_bytes: 0,
-            data_dir_bytes: 0,
-            log_dir_bytes: 0,
+            last_backup: None,
+            // Source: `ZooTrace.java` traceMask.
+            trace_mask: 306,
         }
     }
 }

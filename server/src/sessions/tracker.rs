@@ -103,6 +103,13 @@ impl SessionTracker {
         self.sessions.keys().copied()
     }
 
+    /// All sessions, each with the earliest time at which it can expire.
+    pub(crate) fn expiries(&self) -> impl Iterator<Item = (SessionId, i64)> {
+        self.sessions
+            .iter()
+            .map(|(session, known)| (*session, known.expires_ms))
+    }
+
     /// Whether the session is known.
     #[must_use]
     pub fn contains(&self, session: SessionId) -> bool {

@@ -145,6 +145,7 @@ impl Database {
         };
         self.last_processed = self.last_processed.max(header.zxid);
         let digest = self.check_digest(header.zxid, digest.as_ref());
+        self.log_digest(header.zxid);
         if let DigestCheck::Mismatch { .. } = digest {
             self.digest_mismatches += 1;
         }

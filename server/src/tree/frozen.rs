@@ -1,7 +1,7 @@
 //! Frozen views of a database.
 
 use super::acl_table::Lists;
-use super::node::OwnedList;
+use super::node::{OwnedList, Slot};
 use super::read::{NodeRef, NodeSlot, Nodes};
 use super::secret::Secret;
 use super::shared::SessionMap;
@@ -33,6 +33,10 @@ impl FrozenDatabase {
             lists: &self.lists,
             extended_types: self.extended_types,
         }
+    }
+
+    pub(crate) fn root(&self) -> NodeRef<'_> {
+        self.nodes().at(Slot::ROOT)
     }
 
     pub(crate) fn at(&self, place: NodeSlot) -> NodeRef<'_> {

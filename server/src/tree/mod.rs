@@ -56,6 +56,7 @@ pub use watches::{
 };
 
 use crate::ids::{WallMs, Zxid};
+use std::collections::VecDeque;
 
 /// The tree and the sessions after the transaction [`Database::last_processed`].
 #[derive(Debug)]
@@ -69,6 +70,7 @@ pub struct Database {
     /// zxid, the tree must have this digest, if the snapshot has one.
     fuzzy_until: Option<(Zxid, Option<i64>)>,
     digest_mismatches: u64,
+    digest_log: VecDeque<(Zxid, i64)>,
 }
 
 impl Default for Database {
@@ -98,6 +100,7 @@ impl Database {
             last_processed: Zxid::ZERO,
             fuzzy_until: None,
             digest_mismatches: 0,
+            digest_log: VecDeque::new(),
         }
     }
 
@@ -129,6 +132,23 @@ impl Database {
     #[must_use]
     pub fn digest(&self) -> i64 {
         self.tree.digest()
+    }
+
+    /// Recent digests, oldest first. All members record them at the same transactions.
+    pub(crate) fn digest_log(&self) -> impl Iterator<Item = (Zxid, i64)> {
+        self.digest_log.iter().copied()
+    }
+
+    /// Source: `DataTree.java` logZxidDigest.
+    fn log_digest(&mut self, zxid: Zxid) {
+        const INTERVAL: i64 = 128;
+        const ENTRIES_MAX: usize = 1024;
+        if zxid.0 % INTERVAL == 0 && self.fuzzy_until.is_none() {
+            if self.digest_log.len() == ENTRIES_MAX {
+                self.digest_log.pop_front();
+            }
+            self.digest_log.push_back((zxid, self.digest()));
+        }
     }
 
     /// Applied transactions whose digest differed from the tree's.

@@ -24,10 +24,9 @@ fn four_letter_words_are_answered_as_by_java() {
         );
         let srvr = ask("srvr");
         let lines: Vec<&str> = srvr.lines().collect();
-        assert_eq!(
-            lines[0],
-            "Zookeeper version: 3.9.5-0.1.0, built on 06/29/2018 04:05 GMT"
-        );
+        let format = "Zookeeper version: 3.9.5-0.1.0, built on %m/%d/%Y %H:%M GMT";
+        let built = jiff::civil::DateTime::strptime(format, lines[0]).unwrap();
+        assert!(built.year() >= 2020, "{built}");
         let labels: Vec<&str> = lines[1..]
             .iter()
             .map(|line| line.split(": ").next().unwrap())
@@ -130,7 +129,7 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         let (code, body) = http_get(address, "/commands/snapshot");
         assert_eq!(code, 401, "{body}");
         let (code, list) = http_get(address, "/commands");
-        assert_eq!((code, list.matches("<a href=").count()), (200, 28));
+        assert_eq!((code, list.matches("<a href=").count()), (200, 32));
 
         server.service.stop_serving();
         assert_eq!(http_get(address, "/ready").0, 503);

@@ -5,6 +5,7 @@
 
 mod backup;
 mod clients;
+mod commands;
 mod damaged_disks;
 mod full_disk;
 mod http;

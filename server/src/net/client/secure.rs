@@ -43,7 +43,10 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
     let handshake = Duration::from_millis(forget.service().settings.handshake_timeout_ms);
     let tls = match security {
         Security::Plain => None,
-        Security::Tls(tls) => Some(tls),
+        Security::Tls(tls) => {
+            forget.connection().state.lock().is_on_secure_port = true;
+            Some(tls)
+        }
         Security::Either(tls) => match timeout(handshake, begins_with_handshake(&stream)).await {
             Ok(Ok(true)) => Some(tls),
             Ok(Ok(false)) => None,

@@ -429,7 +429,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
     /// Serves the first packet: a four-letter word or a connect request.
     fn serve_first(&mut self, input: &[u8]) -> usize {
         if let Some(word) = four_letter::word(input) {
-            let answer = four_letter::execute(&self.service, word);
+            let answer = four_letter::execute(&self.service, word, &input[4..]);
             let mut state = self.connection.state.lock();
             state.out.raw(answer.as_bytes());
             state.info.received += 1;

@@ -11,7 +11,8 @@ use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink};
 use crate::ids::{ServerId, Zxid};
 use crate::net::BoundedTasks;
 use crate::net::tls::HandshakeError;
-use crate::quorum_proto::{FromLeader, FromLearner};
+use crate::quorum_proto::{FromLeader, FromLearner, PacketType};
+use crate::service::LearnerConnection;
 use crate::zab::{LearnerConn, LearnerMessage};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -69,6 +70,17 @@ struct Conn {
     writer: AbortHandle,
     /// Cancelled when the connection is closed; aborts a transfer.
     closing: CancellationToken,
+    established: jiff::Timestamp,
+    packets_sent: usize,
+    last_zxid_sent: i64,
+    received: Arc<Mutex<Received>>,
+}
+
+/// The counters of a connection's reader.
+#[derive(Clone, Copy, Default)]
+struct Received {
+    packets: usize,
+    requests: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,11 +203,15 @@ impl LearnerNet {
     /// Queues a message for a learner, for the next [`LearnerNet::flush`]. Does nothing if the learner
     /// has disconnected.
     pub fn queue(&self, conn: LearnerConn, message: ToLearner) {
-        let queued = match (self.shared.conns.lock().get(&conn), message) {
+        let queued = match (self.shared.conns.lock().get_mut(&conn), message) {
             (Some(conn), ToLearner::Message(message)) => {
                 let mut packet = message.encode();
                 if self.shared.settings.keyed_passwords {
                     packet.mark_keyed_passwords();
+                }
+                conn.packets_sent += 1;
+                if matches!(packet.kind, PacketType::PROPOSAL | PacketType::INFORM) {
+                    conn.last_zxid_sent = packet.zxid;
                 }
                 conn.queue.push(&packet)
             }
@@ -221,6 +237,30 @@ impl LearnerNet {
             .values()
             .map(|conn| (conn.member, conn.checks_keyed_passwords));
         support.collect()
+    }
+
+    pub(crate) fn connections(&self) -> Vec<LearnerConnection> {
+        let describe = |conn: &Conn| {
+            let received = *conn.received.lock();
+            LearnerConnection {
+                sid: conn.member.0,
+                remote_socket_address: format!("/{}", conn.address),
+                established: conn.established.as_millisecond(),
+                queued_packets_size: conn.queue.queued_bytes(),
+                packets_received: received.packets,
+                packets_sent: conn.packets_sent,
+                requests: received.requests,
+                last_zxid: conn.last_zxid_sent,
+            }
+        };
+        self.shared.conns.lock().values().map(describe).collect()
+    }
+
+    pub(crate) fn reset_counters(&self) {
+        for conn in self.shared.conns.lock().values_mut() {
+            (conn.packets_sent, conn.last_zxid_sent) = (0, -1);
+            *conn.received.lock() = Received::default();
+        }
     }
 
     /// Sends all queued messages.
@@ -341,7 +381,8 @@ impl LearnerNet {
             conn,
             messages: vec![message],
         });
-        let reader = tokio::spawn(self.clone().read(conn, read));
+        let received = Arc::default();
+        let reader = tokio::spawn(self.clone().read(conn, read, Arc::clone(&received)));
         let writer = self
             .clone()
             .write(conn, Arc::clone(&queue), closing.clone());
@@ -353,11 +394,15 @@ impl LearnerNet {
             reader: reader.abort_handle(),
             writer: tokio::spawn(writer).abort_handle(),
             closing,
+            established: jiff::Timestamp::now(),
+            packets_sent: 0,
+            last_zxid_sent: -1,
+            received,
         };
         conns.insert(conn, conn_ends);
     }
 
-    async fn read(self, conn: LearnerConn, read: PeerReadHalf) {
+    async fn read(self, conn: LearnerConn, read: PeerReadHalf, received: Arc<Mutex<Received>>) {
         let read = ProgressReader {
             inner: read,
             progress: self.progress_reporter(conn),
@@ -368,6 +413,14 @@ impl LearnerNet {
                 Ok(packets) => packets,
                 Err(error) => break error.to_string(),
             };
+            {
+                let requests = packets
+                    .iter()
+                    .filter(|packet| packet.kind == PacketType::REQUEST);
+                let mut received = received.lock();
+                received.packets += packets.len();
+                received.requests += requests.count();
+            }
             let messages: Result<_, _> = packets.into_iter().map(FromLearner::decode).collect();
             match messages {
                 Ok(messages) => (self.shared.sink)(PeerEvent::FromLearner { conn, messages }),

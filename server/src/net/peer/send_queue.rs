@@ -139,6 +139,10 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
         state.queued_bytes()
     }
 
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.state.lock().queued_bytes()
+    }
+
     /// Queues bytes as they are.
     pub(super) fn push_bytes(&self, bytes: &[u8]) {
         let mut state = self.state.lock();

@@ -1,0 +1,24 @@
+//! Sets `BUILD_TIME`, the date in the server's version, in seconds since 1970.
+//!
+//! It is the time of the last commit that changed `src`, so that a commit always builds the same
+//! program. Without git, it is `SOURCE_DATE_EPOCH`, or else the current time.
+
+use std::process::Command;
+use std::time::UNIX_EPOCH;
+
+fn main() {
+    // Not `.git`: a commit must not cause a recompilation.
+    println!("cargo::rerun-if-changed=src");
+    let seconds = commit_time().or_else(|| {
+        println!("cargo::rerun-if-env-changed=SOURCE_DATE_EPOCH");
+        std::env::var("SOURCE_DATE_EPOCH").ok()?.parse().ok()
+    });
+    let seconds = seconds.unwrap_or_else(|| UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
+    println!("cargo::rustc-env=BUILD_TIME={seconds}");
+}
+
+fn commit_time() -> Option<u64> {
+    let log = ["log", "-1", "--no-show-signature", "--format=%ct", "src"];
+    let output = Command::new("git").args(log).output().ok()?;
+    String::from_utf8(output.stdout).ok()?.trim().parse().ok()
+}

@@ -1,0 +1,173 @@
+//! `/commands/diagnostics` and `/commands/largest_nodes`, not in Java: facts for `doctor` that only
+//! a member can gather.
+
+use super::backup::{refuse, require_superuser};
+use super::commands::object;
+use super::http::{AdminState, error_body, page};
+use super::values;
+use crate::ensemble::Ensemble;
+use crate::tree::{FrozenDatabase, NodeRef};
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use axum::response::Response;
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the results of lookups are reused. Anybody may request them, and a lookup occupies a
+/// thread even after its timeout.
+const LOOKUP_REUSE: Duration = Duration::from_secs(5);
+const LARGEST_NODES: usize = 5;
+const PATH_CHARS_MAX: usize = 1024;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Diagnostics {
+    /// The member's clock when the request arrived and when it was answered, since 1970.
+    pub(crate) received_ms: i64,
+    pub(crate) answered_ms: i64,
+    /// The same for all processes and containers of one running kernel.
+    pub(crate) boot_id: Option<String>,
+    pub(crate) lookups: Vec<Lookup>,
+    /// The time since `snapshot` last began to send a backup, or else since the member's start.
+    pub(crate) without_backup_ms: u64,
+}
+
+/// The result of resolving a member's host name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Lookup {
+    pub(crate) host: String,
+    pub(crate) problem: Option<String>,
+}
+
+pub(super) type RecentLookups = Mutex<Option<(Instant, Vec<Lookup>)>>;
+
+pub(super) async fn diagnostics(admin: Arc<AdminState>) -> Response {
+    let received_ms = Timestamp::now().as_millisecond();
+    let last_backup = admin.service.status.read().last_backup;
+    // In its own task, so that the results are kept even if the client disconnects.
+    let lookups = tokio::spawn(resolve_members(admin)).await;
+    let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
+    let facts = Diagnostics {
+        received_ms,
+        answered_ms: Timestamp::now().as_millisecond(),
+        boot_id: boot_id.ok().map(|id| id.trim().to_owned()),
+        lookups: lookups.unwrap_or_default(),
+        without_backup_ms: last_backup
+            .map_or_else(values::uptime_ms, |at| at.elapsed().as_millis() as u64),
+    };
+    page(StatusCode::OK, "diagnostics", object(json!(facts)))
+}
+
+async fn resolve_members(admin: Arc<AdminState>) -> Vec<Lookup> {
+    let mut recent = admin.recent_lookups.lock().await;
+    if let Some((at, lookups)) = &*recent
+        && at.elapsed() < LOOKUP_REUSE
+    {
+        return lookups.clone();
+    }
+    let ensemble = Ensemble::parse(&admin.service.status.read().config_text).unwrap_or_default();
+    let hosts = ensemble
+        .members
+        .values()
+        .map(|member| member.address().host.clone());
+    let names: BTreeSet<_> = hosts
+        .filter(|host| host.parse::<IpAddr>().is_err())
+        .collect();
+    let tasks: JoinSet<_> = names.into_iter().map(resolve).collect();
+    let lookups = tasks.join_all().await;
+    *recent = Some((Instant::now(), lookups.clone()));
+    lookups
+}
+
+async fn resolve(host: String) -> Lookup {
+    let lookup = tokio::net::lookup_host((host.clone(), 0));
+    let problem = match tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await {
+        Ok(result) => result.err().map(|error| error.to_string()),
+        Err(_) => Some(format!("no answer within {} s", LOOKUP_TIMEOUT.as_secs())),
+    };
+    Lookup { host, problem }
+}
+
+/// The nodes with the longest replies, longest first.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct LargestNodes {
+    /// By the length of their data.
+    pub(crate) by_data: Vec<NodeSize>,
+    /// By the length of the list of their children's names.
+    pub(crate) by_children: Vec<NodeSize>,
+    /// `jute.maxbuffer`.
+    pub(crate) limit_bytes: usize,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct NodeSize {
+    pub(crate) path: String,
+    pub(crate) bytes: usize,
+    pub(crate) children: usize,
+}
+
+impl LargestNodes {
+    /// Visits every node.
+    pub(crate) fn of(tree: &FrozenDatabase, limit_bytes: usize) -> Self {
+        LargestNodes {
+            by_data: largest(tree, |node| node.data().map_or(0, <[u8]>::len)),
+            // Each name is preceded by its length.
+            by_children: largest(tree, |node| {
+                node.children().map(|child| 4 + child.name().len()).sum()
+            }),
+            limit_bytes,
+        }
+    }
+}
+
+fn largest(tree: &FrozenDatabase, size: fn(&NodeRef<'_>) -> usize) -> Vec<NodeSize> {
+    let mut largest: Vec<(usize, NodeRef<'_>)> = Vec::new();
+    for node in tree.root().subtree() {
+        let bytes = size(&node);
+        let rank = largest.partition_point(|(other, _)| *other >= bytes);
+        if bytes > 0 && rank < LARGEST_NODES {
+            largest.insert(rank, (bytes, node));
+            largest.truncate(LARGEST_NODES);
+        }
+    }
+    let sizes = largest.into_iter().map(|(bytes, node)| NodeSize {
+        path: node.path().chars().take(PATH_CHARS_MAX).collect(),
+        bytes,
+        children: node.num_children(),
+    });
+    sizes.collect()
+}
+
+/// Only for the superuser: the page ignores access lists.
+pub(super) async fn largest_nodes(
+    admin: &AdminState,
+    request: &Parts,
+    from: SocketAddr,
+) -> Response {
+    const NAME: &str = "largest_nodes";
+    if let Err(refusal) = require_superuser(admin, request, from.ip()) {
+        return refuse(NAME, from, refusal);
+    }
+    let permit = Arc::clone(&admin.listing_permits).acquire_owned().await;
+    let tree = admin.service.database.read().freeze();
+    let limit_bytes = admin.service.settings.client.jute_buffer_bytes_max;
+    let found = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        LargestNodes::of(&tree, limit_bytes)
+    });
+    match found.await {
+        Ok(nodes) => page(StatusCode::OK, NAME, object(json!(nodes))),
+        Err(error) => page(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            NAME,
+            error_body(&error.to_string()),
+        ),
+    }
+}

@@ -1,0 +1,137 @@
+//! Commands and four-letter words whose values come from the disk, the engine or other members.
+
+use crate::http::{self, SUPER_DIGEST, SUPERUSER};
+use crate::{configure, start};
+use harness::pki::Authority;
+use harness::{Client, Connect, PATIENCE, Server, connect_tcp, free_ports, wait_for, wait_until};
+use serde_json::{Value, json};
+
+/// Waits for a page without an error: the engine of a stalled machine may not answer in time.
+fn page(member: &Server, command: &str) -> Value {
+    let ask = || Some(http::get(member, &format!("/commands/{command}"))?.json());
+    wait_for(command, PATIENCE, || {
+        ask().filter(|page| page["error"].is_null())
+    })
+    .unwrap()
+}
+
+fn word(member: &Server, word: &str) -> String {
+    harness::four_letter_word(member.client, word, PATIENCE).unwrap()
+}
+
+#[test]
+fn commands_report_the_state_of_an_ensemble() {
+    let ensemble = start("SSs", "maxSessionTimeout=600000\nsyncLimit=120\n");
+    let leader = &ensemble.members[ensemble.leader().unwrap()];
+    let observer = &ensemble.members[2];
+    let request = Connect {
+        timeout_ms: 600_000,
+        ..Connect::default()
+    };
+    let mut client = Client::connect(observer.client, &request).unwrap();
+    for number in 0..130 {
+        assert_eq!(client.create(&format!("/{number}"), b"", 0).unwrap(), 0);
+    }
+
+    let digests = &page(observer, "hash")["digests"];
+    assert_eq!(digests, &page(leader, "hash")["digests"]);
+    let (zxid, digest) = (digests[0]["zxid"].as_i64().unwrap(), &digests[0]["digest"]);
+    assert_eq!(zxid & 0xffff_ffff, 128);
+    assert_eq!(word(leader, "hash"), format!("{zxid:x}: {digest}\n"));
+
+    let link = &page(leader, "observers")["observers"][0];
+    assert_eq!(link["sid"], 3);
+    for counter in ["requests", "packets_received", "packets_sent"] {
+        assert!(link[counter].as_u64() > Some(130), "{link}");
+    }
+    assert!(link["last_zxid"].as_i64() > Some(zxid), "{link}");
+    page(leader, "orst");
+    assert_eq!(page(leader, "observers")["observers"][0]["requests"], 0);
+
+    let expiries = &page(leader, "dump")["expiry_time_to_session_ids"];
+    let (at_ms, sessions) = expiries.as_object().unwrap().iter().next().unwrap();
+    assert_eq!(sessions, &json!([client.session.id]));
+    assert!(at_ms.parse::<i64>().ok() > link["established"].as_i64());
+    wait_until("the expiry in dump", PATIENCE, || {
+        word(leader, "dump").contains("Session Sets (1)/(1):\n1 expire at ")
+    })
+    .unwrap();
+
+    let size = page(leader, "dirs")["logdir_size"].as_u64().unwrap();
+    assert!(size > 0);
+    assert!(word(leader, "dirs").ends_with(&format!("\nlogdir_size: {size}\n")));
+    let conf = word(leader, "conf");
+    assert!(conf.contains(&format!("\ndataLogSize={size}\n")), "{conf}");
+    assert_eq!(conf.matches("\nserver.1=").count(), 1, "{conf}");
+
+    let ports = &page(leader, "zabstate")["election_address"]["all_ports"];
+    assert_eq!(ports, &json!([leader.election_port]));
+    assert_eq!(page(observer, "leader")["leader_ip"], "127.0.0.1");
+}
+
+#[test]
+fn commands_report_the_environment_and_settings_without_secrets() {
+    let ensemble = start("S", &format!("{SUPER_DIGEST}snapCount=777\npasword=hush\n"));
+    let server = &ensemble.members[0];
+    assert_eq!(word(server, "envi").matches('=').count(), 18);
+    let environment = page(server, "environment");
+    assert_eq!(environment["java.version"], "<NA>");
+    let used = environment["os.memory.total"].as_str().unwrap();
+    assert!(used.trim_end_matches("MB").parse::<u64>().unwrap() > 0);
+
+    let properties = page(server, "system_properties");
+    assert_eq!(properties["zookeeper.snapCount"], "777");
+    let text = properties.to_string();
+    assert!(!text.contains("super:") && !text.contains("hush"), "{text}");
+
+    assert_eq!(word(server, "gtmk"), "306");
+    assert_eq!(word(server, "stmk\0\0\0\0\0\0\0\x07"), "7");
+    assert_eq!(page(server, "gtmk")["tracemask"], 7);
+}
+
+#[test]
+fn connections_of_the_secure_port_have_their_own_list() {
+    let port = free_ports(1)[0];
+    let config = format!(
+        "secureClientPort={port}\nsecureClientPortAddress=127.0.0.1\n\
+         ssl.keyStore.location=DIR/key.pem\nssl.trustStore.location=DIR/trust.pem\n"
+    );
+    let mut ensemble = configure("S", &config);
+    Authority::new("test")
+        .write_stores(&ensemble.members[0].dir)
+        .unwrap();
+    ensemble.start_all().unwrap();
+    let stream = connect_tcp(([127, 0, 0, 1], port).into()).unwrap();
+    let address = stream.local_addr().unwrap().to_string();
+    wait_until("the secure connection", PATIENCE, || {
+        let page = page(&ensemble.members[0], "connections");
+        page["secure_connections"][0]["remote_socket_address"] == address
+            && page["connections"] == json!([])
+    })
+    .unwrap();
+}
+
+#[test]
+fn only_the_superuser_changes_the_log_level() {
+    let mut ensemble = configure("S", SUPER_DIGEST);
+    ensemble.members[0].options = vec!["--log-level=error".into()];
+    ensemble.start_all().unwrap();
+    let server = &ensemble.members[0];
+    let change = |method, level, header| {
+        let path = format!("/commands/log_level?level={level}");
+        http::request(server, method, &path, header, b"")
+            .unwrap()
+            .status
+    };
+    assert_eq!(change("POST", "warn", ""), 401);
+    assert_eq!(change("GET", "warn", SUPERUSER), 405);
+    assert_eq!(change("POST", "wran", SUPERUSER), 400);
+    assert_eq!(change("POST", "", SUPERUSER), 400);
+    assert_eq!(page(server, "log_level")["level"], "error");
+    assert!(!server.log().contains("was refused"));
+
+    assert_eq!(change("POST", "warn", SUPERUSER), 200);
+    assert_eq!(change("POST", "off", "Authorization: digest a:b\r\n"), 403);
+    assert_eq!(page(server, "log_level")["level"], "warn");
+    assert!(server.log().contains("was refused"));
+}
