@@ -8,6 +8,7 @@ mod disk;
 mod init;
 mod leave;
 mod logging;
+mod manuals;
 mod memory;
 mod purge;
 mod ready;
@@ -25,7 +26,7 @@ use crate::net::tls::{PeerTls, TlsError};
 use clap::{Parser, Subcommand};
 use std::fmt::Display;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -35,6 +36,8 @@ pub(crate) const FAILED: u8 = 1;
 pub(crate) const USAGE: u8 = 2;
 /// The name under which kubectl finds the program for `kubectl zk`.
 const PLUGIN: &str = "kubectl-zk";
+/// The name under which kubectl finds the program that completes `kubectl zk`.
+const PLUGIN_COMPLETION: &str = "kubectl_complete-zk";
 
 /// A ZooKeeper server with the protocols and disk formats of Apache ZooKeeper 3.9.
 #[derive(Parser)]
@@ -56,13 +59,27 @@ struct Plugin {
 #[derive(Subcommand)]
 enum Tool {
     /// Read and change nodes, with the commands of zkCli.sh and more.
-    Shell(shell::Shell),
+    ///
+    /// Without a command, reads commands from the terminal or from standard input.
+    Shell(Box<shell::Shell>),
+    /// Print a script that completes this program's commands and options.
+    Completions {
+        /// The shell that will load the script.
+        shell: clap_complete::Shell,
+    },
+    /// Write a man page for each command.
+    Man {
+        /// The directory for the pages, such as ~/.local/share/man/man1.
+        dir: PathBuf,
+    },
 }
 
 impl Tool {
     fn execute(self) -> ExitCode {
         match self {
             Tool::Shell(shell) => shell.execute(),
+            Tool::Completions { shell } => manuals::print_completions(shell),
+            Tool::Man { dir } => manuals::write_man_pages(&dir),
         }
     }
 }
@@ -102,10 +119,14 @@ enum Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    if is_plugin() {
-        return Plugin::parse().tool.execute();
+    if is_called(PLUGIN_COMPLETION) {
+        return manuals::complete_for_kubectl();
     }
-    let Cli { command } = Cli::parse();
+    let arguments = shell::with_long_options(std::env::args_os());
+    if is_plugin() {
+        return Plugin::parse_from(arguments).tool.execute();
+    }
+    let Cli { command } = Cli::parse_from(arguments);
     match command {
         Command::Run(run) => run.execute(),
         Command::Container(container) => container.execute(),
@@ -130,7 +151,7 @@ fn is_called(name: &str) -> bool {
 }
 
 fn is_plugin() -> bool {
-    is_called(PLUGIN)
+    is_called(PLUGIN) || is_called(PLUGIN_COMPLETION)
 }
 
 /// Prints the error as one line on standard error, and returns the exit code.

@@ -54,6 +54,20 @@ impl Perms {
     pub const ADMIN: Perms = Perms(16);
     /// All of them.
     pub const ALL: Perms = Perms(31);
+    /// Each permission's letter, in the order in which Java prints them.
+    pub(crate) const LETTERS: [(Perms, char); 5] = [
+        (Perms::CREATE, 'c'),
+        (Perms::DELETE, 'd'),
+        (Perms::READ, 'r'),
+        (Perms::WRITE, 'w'),
+        (Perms::ADMIN, 'a'),
+    ];
+
+    /// `cdrwa`, or a part of it.
+    pub(crate) fn letters(self) -> String {
+        let granted = Self::LETTERS.iter().filter(|(one, _)| self.allows(*one));
+        granted.map(|(_, letter)| letter).collect()
+    }
 
     /// Whether any of `wanted` is granted.
     #[must_use]

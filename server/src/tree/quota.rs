@@ -108,6 +108,11 @@ impl StatsTrack {
         self.values.get(key).copied().unwrap_or(-1)
     }
 
+    /// Sets a count or a limit.
+    pub(crate) fn set(&mut self, key: &str, value: i64) {
+        self.values.insert(key.to_owned(), value);
+    }
+
     /// Nodes, or the soft limit on them; -1 is none.
     #[must_use]
     pub fn count(&self) -> i64 {

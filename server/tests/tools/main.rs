@@ -2,12 +2,18 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod kubectl;
+mod manuals;
+mod shell;
 mod terminal;
 
 use harness::{Ensemble, Programs};
 use std::process::Command;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
+/// Gives the superuser the password `change-me`.
+const SUPERUSER_CONFIG: &str =
+    "DigestAuthenticationProvider.superDigest=super:/tmVfvUjXTYJ7Z79OH5DIYjC1k8=";
 
 /// Starts servers whose sessions survive a machine that stalls.
 fn start(layout: &str, config: &str) -> Ensemble {

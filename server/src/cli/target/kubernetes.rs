@@ -24,7 +24,7 @@ const CLUSTERS: &str = "zookeeperclusters.zookeeper.ensemble.dev";
 
 #[derive(Args)]
 pub(super) struct ClusterOptions {
-    /// The ZooKeeperCluster. Default: the only one in the namespace.
+    /// The ZooKeeperCluster, as NAME or zk/NAME. Default: the only one in the namespace.
     cluster: Option<String>,
     /// The cluster's namespace. Default: that of the context.
     #[arg(short, long)]
@@ -56,7 +56,11 @@ impl ClusterOptions {
         };
         kubectl.set("context", context.as_deref().map(str::trim));
         let resource = match &self.cluster {
-            Some(name) => kubectl.get(&[CLUSTERS, name]).await?,
+            Some(name) => {
+                kubectl
+                    .get(&[CLUSTERS, name.trim_start_matches("zk/")])
+                    .await?
+            }
             None => only_cluster(&kubectl.get(&[CLUSTERS]).await?)?,
         };
         if self.namespace.is_none() {

@@ -1,5 +1,5 @@
-//! A client session. Concurrent requests are pipelined. A task keeps the session alive, and moves it
-//! to another server if the connection is lost.
+//! A client session. Concurrent requests are pipelined, in the order of their first poll. A task keeps
+//! the session alive, and moves it to another server if the connection is lost.
 
 mod task;
 mod watches;
@@ -9,6 +9,7 @@ pub(in crate::cli) use watches::WatchKind;
 use super::{Route, Target, TargetError};
 use crate::cli::text::printable;
 use crate::jute::{JuteError, Reader, Record, Writer};
+use crate::proto::create::CreateMode;
 use crate::proto::{Acl, ErrorCode, OpCode, Stat};
 use std::time::Duration;
 use tokio::sync::{broadcast, mpsc, oneshot};
@@ -43,7 +44,7 @@ fn explain(code: ErrorCode) -> &'static str {
         ErrorCode::NODE_EXISTS => "the node already exists",
         ErrorCode::NOT_EMPTY => "the node has children; deleteall deletes them, too",
         ErrorCode::NO_AUTH => "permission denied; log in with --user",
-        ErrorCode::BAD_VERSION => "the current version is another one",
+        ErrorCode::BAD_VERSION => "the version does not match",
         ErrorCode::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral node can't have children",
         ErrorCode::INVALID_ACL => "the access control list is invalid",
         ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH => "the server requires a login; use --user",
@@ -152,12 +153,24 @@ impl Session {
         self.request(op, path, body.into_vec(), read).await
     }
 
+    /// Sends a read that can set a watch.
+    pub(in crate::cli) async fn read<T>(
+        &self,
+        op: OpCode,
+        path: &str,
+        watch: bool,
+        read: impl FnOnce(&mut Reader<'_>) -> Result<T, JuteError>,
+    ) -> Result<T, RequestError> {
+        self.request_on(op, path, |body| body.boolean(watch), read)
+            .await
+    }
+
     /// The names of the children, sorted.
     pub(in crate::cli) async fn children(
         &self,
         path: &str,
     ) -> Result<(Vec<String>, Stat), RequestError> {
-        self.request_on(OpCode::GET_CHILDREN2, path, no_watch, read_children)
+        self.read(OpCode::GET_CHILDREN2, path, false, read_children)
             .await
     }
 
@@ -165,13 +178,11 @@ impl Session {
         &self,
         path: &str,
     ) -> Result<(Option<Vec<u8>>, Stat), RequestError> {
-        self.request_on(OpCode::GET_DATA, path, no_watch, read_data)
-            .await
+        self.read(OpCode::GET_DATA, path, false, read_data).await
     }
 
     pub(in crate::cli) async fn stat(&self, path: &str) -> Result<Stat, RequestError> {
-        self.request_on(OpCode::EXISTS, path, no_watch, Stat::read)
-            .await
+        self.read(OpCode::EXISTS, path, false, Stat::read).await
     }
 
     pub(in crate::cli) async fn acl(&self, path: &str) -> Result<(Vec<Acl>, Stat), RequestError> {
@@ -179,15 +190,90 @@ impl Session {
         self.request_on(OpCode::GET_ACL, path, |_| (), read).await
     }
 
+    /// Creates a persistent node.
+    pub(in crate::cli) async fn create(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+    ) -> Result<(), RequestError> {
+        let created = self.create_as(CreateMode::Persistent, None, path, data, acl);
+        created.await.map(drop)
+    }
+
+    /// Returns the path of the new node.
+    pub(in crate::cli) async fn create_as(
+        &self,
+        mode: CreateMode,
+        ttl_ms: Option<i64>,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+    ) -> Result<String, RequestError> {
+        let mut body = Writer::new();
+        if mode.is_sequential() {
+            // The prefix `/` names a child of the root.
+            body.string(&format!("{}{path}", self.root));
+        } else {
+            body.string(&self.absolute(path));
+        }
+        body.buffer_or_null(data);
+        body.vector(acl);
+        body.int(mode as i32);
+        let op = match ttl_ms {
+            Some(ttl_ms) => {
+                body.long(ttl_ms);
+                OpCode::CREATE_TTL
+            }
+            None if mode == CreateMode::Container => OpCode::CREATE_CONTAINER,
+            None => OpCode::CREATE,
+        };
+        let created = self.request(op, path, body.into_vec(), |reply| reply.string());
+        Ok(self.relative(&created.await?))
+    }
+
+    pub(in crate::cli) async fn set_data(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        version: i32,
+    ) -> Result<Stat, RequestError> {
+        let write = |body: &mut Writer| {
+            body.buffer_or_null(data);
+            body.int(version);
+        };
+        self.request_on(OpCode::SET_DATA, path, write, Stat::read)
+            .await
+    }
+
+    pub(in crate::cli) async fn set_acl(
+        &self,
+        path: &str,
+        acl: &[Acl],
+        version: i32,
+    ) -> Result<Stat, RequestError> {
+        let write = |body: &mut Writer| {
+            body.vector(acl);
+            body.int(version);
+        };
+        self.request_on(OpCode::SET_ACL, path, write, Stat::read)
+            .await
+    }
+
+    pub(in crate::cli) async fn delete(
+        &self,
+        path: &str,
+        version: i32,
+    ) -> Result<(), RequestError> {
+        self.request_on(OpCode::DELETE, path, |body| body.int(version), |_| Ok(()))
+            .await
+    }
+
     /// Ends the session. If no server is reachable, the session expires instead.
     pub(in crate::cli) async fn close(&self) {
         let closed = self.request(OpCode::CLOSE_SESSION, "", Vec::new(), |_| Ok(()));
         drop(closed.await);
     }
-}
-
-fn no_watch(body: &mut Writer) {
-    body.boolean(false);
 }
 
 pub(in crate::cli) fn read_children(

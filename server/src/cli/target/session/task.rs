@@ -295,7 +295,7 @@ async fn write_frame(output: &mut (impl AsyncWrite + Unpin), content: &[u8]) -> 
 async fn read_frame(input: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     let length = input.read_u32().await? as usize;
     if length > RESPONSE_BYTES_MAX {
-        let text = "the reply is not ZooKeeper's; check the port, and whether it needs --tls";
+        let text = "the reply is not ZooKeeper's; the port may be wrong, or expect TLS";
         return Err(io::Error::other(text));
     }
     let mut frame = vec![0; length];

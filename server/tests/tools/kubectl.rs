@@ -1,0 +1,115 @@
+//! `kubectl zk` with real servers and a script in place of kubectl. The commands in
+//! `docs/operate/tools.md` test it on Kubernetes.
+
+use crate::shell::{assert_fails, enter};
+use crate::terminal::Terminal;
+use crate::{PROGRAM, SUPERUSER_CONFIG, run, start};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use harness::{Ensemble, PATIENCE, scratch, wait_until};
+use serde_json::json;
+use std::fs;
+use std::os::unix::{fs::symlink, process::CommandExt};
+use std::process::Command;
+use tempfile::TempDir;
+
+/// The cluster `shop/demo`. Its pod `demo-0` is not running, and `demo-1` is a real server.
+struct Cluster {
+    dir: TempDir,
+    ensemble: Ensemble,
+}
+
+impl Cluster {
+    fn start() -> Self {
+        let dir = scratch().unwrap();
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/kubectl.sh");
+        symlink(script, dir.path().join("kubectl")).unwrap();
+        let users = dir.path().join("users");
+        fs::write(&users, "alice=hers").unwrap();
+        let config = format!("{SUPERUSER_CONFIG}\nsasl.usersFile={}", users.display());
+        let cluster = Cluster {
+            dir,
+            ensemble: start("S", &config),
+        };
+        let resource = json!({
+            "metadata": {"name": "demo", "namespace": "shop"},
+            "spec": {"auth": {"users": [{"name": "alice", "secretName": "alices"}]}},
+            "status": {"members": [{"pod": "demo-0"}, {"pod": "demo-1"}]},
+        });
+        cluster.write("clusters", json!({"items": [resource]}));
+        cluster.write("cluster", resource);
+        for (secret, password) in [("demo-superuser", "change-me"), ("alices", "hers\n")] {
+            let password = BASE64_STANDARD.encode(password);
+            cluster.write(secret, json!({"data": {"password": password}}));
+        }
+        cluster.write("demo-1:2181", cluster.ensemble.members[0].client.port());
+        cluster.write("demo-1:8080", cluster.ensemble.members[0].admin_port);
+        cluster
+    }
+
+    fn write(&self, file: &str, content: impl ToString) {
+        fs::write(self.dir.path().join(file), content.to_string()).unwrap();
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.dir.path().join(file)).unwrap()
+    }
+
+    fn zk(&self, tool: &str, arguments: &str) -> Command {
+        let (mut command, dir) = (Command::new(PROGRAM), self.dir.path());
+        command
+            .arg0("/bin/kubectl-zk")
+            .args([tool, "--timeout=60"])
+            .args(arguments.split_whitespace())
+            .current_dir(dir)
+            .env("XDG_STATE_HOME", dir)
+            .env("PATH", format!("{}:/usr/bin:/bin", dir.display()));
+        command
+    }
+
+    fn wait_for_forwarders(&self, count: usize) {
+        // A zombie has no working directory.
+        let runs = |pid: &&str| {
+            fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|dir| dir == self.dir.path())
+        };
+        let holds = || self.read("forwarders").lines().filter(runs).count() == count;
+        wait_until(&format!("{count} forwarders"), PATIENCE, holds).unwrap();
+    }
+}
+
+#[test]
+fn the_plugin_finds_the_cluster_a_running_pod_and_the_password() {
+    let cluster = Cluster::start();
+    let shell = |arguments| run(&mut cluster.zk("shell", arguments));
+    let (_, output, errors) = shell("demo -n shop --context=c --kubeconfig=k whoami");
+    assert!(output.lines().any(|id| id == "super:"), "{output}{errors}");
+    for call in cluster.read("calls").lines() {
+        assert!(call.ends_with("--kubeconfig=k --namespace=shop --context=c"));
+    }
+    assert!(shell("--user=alice whoami").1.contains("sasl:alice"));
+    assert!(
+        cluster
+            .read("calls")
+            .ends_with("--context=current --namespace=shop\n")
+    );
+    assert_eq!(shell("--anonymous whoami").1, "ip:127.0.0.1\n");
+    assert_fails(shell("--user=bob whoami"), "demo has no user bob");
+    assert_fails(shell("dmeo whoami"), "dmeo not found");
+
+    fs::remove_file(cluster.dir.path().join("demo-superuser")).unwrap();
+    let (code, _, errors) = shell("whoami");
+    assert!(code == 0 && errors.contains("without a login"), "{errors}");
+    let items = ["a", "b"].map(|name| json!({"metadata": {"name": name}}));
+    cluster.write("clusters", json!({"items": items}));
+    assert_fails(shell("whoami"), "ZooKeeperClusters: a, b");
+    cluster.wait_for_forwarders(0);
+}
+
+#[test]
+fn a_killed_plugin_leaves_no_forwarder() {
+    let cluster = Cluster::start();
+    let mut terminal = Terminal::start(cluster.zk("shell", ""), 100, 24);
+    assert!(enter(&mut terminal, "ls /").contains("shop/demo> ls /\n[zookeeper]"));
+    cluster.wait_for_forwarders(1);
+    drop(terminal);
+    cluster.wait_for_forwarders(0);
+}

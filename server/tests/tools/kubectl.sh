@@ -1,0 +1,17 @@
+#!/bin/sh
+# Stands in for kubectl. Objects and ports are files in the working directory.
+echo "$*" >> calls
+case "$1 $2 $3" in
+config*) echo current ;;
+"get zookeeperclusters.zookeeper.ensemble.dev --output=json") cat clusters ;;
+"get zookeeperclusters.zookeeper.ensemble.dev demo") cat cluster ;;
+"get pods"*) echo '{"items": []}' ;;
+"get secret/"*) cat "${2#secret/}" ;;
+port-forward*)
+    port=$(cat "${2#pod/}$3") || { echo "error: pod is not running" >&2; exit 1; }
+    echo $$ >> forwarders
+    echo "Forwarding from 127.0.0.1:$port -> ${3#:}"
+    exec sleep 600
+    ;;
+*) echo "Error from server (NotFound): $3 not found" >&2; exit 1 ;;
+esac
