@@ -9,6 +9,9 @@ dir=$(mktemp -d)
 trap 'cd / && umount --recursive --lazy "$dir/root" && rm -rf "$dir"' EXIT
 mkdir "$dir/changes" "$dir/work" "$dir/root"
 mount -t overlay overlay -o "lowerdir=/,upperdir=$dir/changes,workdir=$dir/work" "$dir/root"
+for file in bin/kubectl-zk man1/kubectl-zk-shell.1.gz man1/zookeeper-server-run.1.gz completions/zookeeper-server; do
+    dpkg-deb --contents "$1" | grep --fixed-strings "$file"
+done
 cp "$1" "$dir/root"
 shift
 cd "$dir/root"

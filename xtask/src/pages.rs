@@ -8,13 +8,15 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
-use local_cluster::project::Project;
+use local_cluster::project::{Project, create_empty_dir};
 use local_cluster::{Cluster, command};
 
 /// Pages about Kubernetes. The last one grows the volumes, which can't be undone.
 const KUBERNETES: &[&str] = &[
     "start/kubernetes.md",
     "use/clients.md",
+    // Installs `kubectl zk`, which later pages may use.
+    "operate/tools.md",
     "operate/status.md",
     "operate/recover.md",
     "operate/operator.md",
@@ -43,6 +45,9 @@ pub(crate) fn run_on_kubernetes(project: &Project, cluster: &Cluster, log: &Path
     let kubectl = cluster.tool("kubectl");
     let tools = kubectl.parent().context("kubectl is in no directory")?;
     let path = std::env::var("PATH").unwrap_or_default();
+    let plugins = project.target.join("kubectl-plugins");
+    create_empty_dir(&plugins)?;
+    let path = format!("{}:{path}", plugins.display());
     for page in KUBERNETES {
         let create_demo = std::iter::once(CREATE_DEMO.to_owned());
         for block in create_demo.chain(commands(project, &[page])?) {
@@ -51,6 +56,7 @@ pub(crate) fn run_on_kubernetes(project: &Project, cluster: &Cluster, log: &Path
                 .args(["-euo", "pipefail", "-c", &block])
                 .current_dir(&project.root)
                 .env("CARGO_TARGET_DIR", &project.target)
+                .env("XDG_BIN_HOME", &plugins)
                 .env("KUBECONFIG", cluster.kubeconfig())
                 .env("PATH", format!("{}:{path}", tools.display()));
             command::run_logged(&mut shell, log)

@@ -6,7 +6,7 @@ use crate::jute::{Reader, Record as _};
 use crate::proto::multi::MultiHeader;
 use crate::proto::record::skip_multi_op;
 use crate::proto::watches::read_path;
-use crate::proto::{Acl, ErrorCode, Id, OpCode, Perms};
+use crate::proto::{Acl, ErrorCode, Id, OpCode};
 use crate::tree::CONFIG_NODE;
 use crate::txn::{Request, Txn};
 use std::net::IpAddr;
@@ -288,16 +288,7 @@ pub(super) fn identity_text(id: &Id) -> String {
 
 /// An entry of an access list, such as `sasl:alice:cdrwa`. Source: `ZKUtil.java` aclToString.
 fn entry_text(acl: &Acl) -> String {
-    let letters = [
-        (Perms::CREATE, 'c'),
-        (Perms::DELETE, 'd'),
-        (Perms::READ, 'r'),
-        (Perms::WRITE, 'w'),
-        (Perms::ADMIN, 'a'),
-    ];
-    let granted = letters.iter().filter(|(perm, _)| acl.perms.allows(*perm));
-    let granted: String = granted.map(|(_, letter)| letter).collect();
-    format!("{}:{granted}", identity_text(&acl.id))
+    format!("{}:{}", identity_text(&acl.id), acl.perms.letters())
 }
 
 #[cfg(test)]
@@ -305,6 +296,7 @@ mod tests {
     use super::*;
     use crate::ids::Xid;
     use crate::jute::Writer;
+    use crate::proto::Perms;
     use std::net::Ipv4Addr;
 
     fn request(op: OpCode, body: Writer) -> Request {

@@ -18,8 +18,11 @@ fn definition() -> Command {
 pub(super) fn print_completions(shell: clap_complete::Shell) -> ExitCode {
     let (mut command, mut script) = (definition(), Vec::new());
     let name = command.get_name().to_owned();
-    clap_complete::generate(shell, &mut command, name, &mut script);
-    run_listing(|out| Ok(out.write_all(&script).map(|()| true)?))
+    clap_complete::generate(shell, &mut command, &name, &mut script);
+    // clap_complete 4.6 spells a program's hyphen in two ways, so bash would complete no option.
+    let (wrong, right) = (name.replace('-', "__subcmd__"), name.replace('-', "__"));
+    let script = String::from_utf8_lossy(&script).replace(&wrong, &right);
+    run_listing(|out| Ok(write!(out, "{script}").map(|()| true)?))
 }
 
 pub(super) fn write_man_pages(dir: &Path) -> ExitCode {

@@ -9,9 +9,11 @@ config*) echo current ;;
 "get secret/"*) cat "${2#secret/}" ;;
 port-forward*)
     port=$(cat "${2#pod/}$3") || { echo "error: pod is not running" >&2; exit 1; }
-    echo $$ >> forwarders
+    # As behind a wrapper, the forwarder is not the process that the plugin started.
+    sleep 600 &
+    echo $! >> forwarders
     echo "Forwarding from 127.0.0.1:$port -> ${3#:}"
-    exec sleep 600
+    wait
     ;;
 *) echo "Error from server (NotFound): $3 not found" >&2; exit 1 ;;
 esac

@@ -1,6 +1,7 @@
 //! The server's Debian package.
 
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -93,6 +94,10 @@ pub(super) fn build(project: &Project, platform: Platform, to: &Path) -> Result<
         fs::write(&path, content)?;
         fs::set_permissions(&path, PermissionsExt::from_mode(mode))?;
     }
+    for name in ["kubectl-zk", "kubectl_complete-zk"] {
+        fs::os::unix::fs::symlink("zookeeper-server", root.join("usr/bin").join(name))?;
+    }
+    write_manuals(project, &root.join("usr/share"))?;
     let package = to.join(file_name(platform));
     command::run(
         Command::new("dpkg-deb")
@@ -101,4 +106,24 @@ pub(super) fn build(project: &Project, platform: Platform, to: &Path) -> Result<
             .env("SOURCE_DATE_EPOCH", SOURCE_DATE_EPOCH),
     )?;
     Ok(package)
+}
+
+/// Writes completions and man pages. The program for amd64 generates them, because it runs on this machine.
+fn write_manuals(project: &Project, share: &Path) -> Result<()> {
+    let program = Platform::Amd64.programs(project).join("zookeeper-server");
+    for (shell, dir, file) in [
+        ("bash", "bash-completion/completions", "zookeeper-server"),
+        ("zsh", "zsh/vendor-completions", "_zookeeper-server"),
+        ("fish", "fish/vendor_completions.d", "zookeeper-server.fish"),
+    ] {
+        let script = command::output(Command::new(&program).args(["completions", shell]))?;
+        fs::create_dir_all(share.join(dir))?;
+        fs::write(share.join(dir).join(file), script)?;
+    }
+    let pages = share.join("man/man1");
+    for name in ["zookeeper-server", "kubectl-zk"] {
+        command::run(Command::new(&program).arg0(name).arg("man").arg(&pages))?;
+    }
+    let options = ["--best", "--no-name", "--recursive"];
+    command::run(Command::new("gzip").args(options).arg(&pages))
 }

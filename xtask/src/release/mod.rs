@@ -66,6 +66,10 @@ pub(crate) fn release(
     let dir = files_dir(project);
     create_empty_dir(&dir)?;
 
+    if options.platforms.first() != Some(&Platform::Amd64) {
+        // Its server generates the man pages of all packages.
+        image::build_pair(project, progress, Platform::Amd64)?;
+    }
     let (mut servers, mut operators) = (Vec::new(), Vec::new());
     for platform in &options.platforms {
         let Pair { server, operator } = image::build_pair(project, progress, *platform)?;

@@ -20,6 +20,7 @@ use clap::{Args, Parser};
 use commands::Executor;
 use editor::{Completion, Editor, add_to_history, new_editor};
 use events::Events;
+use futures::FutureExt;
 use print::{Printer, Report};
 use rustyline::error::ReadlineError;
 use serde_json::json;
@@ -306,7 +307,8 @@ impl Interpreter {
     fn close(&mut self) {
         self.events = None;
         if let Some(session) = self.session.take() {
-            self.runtime.block_on(session.close());
+            // If this is interrupted, the session expires instead.
+            drop(self.wait(session.close().map(Ok)));
         }
     }
 }

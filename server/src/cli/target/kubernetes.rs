@@ -8,7 +8,6 @@ use crate::ensemble::HostPort;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Args;
 use parking_lot::Mutex;
-use rustix::process::{Signal, getpid, getppid, set_parent_process_death_signal};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::io;
@@ -202,6 +201,22 @@ impl Kubernetes {
 struct Forwarder {
     process: Child,
     address: SocketAddr,
+    _watchdog: Child,
+}
+
+/// Starts a process group that is killed when the watchdog's input closes: on drop, or when this
+/// program ends in any way. A parent-death signal would miss a kubectl behind a wrapper, such as
+/// snap's. The group also keeps the terminal's Ctrl-C away from kubectl.
+fn start_watchdog() -> io::Result<(Child, i32)> {
+    let watchdog = Command::new("/bin/sh")
+        .args(["-c", "trap '' HUP TTIN TTOU; read -r _; kill -s KILL 0"])
+        .process_group(0)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
+    let group = watchdog.id().ok_or(io::ErrorKind::NotFound)?;
+    Ok((watchdog, group.cast_signed()))
 }
 
 #[derive(Default)]
@@ -227,15 +242,6 @@ impl Kubectl {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let parent = getpid();
-        // The kernel kills kubectl when the thread that started it ends, also by SIGKILL.
-        let end_with_parent = move || {
-            set_parent_process_death_signal(Some(Signal::KILL))?;
-            let has_parent = getppid() == Some(parent);
-            has_parent.then_some(()).ok_or(io::ErrorKind::Other.into())
-        };
-        // SAFETY: The closure makes two system calls. It allocates nothing and takes no lock.
-        unsafe { command.pre_exec(end_with_parent) };
         command
     }
 
@@ -263,8 +269,8 @@ impl Kubectl {
     async fn forward(&self, to: &HostPort) -> io::Result<Forwarder> {
         let (pod, port) = (format!("pod/{}", to.host), format!(":{}", to.port));
         let mut command = self.command(&["port-forward", &pod, &port, "--address=127.0.0.1"]);
-        // In a group of its own, kubectl survives a Ctrl-C that only interrupts a shell's command.
-        let mut process = command.process_group(0).spawn()?;
+        let (watchdog, group) = start_watchdog()?;
+        let mut process = command.process_group(group).spawn()?;
         let output = process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let mut lines = BufReader::new(output).lines();
         // "Forwarding from 127.0.0.1:40123 -> 8080"
@@ -273,7 +279,11 @@ impl Kubectl {
                 // kubectl prints a line for each connection, and would block on a full pipe.
                 discard(lines.into_inner());
                 process.stderr.take().into_iter().for_each(discard);
-                return Ok(Forwarder { process, address });
+                return Ok(Forwarder {
+                    process,
+                    address,
+                    _watchdog: watchdog,
+                });
             }
         }
         Err(io::Error::other(failure(

@@ -55,7 +55,9 @@ fn explain(code: ErrorCode) -> &'static str {
         ErrorCode::UNIMPLEMENTED => {
             "not supported; nodes with a TTL need extendedTypesEnabled=true"
         }
-        ErrorCode::CONNECTION_LOSS => "the connection was lost; a write may have been applied",
+        ErrorCode::CONNECTION_LOSS => {
+            "the connection was lost; a write may have been applied, unless it was too large"
+        }
         ErrorCode::OPERATION_TIMEOUT => "no reply within --timeout; a write may still be applied",
         _ => "the request failed",
     }
