@@ -2,8 +2,8 @@
 //!
 //! Reading order: `ids` (numeric types), `jute` (encoding), `proto` and `quorum_proto` (records),
 //! `auth`; the state machines without I/O, `tree`, `usage`, `txn`, `zab`, `sessions` and the one that grants
-//! shutdown permissions; the modules with I/O, `config`, `audit`, `storage`, `service`, `net` and `admin`;
-//! last `node`, which owns and runs everything, and `cli`.
+//! shutdown permissions; the modules with I/O, `config`, `metrics`, `audit`, `storage`, `service`,
+//! `net` and `admin`; last `node`, which owns and runs everything, and `cli`.
 
 // No I/O, clock or randomness, except in the modules that allow it below.
 #![warn(clippy::disallowed_methods, clippy::disallowed_types)]
@@ -21,6 +21,8 @@ pub mod config;
 pub mod ensemble;
 pub mod ids;
 pub mod jute;
+#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
+mod metrics;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod net;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -37,6 +37,12 @@
       <artifactId>jackson-databind</artifactId>
       <version>2.15.2</version>
     </dependency>
+    <!-- Serves the metrics that the server above defines. Maven did not find a version 3.9.5. -->
+    <dependency>
+      <groupId>org.apache.zookeeper</groupId>
+      <artifactId>zookeeper-prometheus-metrics</artifactId>
+      <version>3.9.4</version>
+    </dependency>
     <!-- The tests read the server's log. -->
     <dependency>
       <groupId>org.slf4j</groupId>

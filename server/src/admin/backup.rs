@@ -5,6 +5,7 @@
 use super::commands::NOT_SERVING;
 use super::connection::Origin;
 use super::http::{AdminState, error_body, page};
+use crate::metrics::{METRICS, Number};
 use crate::service::{Maintenance, RestoreError, identities};
 use axum::body::{Body, HttpBody};
 use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
@@ -35,8 +36,8 @@ impl RateLimits {
         RateLimits {
             // Java 3.9.5 interprets the interval as microseconds here. Clients that fetch a
             // snapshot every minute depend on that.
-            snapshot: RateLimiter::new(interval / 1_000),
-            restore: RateLimiter::new(interval),
+            snapshot: RateLimiter::new(interval / 1_000, &METRICS.snapshot_rate_limited_count),
+            restore: RateLimiter::new(interval, &METRICS.restore_rate_limited_count),
         }
     }
 }
@@ -45,11 +46,13 @@ impl RateLimits {
 struct RateLimiter {
     interval: Duration,
     last: Mutex<Option<Instant>>,
+    refusals: &'static Number,
 }
 
 impl RateLimiter {
-    fn new(interval: Duration) -> Self {
+    fn new(interval: Duration, refusals: &'static Number) -> Self {
         RateLimiter {
+            refusals,
             interval,
             last: Mutex::new(None),
         }
@@ -58,6 +61,7 @@ impl RateLimiter {
     fn try_acquire(&self, now: Instant) -> bool {
         let mut last = self.last.lock();
         if last.is_some_and(|last| now.duration_since(last) <= self.interval) {
+            self.refusals.add(1);
             return false;
         }
         *last = Some(now);
@@ -188,6 +192,7 @@ pub(super) async fn snapshot(
         Ok(Err(problem)) => problem.to_string(),
         Err(problem) => problem.to_string(),
     };
+    METRICS.snapshot_error_count.add(1);
     warn!(problem, "failed to take a snapshot");
     page(
         StatusCode::INTERNAL_SERVER_ERROR,
@@ -213,6 +218,7 @@ pub(super) async fn restore(
         Err(refusal) => return refuse(asked, from, refusal),
     };
     info!(%from, "receiving a snapshot to restore");
+    let started = Instant::now();
     // Limits the memory for the body: it is received only as fast as it is restored.
     const PIECES_MAX: usize = 4;
     let (pieces, received) = mpsc::channel(PIECES_MAX);
@@ -226,6 +232,7 @@ pub(super) async fn restore(
     send_body(body, pieces).await;
     let (code, problem) = match restored.await {
         Ok(Ok(zxid)) => {
+            METRICS.restore_time.add_ms_since(started);
             let mut answer = Map::new();
             answer.insert("last_zxid".to_owned(), zxid.0.into());
             return page(StatusCode::OK, "restore", answer);
@@ -234,6 +241,7 @@ pub(super) async fn restore(
         Ok(Err(problem)) => (StatusCode::INTERNAL_SERVER_ERROR, problem.to_string()),
         Err(problem) => (StatusCode::INTERNAL_SERVER_ERROR, problem.to_string()),
     };
+    METRICS.restore_error_count.add(1);
     warn!(problem, "failed to restore a snapshot");
     page(code, "restore", error_body(&problem))
 }
@@ -281,7 +289,10 @@ mod tests {
 
     #[test]
     fn one_request_per_interval_is_allowed() {
-        let limiter = RateLimiter::new(Duration::from_secs(300));
+        let limiter = RateLimiter::new(
+            Duration::from_secs(300),
+            &METRICS.restore_rate_limited_count,
+        );
         let start = Instant::now();
         assert!(limiter.try_acquire(start));
         assert!(!limiter.try_acquire(start + Duration::from_secs(299)));

@@ -5,6 +5,7 @@ use super::environment::environment;
 use super::page_text::{CONNECTIONS, SECURE_CONNECTIONS};
 use super::values::{self, PageLimit};
 use crate::ensemble::{Ensemble, HostPort, Member, PeerAddress};
+use crate::metrics::PROPOSAL_SIZES;
 use crate::service::{MemberState, Role, Service, Serving};
 use serde_json::{Map, Value, json};
 use std::time::UNIX_EPOCH;
@@ -198,12 +199,12 @@ fn stats(service: &Service, clients: bool) -> PageResult {
             "last_processed_zxid": zxid.0,
             "data_dir_size": sizes.data,
             "log_dir_size": sizes.log,
-            "uptime": values::uptime_ms(),
+            "uptime": service.uptime_ms(),
         },
         "node_count": nodes,
     }));
     if serving == Serving::Leader {
-        let (last, min, max) = service.status.read().proposal_bytes;
+        let (last, min, max) = PROPOSAL_SIZES.get();
         page.insert(
             "proposal_stats".to_owned(),
             json!({"last_buffer_size": last, "min_buffer_size": min, "max_buffer_size": max}),
@@ -217,15 +218,7 @@ fn stats(service: &Service, clients: bool) -> PageResult {
 }
 
 fn monitor(service: &Service) -> Map<String, Value> {
-    let state = service.serving().map(Serving::as_str);
-    let mut page = object(json!({
-        "version": super::full_version(),
-        "server_state": state,
-    }));
-    for (name, figure) in values::metrics(service) {
-        page.insert(name.to_owned(), json!(figure));
-    }
-    page
+    Map::from_iter(super::metrics::monitor_values(service))
 }
 
 fn connections(service: &Service) -> PageResult {

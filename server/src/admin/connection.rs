@@ -2,6 +2,7 @@
 
 use crate::config::AdminConfig;
 use crate::ensemble::HostPort;
+use crate::metrics::METRICS;
 use crate::net::is_over_loopback;
 use crate::net::tls::{HandshakeError, PeerTls, begins_with_handshake};
 use std::sync::Arc;
@@ -46,7 +47,10 @@ impl AdminSecurity {
                 let (stream, subject) = tls.accept_any_client(stream).await?;
                 (Either::Left(stream), subject)
             }
-            _ => (Either::Right(stream), None),
+            tls => {
+                METRICS.insecure_admin_count.add(tls.is_some().into());
+                (Either::Right(stream), None)
+            }
         };
         let origin = Origin {
             subject,

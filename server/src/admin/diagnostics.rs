@@ -4,7 +4,6 @@
 use super::backup::{refuse, require_superuser};
 use super::commands::object;
 use super::http::{AdminState, error_body, page};
-use super::values;
 use crate::ensemble::Ensemble;
 use crate::tree::{FrozenDatabase, NodeRef};
 use axum::http::StatusCode;
@@ -51,6 +50,7 @@ pub(super) type RecentLookups = Mutex<Option<(Instant, Vec<Lookup>)>>;
 pub(super) async fn diagnostics(admin: Arc<AdminState>) -> Response {
     let received_ms = Timestamp::now().as_millisecond();
     let last_backup = admin.service.status.read().last_backup;
+    let uptime_ms = admin.service.uptime_ms();
     // In its own task, so that the results are kept even if the client disconnects.
     let lookups = tokio::spawn(resolve_members(admin)).await;
     let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
@@ -59,8 +59,7 @@ pub(super) async fn diagnostics(admin: Arc<AdminState>) -> Response {
         answered_ms: Timestamp::now().as_millisecond(),
         boot_id: boot_id.ok().map(|id| id.trim().to_owned()),
         lookups: lookups.unwrap_or_default(),
-        without_backup_ms: last_backup
-            .map_or_else(values::uptime_ms, |at| at.elapsed().as_millis() as u64),
+        without_backup_ms: last_backup.map_or(uptime_ms, |at| at.elapsed().as_millis() as u64),
     };
     page(StatusCode::OK, "diagnostics", object(json!(facts)))
 }

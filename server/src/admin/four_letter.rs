@@ -4,6 +4,7 @@ use crate::admin::commands::directory_sizes;
 use crate::admin::environment::environment;
 use crate::admin::values::PageLimit;
 use crate::admin::{full_version, values};
+use crate::metrics::PROPOSAL_SIZES;
 use crate::service::{Connection, Phase, Service, Serving};
 use std::fmt::Write as _;
 
@@ -54,7 +55,7 @@ pub fn execute(service: &Service, word: &str, argument: &[u8]) -> String {
         "isro" => "rw".to_owned(),
         "srvr" => srvr(service, serving, false),
         "stat" => srvr(service, serving, true),
-        "mntr" => mntr(service, serving),
+        "mntr" => mntr(service),
         "conf" => conf(service),
         "cons" => cons(service),
         "crst" => {
@@ -123,7 +124,7 @@ fn srvr(service: &Service, serving: Serving, clients: bool) -> String {
         serving.as_str(),
     );
     if serving == Serving::Leader {
-        let (last, min, max) = service.status.read().proposal_bytes;
+        let (last, min, max) = PROPOSAL_SIZES.get();
         let _ = writeln!(out, "Proposal sizes last/min/max: {last}/{min}/{max}");
     }
     out
@@ -177,14 +178,13 @@ fn cons(service: &Service) -> String {
 }
 
 /// Source: `MonitorCommand.java`.
-fn mntr(service: &Service, serving: Serving) -> String {
-    let mut out = format!(
-        "zk_version\t{}\nzk_server_state\t{}\n",
-        full_version(),
-        serving.as_str()
-    );
-    for (name, value) in values::metrics(service) {
-        let _ = writeln!(out, "zk_{name}\t{value}");
+fn mntr(service: &Service) -> String {
+    let mut out = String::new();
+    for (name, value) in super::metrics::monitor_values(service) {
+        let _ = match value.as_str() {
+            Some(text) => writeln!(out, "zk_{name}\t{text}"),
+            None => writeln!(out, "zk_{name}\t{value}"),
+        };
     }
     out
 }

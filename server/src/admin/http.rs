@@ -1,6 +1,7 @@
 //! The AdminServer: probes, the status page that the operator reads, and Java's commands.
 //! Source for the commands: `Commands.java`, `JettyAdminServer.java`.
 
+use super::VERSION;
 use super::backup::{RateLimits, restore, snapshot};
 use super::commands::{self, CommandRequest};
 use super::connection::{AdminSecurity, Origin};
@@ -11,7 +12,6 @@ use super::log_level;
 use super::page_text::render_page;
 use super::serve::serve;
 use super::usage::{count_seconds, usage};
-use super::{VERSION, values};
 use crate::config::AdminConfig;
 use crate::net::peer::PeerSecurity;
 use crate::net::tls::TlsServer;
@@ -122,7 +122,6 @@ impl AdminServer {
     /// # Errors
     /// The system's error, for example if the port is in use.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
-        values::note_start();
         Ok(AdminServer {
             socket: listen_on(address, BACKLOG)?,
         })

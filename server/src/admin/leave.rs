@@ -339,6 +339,7 @@ mod tests {
                 role: Role::Participant,
                 synced: true,
                 zxid: Zxid::ZERO,
+                lag: Default::default(),
             };
             status.learners = [2, 3].map(learner).into();
         }

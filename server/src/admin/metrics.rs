@@ -1,71 +1,260 @@
-//! The metrics endpoint: `GET /metrics` in Prometheus's text format, with the values of `mntr` and
-//! Java's names for them. Source: `PrometheusMetricsProvider.java`.
+//! Reads the metrics that describe this member's current state.
 
-use super::connection::AdminSecurity;
-use super::serve::serve;
-use super::values;
-use crate::service::Service;
-use axum::Router;
-use axum::extract::State;
-use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
-use axum::response::{IntoResponse, Response};
-use axum::routing::get;
-use std::fmt::Write as _;
-use std::sync::Arc;
-use tokio::net::TcpListener;
+use super::full_version;
+use super::values::java_node_count;
+use crate::metrics::{METRICS, OTHER_LABEL, PROPOSAL_SIZES, RESPONSE_SIZES, Report, namespace};
+use crate::proto::Perms;
+use crate::service::{Role, Service, Serving};
+use crate::tree::Database;
+use crate::tree::quota::{LIMIT_NODE, QUOTA_ROOT, STAT_NODE, StatsTrack};
+use rustix::process::{Resource, getrlimit};
+use serde_json::Value;
+use std::fs;
 
-/// Serves until dropped.
-pub(crate) async fn serve_metrics(socket: TcpListener, service: Arc<Service>) {
-    values::note_start();
-    let app = Router::new()
-        .route("/metrics", get(metrics))
-        .with_state(service);
-    serve(socket, app, AdminSecurity::default()).await;
+/// Nodes with quotas that are visited while the tree is locked.
+const QUOTA_NODES_MAX: usize = 2_000;
+
+/// The keys and values of `monitor` and `mntr`. Source: `ZooKeeperServer.java` dumpMonitorValues.
+pub(super) fn monitor_values(service: &Service) -> Vec<(String, Value)> {
+    let serving = service.serving();
+    let mut values = vec![
+        ("version".to_owned(), full_version().into()),
+        (
+            "server_state".to_owned(),
+            serving.map(Serving::as_str).into(),
+        ),
+    ];
+    let peer_state = match serving {
+        Some(Serving::Leader) => Some("leading - broadcast"),
+        Some(Serving::Follower) => Some("following - broadcast"),
+        Some(Serving::Observer) => Some("observing - broadcast"),
+        _ => None,
+    };
+    values.extend(peer_state.map(|state| ("peer_state".to_owned(), state.into())));
+    values.extend(report(service).flatten());
+    values
 }
 
-async fn metrics(State(service): State<Arc<Service>>) -> Response {
-    // This blocks: counting the open file descriptors reads a directory.
-    let rendered = tokio::task::spawn_blocking(move || render(&service)).await;
-    match rendered {
-        Ok(text) => ([(CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response(),
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+/// All metrics.
+pub(super) fn report(service: &Service) -> Report {
+    let mut report = service.slow_metrics.get(|| {
+        let mut report = service
+            .node_metrics
+            .get()
+            .map(|read| read())
+            .unwrap_or_default();
+        add_process(&mut report);
+        add_unsent_replies(&mut report, service);
+        add_quotas(&mut report, &service.database.read());
+        report
+    });
+    METRICS.report(&mut report);
+    add_clients(&mut report, service);
+    add_memory(&mut report, service);
+    add_ensemble(&mut report, service);
+    let db = service.database.read();
+    report.set(&METRICS.znode_count, java_node_count(&db));
+    report.set(&METRICS.ephemerals_count, db.tree.ephemerals_count());
+    report.set(
+        &METRICS.approximate_data_size,
+        db.tree.approximate_data_size(),
+    );
+    report.set(&METRICS.global_sessions, db.sessions().len());
+    report.set(&METRICS.digest_mismatches_count, db.digest_mismatches());
+    let shows_namespaces = service.settings.show_namespaces;
+    if !shows_namespaces.unwrap_or_else(|| is_root_public(service, &db)) {
+        report.remove_namespaces();
+    }
+    report
+}
+
+/// Whether a client without credentials may list the root. A member that does not serve may have
+/// replaced its tree by an empty one, whose root is open.
+fn is_root_public(service: &Service, db: &Database) -> bool {
+    let (client, auth) = (&service.settings.client, &service.settings.auth);
+    let root = db.tree.get("/");
+    service.serving().is_some()
+        && client.address.is_some()
+        && !client.require_tls
+        && auth.enforced_schemes.is_none()
+        && root.is_some_and(|root| root.access_list().allows(Perms::READ, &[]))
+}
+
+fn add_clients(report: &mut Report, service: &Service) {
+    let stats = &service.stats;
+    let latency = stats.latency();
+    report.set(&METRICS.avg_latency, latency.average_ms());
+    report.set(&METRICS.min_latency, latency.min_ms);
+    report.set(&METRICS.max_latency, latency.max_ms);
+    report.set(&METRICS.packets_received, stats.packets_received());
+    report.set(&METRICS.packets_sent, stats.packets_sent());
+    report.set(&METRICS.outstanding_requests, stats.outstanding());
+    report.set(&METRICS.plaintext_clients, stats.plaintext_clients());
+    report.set(&METRICS.wrong_session_passwords, stats.wrong_passwords());
+    report.set(&METRICS.num_alive_connections, service.connection_count());
+    report.set(&METRICS.local_sessions, service.local_session_count());
+    report.set(&METRICS.connection_drop_probability, service.drop_chance());
+    report.set(&METRICS.uptime, service.uptime_ms());
+    let (last, min, max) = RESPONSE_SIZES.get();
+    report.set(&METRICS.last_client_response_size, last);
+    report.set(&METRICS.min_client_response_size, min);
+    report.set(&METRICS.max_client_response_size, max);
+    if let Some(log) = service.audit_log() {
+        report.set(&METRICS.audit_lines_dropped, log.dropped_lines());
     }
 }
 
-fn render(service: &Service) -> String {
-    let mut text = String::new();
-    for (name, value) in values::metrics(service) {
-        let _ = writeln!(text, "# TYPE {name} gauge\n{name} {value}");
-    }
-    text
+fn add_memory(report: &mut Report, service: &Service) {
+    let (memory, limits) = (&service.memory, &service.settings.client);
+    report.set(&METRICS.connection_memory_bytes, memory.held_bytes());
+    report.set(
+        &METRICS.connection_memory_limit_bytes,
+        limits.connection_bytes_max,
+    );
+    report.set(
+        &METRICS.connections_closed_for_memory,
+        memory.closed_connections(),
+    );
+    report.set(&METRICS.identity_bytes, memory.identity_bytes());
+    report.set(&METRICS.watch_memory_limit_bytes, limits.watch_bytes_max);
+    let watches = service.watches.lock();
+    report.set(&METRICS.watch_count, watches.len());
+    report.set(&METRICS.watch_memory_bytes, watches.bytes());
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::service::Settings;
-    use crate::tree::Database;
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::TcpStream;
+fn add_unsent_replies(report: &mut Report, service: &Service) {
+    let (mut sum, mut max) = (0, 0);
+    service.for_each_connection(|connection| {
+        let bytes = connection.state.lock().unsent_bytes();
+        (sum, max) = (sum + bytes, bytes.max(max));
+    });
+    report.set(&METRICS.unsent_reply_bytes, sum);
+    report.set(&METRICS.unsent_reply_max_bytes, max);
+    report.set(
+        &METRICS.unsent_reply_limit_bytes,
+        service.settings.output_bytes_max,
+    );
+}
 
-    #[tokio::test]
-    async fn prometheus_reads_the_values_of_mntr_under_javas_names() {
-        let socket = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-        let address = socket.local_addr().unwrap();
-        let service = Service::new(Settings::default(), Database::new(), 0);
-        tokio::spawn(serve_metrics(socket, service));
-        let mut client = TcpStream::connect(address).await.unwrap();
-        let request = b"GET /metrics HTTP/1.1\r\nHost: here\r\nConnection: close\r\n\r\n";
-        client.write_all(request).await.unwrap();
-        let mut answer = String::new();
-        client.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
-        assert!(answer.contains("content-type: text/plain; version=0.0.4\r\n"));
-        // `/`, twice as in Java, and the three nodes below /zookeeper.
-        assert!(
-            answer.contains("\n# TYPE znode_count gauge\nznode_count 5\n"),
-            "{answer}"
-        );
+fn add_ensemble(report: &mut Report, service: &Service) {
+    let serving = service.serving();
+    report.set(&METRICS.serving, u8::from(serving.is_some()));
+    let state = serving.map_or("not-serving", Serving::as_str);
+    report.set_labelled(&METRICS.member_state, state, 1);
+    let status = service.status.read();
+    report.set(&METRICS.commit_log_bytes, status.commit_log_bytes);
+    if status.voters.is_empty() {
+        return;
+    }
+    report.set(&METRICS.current_epoch, status.current_epoch.0);
+    report.set(&METRICS.quorum_size, status.voters.len());
+    for learner in &status.learners {
+        let (id, lag) = (learner.id.to_string(), learner.lag);
+        report.set_labelled(&METRICS.learner_lag_transactions, &id, lag.transactions);
+        report.set_labelled(&METRICS.learner_lag_ms, &id, lag.ms);
+    }
+    let synced = |role| {
+        status
+            .learners
+            .iter()
+            .filter(move |it| it.synced && it.role == role)
+    };
+    if matches!(serving, Some(Serving::Leader | Serving::Follower)) {
+        report.set(&METRICS.synced_observers, synced(Role::Observer).count());
+    }
+    if serving != Some(Serving::Leader) {
+        return;
+    }
+    report.set(&METRICS.learners, status.learners.len());
+    report.set(&METRICS.synced_followers, synced(Role::Participant).count());
+    let non_voting = synced(Role::Participant).filter(|it| !status.voters.contains(&it.id));
+    report.set(&METRICS.synced_non_voting_followers, non_voting.count());
+    report.set(&METRICS.pending_syncs, status.pending_syncs);
+    let uptime = status.serving_since.elapsed();
+    report.set(&METRICS.leader_uptime, uptime.as_millis() as u64);
+    let (last, min, max) = PROPOSAL_SIZES.get();
+    report.set(&METRICS.last_proposal_size, last);
+    report.set(&METRICS.min_proposal_size, min);
+    report.set(&METRICS.max_proposal_size, max);
+}
+
+/// Adds up the quotas in each namespace. Source: `QuotaMetricsUtils.java`.
+fn add_quotas(report: &mut Report, db: &Database) {
+    type Field = fn(&StatsTrack) -> i64;
+    fn limit(hard: i64, soft: i64) -> i64 {
+        if hard > -1 { hard } else { soft }
+    }
+    let fields: [(_, _, Field); 4] = [
+        (&METRICS.quota_count_limit_per_namespace, LIMIT_NODE, |it| {
+            limit(it.count_hard_limit(), it.count())
+        }),
+        (&METRICS.quota_bytes_limit_per_namespace, LIMIT_NODE, |it| {
+            limit(it.byte_hard_limit(), it.bytes())
+        }),
+        (
+            &METRICS.quota_count_usage_per_namespace,
+            STAT_NODE,
+            StatsTrack::count,
+        ),
+        (
+            &METRICS.quota_bytes_usage_per_namespace,
+            STAT_NODE,
+            StatsTrack::bytes,
+        ),
+    ];
+    let mut remaining = QUOTA_NODES_MAX;
+    for top in db
+        .tree
+        .get(QUOTA_ROOT)
+        .iter()
+        .flat_map(|root| root.children())
+    {
+        let nodes: Vec<_> = top.subtree().take(remaining + 1).collect();
+        if nodes.len() > remaining {
+            return;
+        }
+        remaining -= nodes.len();
+        let Some(label) = namespace(top.name()).filter(|label| *label != OTHER_LABEL) else {
+            continue;
+        };
+        for (metric, name, field) in fields {
+            let nodes = nodes.iter().filter(|node| node.name() == name);
+            let values = nodes.filter_map(|node| Some(field(&StatsTrack::parse(node.data()?)?)));
+            let sum = values.filter(|it| *it >= 0).reduce(i64::saturating_add);
+            report.set_labelled(metric, label, sum.unwrap_or(-1));
+        }
+    }
+}
+
+/// Source: proc_pid_stat(5), proc_pid_status(5).
+fn add_process(report: &mut Report) {
+    /// `USER_HZ`.
+    const TICKS_PER_SECOND: f64 = 100.0;
+    if let Ok(open) = fs::read_dir("/proc/self/fd").map(Iterator::count) {
+        report.set(&METRICS.open_file_descriptor_count, open);
+        report.set(&METRICS.process_open_fds, open);
+    }
+    if let Some(max) = getrlimit(Resource::Nofile).current {
+        report.set(&METRICS.max_file_descriptor_count, max);
+        report.set(&METRICS.process_max_fds, max);
+    }
+    let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    if let Some((_, after_name)) = stat.rsplit_once(") ") {
+        let user_and_kernel = after_name.split(' ').skip(11).take(2);
+        let ticks: f64 = user_and_kernel.flat_map(str::parse::<f64>).sum();
+        report.set(&METRICS.process_cpu_seconds_total, ticks / TICKS_PER_SECOND);
+    }
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    for (metric, key) in [
+        (&METRICS.process_resident_memory_bytes, "VmRSS:"),
+        (&METRICS.process_virtual_memory_bytes, "VmSize:"),
+    ] {
+        let value = status
+            .split_whitespace()
+            .skip_while(|word| *word != key)
+            .nth(1);
+        if let Some(Ok(kib)) = value.map(str::parse::<u64>) {
+            report.set(metric, kib << 10);
+        }
     }
 }

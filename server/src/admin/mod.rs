@@ -13,12 +13,13 @@ pub(crate) mod leave;
 pub(crate) mod log_level;
 mod metrics;
 mod page_text;
+mod prometheus;
 mod serve;
 mod usage;
 mod values;
 
 pub use http::{AdminServer, Certificates};
-pub(crate) use metrics::serve_metrics;
+pub(crate) use prometheus::serve_metrics;
 
 /// The Apache ZooKeeper version that this server is compatible with, then its own version.
 pub const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));

@@ -39,7 +39,7 @@ impl From<ErrorCode> for Outcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Login {
     scheme: String,
-    outcome: Outcome,
+    pub(crate) outcome: Outcome,
 }
 
 impl Login {

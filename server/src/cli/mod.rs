@@ -104,6 +104,8 @@ enum Command {
     AcceptLoss(accept_loss::AcceptLoss),
     /// Print all keys of zoo.cfg with their values, defaults and meaning, as Markdown.
     Keys,
+    /// Print all metrics with their types and meaning, as Markdown.
+    MetricNames,
     /// Delete old snapshots, and the transaction logs that only they need.
     Purge(purge::Purge),
     /// Print, verify or compare snapshots.
@@ -136,6 +138,10 @@ pub fn main() -> ExitCode {
         Command::AcceptLoss(accept) => accept.execute(),
         Command::Keys => {
             print!("{}", crate::config::reference());
+            ExitCode::SUCCESS
+        }
+        Command::MetricNames => {
+            print!("{}", crate::metrics::reference());
             ExitCode::SUCCESS
         }
         Command::Purge(purge) => purge.execute(),

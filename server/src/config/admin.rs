@@ -49,6 +49,10 @@ section! {
         host: String = text("metricsProvider.httpHost", "0.0.0.0");
         /// Its TCP port.
         port: u16 = number("metricsProvider.httpPort", 0, u16::MAX, 7000);
+        /// Whether the metrics `*_per_namespace` appear, also in `mntr` and `monitor`. They show
+        /// the names of top-level nodes.
+        show_namespaces: Option<bool> = flag("metricsProvider.showNamespaces", false).optional()
+            .default_text("true if everybody may list `/`").only_here();
     }
 }
 

@@ -4,6 +4,7 @@
 use super::error::NodeError;
 use crate::config::ServerConfig;
 use crate::ids::Zxid;
+use crate::metrics::METRICS;
 use crate::service::Service;
 use crate::storage::{
     Directories, EpochFiles, LogOptions, Recovered, SnapshotDir, StorageError, TxnLog,
@@ -80,7 +81,9 @@ impl Disk {
 
     /// Reads the database without opening the log.
     pub(super) fn recover(&self) -> Result<Recovered, StorageError> {
+        let started = Instant::now();
         recover(&self.directories, &self.config)
+            .inspect(|_| METRICS.dbinittime.add_ms_since(started))
     }
 
     /// Whether a member that stopped because of a full disk can resume.

@@ -4,8 +4,9 @@ use super::containers::Containers;
 use super::disk::{Disk, HEARTBEAT};
 use super::full_disk::{FullDiskBackoff, WaitResult};
 use super::held::HeldMessages;
-use super::inbox::Inbox;
+use super::inbox::{Inbox, Queued};
 use super::log_thread::LogThread;
+use super::measurements::Measurements;
 use super::observer_masters::ObserverMasters;
 use super::passwords::UncheckedPassword;
 use super::read_only::ReadOnly;
@@ -16,6 +17,7 @@ use super::transfers::LogSource;
 use super::{NodeError, NodeEvent};
 use crate::ensemble::{Ensemble, HostPort, PeerAddress};
 use crate::ids::{ConnId, ServerId, SessionId};
+use crate::metrics::METRICS;
 use crate::net::peer::{
     ElectionNet, LeaderLink, LeaderSnapshot, LearnerNet, LinkSettings, PeerEvent, PeerSink,
     ReadAheadPermit,
@@ -147,6 +149,7 @@ pub(super) struct Engine {
     pub(super) writes: Writes,
     pub(super) sessions: Sessions,
     pub(super) containers: Containers,
+    pub(super) measurements: Measurements,
     /// The address of the client port. A reconfiguration can change it.
     pub(super) client_address: watch::Sender<Option<HostPort>>,
     /// Cloned for threads that send events to the engine.
@@ -224,6 +227,9 @@ impl Engine {
                 // Even if the disk failed: nobody would ask this server to stop a second time.
                 break ended;
             }
+            if let Err(NodeError::Storage(_)) = ended {
+                METRICS.unrecoverable_error_count.add(1);
+            }
             let reason = match &ended {
                 Err(NodeError::ReloadDisk(reason)) => Some((*reason).to_owned()),
                 Err(NodeError::Storage(problem)) if problem.is_damage() => {
@@ -266,6 +272,9 @@ impl Engine {
             return Ok(());
         }
         // The consensus starts an election when it is created, so it already has outputs.
+        if this.member().is_some() {
+            this.measurements.note_looking();
+        }
         this.carry_out()?;
         match &mut this.mode {
             Mode::Standalone(_) => this.start_serving()?,
@@ -507,6 +516,12 @@ impl Engine {
     }
 
     pub(super) fn handle(&mut self, event: NodeEvent) -> Result<(), NodeError> {
+        if let NodeEvent::Submit(Queued { sample, .. }) | NodeEvent::Peer(Queued { sample, .. }) =
+            event
+            && let Some(sample) = sample
+        {
+            self.measure_queue(sample, sample.at.elapsed());
+        }
         match event {
             NodeEvent::Submit(queued) => queued
                 .content
@@ -527,6 +542,7 @@ impl Engine {
             NodeEvent::Wake => Ok(()),
             NodeEvent::Persisted { generation, zxid } => {
                 if generation == self.storage.log.generation() {
+                    self.measure_durable(zxid);
                     self.step(Input::Persisted { zxid })
                 } else {
                     Ok(())
@@ -640,6 +656,7 @@ impl Engine {
         conn: LearnerConn,
         message: FromLearner,
     ) -> Result<(), NodeError> {
+        self.measurements.note_learner_message(conn, &message);
         match message {
             FromLearner::Zab(message) => {
                 // This acknowledges NEWLEADER or UPTODATE: the learner is synchronised now.
@@ -663,7 +680,17 @@ impl Engine {
                 if let LeaderMessage::Diff { zxid } = message {
                     info!(leader_at = %zxid, "synchronising with the leader");
                 }
-                self.step(Input::FromLeader { message })
+                let metric = match message {
+                    LeaderMessage::Proposal { .. } => &METRICS.om_proposal_process_time_ms,
+                    LeaderMessage::Commit { .. } => &METRICS.om_commit_process_time_ms,
+                    _ => return self.step(Input::FromLeader { message }),
+                };
+                let sample = self.measurements.sample_as_observer_master();
+                self.step(Input::FromLeader { message })?;
+                if let Some(sample) = sample {
+                    metric.add_elapsed_ms(sample);
+                }
+                Ok(())
             }
             other => {
                 self.step(Input::LeaderActive)?;

@@ -107,6 +107,7 @@ impl Engine {
     /// Stops serving clients and members, and discards all unfinished work.
     fn stop_participating(&mut self, fault: String) {
         self.serving = false;
+        self.measurements.note_not_serving();
         self.service.stop_serving();
         if let Some(peers) = self.peers() {
             peers.learners.set_leading(false);

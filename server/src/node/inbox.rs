@@ -7,6 +7,7 @@
 use super::NodeEvent;
 use super::engine::Engine;
 use crate::ids::{ConnId, SessionId};
+use crate::metrics::{Sample, Site, sample};
 use crate::net::peer::PeerEvent;
 use crate::proto::OpCode;
 use crate::quorum_proto::{FromLeader, FromLearner};
@@ -33,6 +34,8 @@ pub(super) struct Inbox {
 /// An event in the engine's queue. Until it is dropped, later events are queued behind it.
 pub(crate) struct Queued<T> {
     pub(super) content: T,
+    /// Set if its time in the queue is measured.
+    pub(super) sample: Option<Sample>,
     /// `None` in tests.
     _slot: Option<QueueSlot>,
 }
@@ -42,6 +45,7 @@ impl<T> From<T> for Queued<T> {
     fn from(content: T) -> Self {
         Queued {
             content,
+            sample: None,
             _slot: None,
         }
     }
@@ -71,20 +75,28 @@ impl Inbox {
 
     /// Passes an event of a connection to another member.
     pub(super) fn send_peer_event(&self, event: PeerEvent) {
+        let sample = has_requests(&event).then(|| sample(Site::Submit)).flatten();
         let unprocessed = if is_small(&event) {
-            self.run_engine(event, |engine, event| engine.process_peer_event(event))
+            self.run_engine(event, sample, |engine, event| {
+                engine.process_peer_event(event)
+            })
         } else {
             Some(event)
         };
         if let Some(event) = unprocessed {
-            self.send(NodeEvent::Peer(self.queue(event)));
+            self.send(NodeEvent::Peer(self.queue(event, sample)));
         }
     }
 
-    fn queue<T>(&self, content: T) -> Queued<T> {
+    pub(super) fn len(&self) -> usize {
+        self.queued.load(Ordering::Relaxed)
+    }
+
+    fn queue<T>(&self, content: T, sample: Option<Sample>) -> Queued<T> {
         self.queued.fetch_add(1, Ordering::AcqRel);
         Queued {
             content,
+            sample,
             _slot: Some(QueueSlot(Arc::clone(&self.queued))),
         }
     }
@@ -99,6 +111,7 @@ impl Inbox {
     fn run_engine<T>(
         &self,
         event: T,
+        sample: Option<Sample>,
         process: impl FnOnce(&mut Engine, T) -> Result<(), T>,
     ) -> Option<T> {
         if self.queued.load(Ordering::Acquire) > 0 {
@@ -113,7 +126,11 @@ impl Inbox {
         if !engine.is_waiting {
             return Some(event);
         }
+        let waited = sample.map(|sample| (sample, sample.at.elapsed()));
         let unprocessed = process(&mut engine, event).err();
+        if let (None, Some((sample, waited))) = (&unprocessed, waited) {
+            engine.measure_queue(sample, waited);
+        }
         let must_wake = engine.must_wake();
         MutexGuard::unlock_fair(engine);
         if must_wake {
@@ -125,13 +142,14 @@ impl Inbox {
 
 impl Consensus for Inbox {
     fn submit(&self, requests: Vec<WriteRequest>) {
+        let sample = sample(Site::Submit);
         let unprocessed = if requests.len() <= DIRECT_MAX {
-            self.run_engine(requests, Engine::forward_requests)
+            self.run_engine(requests, sample, Engine::forward_requests)
         } else {
             Some(requests)
         };
         if let Some(requests) = unprocessed {
-            self.send(NodeEvent::Submit(self.queue(requests)));
+            self.send(NodeEvent::Submit(self.queue(requests, sample)));
         }
     }
 
@@ -153,6 +171,11 @@ impl Consensus for Inbox {
     fn hand_over(&self) {
         self.send(NodeEvent::HandOver);
     }
+}
+
+fn has_requests(event: &PeerEvent) -> bool {
+    let is_request = |message| matches!(message, &FromLearner::Request { .. });
+    matches!(event, PeerEvent::FromLearner { messages, .. } if messages.iter().any(is_request))
 }
 
 /// Whether the event has only a few messages of the broadcast. Other events can take long, and some

@@ -7,6 +7,7 @@
 
 use super::NodeEvent;
 use crate::ids::Zxid;
+use crate::metrics::{METRICS, Sample, Site, sample};
 use crate::net::peer::ReadAheadPermit;
 use crate::storage::log::BATCH_BYTES;
 use crate::storage::{
@@ -31,7 +32,7 @@ type Job = Box<dyn FnOnce(&mut TxnLog) -> Result<(), StorageError> + Send>;
 
 enum Command {
     /// The permits are released once the entries are written.
-    Append(Vec<Entry>, Vec<ReadAheadPermit>),
+    Append(Vec<Entry>, Vec<ReadAheadPermit>, Option<Sample>),
     Run(Job),
     /// Runs a job that replaces the end of the log, and begins a new generation.
     Replace(Job),
@@ -110,7 +111,17 @@ impl LogThread {
         entries: Vec<Entry>,
         read_ahead: Vec<ReadAheadPermit>,
     ) -> Result<(), StorageError> {
-        self.send(Command::Append(entries, read_ahead))
+        self.send(Command::Append(entries, read_ahead, self.sample_queue()))
+    }
+
+    fn sample_queue(&self) -> Option<Sample> {
+        let sample = sample(Site::LogQueue)?;
+        let finished = self.shared.finished.load(Ordering::Acquire);
+        let waiting = self.sent.load(Ordering::Relaxed).saturating_sub(finished);
+        METRICS
+            .sync_processor_queue_size
+            .add_sample(sample, waiting as f64);
+        Some(sample)
     }
 
     /// Locks the log for direct writes, if the thread is idle and the disk is fast. For a few
@@ -125,6 +136,7 @@ impl LogThread {
             return None;
         }
         self.direct_since.get_or_insert_with(Instant::now);
+        record_wait(self.sample_queue());
         Some(log)
     }
 
@@ -272,6 +284,12 @@ impl LogThread {
     }
 }
 
+fn record_wait(sample: Option<Sample>) {
+    if let Some(sample) = sample {
+        METRICS.sync_processor_queue_time_ms.add_elapsed_ms(sample);
+    }
+}
+
 fn run(
     shared: &Shared,
     commands: &mpsc::Receiver<Command>,
@@ -290,7 +308,8 @@ fn run(
         let mut finished = 1;
         let mut log = shared.log.lock();
         match command {
-            Command::Append(entries, mut permits) => {
+            Command::Append(entries, mut permits, sample) => {
+                record_wait(sample);
                 let commit = |log: &mut TxnLog| -> Result<(), StorageError> {
                     if log.pending_bytes() > 0 {
                         log.commit()?;
@@ -311,7 +330,8 @@ fn run(
                     }
                     if log.pending_bytes() > 0 {
                         match commands.try_recv() {
-                            Ok(Command::Append(more, read_ahead)) => {
+                            Ok(Command::Append(more, read_ahead, sample)) => {
+                                record_wait(sample);
                                 finished += 1;
                                 batch = Some(more);
                                 permits.extend(read_ahead);

@@ -23,6 +23,7 @@ mod lease;
 mod local_sessions;
 mod log_thread;
 mod maintenance;
+mod measurements;
 mod membership;
 mod observer_masters;
 mod outputs;

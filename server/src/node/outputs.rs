@@ -3,9 +3,11 @@
 use super::NodeError;
 use super::disk::run_with_heartbeat;
 use super::engine::{Engine, Mode};
+use super::measurements::record_applied_batch;
 use super::requests::wall_now;
 use crate::ids::{ServerId, Zxid};
 use crate::jute::Record;
+use crate::metrics::{Site, sample};
 use crate::net::peer::{LeaderLink, LeaderSnapshot, ToLearner};
 use crate::quorum_proto::{FromLeader, FromLearner};
 use crate::service::Serving;
@@ -30,6 +32,7 @@ impl Engine {
         if needs_tree && self.storage.tree_released {
             return Err(NodeError::ReloadDisk(TREE_RELEASED));
         }
+        self.measure_output(&output);
         match output {
             Output::Append(entry) => self.storage.to_log.push(entry),
             Output::Deliver(entry) => self.deliver(entry)?,
@@ -136,6 +139,7 @@ impl Engine {
                 })?
             }
         };
+        self.measure_commit(&parsed.header);
         self.writes.deliveries.push(parsed);
         if self.has_sync_after(entry.zxid) {
             // Answer the sync before later transactions are applied.
@@ -155,6 +159,7 @@ impl Engine {
         if !self.storage.to_log.is_empty() {
             let entries = std::mem::take(&mut self.storage.to_log);
             self.storage.snapshots.count_logged(&entries);
+            self.measure_logged(entries.len());
             self.storage.log.append(entries, read_ahead)?;
         }
         self.apply_committed();
@@ -203,6 +208,8 @@ impl Engine {
         let zxid = log.last_durable();
         drop(log);
         self.storage.snapshots.count_logged(&self.storage.to_log);
+        self.measure_logged(self.storage.to_log.len());
+        self.measure_durable(zxid);
         self.storage.to_log.clear();
         if let Some(member) = self.member_mut() {
             member.read_ahead.clear();
@@ -220,7 +227,12 @@ impl Engine {
             return;
         };
         self.update_sessions();
+        self.measure_committed(last);
+        let sample = sample(Site::ApplyBatch);
         self.service.apply(&self.writes.deliveries);
+        if let Some(sample) = sample {
+            record_applied_batch(sample, self.writes.deliveries.len());
+        }
         self.writes.deliveries.clear();
         self.writes.preparer.mark_applied(last);
         self.answer_syncs(last);
@@ -281,6 +293,8 @@ impl Engine {
         self.sessions.lease.note_contact(now_ms);
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
+        self.measurements.note_serving(serving);
+        self.service.status.write().serving_since = Instant::now();
         self.status_is_stale = true;
         self.update_status();
         self.service.start_serving(serving);
@@ -308,6 +322,7 @@ impl Engine {
     pub(super) fn stop_serving(&mut self) -> Result<(), NodeError> {
         self.flush()?;
         self.serving = false;
+        self.measurements.note_not_serving();
         self.status_is_stale = true;
         self.service.stop_serving();
         if let Some(peers) = self.peers() {

@@ -6,11 +6,13 @@ use super::NodeError;
 use super::engine::{Engine, Mode};
 use super::lease::Lease;
 use super::local_sessions::LocalSessions;
+use super::measurements::count_exceeded_quota;
 use super::passwords::{PasswordMode, UncheckedPassword};
 use super::revalidation::RevalidationOrigin;
 use super::session_closes::CloseQueue;
 use crate::ids::{ConnId, ServerId, SessionId, WallMs, Xid, Zxid};
 use crate::jute::{Reader, Record};
+use crate::metrics::{METRICS, Site, ms, sample};
 use crate::net::peer::ToLearner;
 use crate::proto::OpCode;
 use crate::quorum_proto::{FromLeader, FromLearner};
@@ -66,7 +68,7 @@ pub(super) struct Sessions {
     /// sessions are at this member.
     pub(super) session_observers: HashMap<SessionId, LearnerConn>,
     /// Syncs that a leader answers once the transaction with this zxid is applied.
-    held_syncs: VecDeque<(Zxid, SyncOrigin)>,
+    pub(super) held_syncs: VecDeque<(Zxid, SyncOrigin)>,
     pub(super) password_mode: PasswordMode,
     /// When to collect the activity of this server's sessions again.
     pub(super) next_activity_report: Instant,
@@ -221,6 +223,7 @@ impl Engine {
                     body,
                     auth,
                 };
+                self.measurements.learner_writes += 1;
                 self.propose(&request, owner)?;
             }
             FromLearner::Zab(_) => {}
@@ -266,6 +269,7 @@ impl Engine {
                     _ => {}
                 }
                 if let Some(link) = self.link() {
+                    METRICS.skip_learner_request_to_next_processor_count.add(1);
                     link.queue(message);
                 }
             }
@@ -326,6 +330,7 @@ impl Engine {
 
     /// Removes a disconnected learner. Session activity that it has not reported is lost.
     pub(super) fn remove_learner(&mut self, conn: LearnerConn) {
+        self.measurements.remove_learner(conn);
         let Some(member) = self.sessions.learners.remove(&conn) else {
             return;
         };
@@ -381,6 +386,8 @@ impl Engine {
         {
             self.writes.preparer.set_ensemble(view);
         }
+        let sample = sample(Site::Prepare);
+        let close_started = (request.op == OpCode::CLOSE_SESSION).then(Instant::now);
         let check = self.check_session(request, owner);
         let entry = self.writes.preparer.prepare(
             &self.service.database.read(),
@@ -392,7 +399,20 @@ impl Engine {
         self.sessions
             .close_queue
             .note_proposed(request, owner, &entry);
-        self.propose_entry(entry)
+        count_exceeded_quota(request, &entry.txn);
+        if let Some(started) = close_started {
+            METRICS.close_session_prep_time.add_ms_since(started);
+        }
+        let Some(sample) = sample else {
+            return self.propose_entry(entry);
+        };
+        METRICS.prep_process_time.add_elapsed_ms(sample);
+        let prepared = Instant::now();
+        self.propose_entry(entry)?;
+        METRICS
+            .proposal_process_time
+            .add_sample(sample, ms(prepared.elapsed()));
+        Ok(())
     }
 
     /// The position of the next proposal. `None` if the epoch has none left: then this leader steps

@@ -29,6 +29,7 @@
 use super::NodeError;
 use super::engine::Engine;
 use crate::ids::{ServerId, SessionId, Xid};
+use crate::metrics::{METRICS, ms};
 use crate::proto::{Id, OpCode};
 use crate::txn::{ENDING_TIMEOUT_MS, Request, Txn, TxnEntry};
 use bytes::Bytes;
@@ -169,6 +170,7 @@ impl Engine {
         if next_check_ms.is_some_and(|at_ms| at_ms <= now_ms) {
             let expired = self.sessions.tracker.expired(now_ms);
             if !expired.is_empty() {
+                METRICS.stale_sessions_expired.add(expired.len());
                 info!(sessions = expired.len(), "sessions have expired");
             }
             self.sessions.close_queue.expired.extend(expired);
@@ -179,6 +181,7 @@ impl Engine {
     /// Extends all sessions after a pause of this process, which received nothing meanwhile.
     fn extend_after_pause(&mut self, pause: Duration, tick: Duration) {
         if pause > tick {
+            METRICS.jvm_pause_time_ms.add(ms(pause));
             let pause_ms = i64::try_from(pause.as_millis()).unwrap_or(i64::MAX);
             self.sessions.tracker.postpone(pause_ms);
             if let Some(local) = &mut self.sessions.local {

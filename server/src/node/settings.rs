@@ -77,6 +77,7 @@ pub(super) fn service_settings(config: &ServerConfig, me: ServerId) -> ServiceSe
         configuration: configuration_lines(config, me),
         initial_configuration: initial_configuration(config),
         properties: config.properties.clone(),
+        show_namespaces: config.metrics.show_namespaces,
         ..ServiceSettings::new(me, config.tick_time_ms, client, auth)
     }
 }

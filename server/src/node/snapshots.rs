@@ -4,6 +4,7 @@
 use super::engine::Engine;
 use super::{NodeError, NodeEvent};
 use crate::ids::Zxid;
+use crate::metrics::METRICS;
 use crate::storage::{SnapshotDir, StorageError};
 use crate::tree::FrozenDatabase;
 use crate::zab::Entry;
@@ -110,6 +111,7 @@ impl Snapshots {
         match result {
             Ok(zxid) => info!(%zxid, "snapshot written"),
             Err(error) => {
+                METRICS.snapshot_error_count.add(1);
                 error!(%error, "can't write a snapshot; the log still has all transactions")
             }
         }

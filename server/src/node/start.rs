@@ -11,6 +11,7 @@ use super::inbox::Inbox;
 use super::local_sessions::LocalSessions;
 use super::log_thread::LogThread;
 use super::maintenance::DiskMaintenance;
+use super::measurements::{self, Measurements};
 use super::observer_masters::ObserverMasters;
 use super::passwords::PasswordMode;
 use super::read_only::ReadOnly;
@@ -37,7 +38,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::{Arc, mpsc};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -56,6 +57,7 @@ const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Errors
 /// [`NodeError`], which says what failed and what to do about it.
 pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> {
+    let started = SystemTime::now();
     for warning in &config.warnings {
         warn!("{warning}");
     }
@@ -76,6 +78,14 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
         events.clone(),
     )));
 
+    let certificates = Certificates {
+        clients: tls.clone(),
+        members: prepared.peer_security.clone(),
+    };
+    let (files, reported) = (prepared.snapshot_dir.clone(), certificates.clone());
+    let report = move || measurements::report(started, &files, &reported);
+    service.node_metrics.get_or_init(|| Box::new(report));
+
     let mut listeners = vec![start_client_port(&config, &prepared, tls.as_ref()).await?];
     if let Some(tls) = tls.clone() {
         listeners.push(tokio::spawn(
@@ -87,10 +97,6 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
             async move { tls.reload_changed_files().await },
         ));
     }
-    let certificates = Certificates {
-        clients: tls.clone(),
-        members: prepared.peer_security.clone(),
-    };
     if let (Some(address), Some(tls)) = (&config.client.secure_address, tls) {
         let (listener, bound) = bind_client(address, config.client.listen_backlog).await?;
         info!(address = %bound, "listening for clients with TLS");
@@ -424,6 +430,7 @@ pub(super) async fn prepare(
             inbox: engine_inbox,
             started,
             outputs,
+            measurements: Measurements::default(),
             serving: false,
             is_shutting_down: false,
             status_is_stale: true,

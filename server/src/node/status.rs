@@ -1,6 +1,7 @@
 //! Publishes this member's state for probes, metrics, admin commands and the operator.
 
-use super::engine::Engine;
+use super::engine::{Engine, Mode};
+use crate::metrics::{METRICS, set_clock};
 use crate::service::{LearnerStatus, MemberState, Role};
 use crate::shutdown_permission::ShutdownPermissions;
 use crate::zab::{self, ZabState};
@@ -11,6 +12,7 @@ impl Engine {
     pub(super) fn update_status(&mut self) {
         let mut status = self.service.status.write();
         status.heartbeat = Instant::now();
+        set_clock(status.heartbeat - self.started);
         if let Some(zab) = self.zab() {
             status.commit_log_bytes = zab.history().recent_bytes();
         }
@@ -18,10 +20,19 @@ impl Engine {
             return;
         }
         self.status_is_stale = false;
-        let Some(zab) = self.zab() else {
+        let (queued, removed) = self.writes.preparer.change_counts();
+        METRICS.outstanding_changes_queued.set(queued);
+        METRICS.outstanding_changes_removed.set(removed);
+        let learner_writes = std::mem::take(&mut self.measurements.learner_writes);
+        METRICS
+            .requests_not_forwarded_to_commit_processor
+            .add(learner_writes);
+        status.pending_syncs = self.sessions.held_syncs.len();
+        let Mode::Member(member) = &self.mode else {
             status.state = MemberState::Standalone;
             return;
         };
+        let zab = &member.zab;
         let membership = &zab.config().membership;
         let role = zab.role();
         status.role = match role {
@@ -51,6 +62,7 @@ impl Engine {
                 },
                 synced: learner.synced,
                 zxid: learner.acked,
+                lag: self.measurements.lag(&learner, zab.history()),
             })
             .collect();
         if status.state == MemberState::Leading {

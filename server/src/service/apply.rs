@@ -3,6 +3,7 @@
 use super::audit::FinishedWrite;
 use super::connection::{CloseReason, ConnState, Connection, Phase, Queued};
 use super::incoming::short_name;
+use super::measurements::record_applied;
 use super::reads::WatchAccess;
 use super::registry::Registry;
 use super::stats::Latency;
@@ -10,10 +11,11 @@ use super::usage::{LARGE_BYTES, Sample};
 use super::{Service, WriteRequest};
 use crate::ids::{ConnId, Xid};
 use crate::jute::Reader;
-use crate::proto::reply::{Frame, write_bare_reply};
+use crate::metrics::{self, METRICS, RESPONSE_SIZES, Site, ms};
+use crate::proto::reply::{FRAME_PREFIX, Frame, write_bare_reply};
 use crate::proto::{ErrorCode, OpCode, Perms};
 use crate::sessions::SessionPasswords;
-use crate::tree::{Applied, Database, EventSink, FiredEvent, write_reply};
+use crate::tree::{Applied, Database, EventKind, EventSink, FiredEvent, write_reply};
 use crate::txn::{Txn, TxnEntry};
 use crate::usage::Counts;
 use bytes::Bytes;
@@ -63,6 +65,7 @@ impl Service {
         finished: &mut Vec<FinishedWrite<'a>>,
     ) -> Vec<WriteRequest> {
         let mut barriers = Vec::new();
+        let piece_sample = metrics::sample(Site::ApplyPiece);
         let mut db = self.database.write();
         let mut watches = WatchAccess::Locked(self.watches.lock());
         let registry = self.registry.lock();
@@ -76,6 +79,7 @@ impl Service {
                 self.answer_ready_reads(connection, &mut state, &db, &mut watches);
                 sample = self.usage.sample(&mut state);
             }
+            let measured = metrics::sample(Site::Apply);
             let mut delivery = Delivery {
                 service: self,
                 registry: &registry,
@@ -92,6 +96,23 @@ impl Service {
                     barriers.extend(self.reply(connection, entry, &applied, now, wake, finished));
                 }
             }
+            if let Some(sample) = measured {
+                record_applied(sample, entry);
+            }
+        }
+        if let Some(sample) = piece_sample {
+            METRICS
+                .write_batch_time_in_commit_processor
+                .add_sample(sample, ms(now.elapsed()));
+            METRICS
+                .time_waiting_empty_pool_in_commit_processor_read_ms
+                .add_sample(sample, ms(now - sample.at));
+            METRICS
+                .write_commit_proc_issued
+                .add_sample(sample, piece.len() as f64);
+            METRICS
+                .session_queues_drained
+                .add_sample(sample, wake.len() as f64);
         }
         self.note_applied(&db);
         self.count_quotas(&db);
@@ -235,9 +256,18 @@ impl Service {
         state.info.last_zxid = header.zxid;
         state.newest_zxid = state.newest_zxid.max(header.zxid);
         let out = &mut state.out;
+        let reply_start = out.len() + FRAME_PREFIX;
         let frame = Frame::begin_reply(out, xid, header.zxid, applied.err);
         write_reply(op, applied, out);
         frame.end(out);
+        let sample = metrics::sample(Site::Reply);
+        RESPONSE_SIZES.add(out.len() - reply_start, sample.is_some());
+        if let Some(sample) = sample {
+            METRICS.updatelatency.add_sample(sample, ms(sample.at - at));
+            METRICS
+                .write_commitproc_time_ms
+                .add_sample(sample, ms(now - at));
+        }
         state.out_packets += 1;
         if is_end {
             state.close(CloseReason::SessionClosed);
@@ -350,6 +380,16 @@ struct Delivery<'a> {
 }
 
 impl EventSink for Delivery<'_> {
+    fn begin(&mut self, kind: EventKind, watchers: usize) {
+        let metric = match kind {
+            EventKind::NodeCreated => &METRICS.node_created_watch_count,
+            EventKind::NodeDeleted => &METRICS.node_deleted_watch_count,
+            EventKind::NodeDataChanged => &METRICS.node_changed_watch_count,
+            EventKind::NodeChildrenChanged => &METRICS.node_children_watch_count,
+        };
+        metric.add(watchers as f64);
+    }
+
     fn fire(&mut self, event: FiredEvent) {
         self.service.deliver(self.registry, &event, self.wake);
     }

@@ -2,8 +2,9 @@
 
 use super::Service;
 use super::connection::{ConnState, Connection, Queued};
-use crate::audit::{AuditLog, Event, Login};
+use crate::audit::{AuditLog, Event, Login, Outcome};
 use crate::ids::SessionId;
+use crate::metrics::METRICS;
 use crate::proto::ErrorCode;
 use crate::txn::{Request, Txn};
 use std::net::IpAddr;
@@ -29,6 +30,9 @@ impl Service {
 
     /// Records a login after its identities were added to the connection.
     pub(crate) fn record_login(&self, connection: &Connection, state: &ConnState, login: Login) {
+        if login.outcome != Outcome::Success {
+            METRICS.auth_failed_count.add(1);
+        }
         if let Some(log) = self.audit_log() {
             log.record([connection.audit_event(state).with_login(login)]);
         }

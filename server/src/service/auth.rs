@@ -7,6 +7,7 @@ use crate::auth::digest_md5::{CLIENT_REALM, Exchange, LoginError, Reply};
 use crate::config::AuthConfig;
 use crate::ids::{Xid, Zxid};
 use crate::jute::{Reader, Record, text};
+use crate::metrics::METRICS;
 use crate::proto::auth::AuthPacket;
 use crate::proto::reply::{Frame, write_bare_reply};
 use crate::proto::{ErrorCode, Id};
@@ -93,10 +94,15 @@ fn verify(settings: &AuthConfig, packet: &AuthPacket, ip: IpAddr, known: &[Id]) 
         "ensemble" if settings.ensemble_enabled => {
             let name = String::from_utf8_lossy(&packet.auth);
             let known = settings.ensemble_names.as_ref();
-            let matches = known.is_none_or(|known| known.iter().any(|known| *known == name));
-            if name.is_empty() || matches {
+            let matches = known.is_some_and(|known| known.iter().any(|known| *known == name));
+            if name.is_empty() || known.is_none() {
+                METRICS.ensemble_auth_skip.add(1);
+                AuthOutcome::Authenticated(Vec::new())
+            } else if matches {
+                METRICS.ensemble_auth_success.add(1);
                 AuthOutcome::Authenticated(Vec::new())
             } else {
+                METRICS.ensemble_auth_fail.add(1);
                 AuthOutcome::OtherEnsemble
             }
         }

@@ -9,6 +9,7 @@ use super::stats::Latency;
 use crate::auth::digest_md5::Exchange;
 use crate::ids::{ConnId, SessionId, Xid, Zxid};
 use crate::jute::Writer;
+use crate::metrics::METRICS;
 use crate::proto::reply::{Frame, NOTIFICATION_XID};
 use crate::proto::watches::SetWatches;
 use crate::proto::{ErrorCode, Id, OpCode};
@@ -379,6 +380,13 @@ impl ConnState {
     /// Closes the connection once `out` is sent. The first reason stays.
     pub(crate) fn close(&mut self, reason: CloseReason) {
         if self.phase != Phase::Closed {
+            match (reason, self.phase) {
+                (CloseReason::ClientGone, _) => METRICS.connection_drop_count.add(1),
+                (CloseReason::TimedOut, Phase::New | Phase::Opening) => {
+                    METRICS.sessionless_connections_expired.add(1)
+                }
+                _ => {}
+            }
             self.phase = Phase::Closed;
             self.close = Some(reason);
         }
@@ -483,6 +491,7 @@ impl ConnState {
         let output = mem::take(&mut self.out).into_vec();
         // The task gets the same error.
         let written = socket.try_write(&output).unwrap_or(0);
+        METRICS.response_bytes.add(written);
         if written < output.len() {
             self.out = Writer::append_to(output[written..].to_vec());
             return None;
@@ -498,11 +507,13 @@ impl ConnState {
 
     /// Appends a watch event: type, the state `SyncConnected` (3), path.
     pub(crate) fn write_event(&mut self, event: &WatchEvent) {
+        let start = self.out.len();
         let frame = Frame::begin_reply(&mut self.out, NOTIFICATION_XID, event.zxid, ErrorCode::OK);
         self.out.int(event.kind as i32);
         self.out.int(3);
         self.out.string(&event.path);
         frame.end(&mut self.out);
+        METRICS.watch_bytes.add(self.out.len() - start);
         self.out_packets += 1;
         self.newest_zxid = self.newest_zxid.max(event.zxid);
     }

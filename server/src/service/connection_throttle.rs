@@ -32,6 +32,14 @@ impl ConnectionThrottle {
         self.settings.tokens_max > 0
     }
 
+    pub(super) fn drop_chance(&self) -> f64 {
+        self.drop_chance
+    }
+
+    pub(super) fn used_tokens(&self) -> i32 {
+        self.settings.tokens_max - self.tokens
+    }
+
     /// Takes the tokens of a new or resumed session. Returns false if it must not be opened now.
     pub(super) fn try_admit(&mut self, new: bool, now_ms: i64) -> bool {
         if !self.is_enabled() {

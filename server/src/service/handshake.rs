@@ -2,12 +2,14 @@
 //! processConnectRequest, reopenSession and finishSessionInit.
 
 use super::connection::{CloseReason, ConnState, Connection, Phase};
+use super::measurements::record_stale;
 use super::serve::WATCHES_AT_ONCE;
 use super::status::Serving;
 use super::{Service, WriteRequest};
 use crate::audit::Event;
 use crate::ids::{ConnId, SessionId, Xid};
 use crate::jute::{Reader, Record};
+use crate::metrics::METRICS;
 use crate::proto::OpCode;
 use crate::proto::connect::{ConnectRequest, ConnectResponse};
 use crate::proto::reply::Frame;
@@ -18,6 +20,7 @@ use parking_lot::MutexGuard;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 impl Service {
     /// Registers a connection.
@@ -29,6 +32,7 @@ impl Service {
         let settings = &self.settings;
         if settings.client.max_cnxns > 0 && registry.len() >= settings.client.max_cnxns as usize {
             tracing::error!(%peer, maxCnxns = settings.client.max_cnxns, "refusing a client: too many connections");
+            METRICS.connection_rejected.add(1);
             return Err(CloseReason::TooManyConnections);
         }
         if settings.client.max_client_cnxns > 0
@@ -36,6 +40,7 @@ impl Service {
         {
             tracing::warn!(%peer, maxClientCnxns = settings.client.max_client_cnxns,
                 "refusing a client: too many connections from its address");
+            METRICS.connection_rejected.add(1);
             return Err(CloseReason::TooManyConnections);
         }
         let connection = Connection::new(registry.next_id(), peer, &self.memory);
@@ -56,6 +61,7 @@ impl Service {
             (state.session, state.timeout_ms, queued)
         };
         let mut queued = Vec::from(queued);
+        record_stale(&queued);
         self.record_unfinished(connection, &mut queued);
         self.request_throttle.remove(connection);
         self.note_finished(&queued);
@@ -65,14 +71,27 @@ impl Service {
         let mut registry = self.registry.lock();
         registry.remove(connection, session, timeout_ms);
         drop(registry);
+        self.remove_watches(connection.id);
+    }
+
+    fn remove_watches(&self, conn: ConnId) {
+        let started = Instant::now();
+        let has_watches = self.watches.lock().has_any(conn);
+        METRICS.add_dead_watcher_stall_time.add_ms_since(started);
+        if !has_watches {
+            return;
+        }
+        METRICS.dead_watchers_queued.add(1);
         let mut has_more = true;
         while has_more {
             let mut watches = self.watches.lock();
-            has_more = watches.remove_some(connection.id, WATCHES_AT_ONCE);
+            has_more = watches.remove_some(conn, WATCHES_AT_ONCE);
             // A thread that applies transactions may wait for this lock while it holds the
             // database's write lock, so it gets the lock first.
             MutexGuard::unlock_fair(watches);
         }
+        METRICS.dead_watchers_cleared.add(1);
+        METRICS.dead_watchers_cleaner_latency.add_ms_since(started);
     }
 
     /// Processes the connection's first packet.
@@ -89,19 +108,23 @@ impl Service {
     fn take_session_tokens(&self, request: &ConnectRequest) -> bool {
         let now_ms = i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX);
         let new = request.session.0 == 0;
-        self.connection_throttle.lock().try_admit(new, now_ms)
+        let mut throttle = self.connection_throttle.lock();
+        METRICS
+            .connection_token_deficit
+            .add(throttle.used_tokens().into());
+        throttle.try_admit(new, now_ms)
     }
 
     fn process_connect_request(&self, connection: &Arc<Connection>, request: &ConnectRequest) {
         let Some(serving) = self.serving() else {
+            METRICS.cnxn_closed_without_zk_server_running.add(1);
             connection.close(CloseReason::NotServing);
             return;
         };
         // Source: ZooKeeperServer.java processConnectRequest checks this first.
-        if self.settings.client.connection_throttle.tokens_max > 0
-            && !self.take_session_tokens(request)
-        {
+        if !self.take_session_tokens(request) {
             tracing::debug!(peer = %connection.peer, "closing a connection: connection_throttle_tokens are used up");
+            METRICS.connection_rejected.add(1);
             connection.close(CloseReason::RateLimited);
             return;
         }
@@ -111,6 +134,8 @@ impl Service {
             return;
         }
         let new = request.session.0 == 0;
+        METRICS.connection_request_count.add(1);
+        METRICS.connection_revalidate_count.add((!new).into());
         let given = Password::try_from(&request.passwd[..]).ok();
         let (last_processed, session, known, accepted) = {
             let db = self.database.read();

@@ -22,6 +22,7 @@ mod large_writes;
 mod log_limit;
 mod long_reads;
 mod maintenance;
+mod measurements;
 mod memory;
 #[cfg(test)]
 mod memory_tests;
@@ -53,10 +54,11 @@ pub(crate) use registry::Registry;
 pub use serve::ServeOutcome;
 pub use settings::Settings;
 pub use stats::{Latency, Stats};
-pub use status::{LearnerStatus, MemberState, NodeStatus, Role, Serving};
+pub use status::{Lag, LearnerStatus, MemberState, NodeStatus, Role, Serving};
 
 use crate::audit::AuditLog;
 use crate::ids::{ConnId, SessionId, Zxid};
+use crate::metrics::{Report, ReportCache};
 use crate::sessions::{Password, SessionPasswords};
 use crate::tree::{Database, Watches};
 use crate::txn::Request;
@@ -125,6 +127,9 @@ pub struct Service {
     pub status: RwLock<NodeStatus>,
     /// Counters over all connections.
     pub stats: Stats,
+    /// Reads the metrics that only the node knows.
+    pub(crate) node_metrics: OnceLock<Box<dyn Fn() -> Report + Send + Sync>>,
+    pub(crate) slow_metrics: ReportCache,
     pub(crate) watches: Mutex<Watches>,
     pub(crate) registry: Mutex<Registry>,
     pub(crate) request_throttle: RequestThrottle,
@@ -196,6 +201,8 @@ impl Service {
             database: RwLock::new(database),
             status: RwLock::new(status),
             stats: Stats::default(),
+            node_metrics: OnceLock::new(),
+            slow_metrics: ReportCache::default(),
             registry: Mutex::new(Registry::default()),
             consensus: RwLock::new(None),
             maintenance: RwLock::new(None),
@@ -214,6 +221,15 @@ impl Service {
 
     pub(crate) fn is_writing_log(&self) -> bool {
         self.is_writing_log.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn uptime_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
+    }
+
+    /// The probability that a new session is refused at random.
+    pub(crate) fn drop_chance(&self) -> f64 {
+        self.connection_throttle.lock().drop_chance()
     }
 
     /// Sets where writes are submitted.

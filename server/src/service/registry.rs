@@ -1,8 +1,10 @@
 //! All client connections, by id, by session and by address.
 
 use super::connection::Connection;
+use super::measurements::count_reads;
 use super::status::Serving;
 use crate::ids::{ConnId, SessionId};
+use crate::metrics::METRICS;
 use crate::shrink::ShrinkIfSparse as _;
 use hashbrown::HashMap;
 use std::net::IpAddr;
@@ -87,12 +89,21 @@ impl Registry {
     pub(crate) fn drain_touched(&mut self) -> Vec<(SessionId, i32)> {
         let mut touched: Vec<_> = self.touched_before_close.drain().collect();
         self.touched_before_close.shrink_if_sparse();
+        let (mut waiting_sessions, mut waiting_reads) = (0, 0);
         for connection in self.sessions.values() {
             if connection.take_activity() {
                 let state = connection.state.lock();
                 touched.push((state.session, state.timeout_ms));
+                waiting_sessions += u32::from(!state.queue.is_empty());
+                waiting_reads += count_reads(&state.queue);
             }
         }
+        METRICS
+            .pending_session_queue_size
+            .add(waiting_sessions.into());
+        METRICS
+            .read_commit_proc_req_queued
+            .add(waiting_reads as f64);
         touched
     }
 

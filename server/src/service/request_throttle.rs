@@ -9,6 +9,7 @@
 
 use super::connection::Connection;
 use crate::config::ClientConfig;
+use crate::metrics::METRICS;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -68,6 +69,7 @@ impl RequestThrottle {
             return true;
         }
         if !connection.waits_at_throttle.swap(true, Ordering::AcqRel) {
+            METRICS.request_throttle_wait_count.add(1);
             self.waiting.lock().push_back(Arc::clone(connection));
         }
         false

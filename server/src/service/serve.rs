@@ -8,6 +8,7 @@ use super::incoming::{
     next_frame, parse, short_name,
 };
 use super::long_reads::{LongReads, Permit, ReadBudget};
+use super::measurements::record_read;
 use super::memory::has_long_reply;
 use super::reads::{Answer, ReadContext, Refusal, WatchAccess, WriteBody, restore_watches};
 use super::stats::Latency;
@@ -17,6 +18,7 @@ use super::{Service, WriteRequest};
 use crate::audit::path_in_request;
 use crate::ids::{Xid, Zxid};
 use crate::jute::Writer;
+use crate::metrics::{self, METRICS, RESPONSE_SIZES, Site};
 use crate::proto::record::paths_in_request;
 use crate::proto::reply::{FRAME_PREFIX, Frame, PING_XID, REQUEST_HEADER, write_bare_reply};
 use crate::proto::{ErrorCode, OpCode};
@@ -348,6 +350,7 @@ impl Batch<'_> {
 
     /// Refuses, in its turn, a request that exceeds a rate or has waited too long at the throttle.
     fn refuse_throttled(&mut self, xid: Xid, op: OpCode) {
+        METRICS.throttled_ops.add(1);
         let state = &mut *self.state;
         if state.queue.is_empty() {
             let zxid = self.service.applied().max(state.newest_zxid);
@@ -380,6 +383,7 @@ impl Batch<'_> {
     /// Closes the connection: with this request, the outstanding large ones would exceed their
     /// limit. Source: `ZooKeeperServer.java` checkRequestSizeWhenReceivingMessage.
     fn refuse_large(&mut self, len_bytes: usize) {
+        METRICS.large_requests_rejected.add(1);
         tracing::warn!(peer = %self.connection.peer, len = len_bytes,
             "closing a client's connection: outstanding large requests would exceed largeRequestMaxBytes");
         self.state.close(CloseReason::LargeRequestLimit);
@@ -397,6 +401,7 @@ impl Batch<'_> {
         watches: &mut WatchAccess<'_>,
         bytes_max: usize,
     ) {
+        let mut reads = 0_u32;
         while self.state.phase == Phase::Open
             && self.state.unsent_bytes() < bytes_max
             && !self.must_postpone_reads()
@@ -409,8 +414,9 @@ impl Batch<'_> {
                 Queued::Read { xid, op, body, at } => {
                     if !self.read(db, watches, *xid, *op, body, *at) {
                         self.state.put_back(queued);
-                        return;
+                        break;
                     }
+                    reads += 1;
                 }
                 Queued::Write {
                     xid, op, at, known, ..
@@ -424,6 +430,16 @@ impl Batch<'_> {
                 }
             }
             self.service.note_finished(&[queued]);
+        }
+        if reads > 0
+            && let Some(sample) = metrics::sample(Site::QueuedReads)
+        {
+            METRICS
+                .reads_after_write_in_session_queue
+                .add_sample(sample, reads.into());
+            METRICS
+                .reads_issued_from_session_queue
+                .add_sample(sample, reads.into());
         }
     }
 
@@ -465,10 +481,14 @@ impl Batch<'_> {
             has_set_watch: false,
             refused: None,
         };
+        let measured = metrics::sample(Site::Read);
         let frame = Frame::begin_reply(&mut state.out, xid, zxid, ErrorCode::OK);
         let answer = match is_admitted {
             true => reads.answer(op, body, &mut state.out),
-            false => Err(Refusal::Bare(ErrorCode::THROTTLED_OP)),
+            false => {
+                METRICS.throttled_ops.add(1);
+                Err(Refusal::Bare(ErrorCode::THROTTLED_OP))
+            }
         };
         let has_set_watch = reads.has_set_watch;
         let is_long = matches!(answer, Ok(Answer::Long(_)));
@@ -519,6 +539,14 @@ impl Batch<'_> {
                     one_request(bytes, has_set_watch, is_over_limit),
                 );
             }
+        }
+        // The reply to a long read is not written yet.
+        let reply_bytes = self.state.out.len().checked_sub(reply_start + FRAME_PREFIX);
+        if let Some(bytes) = reply_bytes {
+            RESPONSE_SIZES.add(bytes, measured.is_some());
+        }
+        if let Some(sample) = measured {
+            record_read(sample, op, body, at, reply_bytes.unwrap_or(0));
         }
         if refused.is_some() {
             self.record_refusal(op, refused, ErrorCode::NO_AUTH);
@@ -581,6 +609,7 @@ impl Batch<'_> {
                 Ok(()) => frame.end(out),
                 Err(refusal) => end_refused(frame, &refusal, xid, zxid, out),
             }
+            RESPONSE_SIZES.add(out.len().saturating_sub(FRAME_PREFIX), true);
             account(sample, out.len());
         };
         let state = &mut *self.state;
@@ -750,6 +779,19 @@ impl Batch<'_> {
         state.info.received += received;
         if received > 0 {
             service.stats.received(received);
+            if let Some(sample) = metrics::sample(Site::RequestBatch) {
+                METRICS
+                    .read_commit_proc_issued
+                    .add_sample(sample, latency.count as f64);
+                METRICS
+                    .write_commit_proc_req_queued
+                    .add_sample(sample, service.stats.outstanding() as f64);
+                if !state.queue.is_empty() {
+                    METRICS
+                        .requests_in_session_queue
+                        .add_sample(sample, state.queue.len() as f64);
+                }
+            }
         }
         state.note_answered(&latency);
         service.stats.answered(&latency);

@@ -41,6 +41,8 @@ pub struct Settings {
     pub initial_configuration: String,
     /// The keys of zoo.cfg and of the command line with their values, without secrets.
     pub properties: Vec<(String, String)>,
+    /// `metricsProvider.showNamespaces`.
+    pub show_namespaces: Option<bool>,
 }
 
 impl Settings {
@@ -63,6 +65,7 @@ impl Settings {
             configuration: Vec::new(),
             initial_configuration: String::new(),
             properties: Vec::new(),
+            show_namespaces: None,
             client,
             auth,
         }

@@ -1,6 +1,7 @@
 //! Counters over all connections, updated once per batch to keep atomic operations rare.
 //! Source: `ServerStats.java`.
 
+use crate::metrics::{PROPOSAL_SIZES, RESPONSE_SIZES};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -147,6 +148,8 @@ impl Stats {
 
     /// Resets all counters but those of outstanding writes, clients and wrong passwords.
     pub fn reset(&self) {
+        PROPOSAL_SIZES.reset();
+        RESPONSE_SIZES.reset();
         for counter in [
             &self.received,
             &self.sent,

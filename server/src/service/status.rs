@@ -97,6 +97,17 @@ pub struct LearnerStatus {
     pub synced: bool,
     /// The last zxid that it acknowledged.
     pub zxid: Zxid,
+    /// How far it is behind.
+    pub lag: Lag,
+}
+
+/// How far a learner is behind, at least.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lag {
+    /// Transactions of the current epoch.
+    pub transactions: i64,
+    /// Milliseconds since the first of them was sent.
+    pub ms: u64,
 }
 
 /// The state of this member.
@@ -136,8 +147,10 @@ pub struct NodeStatus {
     pub fault: Option<String>,
     /// When the engine loop last ran. `/live` fails if that is too long ago.
     pub heartbeat: Instant,
-    /// On the leader: bytes of the last, smallest and largest proposal; -1 before the first.
-    pub proposal_bytes: (i64, i64, i64),
+    /// When it last began to serve.
+    pub serving_since: Instant,
+    /// On the leader: syncs that wait for a commit.
+    pub pending_syncs: usize,
     /// Bytes of the committed transactions that are kept in memory for learners.
     pub commit_log_bytes: usize,
     /// When the AdminServer last began to send a snapshot.
@@ -166,7 +179,8 @@ impl Default for NodeStatus {
             shutdown_permissions: ShutdownPermissions::default(),
             fault: None,
             heartbeat: Instant::now(),
-            proposal_bytes: (-1, -1, -1),
+            serving_since: Instant::now(),
+            pending_syncs: 0,
             commit_log_bytes: 0,
             last_backup: None,
             // Source: `ZooTrace.java` traceMask.

@@ -10,11 +10,13 @@ use super::snapshot::{self, LoadedSnapshot, SnapshotOptions, list_snapshots, sav
 use crate::config::{ServerConfig, StorageConfig};
 use crate::ids::Zxid;
 use crate::jute::Record;
+use crate::metrics::METRICS;
 use crate::tree::{Database, DigestCheck, Watches};
 use crate::txn::TxnEntry;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::time::Instant;
 
 /// How a disk is read.
 #[derive(Clone, Copy, Debug)]
@@ -223,7 +225,10 @@ fn read_history(
     end: Option<Zxid>,
     whole_to: &mut Zxid,
 ) -> Result<Recovered, StorageError> {
-    match load_newest_snapshot(directories, options)? {
+    let started = Instant::now();
+    let snapshot = load_newest_snapshot(directories, options)?;
+    METRICS.startup_snap_load_time.add_ms_since(started);
+    match snapshot {
         Some((loaded, at_least)) => {
             let start = ReplayRange {
                 matched: loaded.digest_matches(),
@@ -398,7 +403,7 @@ fn replay(
     let mut last = start;
     let mut log_from = start;
     *whole_to = start;
-    let mut replayed = 0;
+    let (started, mut replayed) = (Instant::now(), 0_u64);
     let mut recent: VecDeque<(Zxid, Bytes)> = VecDeque::new();
     let mut recent_bytes = 0;
     let (mut fired, mut watches) = (Vec::new(), Watches::new());
@@ -477,6 +482,8 @@ fn replay(
     for tail in reader.torn() {
         tracing::info!(file = %tail.path.display(), offset = tail.offset, reason = tail.reason, "a transaction log ends in an unfinished record");
     }
+    METRICS.startup_txns_loaded.add(replayed as f64);
+    METRICS.startup_txns_load_time.add_ms_since(started);
     tracing::debug!(snapshot = ?snapshot, replayed, last = %last, "replayed the log");
     if database.digest_mismatches() > 0 {
         tracing::error!(

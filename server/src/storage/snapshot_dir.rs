@@ -10,13 +10,14 @@ use super::recover::follows;
 use super::snapshot::{self, SnapshotOptions, SnapshotWriter, list_snapshots, save_snapshot};
 use crate::config::{Compression, ServerConfig};
 use crate::ids::Zxid;
+use crate::metrics::{METRICS, Report};
 use crate::tree::FrozenDatabase;
 use parking_lot::Mutex;
 use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 /// The directory of a server's snapshots, and how they are written.
 #[derive(Clone, Debug)]
@@ -86,7 +87,9 @@ impl SnapshotDir {
     /// [`StorageError::Io`]; no file is left then.
     pub fn save(&self, zxid: Zxid, frozen: &FrozenDatabase) -> Result<PathBuf, StorageError> {
         let _alone = self.write_lock.lock();
+        let started = Instant::now();
         save_snapshot(&self.snapshots, zxid, frozen, self.options)
+            .inspect(|_| METRICS.snapshottime.add_ms_since(started))
     }
 
     /// Creates the file for a tree that a leader sends.
@@ -119,6 +122,35 @@ impl SnapshotDir {
             files::bytes_in(&self.snapshots)?,
             files::bytes_in(&self.logs)?,
         ))
+    }
+
+    /// Adds the metrics of the files and their file systems.
+    pub(crate) fn report(&self, report: &mut Report) -> Result<(), StorageError> {
+        for (label, dir) in [("data", &self.snapshots), ("log", &self.logs)] {
+            let stat = rustix::fs::statvfs(dir).map_err(io::Error::from);
+            let stat = stat.map_err(StorageError::io("inspect", dir))?;
+            let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
+            report.set_labelled(&METRICS.disk_free_bytes, label, bytes(stat.f_bavail));
+            report.set_labelled(&METRICS.disk_size_bytes, label, bytes(stat.f_blocks));
+        }
+        // A file may have been purged in the meantime.
+        let size = |path: &PathBuf| fs::metadata(path).map_or(0, |meta| meta.len());
+        let (logs, snapshots) = (
+            files::list_logs(&self.logs)?,
+            list_snapshots(&self.snapshots)?,
+        );
+        let bytes: u64 = logs.iter().map(|(_, path)| size(path)).sum();
+        report.set(&METRICS.log_size_bytes, bytes);
+        let bytes: u64 = snapshots.iter().map(|file| size(&file.path)).sum();
+        report.set(&METRICS.snapshot_size_bytes, bytes);
+        if let Some(Ok(newest)) = snapshots.first().map(|file| fs::metadata(&file.path))
+            && let Ok(written) = newest.modified()
+        {
+            report.set(&METRICS.last_snapshot_size_bytes, newest.len());
+            let age = written.elapsed().unwrap_or_default();
+            report.set(&METRICS.last_snapshot_age_seconds, age.as_secs());
+        }
+        Ok(())
     }
 
     /// Deletes old snapshots and logs. See [`purge`].

@@ -58,6 +58,9 @@ pub struct FiredEvent {
 
 /// Receives events one by one: a transaction may fire more than fit into memory.
 pub trait EventSink {
+    /// Announces the events of one change.
+    fn begin(&mut self, _kind: EventKind, _watchers: usize) {}
+
     /// Receives one event.
     fn fire(&mut self, event: FiredEvent);
 }
@@ -496,6 +499,12 @@ impl Watches {
         self.data.total + self.child.total
     }
 
+    /// Whether the connection has a watch.
+    #[must_use]
+    pub fn has_any(&self, conn: ConnId) -> bool {
+        self.data.by_conn.contains_key(&conn) || self.child.by_conn.contains_key(&conn)
+    }
+
     /// Whether there are no watches.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -648,6 +657,7 @@ impl Change<'_> {
             return;
         }
         let path: Arc<str> = path.into();
+        fired.begin(kind, told.conns.len());
         for conn in &told.conns {
             fired.fire(FiredEvent {
                 conn: *conn,

@@ -47,9 +47,9 @@ pub(super) enum Transfer {
 
 /// The number of learners that are being synchronised, by kind of transfer.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct TransferCounts {
-    logs: usize,
-    snapshots: usize,
+pub(crate) struct TransferCounts {
+    pub(crate) logs: usize,
+    pub(crate) snapshots: usize,
 }
 
 impl TransferCounts {

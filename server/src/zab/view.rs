@@ -49,6 +49,12 @@ impl Zab {
         self.known_learners()?.synced_conn(id)
     }
 
+    pub(crate) fn transfer_counts(&self) -> super::learners::TransferCounts {
+        self.known_learners()
+            .map(Learners::transfer_counts)
+            .unwrap_or_default()
+    }
+
     fn known_learners(&self) -> Option<&Learners> {
         match &self.phase {
             Phase::Leading(leader) => Some(leader.learners()),

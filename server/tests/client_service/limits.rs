@@ -142,7 +142,7 @@ fn watches_beyond_the_memory_limit_are_refused_and_the_connection_stays_open() {
             let mntr = four_letter_word(server.address, "mntr", PATIENCE).unwrap();
             let line = mntr
                 .lines()
-                .find_map(|line| line.strip_prefix("zk_watch_bytes\t"));
+                .find_map(|line| line.strip_prefix("zk_watch_memory_bytes\t"));
             line.unwrap().parse::<usize>().unwrap()
         };
         let mut first = connect(server);

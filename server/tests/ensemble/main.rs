@@ -11,6 +11,7 @@ mod full_disk;
 mod http;
 mod leave;
 mod logins;
+mod metrics;
 mod observers;
 mod passwords;
 mod read_only;

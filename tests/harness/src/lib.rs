@@ -7,6 +7,7 @@
 mod client;
 mod ensemble;
 mod four_letter_words;
+mod metrics;
 pub mod pki;
 mod ports;
 mod server;
@@ -17,6 +18,7 @@ pub use client::{
 };
 pub use ensemble::Ensemble;
 pub use four_letter_words::{four_letter_word, mode};
+pub use metrics::{MetricsPort, Scrape};
 pub use ports::free_ports;
 pub use server::{Memory, Program, Programs, Server, terminate};
 pub use wire::{Decoder, Encoder, Stat};

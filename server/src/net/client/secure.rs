@@ -3,6 +3,7 @@
 use super::task::{ConnectionGuard, Task};
 use super::writer::SharedWriter;
 use crate::audit::{Login, Outcome, cut};
+use crate::metrics::METRICS;
 use crate::net::is_over_loopback;
 use crate::net::tls::{HandshakeError, TlsServer, begins_with_handshake};
 use crate::proto::Id;
@@ -62,6 +63,9 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
             return;
         }
         forget.count_as_plaintext();
+        METRICS.non_mtls_remote_conn_count.add(1);
+    } else if tls.is_none() {
+        METRICS.non_mtls_local_conn_count.add(1);
     }
     wait_until_serving(&forget).await;
     let Some(tls) = tls else {
@@ -73,6 +77,7 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
         return;
     };
     let peer = forget.connection().peer;
+    let in_progress = METRICS.outstanding_tls_handshake.hold();
     let secured = match timeout(handshake, tls.accept(stream, peer)).await {
         Ok(Ok(secured)) => secured,
         Ok(Err(HandshakeError::Failed(error))) if error.kind() == io::ErrorKind::UnexpectedEof => {
@@ -81,6 +86,7 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
             return;
         }
         Ok(Err(error)) => {
+            METRICS.unsuccessful_handshake.add(1);
             let is_about_certificate = error.is_about_certificate();
             let error = error.to_string();
             if is_about_certificate {
@@ -90,11 +96,13 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
             return;
         }
         Err(_) => {
+            METRICS.unsuccessful_handshake.add(1);
             tracing::warn!(%peer, ms = forget.service().settings.handshake_timeout_ms,
                 "closing a connection: its TLS handshake timed out");
             return;
         }
     };
+    drop(in_progress);
     if let Some(subject) = secured.subject {
         let settings = &forget.service().settings.auth;
         let mut ids = Vec::new();

@@ -5,6 +5,7 @@
 //! connection's buffer and written in one piece.
 
 use crate::admin::four_letter;
+use crate::metrics::{METRICS, Site, ms, sample};
 use crate::service::{CloseReason, Connection, NextFrame, Permit, Phase, Service, next_frame};
 use std::cell::RefCell;
 use std::future::{Future, poll_fn};
@@ -75,6 +76,7 @@ pub(super) struct Task<S> {
     sending: Vec<u8>,
     sent: usize,
     last_activity: Instant,
+    last_read: Instant,
     timeout: Timeout,
 }
 
@@ -104,6 +106,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             sending: Vec::new(),
             sent: 0,
             last_activity: Instant::now(),
+            last_read: Instant::now(),
             timeout: Timeout::Handshake,
         }
     }
@@ -320,6 +323,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         };
         self.sending = output;
         state.sending_bytes = self.sending.len();
+        if state.close != Some(CloseReason::FourLetterWord) {
+            METRICS.response_bytes.add(self.sending.len());
+        }
         let packets = mem::take(&mut state.out_packets);
         state.info.sent += packets;
         drop(state);
@@ -350,6 +356,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 // Not activity yet: the input counts as unread until the throttle admits it.
                 Poll::Ready(Ok(())) if kept => {
                     let bytes = buffer.filled();
+                    METRICS.bytes_received_count.add(bytes.len());
                     self.input.extend_from_slice(bytes);
                     let mut state = self.connection.state.lock();
                     state.arrivals.add(now(), bytes.len());
@@ -375,6 +382,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
     }
 
     fn receive(&mut self, bytes: &[u8]) {
+        METRICS.bytes_received_count.add(bytes.len());
+        self.last_read = self.last_activity;
         if self.input.is_empty() {
             let consumed = self.serve(bytes);
             self.input.extend_from_slice(&bytes[consumed..]);
@@ -402,7 +411,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             Phase::New => self.serve_first(input),
             Phase::Opening | Phase::Closed => 0,
             Phase::Open => {
+                let sample = input.first().and_then(|_| sample(Site::Input));
                 let served = self.service.serve(&self.connection, input);
+                if let Some(sample) = sample {
+                    if served.consumed > 0 {
+                        let waited = ms(sample.at - self.last_read.into_std());
+                        METRICS
+                            .request_throttle_queue_time_ms
+                            .add_sample(sample, waited);
+                    }
+                    if served.held_back {
+                        let bytes = (input.len() - served.consumed) as f64;
+                        METRICS
+                            .netty_queued_buffer_capacity
+                            .add_sample(sample, bytes);
+                    }
+                }
                 self.held_back = served.held_back;
                 self.waits_at_throttle = served.waits_at_throttle;
                 self.must_retry = served.lacks_memory || served.is_paused;

@@ -362,7 +362,7 @@ impl LearnerNet {
             is_cumulative,
             checks_keyed_passwords,
         } = introduction;
-        let queue = Arc::new(SendQueue::new(write));
+        let queue = Arc::new(SendQueue::for_learner(write, member));
         if is_cumulative {
             queue.set_cumulative();
         }

@@ -12,6 +12,7 @@ mod learners;
 mod login;
 mod packets;
 mod progress;
+mod queue_meter;
 mod send_queue;
 mod stream;
 #[cfg(test)]

@@ -4,7 +4,8 @@
 //! takes several times as long as the write. A task sends the rest, and whatever is large.
 
 use super::Transfer;
-use crate::ids::Zxid;
+use super::queue_meter::QueueMeter;
+use crate::ids::{ServerId, Zxid};
 use crate::jute::{Record, Writer};
 use crate::quorum_proto::{PacketType, QuorumPacket};
 use bytes::Bytes;
@@ -84,6 +85,7 @@ struct State<W> {
     replaceable: Option<(PacketType, usize)>,
     is_closed: bool,
     failure: Option<io::Error>,
+    meter: Option<QueueMeter>,
 }
 
 impl<W: AsyncWrite + Unpin> SendQueue<W> {
@@ -98,10 +100,18 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
                 replaceable: None,
                 is_closed: false,
                 failure: None,
+                meter: None,
             }),
             wake: Notify::new(),
             is_cumulative: AtomicBool::new(false),
         }
+    }
+
+    /// A queue with metrics.
+    pub(super) fn for_learner(socket: W, learner: ServerId) -> Self {
+        let mut queue = Self::new(socket);
+        queue.state.get_mut().meter = Some(QueueMeter::new(learner));
+        queue
     }
 
     /// From now on, an ACK or a COMMIT replaces an unsent one directly before it.
@@ -116,6 +126,8 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
             && Zxid(packet.zxid).counter() > 0
             && self.is_cumulative.load(Ordering::Relaxed);
         let mut state = self.state.lock();
+        let bytes_ahead = state.queued_bytes();
+        state.measure(|meter| meter.note_packet(bytes_ahead));
         if packet.data.as_ref().map_or(0, Bytes::len) > COPIED_BYTES_MAX {
             state.push_part(Part::LargePacket(packet.clone()));
             self.wake.notify_one();
@@ -167,6 +179,7 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
                     break;
                 };
                 state.packets.drain(..written);
+                state.measure(|meter| meter.note_sent(written));
                 state.replaceable = None;
                 let flushed = Pin::new(&mut socket).poll_flush(&mut context);
                 if !matches!(flushed, Poll::Ready(Ok(()))) {
@@ -182,7 +195,9 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
 
     /// Ends the connection once everything is sent.
     pub(super) fn close(&self) {
-        self.state.lock().is_closed = true;
+        let mut state = self.state.lock();
+        state.is_closed = true;
+        state.measure(QueueMeter::note_closed);
         self.wake.notify_one();
     }
 
@@ -204,6 +219,7 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
                 // The part of the last call has been sent.
                 let sent_bytes = mem::take(&mut state.sending_bytes);
                 state.parts_bytes -= sent_bytes;
+                state.measure(|meter| meter.note_sent(sent_bytes));
                 if state.parts.is_empty() {
                     state.end_buffer();
                 }
@@ -229,6 +245,12 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
 }
 
 impl<W> State<W> {
+    fn measure(&mut self, note: impl FnOnce(&mut QueueMeter)) {
+        if let Some(meter) = &mut self.meter {
+            note(meter);
+        }
+    }
+
     fn queued_bytes(&self) -> usize {
         self.parts_bytes + self.packets.len()
     }

@@ -7,6 +7,7 @@ use super::truncate::{Truncation, truncate_file};
 use super::watermark::{self, Watermark};
 use crate::config::StorageConfig;
 use crate::ids::Zxid;
+use crate::metrics::{METRICS, Sample, Site, ms, sample};
 use crate::storage::error::{StorageError, is_full};
 use crate::storage::files;
 use std::io;
@@ -63,6 +64,9 @@ pub struct TxnLog {
     pending: Vec<u8>,
     /// The first transaction in `pending`.
     pending_first: Zxid,
+    pending_count: usize,
+    /// Set if the batch in `pending` is measured.
+    sample: Option<Sample>,
     last_appended: Zxid,
     last_durable: Zxid,
     /// The first failure, after which the log accepts nothing.
@@ -140,6 +144,8 @@ impl TxnLog {
             current: None,
             pending: Vec::new(),
             pending_first: Zxid::ZERO,
+            pending_count: 0,
+            sample: None,
             last_appended,
             last_durable: last_appended,
             poison: None,
@@ -198,11 +204,14 @@ impl TxnLog {
             .ok_or(StorageError::BadPayload { len: payload.len() })?;
         if self.pending.is_empty() {
             self.pending_first = zxid;
+            self.pending_count = 0;
+            self.sample = sample(Site::LogBatch);
             if self.current.is_none() {
                 self.pending.extend_from_slice(&format::file_header());
             }
         }
         format::write_record(&mut self.pending, payload, len);
+        self.pending_count += 1;
         self.last_appended = zxid;
         Ok(())
     }
@@ -219,7 +228,10 @@ impl TxnLog {
             return Ok(());
         }
         let created = self.current.is_none();
-        let result = self.write_pending();
+        let result = match self.sample {
+            Some(sample) => self.write_and_measure(sample),
+            None => self.write_pending(),
+        };
         match result {
             Ok(()) => {}
             Err(Failure { source, path, full }) if full => {
@@ -245,6 +257,19 @@ impl TxnLog {
         if full {
             self.current = None;
         }
+        Ok(())
+    }
+
+    #[cold]
+    fn write_and_measure(&mut self, sample: Sample) -> Result<(), Failure> {
+        let (started, count) = (Instant::now(), self.pending_count as f64);
+        self.write_pending()?;
+        METRICS
+            .sync_processor_queue_flush_time_ms
+            .add_sample(sample, ms(started.elapsed()));
+        METRICS.sync_process_time.add_elapsed_ms(sample);
+        METRICS.sync_processor_batch_size.add_sample(sample, count);
+        METRICS.fsync_batch_transactions.add_sample(sample, count);
         Ok(())
     }
 
@@ -412,8 +437,13 @@ impl TxnLog {
                     .map_err(|error| Failure::fatal(&current.path, error))?;
             }
             self.last_sync = sync_start.elapsed();
+            METRICS.fsynctime.add(ms(self.last_sync));
+            METRICS
+                .fsync_duration_seconds
+                .add(self.last_sync.as_secs_f64());
             let took = start.elapsed();
             if took > self.options.fsync_warning_threshold {
+                METRICS.fsync_threshold_exceed_count.add(1);
                 tracing::warn!(
                     file = %current.path.display(),
                     bytes = self.pending.len(),

@@ -210,6 +210,10 @@ impl Changes {
             .map(|change| &*change.path)
     }
 
+    pub(super) fn removed(&self) -> u64 {
+        self.first
+    }
+
     pub(super) fn len(&self) -> usize {
         self.queue.len()
     }

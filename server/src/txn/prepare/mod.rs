@@ -207,6 +207,13 @@ impl Preparer {
         self.changes.remove_applied(zxid);
     }
 
+    /// How many changes of nodes were added and removed so far.
+    #[must_use]
+    pub fn change_counts(&self) -> (u64, u64) {
+        let removed = self.changes.removed();
+        (removed + self.changes.len() as u64, removed)
+    }
+
     /// Removes all changes, which may never be applied, when the leadership ends.
     pub fn reset(&mut self) {
         self.changes.clear();

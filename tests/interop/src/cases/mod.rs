@@ -5,6 +5,7 @@ mod layouts;
 mod leader_failures;
 mod local_sessions;
 mod logins;
+mod metrics;
 mod migration;
 mod observer_master;
 mod reconfiguration;
@@ -63,6 +64,7 @@ pub(crate) fn all() -> Vec<Case> {
         observer_master::cases(),
         tls::cases(),
         logins::cases(),
+        metrics::cases(),
     ]
     .into_iter()
     .flatten()

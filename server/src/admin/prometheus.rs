@@ -1,0 +1,67 @@
+//! The metrics port: `GET /metrics` in Prometheus's text format or in OpenMetrics.
+
+use super::connection::AdminSecurity;
+use super::metrics::report;
+use super::serve::serve;
+use crate::metrics::Format;
+use crate::service::Service;
+use axum::Router;
+use axum::extract::State;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use bytes::Bytes;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::net::TcpListener;
+use tokio::sync::Mutex;
+
+/// Everybody may ask for the page, so all requests of this period share one.
+const PAGE_LIFETIME: Duration = Duration::from_millis(250);
+
+/// The last page in each format, and when it was rendered.
+type Pages = Arc<Mutex<[Option<(Instant, Bytes)>; 2]>>;
+
+/// Serves until dropped.
+pub(crate) async fn serve_metrics(socket: TcpListener, service: Arc<Service>) {
+    let app = Router::new()
+        .route("/metrics", get(metrics))
+        .with_state((service, Pages::default()));
+    serve(socket, app, AdminSecurity::default()).await;
+}
+
+async fn metrics(
+    State((service, pages)): State<(Arc<Service>, Pages)>,
+    headers: HeaderMap,
+) -> Response {
+    let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+    let accepts = |media_type| accept.is_some_and(|accept| accept.contains(media_type));
+    // Prometheus prefers OpenMetrics, where counters can't have the names that dashboards know.
+    let (format, content_type) =
+        if accepts("application/openmetrics-text") && !accepts("text/plain") {
+            (
+                Format::OpenMetrics,
+                "application/openmetrics-text; version=1.0.0; charset=utf-8",
+            )
+        } else {
+            (
+                Format::Prometheus,
+                "text/plain; version=0.0.4; charset=utf-8",
+            )
+        };
+    // The thread keeps the lock even if the client disconnects.
+    let mut pages = pages.lock_owned().await;
+    let page = tokio::task::spawn_blocking(move || match &mut pages[format as usize] {
+        Some((at, page)) if at.elapsed() < PAGE_LIFETIME => page.clone(),
+        stale => {
+            let page = Bytes::from(report(&service).render(format));
+            *stale = Some((Instant::now(), page.clone()));
+            page
+        }
+    });
+    match page.await {
+        Ok(page) => ([(CONTENT_TYPE, content_type)], page).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}

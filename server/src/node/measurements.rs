@@ -1,0 +1,418 @@
+//! Records the engine's metrics: follows sampled transactions from their proposal to the tree, and
+//! times elections. Nothing here influences the consensus.
+
+use super::engine::{Engine, Mode};
+use crate::admin::Certificates;
+use crate::audit::path_in_request;
+use crate::ids::{ServerId, WallMs, Zxid};
+use crate::jute::{Reader, Record as _};
+use crate::metrics::{
+    METRICS, OTHER_LABEL, PROPOSAL_SIZES, Report, Sample, Site, age_ms, ms, namespace, sample,
+};
+use crate::proto::ErrorCode;
+use crate::quorum_proto::FromLearner;
+use crate::service::{Lag, Serving};
+use crate::storage::SnapshotDir;
+use crate::txn::{Request, Txn, TxnHeader};
+use crate::zab::{
+    Entry, History, LeaderMessage, LearnerConn, LearnerMessage, LearnerView, Output, Role,
+};
+use std::collections::{BTreeMap, VecDeque};
+use std::mem;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use tracing::debug;
+
+/// Sampled proposals that are kept, and pings for each learner.
+const KEPT_MAX: usize = 1_024;
+
+/// Measurements in progress.
+#[derive(Default)]
+pub(super) struct Measurements {
+    /// The last sampled proposals, oldest first.
+    proposals: VecDeque<Proposal>,
+    /// How far the proposals' fsyncs and commits are recorded.
+    durable: Zxid,
+    committed: Zxid,
+    /// Sampled commits that are not applied yet, and whether their client is at this member.
+    commits: Vec<(Sample, bool)>,
+    learners: BTreeMap<LearnerConn, Learner>,
+    /// Writes from learners that are not in the metrics yet.
+    pub(super) learner_writes: usize,
+    unavailable_since: Option<Instant>,
+    looking_since: Option<Instant>,
+    elected_at: Option<Instant>,
+}
+
+struct Proposal {
+    zxid: Zxid,
+    time: WallMs,
+    sample: Sample,
+}
+
+struct Learner {
+    id: ServerId,
+    role: Role,
+    connected_at: Instant,
+    acked: Zxid,
+    /// Pings until the learner has everything that was sent before them. A follower shows that by
+    /// an acknowledgement. An observer acknowledges nothing, but answers the ping.
+    pings: VecDeque<Ping>,
+}
+
+struct Ping {
+    stamp: i64,
+    after: Zxid,
+    at: Instant,
+}
+
+/// Advances `position` to `to`, and returns the proposals in between.
+fn advance<'a>(
+    proposals: &'a VecDeque<Proposal>,
+    position: &mut Zxid,
+    to: Zxid,
+) -> impl Iterator<Item = &'a Proposal> + use<'a> {
+    let from = mem::replace(position, to.max(*position));
+    let newer = proposals.iter().rev().take_while(move |it| it.zxid > from);
+    newer.filter(move |it| it.zxid <= to)
+}
+
+fn record_ack(voter: ServerId, sample: Sample) {
+    let took = ms(sample.at.elapsed());
+    METRICS
+        .ack_latency
+        .add_labelled(&voter.to_string(), sample.weight, took);
+}
+
+/// The last transaction that a synchronised learner has been sent.
+fn last_sent(history: &History, role: Role) -> Zxid {
+    match role {
+        Role::Participant => history.end(),
+        Role::Observer => history.committed(),
+    }
+}
+
+impl Measurements {
+    pub(super) fn note_learner_message(&mut self, conn: LearnerConn, message: &FromLearner) {
+        match *message {
+            FromLearner::Zab(LearnerMessage::Info { id, role, .. }) => {
+                let learner = Learner {
+                    id,
+                    role,
+                    connected_at: Instant::now(),
+                    acked: Zxid::ZERO,
+                    pings: VecDeque::new(),
+                };
+                self.learners.insert(conn, learner);
+            }
+            FromLearner::Zab(LearnerMessage::Ack { zxid }) => {
+                if let Some(learner) = self.learners.get_mut(&conn) {
+                    for proposal in advance(&self.proposals, &mut learner.acked, zxid) {
+                        // Earlier ones were part of its synchronisation.
+                        if proposal.sample.at >= learner.connected_at {
+                            record_ack(learner.id, proposal.sample);
+                        }
+                    }
+                }
+            }
+            FromLearner::Ping { stamp, .. } => {
+                if let Some(learner) = self.learners.get_mut(&conn)
+                    && learner.role == Role::Observer
+                {
+                    learner.pings.retain(|ping| ping.stamp > stamp);
+                }
+            }
+            FromLearner::Revalidate { .. } => METRICS.revalidate_count.add(1),
+            _ => {}
+        }
+    }
+
+    pub(super) fn remove_learner(&mut self, conn: LearnerConn) {
+        self.learners.remove(&conn);
+    }
+
+    pub(super) fn lag(&mut self, view: &LearnerView, history: &History) -> Lag {
+        let Some(learner) = self.learners.get_mut(&view.conn) else {
+            return Lag::default();
+        };
+        let end = last_sent(history, view.role);
+        let (position, since) = match view.role {
+            _ if !view.synced => (view.acked, Some(learner.connected_at)),
+            Role::Observer => learner
+                .pings
+                .front()
+                .map_or((end, None), |ping| (ping.after, Some(ping.at))),
+            Role::Participant => {
+                let acked = view.acked.max(learner.acked);
+                learner.pings.retain(|ping| ping.after > acked);
+                // Proposals are more precise, but under load only pings reach far enough back.
+                let proposal = self.proposals.iter().find(|it| it.zxid > acked);
+                let times = [
+                    proposal.map(|it| it.sample.at),
+                    learner.pings.front().map(|it| it.at),
+                ];
+                (acked, times.into_iter().flatten().min())
+            }
+        };
+        Lag {
+            transactions: end
+                .0
+                .saturating_sub(position.max(end.epoch().start()).0)
+                .max(0),
+            ms: since.map_or(0, |since| since.elapsed().as_millis() as u64),
+        }
+    }
+
+    pub(super) fn note_looking(&mut self) {
+        METRICS.looking_count.add(1);
+        self.looking_since = Some(Instant::now());
+        self.note_not_serving();
+    }
+
+    /// Discards the measurements of a role that has ended.
+    pub(super) fn note_not_serving(&mut self) {
+        *self = Measurements {
+            unavailable_since: self.unavailable_since.or_else(|| Some(Instant::now())),
+            looking_since: self.looking_since,
+            learner_writes: self.learner_writes,
+            ..Measurements::default()
+        };
+    }
+
+    pub(super) fn note_serving(&mut self, serving: Serving) {
+        match (self.elected_at.take(), serving) {
+            (Some(at), Serving::Follower) => METRICS.follower_sync_time.add_ms_since(at),
+            (Some(at), Serving::Observer) => METRICS.observer_sync_time.add_ms_since(at),
+            _ => {}
+        }
+        if let Some(since) = self.unavailable_since.take() {
+            METRICS.unavailable_time.add_ms_since(since);
+            if serving == Serving::Leader {
+                METRICS.leader_unavailable_time.add_ms_since(since);
+            }
+        }
+    }
+
+    /// Samples a follower's work for a message of its leader, if the follower has observers.
+    pub(super) fn sample_as_observer_master(&self) -> Option<Sample> {
+        self.learners
+            .first_key_value()
+            .and_then(|_| sample(Site::FromLeader))
+    }
+}
+
+impl Engine {
+    #[inline]
+    pub(super) fn measure_output(&mut self, output: &Output) {
+        match output {
+            Output::Append(entry) if self.serving => {
+                let sample = sample(Site::Append);
+                if !self.writes.proposed.is_empty() {
+                    PROPOSAL_SIZES.add(entry.payload.len(), sample.is_some());
+                }
+                if let Some(sample) = sample {
+                    self.follow_proposal(entry, sample);
+                }
+            }
+            Output::Looking { .. } => self.measurements.note_looking(),
+            Output::Lead | Output::ConnectToLeader { .. } => {
+                if let Some(since) = self.measurements.looking_since.take() {
+                    METRICS.election_time.add_ms_since(since);
+                    self.measurements.elected_at = Some(Instant::now());
+                }
+            }
+            Output::SnapshotToLearner { .. } => {
+                METRICS.snap_count.add(1);
+                let running = self.zab().map_or(0, |zab| zab.transfer_counts().snapshots);
+                METRICS.inflight_snap_count.add(running as f64);
+            }
+            Output::ToLearner { conn, message } => match message {
+                LeaderMessage::Diff { .. } | LeaderMessage::Trunc { .. } => {
+                    METRICS.diff_count.add(1);
+                    let running = self.zab().map_or(0, |zab| zab.transfer_counts().logs);
+                    // A short synchronisation has been queued completely by now.
+                    METRICS.inflight_diff_count.add(running.max(1) as f64);
+                }
+                LeaderMessage::Ping { stamp } => self.follow_ping(*conn, *stamp),
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    #[cold]
+    fn follow_proposal(&mut self, entry: &Entry, sample: Sample) {
+        let Ok(TxnHeader { zxid, time, .. }) = TxnHeader::read(&mut Reader::new(&entry.payload))
+        else {
+            return;
+        };
+        if self.service.serving() == Some(Serving::Follower) {
+            METRICS.proposal_latency.add_sample(sample, age_ms(time));
+        }
+        let proposals = &mut self.measurements.proposals;
+        if proposals.len() == KEPT_MAX {
+            proposals.pop_front();
+        }
+        proposals.push_back(Proposal { zxid, time, sample });
+    }
+
+    fn follow_ping(&mut self, conn: LearnerConn, stamp: i64) {
+        if let Mode::Member(member) = &self.mode
+            && let Some(learner) = self.measurements.learners.get_mut(&conn)
+            && learner.pings.len() < KEPT_MAX
+        {
+            let (after, at) = (
+                last_sent(member.zab.history(), learner.role),
+                Instant::now(),
+            );
+            learner.pings.push_back(Ping { stamp, after, at });
+        }
+    }
+
+    /// Records how long a batch of writes has waited for the engine.
+    pub(super) fn measure_queue(&self, sample: Sample, waited: Duration) {
+        METRICS
+            .request_queue_duration_seconds
+            .add_sample(sample, waited.as_secs_f64());
+        let batches = self.inbox.len() as f64;
+        if self.orders_transactions() {
+            METRICS
+                .prep_processor_queue_time_ms
+                .add_sample(sample, ms(waited));
+            METRICS
+                .prep_processor_queue_size
+                .add_sample(sample, batches);
+        } else {
+            METRICS
+                .learner_request_processor_queue_size
+                .add_sample(sample, batches);
+        }
+    }
+
+    /// Counts the transactions that are passed to the log now.
+    pub(super) fn measure_logged(&self, count: usize) {
+        METRICS.sync_processor_request_queued.add(count);
+        match self.service.serving() {
+            Some(Serving::Leader) => {
+                METRICS.prep_processor_request_queued.add(count);
+                METRICS.proposal_count.add(count);
+            }
+            Some(Serving::Standalone) => METRICS.prep_processor_request_queued.add(count),
+            Some(Serving::Follower) => METRICS.learner_proposal_received_count.add(count),
+            _ => {}
+        }
+    }
+
+    pub(super) fn measure_durable(&mut self, zxid: Zxid) {
+        let Measurements {
+            proposals, durable, ..
+        } = &mut self.measurements;
+        for &Proposal { sample, time, .. } in advance(proposals, durable, zxid) {
+            METRICS
+                .sync_processor_queue_and_flush_time_ms
+                .add_elapsed_ms(sample);
+            METRICS
+                .proposal_ack_creation_latency
+                .add_sample(sample, age_ms(time));
+            if self.service.serving() == Some(Serving::Leader) {
+                record_ack(self.me, sample);
+            }
+        }
+    }
+
+    #[inline]
+    pub(super) fn measure_commit(&mut self, header: &TxnHeader) {
+        if self.serving
+            && let Some(sample) = sample(Site::Commit)
+        {
+            if self.link().is_some() {
+                METRICS
+                    .commit_propagation_latency
+                    .add_sample(sample, age_ms(header.time));
+            }
+            let is_local = self.service.has_session(header.client_id);
+            self.measurements.commits.push((sample, is_local));
+        }
+    }
+
+    /// Records the commits up to `last`, which are applied next.
+    pub(super) fn measure_committed(&mut self, last: Zxid) {
+        let Measurements {
+            proposals,
+            committed,
+            commits,
+            ..
+        } = &mut self.measurements;
+        for (sample, is_local) in commits.drain(..) {
+            if is_local {
+                METRICS.local_write_committed_time_ms.add_elapsed_ms(sample);
+            } else {
+                METRICS
+                    .server_write_committed_time_ms
+                    .add_elapsed_ms(sample);
+            }
+        }
+        let count = self.writes.deliveries.len();
+        METRICS.request_commit_queued.add(count);
+        match self.service.serving() {
+            Some(Serving::Leader) => METRICS.commit_count.add(count),
+            Some(Serving::Standalone) => {}
+            Some(_) => return METRICS.learner_commit_received_count.add(count),
+            None => return,
+        }
+        for &Proposal { sample, .. } in advance(proposals, committed, last) {
+            let took = sample.at.elapsed();
+            METRICS.quorum_ack_latency.add_sample(sample, ms(took));
+            METRICS
+                .proposal_commit_duration_seconds
+                .add_sample(sample, took.as_secs_f64());
+        }
+    }
+}
+
+pub(super) fn record_applied_batch(sample: Sample, transactions: usize) {
+    let (took, count) = (sample.at.elapsed(), transactions as f64);
+    METRICS.commit_process_time.add_sample(sample, ms(took));
+    METRICS
+        .apply_duration_seconds
+        .add_sample(sample, took.as_secs_f64());
+    METRICS
+        .commit_commit_proc_req_queued
+        .add_sample(sample, count);
+    METRICS.apply_batch_transactions.add_sample(sample, count);
+}
+
+pub(super) fn count_exceeded_quota(request: &Request, txn: &Txn) {
+    let exceeds =
+        |txn: &Txn| matches!(txn, Txn::Error { err } if *err == ErrorCode::QUOTA_EXCEEDED);
+    let path = match txn {
+        Txn::Multi { txns } if txns.iter().any(|(_, txn)| exceeds(txn)) => None,
+        _ if exceeds(txn) => path_in_request(request.op, &request.body),
+        _ => return,
+    };
+    let label = path.as_deref().and_then(namespace).unwrap_or(OTHER_LABEL);
+    METRICS
+        .quota_exceeded_error_per_namespace
+        .add_labelled(label, 1, 1.0);
+}
+
+/// Reads the metrics of files and certificates, which the service does not know.
+pub(super) fn report(
+    started: SystemTime,
+    files: &SnapshotDir,
+    certificates: &Certificates,
+) -> Report {
+    let mut report = Report::default();
+    let started = started.duration_since(UNIX_EPOCH).unwrap_or_default();
+    report.set(&METRICS.process_start_time_seconds, started.as_secs());
+    if let Err(error) = files.report(&mut report) {
+        debug!(%error, "the metrics of files are missing");
+    }
+    let client = certificates.clients.as_ref().map(|tls| tls.certificates());
+    let quorum = certificates.members.tls().map(|tls| tls.certificates());
+    for (port, certificate) in [("client", client), ("quorum", quorum)] {
+        if let Some(expires @ 1..) = certificate.map(|it| it.expires) {
+            report.set_labelled(&METRICS.certificate_expiry_timestamp_seconds, port, expires);
+        }
+    }
+    report
+}
