@@ -63,6 +63,27 @@ spec:
                 description: Authentication of clients.
                 nullable: true
                 properties:
+                  maxUserQuota:
+                    description: |-
+                      Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
+                      quota. A change restarts no member. Defaults to none.
+                    nullable: true
+                    properties:
+                      bytes:
+                        description: Size of all nodes' data, such as 100Mi. Defaults to no limit.
+                        maxLength: 32
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero, such as 10Gi
+                          rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
+                      nodes:
+                        description: Number of nodes, including the user's own node. Defaults to no limit.
+                        format: int64
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                    type: object
                   requireAuthentication:
                     description: |-
                       Serves only clients that have logged in as one of the users or as the superuser, with a
@@ -91,6 +112,7 @@ spec:
                     items:
                       maxLength: 63
                       minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     maxItems: 100
                     nullable: true
@@ -162,7 +184,7 @@ spec:
                 - message: 'remove this key from config: the operator sets directories, ports, quorumListenOnAllIPs, standaloneEnabled, reconfigEnabled, dynamicConfigFile, db.autocreate, the AdminServer and the metrics provider. The superuser, users and required logins are set in auth'
                   rule: self.all(key, !(key in ['DigestAuthenticationProvider.digestAlg', 'DigestAuthenticationProvider.superDigest', 'DigestAuthenticationProvider.superDigestFile', 'X509AuthenticationProvider.usersOnly', 'admin.enableServer', 'admin.serverAddress', 'admin.serverPort', 'clientPort', 'clientPortAddress', 'dataDir', 'dataLogDir', 'db.autocreate', 'dynamicConfigFile', 'electionAlg', 'enforce.auth.enabled', 'enforce.auth.schemes', 'metricsProvider.className', 'metricsProvider.httpHost', 'metricsProvider.httpPort', 'peerType', 'quorumListenOnAllIPs', 'reconfigEnabled', 'sasl.usersFile', 'sessionRequireClientSASLAuth', 'skipReconfigACL', 'standaloneEnabled', 'digestauthenticationprovider.digestalg', 'DIGESTAUTHENTICATIONPROVIDER.DIGESTALG', 'digestauthenticationprovider.superdigest', 'DIGESTAUTHENTICATIONPROVIDER.SUPERDIGEST', 'digestauthenticationprovider.superdigestfile', 'DIGESTAUTHENTICATIONPROVIDER.SUPERDIGESTFILE', 'x509authenticationprovider.usersonly', 'X509AUTHENTICATIONPROVIDER.USERSONLY', 'admin.enableserver', 'ADMIN.ENABLESERVER', 'Admin.enableServer', 'admin.serveraddress', 'ADMIN.SERVERADDRESS', 'Admin.serverAddress', 'admin.serverport', 'ADMIN.SERVERPORT', 'Admin.serverPort', 'clientport', 'CLIENTPORT', 'ClientPort', 'clientportaddress', 'CLIENTPORTADDRESS', 'ClientPortAddress', 'datadir', 'DATADIR', 'DataDir', 'datalogdir', 'DATALOGDIR', 'DataLogDir', 'DB.AUTOCREATE', 'Db.autocreate', 'dynamicconfigfile', 'DYNAMICCONFIGFILE', 'DynamicConfigFile', 'electionalg', 'ELECTIONALG', 'ElectionAlg', 'ENFORCE.AUTH.ENABLED', 'Enforce.auth.enabled', 'ENFORCE.AUTH.SCHEMES', 'Enforce.auth.schemes', 'metricsprovider.classname', 'METRICSPROVIDER.CLASSNAME', 'MetricsProvider.className', 'metricsprovider.httphost', 'METRICSPROVIDER.HTTPHOST', 'MetricsProvider.httpHost', 'metricsprovider.httpport', 'METRICSPROVIDER.HTTPPORT', 'MetricsProvider.httpPort', 'peertype', 'PEERTYPE', 'PeerType', 'quorumlistenonallips', 'QUORUMLISTENONALLIPS', 'QuorumListenOnAllIPs', 'reconfigenabled', 'RECONFIGENABLED', 'ReconfigEnabled', 'sasl.usersfile', 'SASL.USERSFILE', 'Sasl.usersFile', 'sessionrequireclientsaslauth', 'SESSIONREQUIRECLIENTSASLAUTH', 'SessionRequireClientSASLAuth', 'skipreconfigacl', 'SKIPRECONFIGACL', 'SkipReconfigACL', 'standaloneenabled', 'STANDALONEENABLED', 'StandaloneEnabled']))
                 - message: 'remove this TLS key from config: the operator sets up TLS; spec.tls has its options'
-                  rule: self.all(key, !(key in ['admin.forceHttps', 'admin.needClientAuth', 'admin.portUnification', 'admin.trustLoopback', 'client.portUnification', 'client.requireTls', 'portUnification', 'secureClientPort', 'secureClientPortAddress', 'sslQuorum', 'client.certReload', 'sslQuorumReloadCertFiles', 'admin.forcehttps', 'ADMIN.FORCEHTTPS', 'Admin.forceHttps', 'admin.needclientauth', 'ADMIN.NEEDCLIENTAUTH', 'Admin.needClientAuth', 'admin.portunification', 'ADMIN.PORTUNIFICATION', 'Admin.portUnification', 'admin.trustloopback', 'ADMIN.TRUSTLOOPBACK', 'Admin.trustLoopback', 'client.portunification', 'CLIENT.PORTUNIFICATION', 'Client.portUnification', 'client.requiretls', 'CLIENT.REQUIRETLS', 'Client.requireTls', 'portunification', 'PORTUNIFICATION', 'PortUnification', 'secureclientport', 'SECURECLIENTPORT', 'SecureClientPort', 'secureclientportaddress', 'SECURECLIENTPORTADDRESS', 'SecureClientPortAddress', 'sslquorum', 'SSLQUORUM', 'SslQuorum', 'client.certreload', 'CLIENT.CERTRELOAD', 'Client.certReload', 'sslquorumreloadcertfiles', 'SSLQUORUMRELOADCERTFILES', 'SslQuorumReloadCertFiles'])) && self.all(key, !(key.startsWith('ssl.')))
+                  rule: self.all(key, !(key in ['admin.forceHttps', 'admin.needClientAuth', 'admin.portUnification', 'admin.superUser', 'admin.trustLoopback', 'client.portUnification', 'client.requireTls', 'portUnification', 'secureClientPort', 'secureClientPortAddress', 'sslQuorum', 'client.certReload', 'sslQuorumReloadCertFiles', 'admin.forcehttps', 'ADMIN.FORCEHTTPS', 'Admin.forceHttps', 'admin.needclientauth', 'ADMIN.NEEDCLIENTAUTH', 'Admin.needClientAuth', 'admin.portunification', 'ADMIN.PORTUNIFICATION', 'Admin.portUnification', 'admin.superuser', 'ADMIN.SUPERUSER', 'Admin.superUser', 'admin.trustloopback', 'ADMIN.TRUSTLOOPBACK', 'Admin.trustLoopback', 'client.portunification', 'CLIENT.PORTUNIFICATION', 'Client.portUnification', 'client.requiretls', 'CLIENT.REQUIRETLS', 'Client.requireTls', 'portunification', 'PORTUNIFICATION', 'PortUnification', 'secureclientport', 'SECURECLIENTPORT', 'SecureClientPort', 'secureclientportaddress', 'SECURECLIENTPORTADDRESS', 'SecureClientPortAddress', 'sslquorum', 'SSLQUORUM', 'SslQuorum', 'client.certreload', 'CLIENT.CERTRELOAD', 'Client.certReload', 'sslquorumreloadcertfiles', 'SSLQUORUMRELOADCERTFILES', 'SslQuorumReloadCertFiles'])) && self.all(key, !(key.startsWith('ssl.')))
                 - message: 'remove the password from config, where everyone can read it: put it into a Secret, and name that Secret in auth.users'
                   rule: self.all(key, !(key.startsWith('sasl.user.') || key.startsWith('SASLAuthenticationProvider.superPassword')))
                 - message: 'write the key without ''zookeeper.'': zoo.cfg has snapCount, not zookeeper.snapCount. Two spellings of one key could contradict each other'
@@ -1281,6 +1303,16 @@ spec:
                 description: Encryption of connections. By default, the operator issues and renews the certificates.
                 nullable: true
                 properties:
+                  certificateLifetimeDays:
+                    description: |-
+                      Days for which the operator's certificates for members and users are valid. The operator
+                      renews them after two thirds of this time, or after 60 days if that is sooner. Members with an
+                      expired certificate cannot form a quorum. A change restarts no member. Defaults to 365.
+                    format: int32
+                    maximum: 365.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   issuerRef:
                     description: |-
                       Issuer of cert-manager that issues the certificate of the secure client port. Connections
@@ -1343,8 +1375,6 @@ spec:
                 x-kubernetes-validations:
                 - message: 'remove tls.issuerRef or tls.secretName: the secure client port has one certificate'
                   rule: '!(has(self.issuerRef) && has(self.secretName))'
-                - message: 'set tls.plaintext to Allowed while tls.members is Disabled: the operator then connects without TLS, too'
-                  rule: '!(has(self.members) && has(self.plaintext) && self.members == ''Disabled'' && self.plaintext == ''Denied'')'
               updates:
                 description: |-
                   When the members' pods get the changes that an upgrade of the operator brings to their image,

@@ -31,7 +31,8 @@ fn to_message(error: impl Display) -> String {
 }
 
 /// Sends a request to the member at `ip`, and reads at most `bytes_max` of the response's body. With
-/// `tls`, the request is sent in plaintext only if the ensemble may have members without TLS.
+/// `tls`, the request is sent in plaintext only if the ensemble may have members without TLS. So it
+/// must not contain a password.
 pub(crate) async fn send_request(
     ip: &str,
     tls: Option<&OperatorTls>,
@@ -42,7 +43,7 @@ pub(crate) async fn send_request(
     let address = socket_address(ip, PORT_ADMIN)?;
     let connect = || async { TcpStream::connect(address).await.map_err(to_message) };
     let stream = connect().await?;
-    let Some(tls) = tls else {
+    let Some(tls) = tls.filter(|tls| tls.is_used_by_admin_server()) else {
         return exchange(stream, request, bytes_max).await;
     };
     match tls.connect(stream).await {

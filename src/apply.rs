@@ -137,10 +137,7 @@ impl Writer {
                 self.delete_stateful_set(resource, cluster, recreation)
                     .await
             }
-            Action::HandOver(asking) => {
-                self.hand_over(resource, cluster, tls, password, asking)
-                    .await
-            }
+            Action::HandOver(asking) => self.hand_over(resource, cluster, tls, asking).await,
             Action::Reconfig(reconfig) => {
                 self.reconfigure(resource, cluster, tls, password, reconfig)
                     .await
@@ -212,7 +209,8 @@ impl Writer {
         let mut secrets = Vec::new();
         for due in &change.users {
             let password = due.password.clone();
-            let credentials = issue_credentials(&due.user.name, password, &change.files, now)?;
+            let credentials =
+                issue_credentials(cluster, &due.user.name, password, &change.files, now)?;
             secrets.push(change.secret(cluster, due, &credentials));
         }
         self.write_objects(cluster, &secrets).await
@@ -291,10 +289,9 @@ impl Writer {
         resource: &ZooKeeperCluster,
         cluster: &ValidCluster,
         tls: Option<&OperatorTls>,
-        password: Option<&Password>,
         asking: &HandOver,
     ) -> Result<WriteOutcome, ApplyError> {
-        let Some(password) = password else {
+        let Some(tls) = tls else {
             return Ok(WriteOutcome::Nothing);
         };
         let now = (self.clock)();
@@ -311,11 +308,7 @@ impl Writer {
             return Ok(WriteOutcome::Outdated);
         };
         let pod = &asking.member.pod;
-        match self
-            .ensemble
-            .hand_over(&asking.address, tls, password)
-            .await
-        {
+        match self.ensemble.hand_over(&asking.address, tls).await {
             Ok(()) => {
                 let note = format!("{pod} handed over leadership at the operator's request");
                 self.record_normal_event(
@@ -585,15 +578,18 @@ fn shorten_note(note: String) -> String {
 /// # Errors
 /// The authority's key is damaged, or there is no source of randomness.
 pub fn issue_credentials(
+    cluster: &ValidCluster,
     name: &str,
     password: Option<Password>,
     files: &CertificateFiles,
     now: Timestamp,
 ) -> Result<Credentials, ApplyError> {
     let issuer = files.issuer(CertificateUse::Clients);
+    let lifetime = cluster.certificate_lifetime;
     Ok(Credentials {
         password: password.map_or_else(generate_password, Ok)?,
-        identity: { issuer.map(|issuer| issue_for_user(issuer, name, now)) }.transpose()?,
+        identity: { issuer.map(|issuer| issue_for_user(issuer, name, now, lifetime)) }
+            .transpose()?,
     })
 }
 

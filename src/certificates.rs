@@ -4,6 +4,7 @@
 //! Secret that no pod mounts contains their keys. Another one contains what the members read.
 //! [`plan::certificates`](crate::plan::certificates) decides what to renew; [`renew`] does it.
 
+use crate::crd::names::OPERATOR;
 use crate::valid::hexadecimal;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use rcgen::{
@@ -22,11 +23,11 @@ use x509_parser::time::ASN1Time;
 
 /// How long an authority is valid.
 pub const AUTHORITY_LIFETIME: SignedDuration = SignedDuration::from_hours(3 * 365 * 24);
-/// How long a member's certificate is valid. Members with an expired one can't form a quorum, so an
-/// operator may be paused or down for ten months.
-pub const CERTIFICATE_LIFETIME: SignedDuration = SignedDuration::from_hours(365 * 24);
-/// The age at which a member's certificate is renewed.
-pub const RENEWAL_AGE: SignedDuration = SignedDuration::from_hours(60 * 24);
+/// How long the certificates of members and users are valid by default, and at most. Members with an
+/// expired one can't form a quorum, so an operator may be paused or down for ten months.
+pub const LIFETIME_DAYS_MAX: i32 = 365;
+/// The age at which these certificates are renewed at the latest.
+const RENEWAL_AGE_MAX: SignedDuration = SignedDuration::from_hours(60 * 24);
 /// How long a certificate of the operator is valid. It is not stored.
 const OPERATOR_CERTIFICATE_LIFETIME: SignedDuration = SignedDuration::from_hours(7 * 24);
 /// The file with the authority by which clients verify the members' certificate. It exists only if
@@ -141,6 +142,8 @@ pub enum Renewal {
 pub struct Subject {
     /// The cluster, as `namespace/name`.
     pub cluster: String,
+    /// How long the members' certificates are valid.
+    pub lifetime: SignedDuration,
     /// The hosts that members present their certificate for, by the kind of connection.
     pub hosts: BTreeMap<CertificateUse, BTreeSet<String>>,
 }
@@ -184,6 +187,12 @@ impl CertificateFacts {
     /// The beginning of its validity.
     pub fn not_before(&self) -> Timestamp {
         self.issued - CLOCK_SKEW
+    }
+
+    /// Whether the certificate is too old, or was issued for another lifetime than this one.
+    pub fn needs_renewal(&self, lifetime: SignedDuration, now: Timestamp) -> bool {
+        self.not_after != self.issued + lifetime
+            || now >= self.issued + RENEWAL_AGE_MAX.min(lifetime / 3 * 2)
     }
 
     /// Whether less than a sixth of the validity is left.
@@ -317,8 +326,7 @@ fn create_authority(
 /// # Errors
 /// The stored key is damaged, or there is no source of randomness.
 pub fn issue_for_operator(issuer: &str, now: Timestamp) -> Result<String, rcgen::Error> {
-    let name = "zookeeper-operator".to_owned();
-    let mut params = params(name, now, OPERATOR_CERTIFICATE_LIFETIME);
+    let mut params = params(OPERATOR.to_owned(), now, OPERATOR_CERTIFICATE_LIFETIME);
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     sign(issuer, params)
 }
@@ -328,8 +336,13 @@ pub fn issue_for_operator(issuer: &str, now: Timestamp) -> Result<String, rcgen:
 ///
 /// # Errors
 /// The stored key is damaged, or there is no source of randomness.
-pub fn issue_for_user(issuer: &str, name: &str, now: Timestamp) -> Result<String, rcgen::Error> {
-    let mut params = params(name.to_owned(), now, CERTIFICATE_LIFETIME);
+pub fn issue_for_user(
+    issuer: &str,
+    name: &str,
+    now: Timestamp,
+    lifetime: SignedDuration,
+) -> Result<String, rcgen::Error> {
+    let mut params = params(name.to_owned(), now, lifetime);
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     sign(issuer, params)
 }
@@ -340,7 +353,7 @@ fn issue(
     subject: &Subject,
     now: Timestamp,
 ) -> Result<String, rcgen::Error> {
-    let mut params = params(subject.cluster.clone(), now, CERTIFICATE_LIFETIME);
+    let mut params = params(subject.cluster.clone(), now, subject.lifetime);
     let hosts = subject.hosts.get(&usage).into_iter().flatten().cloned();
     params.subject_alt_names = CertificateParams::new(hosts.collect::<Vec<_>>())?.subject_alt_names;
     params.extended_key_usages = vec![
@@ -370,6 +383,7 @@ mod tests {
         let hosts = BTreeSet::from(["*.demo.example".to_owned(), "10.0.0.1".to_owned()]);
         let subject = Subject {
             cluster: "default/demo".to_owned(),
+            lifetime: SignedDuration::from_hours(24),
             hosts: [(Members, hosts.clone())].into(),
         };
         let now: Timestamp = "2026-12-23T00:00:00Z".parse().unwrap();
@@ -384,10 +398,7 @@ mod tests {
         assert_eq!((&leaf.issuer, &leaf.hosts), (&issuer.subject, &hosts));
         assert_eq!(first.trusted(Members).len(), 1);
         assert!(!first.trusted(Members)[0].contains("PRIVATE"));
-        assert_eq!(
-            (leaf.issued, leaf.not_after),
-            (now, now + CERTIFICATE_LIFETIME)
-        );
+        assert_eq!((leaf.issued, leaf.not_after), (now, now + subject.lifetime));
 
         let second = step(&first, &[Renewal::CreateAuthority(Members)], 1);
         assert_eq!(second.issuer(Members), first.issuer(Members));

@@ -70,12 +70,11 @@ pub trait EnsembleAdmin: Send + Sync {
         nodes: Option<&'a UserNodes>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
 
-    /// Asks the leader at this address to hand over leadership.
+    /// Asks the leader at this address to hand over leadership. The operator's certificate permits it.
     fn hand_over<'a>(
         &'a self,
         leader_ip: &'a str,
-        tls: Option<&'a OperatorTls>,
-        password: &'a Password,
+        tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
 }
 
@@ -112,10 +111,9 @@ impl EnsembleAdmin for EnsembleClient {
     fn hand_over<'a>(
         &'a self,
         leader_ip: &'a str,
-        tls: Option<&'a OperatorTls>,
-        password: &'a Password,
+        tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        with_timeout(HAND_OVER_TIMEOUT, hand_over(leader_ip, tls, password))
+        with_timeout(HAND_OVER_TIMEOUT, hand_over(leader_ip, tls))
     }
 }
 
@@ -158,7 +156,8 @@ async fn reconfigure(
         .map_err(|error| classify_error(&error))
 }
 
-/// Connects to the leader as the superuser.
+/// Connects to the leader as the superuser. `tls` is None only for members of an older release, which
+/// have no secure port. A failed handshake never leads to plaintext: anybody on the path can cause one.
 async fn connect(
     leader_ip: &str,
     tls: Option<&OperatorTls>,
@@ -170,11 +169,10 @@ async fn connect(
     };
     let leader = match tls {
         None => address(PORT_CLIENT)?,
-        Some(tls) => match tls.forward_client(address(PORT_SECURE_CLIENT)?).await {
-            Ok(forwarded) => forwarded,
-            Err(_) if tls.allows_plaintext() => address(PORT_CLIENT)?,
-            Err(error) => return Err(EnsembleError::Unconfirmed(format!("TLS: {error}"))),
-        },
+        Some(tls) => tls
+            .forward_client(address(PORT_SECURE_CLIENT)?)
+            .await
+            .map_err(|error| EnsembleError::Unconfirmed(format!("TLS: {error}")))?,
     };
     Client::connector()
         .with_connection_timeout(Duration::from_secs(5))
@@ -206,18 +204,12 @@ fn classify_error(error: &Error) -> EnsembleError {
     }
 }
 
-async fn hand_over(
-    leader_ip: &str,
-    tls: Option<&OperatorTls>,
-    password: &Password,
-) -> Result<(), EnsembleError> {
-    // Source: `Commands.java`, `authenticate`.
+async fn hand_over(leader_ip: &str, tls: &OperatorTls) -> Result<(), EnsembleError> {
     let request = http::Request::post("/commands/hand_over")
         .header("host", "member")
-        .header("authorization", format!("digest super:{}", password.0))
         .header("content-length", "0")
         .body(Empty::new());
-    let answer = send_request(leader_ip, tls, request, ANSWER_BYTES_MAX).await;
+    let answer = send_request(leader_ip, Some(tls), request, ANSWER_BYTES_MAX).await;
     let Response { status, body } = answer.map_err(EnsembleError::Unconfirmed)?;
     let bytes = body.map_err(EnsembleError::Unconfirmed)?;
     let page: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();

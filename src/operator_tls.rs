@@ -31,11 +31,11 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The authorities of the members' certificates, and a certificate of the operator.
 #[derive(Clone)]
 pub struct OperatorTls {
-    admin: Arc<ClientConfig>,
-    client: Arc<ClientConfig>,
-    client_verifier: MemberVerifier,
-    /// Whether members may still run that do not use TLS.
-    allows_plaintext: bool,
+    /// None if the members' authority is lost.
+    admin: Option<Arc<ClientConfig>>,
+    /// None if the members' certificates are lost.
+    client_verifier: Option<MemberVerifier>,
+    peer_tls: PeerTls,
 }
 
 impl fmt::Debug for OperatorTls {
@@ -45,31 +45,30 @@ impl fmt::Debug for OperatorTls {
 }
 
 impl OperatorTls {
-    /// Issues certificates that live as long as this value. None if the members use no TLS, or if an
-    /// authority is lost.
-    pub fn new(files: &CertificateFiles, peer_tls: PeerTls, now: Timestamp) -> Option<Self> {
-        (peer_tls != PeerTls::Off).then_some(())?;
-        let own = certificate_verifier(files, CertificateUse::Clients)?;
+    /// Issues a certificate that lives as long as this value. Connections that need a lost file fail.
+    pub fn new(files: &CertificateFiles, peer_tls: PeerTls, now: Timestamp) -> Self {
+        let own = certificate_verifier(files, CertificateUse::Clients);
         let used = files.certificate(CertificateUse::Clients);
         let used = used.and_then(CertificateFacts::of);
-        Some(Self {
-            admin: Arc::new(client_config(files, CertificateUse::Members, now)?),
-            client: Arc::new(client_config(files, CertificateUse::Clients, now)?),
-            client_verifier: MemberVerifier {
+        Self {
+            admin: admin_config(files, now).map(Arc::new),
+            client_verifier: own.map(|own| MemberVerifier {
                 own,
                 accepted: used.into_iter().map(|used| used.fingerprint).collect(),
-            },
-            allows_plaintext: peer_tls != PeerTls::Required,
-        })
+            }),
+            peer_tls,
+        }
     }
 
     /// Accepts also the certificates that the members report. For a minute after a change, they still
     /// use the previous one. A report in plaintext could be anybody's, so it does not count.
     pub(crate) fn accept_reported<'a>(&mut self, reports: impl Iterator<Item = &'a MemberReport>) {
-        if !self.allows_plaintext {
+        if !self.allows_plaintext()
+            && let Some(verifier) = &mut self.client_verifier
+        {
             let certificates = reports.filter_map(|report| report.certificates.as_ref());
             let of_clients = certificates.filter_map(|both| both.clients.as_ref());
-            self.client_verifier
+            verifier
                 .accepted
                 .extend(of_clients.map(|certificate| certificate.fingerprint.clone()));
         }
@@ -77,21 +76,31 @@ impl OperatorTls {
 
     /// Whether a member that does not use TLS may be asked in plaintext.
     pub(crate) fn allows_plaintext(&self) -> bool {
-        self.allows_plaintext
+        self.peer_tls != PeerTls::Required
+    }
+
+    /// Whether the members' AdminServers are configured for TLS.
+    pub(crate) fn is_used_by_admin_server(&self) -> bool {
+        self.peer_tls != PeerTls::Off
     }
 
     /// Performs the handshake with an AdminServer.
     pub(crate) async fn connect(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        connect(&self.admin, stream).await
+        connect(self.admin.as_ref().ok_or_else(lost_files)?, stream).await
     }
 
     /// Encrypts one connection to a member's secure client port. Returns the address of this process
     /// at which it begins. The client library could do this itself only with host names, which a
     /// wrong cluster domain makes useless.
     pub(crate) async fn forward_client(&self, member: SocketAddr) -> io::Result<SocketAddr> {
-        let mut config = ClientConfig::clone(&self.client);
-        let verifier = Arc::new(self.client_verifier.clone());
-        config.dangerous().set_certificate_verifier(verifier);
+        let verifier = self.client_verifier.clone().ok_or_else(lost_files)?;
+        // With a superuser's certificate, any local process could use the forwarded port as such.
+        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_no_client_auth();
         let mut far = connect(&Arc::new(config), TcpStream::connect(member).await?).await?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
@@ -101,6 +110,12 @@ impl OperatorTls {
         });
         Ok(address)
     }
+}
+
+fn lost_files() -> io::Error {
+    io::Error::other(
+        "the Secret with the cluster's certificates or authorities is missing or damaged",
+    )
 }
 
 async fn connect(
@@ -179,20 +194,13 @@ fn certificate_verifier(
         .ok()
 }
 
-/// Trusts the authorities of this use. For the members' own, it has a new certificate of the operator.
-fn client_config(
-    files: &CertificateFiles,
-    usage: CertificateUse,
-    now: Timestamp,
-) -> Option<ClientConfig> {
+/// Trusts the members' authorities, and has a new certificate of the operator.
+fn admin_config(files: &CertificateFiles, now: Timestamp) -> Option<ClientConfig> {
+    let usage = CertificateUse::Members;
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .ok()?
         .with_webpki_verifier(certificate_verifier(files, usage)?);
-    if usage == CertificateUse::Clients {
-        // There, the operator logs in with the superuser's password.
-        return Some(config.with_no_client_auth());
-    }
     // If the authority is lost, members trust its successor before it issues their certificates.
     let issuer = files.issuer(usage).or_else(|| files.next_issuer(usage))?;
     let identity = issue_for_operator(issuer, now).ok()?;
@@ -205,6 +213,7 @@ fn client_config(
 mod tests {
     use super::*;
     use crate::certificates::{Renewal, Subject, renew};
+    use k8s_openapi::jiff::SignedDuration;
     use rustls::ServerConfig;
     use tokio_rustls::TlsAcceptor;
 
@@ -212,6 +221,7 @@ mod tests {
         let hosts = BTreeSet::from([MEMBER_NAME.to_owned()]);
         let subject = Subject {
             cluster: "default/demo".to_owned(),
+            lifetime: SignedDuration::from_hours(24),
             hosts: CertificateUse::ALL
                 .map(|usage| (usage, hosts.clone()))
                 .into(),
@@ -251,12 +261,15 @@ mod tests {
         let (own, foreign) = (certificate(&files), certificate(&company));
         files.members.insert(Clients.key_file(), foreign.clone());
         let tls = OperatorTls::new(&files, PeerTls::Required, Timestamp::now());
-        let tls = tls.expect("authorities");
         assert!(connect_to(&tls, &foreign).await.is_ok());
         // The member has not read the new one yet.
         assert!(connect_to(&tls, &own).await.is_ok());
         // Another certificate of the same company, with the same name.
         let other = certificate(&renewed(&company, &[Renewal::Issue(Clients)]));
         assert!(connect_to(&tls, &other).await.is_err());
+        // The secure client port needs neither TLS between members nor the authorities' keys.
+        files.authorities.clear();
+        let tls = OperatorTls::new(&files, PeerTls::Off, Timestamp::now());
+        assert!(connect_to(&tls, &own).await.is_ok());
     }
 }

@@ -3,6 +3,7 @@
 //! The API server already rejects most invalid specs by the rules in `crd::rules`. What they cannot
 //! express, or an older CRD lets through, is an [`InvalidSpec`] here and becomes a condition.
 
+use crate::certificates::LIFETIME_DAYS_MAX;
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{
     ANNOTATION_ALLOW_VERSION, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, ANNOTATION_RESTART,
@@ -10,18 +11,19 @@ use crate::crd::names::{
 };
 use crate::crd::protections::{disabled_protection, disabled_protection_in_overrides};
 use crate::crd::rules::{
-    CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, DEFAULT_VOLUME_SIZE,
-    DENIED_PLAINTEXT_NEEDS_CERTIFICATES, NAME_LENGTH_MAX, OBSERVERS_MAX, REPLICAS_MAX,
-    RESERVED_KEYS, RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES,
-    USER_NAME_LENGTH_MAX, USERS_MAX,
+    CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, DEFAULT_VOLUME_SIZE, NAME_LENGTH_MAX,
+    OBSERVERS_MAX, REPLICAS_MAX, RESERVED_KEYS, RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS,
+    TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX,
 };
 use crate::crd::spec::{
     Auth, ImagePullPolicy, IpFamilyPolicy, MemberServices, MemberTls, NetworkPolicyOptions,
     Plaintext, PodOptions, Retention, ServiceType, Tls, Updates, Volume, ZooKeeperClusterSpec,
 };
+use crate::crd::user::UserQuota;
 use k8s_openapi::api::core::v1::{LocalObjectReference, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::{Resource, ResourceExt};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -189,7 +191,7 @@ pub struct ValidCluster {
     /// The owner reference for the cluster's objects.
     pub owner: OwnerReference,
     /// When the resource was created. Older volumes belonged to an earlier cluster of this name.
-    pub created: Option<k8s_openapi::jiff::Timestamp>,
+    pub created: Option<Timestamp>,
     /// The members that the spec asks for, by ordinal: voters first, then observers.
     pub members: Vec<Member>,
     /// The number of voting members.
@@ -228,14 +230,21 @@ pub struct ValidCluster {
     pub users: Vec<ValidUser>,
     /// The namespaces whose ZooKeeperUsers get a login.
     pub user_namespaces: BTreeSet<String>,
+    /// The largest quota of a ZooKeeperUser.
+    pub max_user_quota: UserQuota,
+    /// Whether a member's server or pod may be of a release without TLS. The planner sets it.
+    pub has_older_members: bool,
+    /// How long the certificates of members and users are valid.
+    pub certificate_lifetime: SignedDuration,
     /// How members connect to each other. The planner approaches the spec's value in steps.
     pub peer_tls: PeerTls,
     /// Where the members' certificate for connections of clients comes from.
     pub client_certificate: ClientCertificateSource,
     /// Whether clients may connect without TLS.
     pub plaintext: Plaintext,
-    /// Authorities that are older than this are replaced.
-    pub authorities_since: Option<k8s_openapi::jiff::Timestamp>,
+    /// Authorities that are older than this are replaced. The error is the annotation's value, if
+    /// that is no time.
+    pub authorities_since: Option<Result<Timestamp, String>>,
     /// Whether clients have to log in.
     pub authentication_required: bool,
     /// Options of the NetworkPolicy. None: the operator writes none.
@@ -305,6 +314,7 @@ impl ValidCluster {
         let client_service = services.client.unwrap_or_default();
         let auth = spec.auth.clone().unwrap_or_default();
         let users = users(&namespace, &name, &auth)?;
+        check_references(&auth, spec.tls.as_ref())?;
         let annotation = |key: &str| cluster.annotations().get(key).cloned();
         Ok(Self {
             owner,
@@ -338,14 +348,21 @@ impl ValidCluster {
             superuser_secret: auth.superuser.map(|secret| secret.secret_name),
             users,
             user_namespaces: { auth.user_namespaces.into_iter() }.flatten().collect(),
+            max_user_quota: auth.max_user_quota.unwrap_or_default(),
+            has_older_members: false,
+            certificate_lifetime: certificate_lifetime(spec.tls.as_ref())?,
             peer_tls: match spec.tls.as_ref().and_then(|tls| tls.members) {
                 Some(MemberTls::Disabled) => PeerTls::Off,
                 Some(MemberTls::Required) | None => PeerTls::Required,
             },
             client_certificate: client_certificate(spec.tls.as_ref())?,
-            plaintext: plaintext(spec.tls.as_ref())?,
+            plaintext: spec
+                .tls
+                .as_ref()
+                .and_then(|tls| tls.plaintext)
+                .unwrap_or_default(),
             authorities_since: annotation(ANNOTATION_ROTATE_AUTHORITIES)
-                .and_then(|time| time.parse().ok()),
+                .map(|time| time.parse().map_err(|_| time)),
             authentication_required: auth.require_authentication.unwrap_or(false),
             network_policy: Some(spec.network_policy.clone().unwrap_or_default())
                 .filter(|options| options.enabled != Some(false)),
@@ -561,13 +578,30 @@ fn pod_options(given: Option<&PodOptions>) -> Result<PodOptions, InvalidSpec> {
     Ok(options)
 }
 
-fn plaintext(tls: Option<&Tls>) -> Result<Plaintext, InvalidSpec> {
-    let plaintext = tls.and_then(|tls| tls.plaintext).unwrap_or_default();
-    let members = tls.and_then(|tls| tls.members);
-    if plaintext == Plaintext::Denied && members == Some(MemberTls::Disabled) {
-        return Err(invalid(DENIED_PLAINTEXT_NEEDS_CERTIFICATES));
+fn certificate_lifetime(tls: Option<&Tls>) -> Result<SignedDuration, InvalidSpec> {
+    let days = tls.and_then(|tls| tls.certificate_lifetime_days);
+    match days.unwrap_or(LIFETIME_DAYS_MAX) {
+        days @ 1..=LIFETIME_DAYS_MAX => Ok(SignedDuration::from_hours(24) * days),
+        _ => Err(invalid(format!(
+            "set tls.certificateLifetimeDays to a number from 1 to {LIFETIME_DAYS_MAX}"
+        ))),
     }
-    Ok(plaintext)
+}
+
+/// Checks the names of the Secrets and namespaces that the operator reads.
+fn check_references(auth: &Auth, tls: Option<&Tls>) -> Result<(), InvalidSpec> {
+    let mut names = { auth.users.iter().flatten() }
+        .filter_map(|user| user.secret_name.as_ref())
+        .chain(auth.superuser.iter().map(|secret| &secret.secret_name))
+        .chain(auth.user_namespaces.iter().flatten())
+        .chain(tls.and_then(|tls| tls.secret_name.as_ref()));
+    match names.find(|name| !is_object_name(name)) {
+        None => Ok(()),
+        Some(name) => Err(invalid(format!(
+            "correct '{}' in auth or tls: no Secret or namespace can have this name",
+            name.escape_default()
+        ))),
+    }
 }
 
 /// Sorted by name, so that their order in the spec does not matter.
@@ -638,13 +672,16 @@ pub fn user_secret_prefix(cluster: &str) -> String {
 
 /// The Secret that the operator creates for a user. None if its name would be invalid.
 pub fn user_secret_name(cluster: &str, user: &str) -> Option<String> {
-    // Source: RFC 1123, subdomain.
+    is_object_name(user).then(|| user_secret_prefix(cluster) + user)
+}
+
+/// Whether an object can have this name (RFC 1123, subdomain). Other text must not reach the client
+/// of the API server, which puts names into URLs without escaping them.
+pub(crate) fn is_object_name(name: &str) -> bool {
     let is_inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    let mut labels = user.split('.');
-    let is_valid = labels.all(|label| {
+    name.split('.').all(|label| {
         !label.is_empty() && label.trim_matches('-') == label && label.chars().all(is_inner)
-    });
-    is_valid.then(|| user_secret_prefix(cluster) + user)
+    })
 }
 
 fn volume(given: Option<Volume>) -> ValidVolume {

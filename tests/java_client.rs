@@ -5,7 +5,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use harness::{Ensemble, Programs, free_ports};
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -41,6 +41,7 @@ fn cluster() -> ValidCluster {
 fn certificates(now: Timestamp) -> CertificateFiles {
     let usage = CertificateUse::Clients;
     let subject = Subject {
+        lifetime: SignedDuration::from_hours(24),
         cluster: "default/demo".to_owned(),
         hosts: [(usage, BTreeSet::from(["127.0.0.1".to_owned()]))].into(),
     };
@@ -79,7 +80,10 @@ fn write_users(cluster: &ValidCluster, files: &CertificateFiles, dir: &Path, now
     for user in &cluster.users {
         let credentials = Credentials {
             password: Password(format!("{}'s \\ \"secret\"", user.name)),
-            identity: Some(issue_for_user(authority, &user.name, now).expect("a certificate")),
+            identity: Some(
+                issue_for_user(authority, &user.name, now, cluster.certificate_lifetime)
+                    .expect("a certificate"),
+            ),
         };
         let password = credentials.password.0.replace('\\', r"\\");
         passwords += &format!("{}={password}\n", user.name);

@@ -378,7 +378,8 @@ impl Operator {
         if retries {
             self.report_status(resource, told, &planned).await?;
         }
-        if matches!(plan.action, Action::Nothing) && !cluster.user_namespaces.is_empty() {
+        let is_shared = !cluster.user_namespaces.is_empty() && !plan.has_older_members;
+        if matches!(plan.action, Action::Nothing) && is_shared {
             self.reserve_shared_nodes(cluster, &observed, &plan, operator_tls)
                 .await;
         }

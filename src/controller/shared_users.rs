@@ -103,15 +103,23 @@ impl Operator {
         let (observed, leader) = observed.map_err(failed)?;
         let leader = leader.ok_or_else(no_leader)?;
         check_members(resource, &grant, &observed)?;
-        let credentials = match observed.credentials() {
+        let credentials = match observed.credentials(grant.cluster) {
             Some(credentials) => credentials,
             None => {
                 let password = observed.password.known().cloned();
                 let files = observed.files();
-                issue_credentials(&grant.user.name, password, &files, now).map_err(failed)?
+                issue_credentials(grant.cluster, &grant.user.name, password, &files, now)
+                    .map_err(failed)?
             }
         };
-        if let Some(secret) = secret_to_write(resource, &grant, &observed, &credentials)? {
+        let secret = secret_to_write(resource, &grant, &observed, &credentials)?;
+        // Before the Secret: clients must not write below a node that a stranger has prepared.
+        let nodes = self
+            .writer
+            .maintain_nodes(&leader, Some(&grant.nodes))
+            .await;
+        nodes.map_err(failed)?;
+        if let Some(secret) = secret {
             let written = self
                 .writer
                 .write_object(&grant.user.namespace, &secret)
@@ -120,11 +128,6 @@ impl Operator {
                 return Err(waiting("the user's Secret has changed"));
             }
         }
-        let nodes = self
-            .writer
-            .maintain_nodes(&leader, Some(&grant.nodes))
-            .await;
-        nodes.map_err(failed)?;
         if !is_known_to_members(&grant, &observed, &credentials.password) {
             self.mark_changed(ObjectRef::from_obj(cluster));
             return Err(waiting("the members do not know the login yet"));

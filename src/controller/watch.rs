@@ -6,7 +6,7 @@ use crate::crd::names::LABEL_CLUSTER;
 use crate::crd::{ZooKeeperCluster, ZooKeeperUser};
 use crate::plan::shared_users::requested_cluster;
 use futures::future::{join, join_all};
-use futures::{FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, stream};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -14,13 +14,14 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::Api;
 use kube::core::DeserializeGuard;
 use kube::runtime::controller::{self, Controller};
-use kube::runtime::reflector::ObjectRef;
+use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::watcher;
 use kube::{Client, ResourceExt};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Instant;
+use tokio::sync::Notify;
 
 /// How many clusters are reconciled at the same time. The watched namespaces share this number, but
 /// each gets at least 2.
@@ -46,7 +47,7 @@ pub async fn run(
         some => some.iter().map(Some).collect(),
     };
     let share = CONCURRENCY / u16::try_from(scopes.len()).unwrap_or(u16::MAX);
-    let controllers: Vec<_> = { scopes.into_iter() }
+    let controllers: Vec<_> = { scopes.iter().copied() }
         .map(|namespace| {
             let clusters = api_in::<WatchedCluster>(&operator.client, namespace);
             let controller = Controller::new(clusters, watcher::Config::default())
@@ -60,35 +61,83 @@ pub async fn run(
             .map(|(_, clusters)| clusters.store())
             .collect(),
     );
-    let all = { controllers.into_iter() }.map(|(namespace, controller)| {
-        join(
-            run_controller(&operator, namespace, controller, stop.clone()),
-            run_user_controller(&operator, namespace, stop.clone()),
-        )
+    let clusters = { controllers.into_iter() }.map(|(namespace, controller)| {
+        run_controller(&operator, namespace, controller, stop.clone())
     });
-    join_all(all).await;
+    let (controllers, users): (Vec<_>, Vec<_>) = { scopes.iter() }
+        .map(|namespace| user_controller(&operator.client, *namespace))
+        .unzip();
+    let users: Arc<[WatchedUsers]> = users.into();
+    let users = controllers
+        .into_iter()
+        .enumerate()
+        .map(|(own, controller)| {
+            let users = users.clone();
+            let controller = controller.watches(
+                api_in::<WatchedCluster>(&operator.client, scopes[own]),
+                watcher::Config::default(),
+                move |cluster| trigger_users(&users, own, &cluster),
+            );
+            run_user_controller(&operator, controller, stop.clone())
+        });
+    join(join_all(clusters), join_all(users)).await;
 }
 
-/// Reconciles the ZooKeeperUsers of a namespace, also when their clusters change.
+/// The ZooKeeperUsers of a watched namespace.
+struct WatchedUsers {
+    cache: Store<ZooKeeperUser>,
+    reconcile_all: Arc<Notify>,
+}
+
+fn user_controller(
+    client: &Client,
+    namespace: Option<&String>,
+) -> (Controller<ZooKeeperUser>, WatchedUsers) {
+    let reconcile_all = Arc::new(Notify::new());
+    let requests = stream::unfold(reconcile_all.clone(), |request| async move {
+        request.notified().await;
+        Some(((), request))
+    });
+    let controller = Controller::new(api_in(client, namespace), watcher::Config::default())
+        .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
+        .reconcile_all_on(requests);
+    let cache = controller.store();
+    (
+        controller,
+        WatchedUsers {
+            cache,
+            reconcile_all,
+        },
+    )
+}
+
+/// Returns the users of a changed cluster in the namespace at index `own`. Notifies the other
+/// namespaces that have such users, because their controllers do not watch this cluster.
+fn trigger_users(
+    namespaces: &[WatchedUsers],
+    own: usize,
+    cluster: &WatchedCluster,
+) -> Vec<ObjectRef<ZooKeeperUser>> {
+    let key = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+    let is_affected = |user: &ZooKeeperUser| requested_cluster(user) == key;
+    for (index, users) in namespaces.iter().enumerate() {
+        if index != own && users.cache.find(is_affected).is_some() {
+            users.reconcile_all.notify_one();
+        }
+    }
+    let users = namespaces[own].cache.state().into_iter();
+    users
+        .filter(|user| is_affected(user))
+        .map(|user| ObjectRef::from_obj(user.as_ref()))
+        .collect()
+}
+
 async fn run_user_controller(
     operator: &Arc<Operator>,
-    namespace: Option<&String>,
+    controller: Controller<ZooKeeperUser>,
     stop: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
-    let client = &operator.client;
-    let users = api_in::<ZooKeeperUser>(client, namespace);
-    let controller = Controller::new(users, watcher::Config::default())
-        .with_config(controller::Config::default().concurrency(USER_CONCURRENCY));
-    let store = controller.store();
-    let users_of = move |cluster: ZooKeeperCluster| {
-        let key = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-        let users = store.state().into_iter();
-        let users = users.filter(move |user| requested_cluster(user) == key);
-        users.map(|user| ObjectRef::from_obj(user.as_ref()))
-    };
-    let clusters = api_in::<ZooKeeperCluster>(client, namespace);
     controller
-        .watches(clusters, watcher::Config::default(), users_of)
         .graceful_shutdown_on(stop)
         .run(
             async |user: Arc<ZooKeeperUser>, operator: Arc<Operator>| {
@@ -212,4 +261,31 @@ async fn reconcile(
     let pause = result?;
     operator.record_success(resource);
     Ok(controller::Action::requeue(pause))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kube::runtime::reflector::store;
+
+    #[test]
+    fn a_changed_cluster_triggers_its_users_in_all_watched_namespaces() {
+        let namespaces = ["demo", "demo", "another"].map(|cluster| {
+            let mut user = ZooKeeperUser::new("orders", Default::default());
+            user.spec.cluster.name = cluster.to_owned();
+            let (cache, mut writer) = store();
+            writer.apply_watcher_event(&watcher::Event::Apply(user));
+            WatchedUsers {
+                cache,
+                reconcile_all: Arc::default(),
+            }
+        });
+        let cluster = DeserializeGuard(Ok(ZooKeeperCluster::new("demo", Default::default())));
+        assert_eq!(
+            trigger_users(&namespaces, 0, &cluster),
+            [ObjectRef::new("orders")]
+        );
+        let notified = namespaces.map(|users| users.reconcile_all.notified().now_or_never());
+        assert_eq!(notified, [None, Some(()), None]);
+    }
 }

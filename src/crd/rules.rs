@@ -38,10 +38,11 @@ pub const RESERVED_KEYS: [&str; 26] = [
 pub const RESERVED_PREFIXES: [&str; 3] = ["server.", "group.", "weight."];
 
 /// zoo.cfg keys of TLS, which the operator sets.
-pub const TLS_KEYS: [&str; 12] = [
+pub const TLS_KEYS: [&str; 13] = [
     "admin.forceHttps",
     "admin.needClientAuth",
     "admin.portUnification",
+    "admin.superUser",
     "admin.trustLoopback",
     "client.portUnification",
     "client.requireTls",
@@ -61,6 +62,9 @@ pub const SECRET_PREFIXES: [&str; 2] = ["sasl.user.", "SASLAuthenticationProvide
 
 /// The API group of cert-manager and of its own issuers.
 pub const CERT_MANAGER: &str = "cert-manager.io";
+
+/// The names of namespaces and clusters. Source: RFC 1123, label.
+pub(super) const NAME_PATTERN: &str = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
 
 /// The most users.
 pub const USERS_MAX: usize = 100;
@@ -111,18 +115,6 @@ pub const DEFAULT_VOLUME_SIZE: &str = "10Gi";
 
 pub(super) fn rule(expression: impl Into<String>, sentence: impl Into<String>) -> Rule {
     Rule::new(expression.into()).message(Message::Message(sentence.into()))
-}
-
-/// Why these two settings exclude each other: without TLS between members, the operator has no
-/// certificate, and changes the ensemble through the port for clients without TLS.
-pub const DENIED_PLAINTEXT_NEEDS_CERTIFICATES: &str = "set tls.plaintext to Allowed while tls.members is Disabled: the operator then connects without TLS, too";
-
-pub(super) fn denied_plaintext_needs_certificates() -> Rule {
-    rule(
-        "!(has(self.members) && has(self.plaintext) && self.members == 'Disabled' && \
-         self.plaintext == 'Denied')",
-        DENIED_PLAINTEXT_NEEDS_CERTIFICATES,
-    )
 }
 
 pub(super) fn cluster_name_is_valid() -> Rule {

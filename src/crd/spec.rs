@@ -9,6 +9,7 @@
 use super::protections::PROTECTIONS;
 use super::rules;
 use super::status::ZooKeeperClusterStatus;
+use super::user::UserQuota;
 use k8s_openapi::api::core::v1::{
     Affinity, LocalObjectReference, ResourceRequirements, Toleration, TopologySpreadConstraint,
 };
@@ -381,9 +382,16 @@ pub struct Auth {
     /// Namespaces that may share this ensemble: their ZooKeeperUsers get a login, and nodes below
     /// `/namespaces/<namespace>`. The first namespace restarts the members one at a time. Defaults to
     /// none.
-    #[schemars(length(max = 100), inner(length(min = 1, max = 63)))]
+    #[schemars(
+        length(max = 100),
+        inner(length(min = 1, max = 63), pattern(rules::NAME_PATTERN))
+    )]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_namespaces: Option<Vec<String>>,
+    /// Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
+    /// quota. A change restarts no member. Defaults to none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_user_quota: Option<UserQuota>,
     /// Serves only clients that have logged in as one of the users or as the superuser, with a
     /// password or a certificate. A change restarts the members one at a time. Defaults to false.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -425,10 +433,7 @@ pub struct SecretName {
 
 /// Encryption of connections.
 #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
-#[x_kube(
-    validation = rules::one_source_of_the_client_certificate(),
-    validation = rules::denied_plaintext_needs_certificates()
-)]
+#[x_kube(validation = rules::one_source_of_the_client_certificate())]
 #[serde(rename_all = "camelCase")]
 pub struct Tls {
     /// TLS between members. A change restarts the members one at a time, three times.
@@ -437,6 +442,12 @@ pub struct Tls {
     /// Clients without TLS. A change restarts the members one at a time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plaintext: Option<Plaintext>,
+    /// Days for which the operator's certificates for members and users are valid. The operator
+    /// renews them after two thirds of this time, or after 60 days if that is sooner. Members with an
+    /// expired certificate cannot form a quorum. A change restarts no member. Defaults to 365.
+    #[schemars(range(min = 1, max = 365))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_lifetime_days: Option<i32>,
     /// Issuer of cert-manager that issues the certificate of the secure client port. Connections
     /// between members keep the operator's certificates. A change restarts no member.
     #[serde(skip_serializing_if = "Option::is_none")]

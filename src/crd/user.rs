@@ -56,7 +56,8 @@ pub struct ZooKeeperUserSpec {
     /// namespace.
     #[x_kube(validation = rules::cluster_is_immutable())]
     pub cluster: ClusterReference,
-    /// Limits for the user's nodes. Requests that would exceed them fail. Defaults to none.
+    /// Limits for the user's nodes. Requests that would exceed them fail. The cluster's
+    /// `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<UserQuota>,
 }
@@ -66,10 +67,10 @@ pub struct ZooKeeperUserSpec {
 #[serde(rename_all = "camelCase")]
 pub struct ClusterReference {
     /// Name of the ZooKeeperCluster.
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = 63), pattern(rules::NAME_PATTERN))]
     pub name: String,
     /// Namespace of the ZooKeeperCluster. Defaults to the namespace of this resource.
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = 63), pattern(rules::NAME_PATTERN))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
 }
@@ -78,7 +79,7 @@ pub struct ClusterReference {
 #[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UserQuota {
-    /// Number of nodes, including the one at `status.path`. Defaults to no limit.
+    /// Number of nodes, including the user's own node. Defaults to no limit.
     #[schemars(range(min = 1))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes: Option<i64>,

@@ -4,7 +4,7 @@ use super::pod::{AUTH_DIRECTORY, CERTIFICATE_DIRECTORY};
 use super::secrets::{DIGEST_FILE, USERS_FILE};
 use super::{BuildContext, Kind, metadata};
 use crate::certificates::CertificateUse;
-use crate::crd::names::{PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT, SHARED_ROOT};
+use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT, SHARED_ROOT};
 use crate::crd::spec::Plaintext;
 use crate::valid::{PeerTls, ServerId, ValidCluster};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -102,7 +102,10 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
         writeln!(text, "{key}={value}").expect("writing to a String cannot fail");
     };
     for (key, value) in &cluster.config {
-        line(key, value);
+        // An older server does not start if it is asked for an audit log.
+        if !(cluster.has_older_members && key == "audit.enable") {
+            line(key, value);
+        }
     }
     line("dataDir", &"/data");
     if cluster.log.is_some() {
@@ -136,6 +139,26 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
         // Elsewhere, any client may set a quota, and could stop the writes of others.
         line("enforceQuotaBelow", &SHARED_ROOT);
     }
+    if !cluster.has_older_members {
+        tls_settings(cluster, &mut line);
+    }
+    if cluster.authentication_required {
+        line("enforce.auth.enabled", &true);
+        // `super` admits the operator, which logs in as the superuser. `x509` needs the secure port.
+        let x509 = if cluster.has_older_members {
+            ""
+        } else {
+            "x509,"
+        };
+        line("enforce.auth.schemes", &format!("sasl,{x509}super"));
+    }
+    // An empty disk may vote only with the marker that `init` writes.
+    line("db.autocreate", &false);
+    text
+}
+
+/// The settings that need the certificates, which the pods of an older release do not mount.
+fn tls_settings(cluster: &ValidCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
     line("secureClientPort", &PORT_SECURE_CLIENT);
     if cluster.plaintext == Plaintext::Denied {
         line("client.requireTls", &true);
@@ -162,6 +185,7 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
     if cluster.peer_tls >= PeerTls::Accepted {
         // Probes and `kubectl port-forward` use no TLS.
         line("admin.portUnification", &true);
+        line("admin.superUser", &format!("CN={OPERATOR}"));
     }
     if cluster.peer_tls >= PeerTls::Used {
         // By now, all members ask each other with their certificates.
@@ -169,12 +193,4 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
         // Kubernetes has checked the permission of whoever forwards a port or runs a command.
         line("admin.trustLoopback", &true);
     }
-    if cluster.authentication_required {
-        line("enforce.auth.enabled", &true);
-        // `super` admits the operator, which logs in as the superuser.
-        line("enforce.auth.schemes", &"sasl,x509,super");
-    }
-    // An empty disk may vote only with the marker that `init` writes.
-    line("db.autocreate", &false);
-    text
 }

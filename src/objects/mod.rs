@@ -27,7 +27,7 @@ pub use config_map::{
 };
 pub use hash::short_hash;
 pub use network_policy::NetworkAccess;
-pub use pod::{INIT_CONTAINER, READY_PATH};
+pub use pod::{CERTIFICATE_VOLUME, INIT_CONTAINER, READY_PATH};
 pub use rendered::RenderedConfig;
 pub use secrets::{
     ConnectionEntries, Password, connection_entries, is_known_login, known_users, superuser_secret,
@@ -78,6 +78,8 @@ pub enum Kind {
     PodDisruptionBudget,
     /// Restricts access to the members' ports.
     NetworkPolicy,
+    /// The policy under the name that an older release gave it. It is only ever deleted.
+    FormerNetworkPolicy,
     /// Runs the pods.
     StatefulSet,
     /// Requests the certificate for connections of clients from cert-manager.
@@ -119,7 +121,9 @@ impl Kind {
             Self::PodDisruptionBudget => {
                 ("policy/v1", "PodDisruptionBudget", "poddisruptionbudgets")
             }
-            Self::NetworkPolicy => ("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies"),
+            Self::NetworkPolicy | Self::FormerNetworkPolicy => {
+                ("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies")
+            }
             Self::StatefulSet => ("apps/v1", "StatefulSet", "statefulsets"),
             Self::Certificate => ("cert-manager.io/v1", "Certificate", "certificates"),
         }
@@ -145,6 +149,7 @@ impl Kind {
             Self::ServiceAccount
             | Self::DiscoveryConfigMap
             | Self::PodDisruptionBudget
+            | Self::FormerNetworkPolicy
             | Self::StatefulSet => cluster.to_owned(),
         }
     }
@@ -260,9 +265,11 @@ pub fn desired_objects(cluster: &ValidCluster, context: &BuildContext<'_>) -> Ve
             Kind::ConfigMap => Some(to_json(&config_map::config_map(cluster, context))),
             Kind::HeadlessService => Some(to_json(&services::headless_service(cluster))),
             Kind::ClientService => Some(to_json(&services::client_service(cluster))),
-            // Not in `Kind::SINGLE`. Member services are added below, and separate actions write the
-            // others.
-            Kind::MemberService(_) | Kind::UserSecret | Kind::Certificate => continue,
+            // Not in `Kind::SINGLE`. They are added below, or separate actions write them.
+            Kind::MemberService(_)
+            | Kind::UserSecret
+            | Kind::Certificate
+            | Kind::FormerNetworkPolicy => continue,
             Kind::BindingSecret => {
                 for ordinal in 0..context.pod_count {
                     let service = services::member_service(cluster, ordinal);
@@ -283,6 +290,8 @@ pub fn desired_objects(cluster: &ValidCluster, context: &BuildContext<'_>) -> Ve
         };
         add(kind, body);
     }
+    // After its successor is written, so that the members are protected all the time.
+    add(Kind::FormerNetworkPolicy, None);
     for ordinal in &context.current_member_services {
         if cluster.member_services.is_none() || *ordinal >= context.pod_count {
             add(Kind::MemberService(*ordinal), None);

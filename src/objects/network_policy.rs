@@ -7,7 +7,7 @@ use super::{BuildContext, Kind, metadata, selector};
 use crate::crd::names::{
     PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT,
 };
-use crate::valid::{PeerTls, ValidCluster};
+use crate::valid::ValidCluster;
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     NetworkPolicySpec,
@@ -59,7 +59,7 @@ pub(super) fn network_policy(
         ..Default::default()
     };
     let mut operator_ports = vec![i32::from(PORT_ADMIN), PORT_SECURE_CLIENT];
-    if cluster.peer_tls != PeerTls::Required {
+    if cluster.has_older_members {
         operator_ports.push(PORT_CLIENT);
     }
     let others = |ports: &[i32], listed: &Option<Vec<NetworkPolicyPeer>>| match listed {

@@ -31,6 +31,8 @@ struct Request {
     /// None: an older release rendered it, without certificates.
     #[serde(default)]
     peer_tls: Option<PeerTls>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_older_members: bool,
 }
 
 impl Request {
@@ -53,6 +55,7 @@ impl Request {
             },
             restart: cluster.restart_annotation.clone(),
             bootstrap: cluster.bootstrap_allowed,
+            has_older_members: cluster.has_older_members,
             peer_tls: Some(cluster.peer_tls),
         }
     }
@@ -63,6 +66,7 @@ impl Request {
         cluster.restart_annotation = self.restart;
         cluster.bootstrap_allowed = self.bootstrap;
         cluster.peer_tls = self.peer_tls.unwrap_or_default();
+        cluster.has_older_members = self.has_older_members;
         Some(RenderedConfig::new(&cluster))
     }
 }
@@ -111,6 +115,7 @@ impl RenderedConfig {
         if !has_certificates {
             // TLS comes with this release, so it is no change of the spec.
             before.peer_tls = request.peer_tls;
+            before.has_older_members = request.has_older_members;
             request.peer_tls = None;
         }
         if self.request == request {

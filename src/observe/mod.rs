@@ -20,7 +20,7 @@ use crate::objects::{
 use crate::operator_tls::OperatorTls;
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
 use crate::plan::bootstrap::has_formed;
-use crate::plan::certificates::peer_tls_in;
+use crate::plan::certificates::{has_secure_port, peer_tls_in};
 use crate::plan::observed::{CertManager, ClaimView, MemberReport, Observed, PodView, ReportError};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner};
 use crate::valid::{Member, ServerId, ValidCluster};
@@ -37,6 +37,7 @@ use kube::core::Selector;
 use kube::{Client, ResourceExt};
 use members::check_identity;
 use secrets::read_secrets_of_former_users;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,7 +102,7 @@ pub async fn observe(
         (mut claims, foreign_claims),
         mut secrets,
         (certificate, cert_manager),
-        isolated_pods,
+        (isolated_pods, former_policy),
     ) = futures::try_join!(
         try_join_all(others.map(|kind| read_object(client, cluster, kind))),
         read_services(client, cluster),
@@ -109,7 +110,7 @@ pub async fn observe(
         read_claims(client, cluster, latched.is_none() && set_uid.is_none()),
         read_secrets(client, cluster),
         read_certificate(client, cluster),
-        read_isolated_pods(client, cluster),
+        read_policies(client, cluster),
     )?;
     check_expansion(client, cluster, &mut claims).await;
     let others: Vec<(Kind, Value)> = others.into_iter().flatten().collect();
@@ -141,7 +142,7 @@ pub async fn observe(
     let resolved = resolve_names(cluster, members, &pods, &reports).await;
     let (mut objects, mut foreign) = (BTreeMap::new(), BTreeMap::new());
     let all = others.into_iter().chain(services).chain(certificate);
-    for (kind, object) in all.chain(stateful_set) {
+    for (kind, object) in all.chain(former_policy).chain(stateful_set) {
         match foreign_owner(cluster, &metadata(&object)) {
             None => drop(objects.insert(kind, object)),
             Some(holder) => drop(foreign.insert(kind, holder)),
@@ -174,7 +175,8 @@ pub async fn observe(
     Ok((observed, operator_tls))
 }
 
-/// How to connect to the members, according to the cluster's own objects.
+/// How to connect to the members, according to the cluster's own objects. None only if they are
+/// configured as by a release without TLS.
 fn operator_tls(
     cluster: &ValidCluster,
     objects: &[(Kind, Value)],
@@ -187,7 +189,10 @@ fn operator_tls(
             .then_some(object)
     };
     let files = certificate_files(own(Kind::AuthoritySecret), own(Kind::CertificateSecret));
-    OperatorTls::new(&files, peer_tls_in(own(Kind::ConfigMap)?)?, now)
+    let config_map = own(Kind::ConfigMap);
+    let peer_tls = config_map.and_then(peer_tls_in).unwrap_or_default();
+    (config_map.and_then(has_secure_port) != Some(false))
+        .then(|| OperatorTls::new(&files, peer_tls, now))
 }
 
 /// Returns the members whose new host names resolve to their pods. Only names that differ from
@@ -262,7 +267,7 @@ async fn read_certificate(
     }
 }
 
-fn object_to_json(object: &DynamicObject) -> Value {
+fn object_to_json(object: &impl Serialize) -> Value {
     serde_json::to_value(object).expect("what was parsed from JSON serializes")
 }
 
@@ -342,16 +347,19 @@ async fn read_pods(
         .collect())
 }
 
-/// Reads which pods the other NetworkPolicies of the namespace isolate for incoming connections.
-async fn read_isolated_pods(
+/// Reads which pods the other NetworkPolicies of the namespace isolate for incoming connections. Returns
+/// also the cluster's policy of an older release.
+async fn read_policies(
     client: &Client,
     cluster: &ValidCluster,
-) -> Result<Vec<Selector>, ObserveError> {
-    if cluster.network_policy.is_none() {
-        return Ok(Vec::new());
-    }
+) -> Result<(Vec<Selector>, Option<(Kind, Value)>), ObserveError> {
     let policies: Vec<NetworkPolicy> =
         list(client, cluster, &ListParams::default(), "network policies").await?;
+    let kind = Kind::FormerNetworkPolicy;
+    let (former, policies): (Vec<_>, Vec<_>) = policies.into_iter().partition(|policy| {
+        policy.name_any() == kind.name(&cluster.name)
+            && foreign_owner(cluster, &policy.metadata).is_none()
+    });
     let own = Kind::NetworkPolicy.name(&cluster.name);
     let others = { policies.into_iter() }.filter(|policy| policy.name_any() != own);
     let isolates = |spec: &NetworkPolicySpec| {
@@ -359,9 +367,9 @@ async fn read_isolated_pods(
         types.is_none_or(|types| types.iter().any(|type_| type_ == "Ingress"))
     };
     let specs = others.filter_map(|policy| policy.spec).filter(isolates);
-    Ok(specs
-        .filter_map(|spec| spec.pod_selector.unwrap_or_default().try_into().ok())
-        .collect())
+    let isolated = specs.filter_map(|spec| spec.pod_selector.unwrap_or_default().try_into().ok());
+    let former = former.first().map(|policy| (kind, object_to_json(policy)));
+    Ok((isolated.collect(), former))
 }
 
 /// Reads the volume claims: the cluster's own, which have its label, and others with the same

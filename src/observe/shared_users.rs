@@ -12,7 +12,7 @@ use crate::operator_tls::OperatorTls;
 use crate::plan::observed::{SuperuserPassword, UserPassword};
 use crate::plan::ownership::foreign_owner;
 use crate::plan::shared_users::{ObservedAccess, SharedUsers, requested_cluster};
-use crate::valid::{ValidCluster, ValidUser};
+use crate::valid::{ValidCluster, ValidUser, is_object_name};
 use futures::TryFutureExt;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -62,6 +62,9 @@ pub async fn read_requested_cluster(
     resource: &ZooKeeperUser,
 ) -> Result<Option<ZooKeeperCluster>, ObserveError> {
     let (namespace, name) = requested_cluster(resource);
+    if !is_object_name(&namespace) || !is_object_name(&name) {
+        return Ok(None);
+    }
     let clusters: Api<ZooKeeperCluster> = Api::namespaced(client.clone(), &namespace);
     let what = format!("the ZooKeeperCluster {namespace}/{name}");
     clusters.get_opt(&name).map_err(read_error(what)).await

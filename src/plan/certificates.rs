@@ -10,7 +10,7 @@ use super::observed::{CertificateReport, Observed};
 use super::quorum::Ensemble;
 use crate::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, MEMBER_NAME, PROVIDED_AUTHORITY_FILE,
-    RENEWAL_AGE, Renewal, Subject, renew,
+    Renewal, Subject, renew,
 };
 use crate::crd::spec::ServiceType;
 use crate::objects::{
@@ -75,6 +75,7 @@ pub(super) fn change(
 ) -> (Option<CertificateChange>, Vec<String>) {
     let subject = Subject {
         cluster: format!("{}/{}", cluster.namespace, cluster.name),
+        lifetime: cluster.certificate_lifetime,
         hosts: [
             (
                 CertificateUse::Members,
@@ -208,7 +209,7 @@ fn due(
             usage == CertificateUse::Clients && files.members.contains_key(PROVIDED_AUTHORITY_FILE);
         let is_own = !has_provided_authority
             && certificate.issuer == issuer.subject
-            && now < certificate.issued + RENEWAL_AGE
+            && !certificate.needs_renewal(subject.lifetime, now)
             && subject.hosts[&usage].is_subset(&certificate.hosts);
         is_provided || is_own
     });
@@ -217,8 +218,8 @@ fn due(
     };
     // A time in the future would cause one replacement after the other.
     let is_to_be_replaced = |authority: &CertificateFacts| {
-        { members.cluster.authorities_since }
-            .is_some_and(|since| since <= now && authority.issued.as_second() < since.as_second())
+        matches!(members.cluster.authorities_since, Some(Ok(since))
+            if since <= now && authority.issued.as_second() < since.as_second())
     };
     let is_requested = is_to_be_replaced(&issuer);
     match next {
@@ -269,7 +270,8 @@ impl Members<'_> {
         usage: CertificateUse,
         holds: impl Fn(&CertificateReport) -> bool,
     ) -> Vec<String> {
-        if usage == CertificateUse::Members && self.cluster.peer_tls == PeerTls::Off {
+        let is_unused = usage == CertificateUse::Members && self.cluster.peer_tls == PeerTls::Off;
+        if is_unused || self.cluster.has_older_members {
             return Vec::new();
         }
         let lagging = |member: &Member| {
@@ -379,6 +381,44 @@ pub(super) fn has_old_certificate(observed: &Observed) -> bool {
     let reports = { observed.reports.values() }.filter_map(|report| report.as_ref().ok());
     { reports.filter_map(|report| report.certificates.as_ref()?.members.as_ref()) }
         .any(|report| report.fingerprint != newest.fingerprint)
+}
+
+/// Whether a member's server or pod may be of a release without TLS. All pods share zoo.cfg, and a
+/// container can restart at any time. So zoo.cfg gets the new keys only when all can start with them.
+pub(super) fn has_older_members(observed: &Observed, ensemble: &Ensemble, roster: &Roster) -> bool {
+    let report = |member: &Member| observed.reports.get(&member.id)?.as_ref().ok();
+    let is_older = |member: &Member| {
+        report(member).is_some_and(|report| report.peer_tls.is_none())
+            || observed
+                .pods
+                .get(&member.pod)
+                .is_some_and(|pod| !pod.has_certificates)
+    };
+    let mut members = roster.members.iter();
+    let uses_tls = members
+        .clone()
+        .filter_map(report)
+        .any(|report| report.peer_tls > Some(PeerTls::Off));
+    if observed.cluster_id.is_none() || uses_tls {
+        return false;
+    }
+    match observed
+        .objects
+        .get(&Kind::ConfigMap)
+        .and_then(has_secure_port)
+    {
+        Some(true) => false,
+        Some(false) => {
+            members.any(|member| is_older(member) || !ensemble.serving.contains(&member.id))
+        }
+        None => members.any(is_older),
+    }
+}
+
+/// Whether members that start with this ConfigMap have the port for clients with TLS.
+pub fn has_secure_port(config_map: &Value) -> Option<bool> {
+    let zoo_cfg = config_map["data"][ZOO_CFG_FILE].as_str()?;
+    Some(zoo_cfg.contains("\nsecureClientPort="))
 }
 
 /// How members are to connect to each other now. A running ensemble changes in steps. A step begins

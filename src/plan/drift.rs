@@ -113,7 +113,7 @@ pub(super) fn parse_quantity(text: &str) -> Option<i128> {
         return None;
     }
     let digits: i128 = format!("{whole}{fraction}").parse().ok()?;
-    Some(digits * factor / 10_i128.pow(u32::try_from(fraction.len()).ok()?))
+    Some(digits.checked_mul(factor)? / 10_i128.pow(u32::try_from(fraction.len()).ok()?))
 }
 
 #[cfg(test)]

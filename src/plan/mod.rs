@@ -42,7 +42,7 @@ pub use update::{Stage, Update};
 pub use users::CredentialChange;
 
 use crate::certificates::MEMBER_NAME;
-use crate::crd::spec::ServiceType;
+use crate::crd::spec::{Plaintext, ServiceType};
 use crate::objects::{
     BuildContext, DesiredObject, Kind, ObjectVersion, RenderedConfig, desired_objects,
     expand_placeholders, template_hashes,
@@ -150,8 +150,11 @@ pub struct Plan {
     pub loss: Option<Loss>,
     /// Foreign objects whose names the cluster needs.
     pub foreign: Vec<ForeignObject>,
-    /// How members connect to each other from now on, and how they will in the end.
-    pub peer_tls: (PeerTls, PeerTls),
+    /// How members connect to each other from now on, and how they will in the end. None if
+    /// that does not change.
+    pub tls_step: Option<(PeerTls, PeerTls)>,
+    /// Whether TLS waits for members whose server or pod may be of an older release.
+    pub has_older_members: bool,
     /// The last recovery of a lost quorum, running or complete.
     pub recovery: Option<Recovery>,
     /// The address of each ordinal's member for clients outside Kubernetes.
@@ -177,7 +180,19 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
     let ensemble = Ensemble::from_reports(&cluster, observed);
     let roster = Roster::new(&cluster, observed, &ensemble, None);
     let wanted_tls = cluster.peer_tls;
-    cluster.peer_tls = certificates::peer_tls(&cluster, observed, &ensemble, &roster);
+    cluster.has_older_members = certificates::has_older_members(observed, &ensemble, &roster);
+    if cluster.has_older_members {
+        (cluster.peer_tls, cluster.plaintext) = (PeerTls::Off, Plaintext::Allowed);
+    } else {
+        cluster.peer_tls = certificates::peer_tls(&cluster, observed, &ensemble, &roster);
+    }
+    let reported = observed
+        .reports
+        .values()
+        .filter_map(|report| report.as_ref().ok()?.peer_tls);
+    let changes_tls = reported
+        .chain([cluster.peer_tls])
+        .any(|tls| tls != wanted_tls);
     let cluster = &cluster;
     let loss = recovery::loss(cluster, observed, &ensemble);
     let recovery = recovery::recovery(cluster, observed, &ensemble, loss.as_ref());
@@ -204,7 +219,8 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
         unsupported,
         loss,
         recovery,
-        peer_tls: (cluster.peer_tls, wanted_tls),
+        tls_step: changes_tls.then_some((cluster.peer_tls, wanted_tls)),
+        has_older_members: cluster.has_older_members,
     };
     plan.action = decide(cluster, observed, &mut plan);
     if is_update_complete(observed, &plan) {
@@ -364,7 +380,7 @@ fn objects_to_write(
     let context = build_context(cluster, observed, plan, roster);
     let mut desired = desired_objects(cluster, &context);
     if network::keeps_policy(cluster, observed, plan) {
-        desired.retain(|desired| desired.kind != Kind::NetworkPolicy);
+        desired.retain(|desired| !network::POLICIES.contains(&desired.kind));
     }
     if has_foreign_discovery(observed) {
         desired.retain(|desired| desired.kind != Kind::DiscoveryConfigMap);

@@ -9,6 +9,9 @@ use crate::valid::{Member, ValidCluster};
 use kube::core::SelectorExt;
 use std::collections::BTreeMap;
 
+/// The policies that a cluster may own.
+pub(super) const POLICIES: [Kind; 2] = [Kind::NetworkPolicy, Kind::FormerNetworkPolicy];
+
 /// How others can reach the members without a policy of the operator.
 pub(super) fn access(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> NetworkAccess {
     let requires_certificates = plan.rendered.requires_certificates();
@@ -38,5 +41,9 @@ pub(super) fn keeps_policy(cluster: &ValidCluster, observed: &Observed, plan: &P
         { plan.update.as_ref() }.is_some_and(|update| update.stage != super::Stage::RollingOut);
     let is_default = { cluster.network_policy.as_ref() }
         .is_some_and(|options| options.clients.is_none() && options.metrics.is_none());
-    waits && is_default && observed.objects.contains_key(&Kind::NetworkPolicy)
+    waits
+        && is_default
+        && POLICIES
+            .iter()
+            .any(|kind| observed.objects.contains_key(kind))
 }

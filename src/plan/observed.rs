@@ -204,6 +204,8 @@ pub struct PodView {
     pub config_hash: Option<String>,
     /// The hash of the pod's template.
     pub template_hash: Option<String>,
+    /// Whether the pod has the members' certificates. Those of an older release do not.
+    pub has_certificates: bool,
     /// Whether an annotation requests this pod's restart.
     pub restart_requested: bool,
     /// metadata.creationTimestamp.

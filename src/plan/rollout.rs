@@ -3,6 +3,7 @@
 //! Pods that cannot run come first, then those that run without serving, then members that serve,
 //! the leader last. `restart_permit` checks whether the chosen pod may be deleted.
 
+use super::certificates::stored_peer_tls;
 use super::membership::Roster;
 use super::observed::Observed;
 use super::quorum::Ensemble;
@@ -11,7 +12,7 @@ use super::stale::RestartReason;
 use crate::crd::names::ANNOTATION_HAND_OVER;
 use crate::objects::Kind;
 use crate::reasons::named_enum;
-use crate::valid::{Member, ServerId};
+use crate::valid::{Member, PeerTls, ServerId};
 use k8s_openapi::jiff::SignedDuration;
 
 /// While there is no leader, a member is restarted only after it has not served for this long. A
@@ -178,8 +179,11 @@ pub fn required_hand_over(
     leader: &Member,
 ) -> Option<Option<HandOver>> {
     let pod = observed.pods.get(&leader.pod)?;
-    // A hand-over needs another synced voter, and the request needs the superuser's password.
-    if ensemble.synced_voters.len() < 2 || observed.secrets.superuser.known().is_none() {
+    // A hand-over needs another synced voter, and the request needs the operator's certificate. A
+    // leader without TLS hands over when it stops.
+    let reported = observed.reports.get(&leader.id)?.as_ref().ok()?.peer_tls;
+    let has_tls = reported.min(stored_peer_tls(observed)) > Some(PeerTls::Off);
+    if ensemble.synced_voters.len() < 2 || !has_tls {
         return None;
     }
     let set = observed.objects.get(&Kind::StatefulSet)?;

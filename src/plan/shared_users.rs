@@ -188,18 +188,24 @@ pub fn grant<'a>(
         return Err(UserProblem::new(UserReason::UserExists, message));
     }
     let quota = resource.spec.quota.clone().unwrap_or_default();
-    let bytes = |text: String| {
+    let largest = cluster.max_user_quota.clone();
+    let bytes = |field: &str, text: String| {
         let bytes =
             parse_quantity(&text).and_then(|thousandths| i64::try_from(thousandths / 1000).ok());
-        let message = format!("spec.quota.bytes is no size: {text}. Write it as 100Mi");
+        let message = format!("{field}.bytes is no size: {text}. Write it as 100Mi");
         bytes.ok_or_else(|| UserProblem::new(UserReason::InvalidQuota, message))
     };
+    let own_bytes = quota.bytes.map(|text| bytes("spec.quota", text));
+    let most_bytes = largest
+        .bytes
+        .map(|text| bytes("the ZooKeeperCluster's spec.auth.maxUserQuota", text));
+    let lower = |own: Option<i64>, most: Option<i64>| own.into_iter().chain(most).min();
     let nodes = UserNodes {
         namespace: user.namespace.clone(),
         name: resource.name_any(),
         user: user.name.clone(),
-        nodes_max: quota.nodes,
-        bytes_max: quota.bytes.map(bytes).transpose()?,
+        nodes_max: lower(quota.nodes, largest.nodes),
+        bytes_max: lower(own_bytes.transpose()?, most_bytes.transpose()?),
     };
     Ok(Grant {
         cluster,
@@ -230,9 +236,9 @@ impl ObservedAccess {
     }
 
     /// The credentials in the user's Secret. None if they are missing or have to be renewed.
-    pub fn credentials(&self) -> Option<Credentials> {
+    pub fn credentials(&self, cluster: &ValidCluster) -> Option<Credentials> {
         let secret = self.secret.as_ref();
-        (!needs_certificate(secret, &self.files(), self.now)).then_some(())?;
+        (!needs_certificate(cluster, secret, &self.files(), self.now)).then_some(())?;
         Some(Credentials {
             password: self.password.known()?.clone(),
             identity: secret.and_then(user_identity),

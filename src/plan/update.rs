@@ -44,11 +44,10 @@ pub(super) fn choose(
 ) -> (RenderedConfig, Option<Update>) {
     let is_unsupported = unsupported.is_some_and(|unsupported| !unsupported.by_spec);
     let newest = if is_unsupported {
-        // The step towards TLS between members does not depend on the image.
-        let peer_tls = cluster.peer_tls;
+        // The step towards TLS does not depend on the image.
         RenderedConfig::new(&ValidCluster {
-            peer_tls,
-            ..asked.clone()
+            image: asked.image.clone(),
+            ..cluster.clone()
         })
     } else {
         RenderedConfig::new(cluster)

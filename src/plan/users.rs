@@ -2,7 +2,7 @@
 
 use super::drift;
 use super::observed::{Observed, UserPassword};
-use crate::certificates::{CertificateFacts, CertificateFiles, CertificateUse, RENEWAL_AGE};
+use crate::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
 use crate::objects::{
     BuildContext, ConnectionEntries, Credentials, DesiredObject, Kind, ObjectVersion, Password,
     certificate_files, connection_entries, user_identity, user_secret,
@@ -50,6 +50,7 @@ impl CredentialChange {
 
 /// Whether the certificate in a user's Secret is missing, old, or from a former authority.
 pub(super) fn needs_certificate(
+    cluster: &ValidCluster,
     secret: Option<&Value>,
     files: &CertificateFiles,
     now: Timestamp,
@@ -58,7 +59,8 @@ pub(super) fn needs_certificate(
     let identity = secret.and_then(user_identity);
     let certificate = identity.and_then(|identity| CertificateFacts::of(&identity));
     let is_current = |issuer: &CertificateFacts, certificate: &CertificateFacts| {
-        certificate.issuer == issuer.subject && now < certificate.issued + RENEWAL_AGE
+        certificate.issuer == issuer.subject
+            && !certificate.needs_renewal(cluster.certificate_lifetime, now)
     };
     issuer.is_some_and(|issuer| !certificate.is_some_and(|own| is_current(&issuer, &own)))
 }
@@ -77,13 +79,13 @@ pub(super) fn due(
             UserPassword::NotGenerated => None,
             UserPassword::Missing | UserPassword::Unusable(_) => return None,
         };
-        (password.is_none() || needs_certificate(secret, &files, observed.now)).then(|| {
-            UserWithoutCredentials {
+        (password.is_none() || needs_certificate(cluster, secret, &files, observed.now)).then(
+            || UserWithoutCredentials {
                 user: user.clone(),
                 password,
                 existing: secret.map(ObjectVersion::from_object),
-            }
-        })
+            },
+        )
     };
     let users: Vec<_> = { cluster.users.iter() }
         .filter(|user| user.source == PasswordSource::Generated)

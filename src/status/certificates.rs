@@ -2,9 +2,10 @@
 
 use super::problems::NAMED_OBJECTS_MAX;
 use crate::certificates::{CertificateFacts, CertificateUse, PROVIDED_AUTHORITY_FILE};
+use crate::crd::names::ANNOTATION_ROTATE_AUTHORITIES;
 use crate::objects::{Kind, certificate_files};
-use crate::plan::Plan;
 use crate::plan::observed::Observed;
+use crate::plan::{Action, Plan};
 use crate::valid::{ClientCertificateSource, ValidCluster};
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
@@ -12,11 +13,24 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::ParsedCertificate;
 use std::collections::BTreeSet;
 
-/// Certificates that nobody renews in time, and hosts that the certificate for clients lacks.
+/// Certificates that are not used, replaced or renewed, and hosts that the certificate for clients lacks.
 pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Vec<String> {
     let files = certificate_files(None, observed.objects.get(&Kind::CertificateSecret));
     let is_provided = files.members.contains_key(PROVIDED_AUTHORITY_FILE);
     let mut warnings = Vec::new();
+    if let Some(Err(value)) = &cluster.authorities_since {
+        warnings.push(format!(
+            "no certificate is replaced, because the annotation {ANNOTATION_ROTATE_AUTHORITIES} is \
+             '{value:.64}': set it to the current time, written as 2026-01-31T12:00:00Z"
+        ));
+    }
+    if plan.has_older_members && plan.update.is_none() && plan.action == Action::Nothing {
+        warnings.push(
+            "the members have no TLS and no audit log, because their server is of an older release: \
+             update or remove spec.image"
+                .to_owned(),
+        );
+    }
     for usage in CertificateUse::ALL {
         let Some(pem) = files.certificate(usage) else {
             continue;

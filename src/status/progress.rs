@@ -5,18 +5,20 @@ use crate::plan::{Action, ClaimAction, Plan, Waiting};
 use crate::reasons::Reason;
 use crate::valid::PeerTls;
 
-/// The step of a change between plaintext and TLS, if there is one.
+/// The step of a change between plaintext and TLS.
 fn tls_step((now, wanted): (PeerTls, PeerTls)) -> String {
-    if now == wanted {
-        return String::new();
-    }
+    let when = if now == wanted {
+        "after this last step"
+    } else {
+        "until the next step"
+    };
     let now = match now {
         PeerTls::Off => "without TLS",
         PeerTls::Accepted => "without TLS, and accept TLS",
         PeerTls::Used => "with TLS, and still accept plaintext",
         PeerTls::Required => "with TLS only",
     };
-    format!("; until the next step, members connect to each other {now}")
+    format!("; {when}, members connect to each other {now}")
 }
 
 /// Whether something is in progress, with the reason and a message.
@@ -29,7 +31,7 @@ pub(super) fn progress(plan: &Plan) -> (bool, Reason, String) {
             pods.len(),
             plan.roster.members.len(),
             pods.join(", "),
-            tls_step(plan.peer_tls)
+            plan.tls_step.map(tls_step).unwrap_or_default()
         )
     };
     let changes_left = || {

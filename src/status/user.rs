@@ -19,7 +19,13 @@ pub fn user_status(
         Ok(grant) => {
             status.path = Some(grant.nodes.path());
             let name = grant.user.secret.clone();
-            let message = format!("clients connect with the files in the Secret {name}");
+            let mut message = format!("clients connect with the files in the Secret {name}");
+            for (limit, unit) in [
+                (grant.nodes.nodes_max, "nodes"),
+                (grant.nodes.bytes_max, "bytes"),
+            ] {
+                message.extend(limit.map(|limit| format!("; the quota allows {limit} {unit}")));
+            }
             status.binding = Some(Binding { name });
             ("True", UserReason::LoginAvailable, message)
         }

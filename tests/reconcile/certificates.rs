@@ -6,7 +6,9 @@ use crate::fake_api::{CONFIG_MAP, STATEFUL_SET, path, pod_path};
 use crate::test_cluster::{CLUSTER, TestCluster, size};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
-use zookeeper_operator::certificates::{CertificateFiles, CertificateUse};
+use zookeeper_operator::certificates::{
+    CertificateFacts, CertificateFiles, CertificateUse, issue_for_operator,
+};
 use zookeeper_operator::objects::certificate_files;
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
@@ -27,16 +29,37 @@ fn tls(cluster: &TestCluster) -> (bool, bool) {
     (has("sslQuorum=true"), plain)
 }
 
+#[track_caller]
+fn assert_warning(cluster: &TestCluster, text: &str) {
+    let warnings = cluster.status().warnings.unwrap_or_default().join("\n");
+    assert!(warnings.contains(text), "{warnings}");
+}
+
 /// Makes the cluster look as an older release, which had no certificates, left it.
 pub(crate) fn remove_tls(cluster: &TestCluster) {
     let without_tls = |text: &str| {
         let lines = text.lines().filter(|line| {
-            let mut keys = ["ssl", "secureClientPort"].iter();
+            let mut keys = [
+                "ssl",
+                "secureClientPort",
+                "audit",
+                "X509",
+                "admin.needClientAuth",
+                "admin.portUnification",
+                "admin.superUser",
+                "admin.trustLoopback",
+            ]
+            .iter();
             !keys.any(|key| line.starts_with(key))
         });
-        lines.map(|line| format!("{line}\n")).collect::<String>()
+        lines
+            .map(|line| format!("{line}\n"))
+            .collect::<String>()
+            .replace("x509,", "")
     };
-    let old_hashes = |template: &mut Value| {
+    let make_older = |template: &mut Value| {
+        let volumes = template["spec"]["volumes"].as_array_mut().expect("volumes");
+        volumes.retain(|volume| volume["name"] != "certificates");
         for hash in ["config-hash", "template-hash"] {
             template["metadata"]["annotations"][format!("zookeeper.ensemble.dev/{hash}")] =
                 json!("old");
@@ -50,13 +73,13 @@ pub(crate) fn remove_tls(cluster: &TestCluster) {
         let request = rendered["request"].as_object_mut().expect("an object");
         request.remove("peerTls").expect("the setting");
         rendered["zooCfg"] = json!(without_tls(rendered["zooCfg"].as_str().expect("a text")));
-        old_hashes(&mut rendered["template"]);
+        make_older(&mut rendered["template"]);
         files["rendered.json"] = json!(rendered.to_string());
     });
-    cluster.edit_object(STATEFUL_SET, |set| old_hashes(&mut set["spec"]["template"]));
+    cluster.edit_object(STATEFUL_SET, |set| make_older(&mut set["spec"]["template"]));
     for ordinal in 0..3 {
         cluster.edit_object(&pod_path(ordinal), |pod| {
-            old_hashes(pod);
+            make_older(pod);
             pod["metadata"]["labels"]["controller-revision-hash"] = json!("old");
         });
     }
@@ -79,7 +102,7 @@ async fn a_new_ensemble_accepts_only_members_with_a_certificate() {
 }
 
 #[tokio::test]
-async fn an_ensemble_of_an_older_release_changes_to_tls_in_three_rolls() {
+async fn an_ensemble_of_an_older_release_gets_new_pods_and_then_tls_in_three_rolls() {
     let mut cluster = TestCluster::ready(size(3, 1)).await;
     cluster.set_spec(size(3, 0));
     cluster.settle_ready().await;
@@ -92,9 +115,21 @@ async fn an_ensemble_of_an_older_release_changes_to_tls_in_three_rolls() {
     cluster.settings.max_concurrent_updates = 1;
     cluster.replace_operator();
     cluster.touch();
+    for _ in 0..400 {
+        cluster.run(1).await;
+        if cluster.restarts().len() == 11 {
+            break;
+        }
+    }
+    let step = cluster.condition("Progressing").message;
+    assert!(
+        step.contains("last step, members connect to each other with TLS only"),
+        "{step}"
+    );
     cluster.settle_ready().await;
     assert_eq!(tls(&cluster), (true, false));
-    cluster.assert_restarts(9);
+    assert!(cluster.config_file("zoo.cfg").contains("audit.enable=true"));
+    cluster.assert_restarts(12);
 }
 
 #[tokio::test]
@@ -107,6 +142,63 @@ async fn members_with_an_older_server_restart_once_and_stay_without_tls() {
     cluster.settle_ready().await;
     assert_eq!(tls(&cluster), (false, true));
     cluster.assert_restarts(3);
+    assert_warning(&cluster, "update or remove spec.image");
+    // Changes of the spec work, and add nothing that the older server cannot start with.
+    let auth = json!({"users": [{"name": "alice"}], "requireAuthentication": true});
+    cluster.set_spec(json!({"replicas": 5, "auth": auth, "tls": {"plaintext": "Denied"}}));
+    cluster.state().objects.remove(CONFIG_MAP);
+    cluster.settle_ready().await;
+    assert_eq!(cluster.secret("demo-binding", "port"), "2181");
+    cluster.state().has_older_server = false;
+    cluster.touch();
+    cluster.settle_ready().await;
+    assert_eq!(tls(&cluster), (true, false));
+    assert_eq!(cluster.secret("demo-binding", "port"), "2281");
+}
+
+#[tokio::test]
+async fn the_membership_changes_over_tls_also_without_tls_between_members() {
+    let tls = json!({"members": "Disabled", "plaintext": "Denied"});
+    let mut cluster = TestCluster::ready(json!({"replicas": 3, "tls": tls})).await;
+    cluster.set("replicas", json!(1));
+    cluster.settle_ready().await;
+    assert_eq!(cluster.state().ensemble.roles.len(), 1);
+}
+
+#[tokio::test]
+async fn the_admin_server_knows_the_operator_by_the_subject_of_its_certificate() {
+    let cluster = TestCluster::ready(size(1, 0)).await;
+    let files = files(&cluster);
+    let issuer = files.issuer(CertificateUse::Members).expect("an authority");
+    let own = issue_for_operator(issuer, cluster.state().now).expect("a certificate");
+    let subject = CertificateFacts::of(&own).expect("valid").subject;
+    assert!(
+        cluster
+            .config_file("zoo.cfg")
+            .contains(&format!("admin.superUser={subject}\n"))
+    );
+}
+
+#[tokio::test]
+async fn short_lived_certificates_are_renewed_after_two_thirds_of_their_lifetime() {
+    let spec = json!({"replicas": 3, "auth": {"users": [{"name": "alice"}]}});
+    let mut cluster = TestCluster::ready(spec).await;
+    cluster.set("tls", json!({"certificateLifetimeDays": 3}));
+    for (hours, whole_hours_left) in [(0, 71), (47, 24), (1, 71)] {
+        cluster.state().now += SignedDuration::from_hours(hours);
+        cluster.touch();
+        cluster.settle_ready().await;
+        for (secret, file) in [
+            ("demo-certificates", "members.pem"),
+            ("demo-certificates", "clients.pem"),
+            ("demo-user-alice", "tls.crt"),
+        ] {
+            let facts = CertificateFacts::of(&cluster.secret(secret, file)).expect("valid");
+            let left = facts.not_after.duration_since(cluster.state().now);
+            assert_eq!(left.as_hours(), whole_hours_left, "{file}");
+        }
+    }
+    cluster.assert_restarts(0);
 }
 
 #[tokio::test]
@@ -179,6 +271,9 @@ async fn certificates_and_authorities_are_renewed_in_time_without_a_restart() {
 async fn an_annotation_replaces_the_authorities_and_all_certificates_at_once() {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
     let created = files(&cluster);
+    cluster.annotate("rotate-authorities", "now");
+    cluster.settle_ready().await;
+    assert_warning(&cluster, "rotate-authorities is 'now'");
     let later = cluster.state().now + SignedDuration::from_mins(5);
     cluster.state().now = later;
     cluster.annotate("rotate-authorities", &later.to_string());

@@ -1,6 +1,7 @@
 //! The NetworkPolicy: it opens nothing that the namespace has closed, and closes nothing that is open.
 
 use crate::certificates::remove_tls;
+use crate::fake_api::STATEFUL_SET;
 use crate::test_cluster::{TestCluster, size};
 use serde_json::{Value, json};
 
@@ -94,19 +95,18 @@ async fn a_list_restricts_clients_and_an_empty_one_excludes_them() {
 #[tokio::test]
 async fn the_ports_of_members_without_certificates_are_always_protected() {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
-    let operator = ("operator", &[8080, 2281, 2181][..]);
     let open = [("everybody", &[2181, 2281][..]), ("everybody", &[7000])];
     cluster.set("tls", json!({"members": "Disabled"}));
     while cluster.restarts().is_empty() {
         cluster.run(1).await;
     }
-    let policy = rules(&[MEMBERS, operator, open[0], open[1]]);
+    let policy = rules(&[MEMBERS, OPERATOR, open[0], open[1]]);
     assert_eq!(opened(&cluster), policy);
     cluster.settle_ready().await;
     assert_eq!(opened(&cluster), policy);
     isolate(&cluster, &json!({}));
     cluster.settle_ready().await;
-    assert_eq!(opened(&cluster), rules(&[MEMBERS, operator]));
+    assert_eq!(opened(&cluster), rules(&[MEMBERS, OPERATOR]));
     cluster.state().remove_objects("default-deny");
     cluster.set("tls", Value::Null);
     while cluster.restarts().len() < 9 + 8 {
@@ -117,24 +117,52 @@ async fn the_ports_of_members_without_certificates_are_always_protected() {
     assert_eq!(opened(&cluster), None);
 }
 
-#[tokio::test]
-async fn an_update_changes_the_policy_of_the_last_release_only_together_with_the_members() {
+/// A cluster of the last release that waits for its update. Its policy opens 2181 for everybody.
+async fn cluster_of_the_last_release() -> TestCluster {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
-    isolate(&cluster, &json!({}));
-    cluster.settle_ready().await;
-    // The last release opened the ports for clients in every namespace.
-    let everybody = json!({"ports": [{"port": 2181, "protocol": "TCP"}]});
-    cluster.edit_object(&path("demo-members"), |policy| {
-        policy["spec"]["ingress"] = json!([everybody]);
-    });
+    let owners = &cluster.object(STATEFUL_SET)["metadata"]["ownerReferences"];
+    let spec = json!({"podSelector": {}, "ingress": [{"ports": [{"port": 2181}]}]});
+    let policy = json!({"metadata": {"name": "demo", "ownerReferences": owners}, "spec": spec});
+    cluster.state().insert(&path("demo"), policy);
     remove_tls(&cluster);
     cluster.settings.max_concurrent_updates = 0;
     cluster.replace_operator();
     cluster.settle_ready().await;
-    assert_eq!(opened(&cluster), rules(&[("everybody", &[2181])]));
+    assert_eq!(cluster.object(&path("demo"))["spec"], spec);
+    assert_eq!(opened(&cluster), None);
+    cluster
+}
+
+#[tokio::test]
+async fn an_update_removes_the_policy_of_the_last_release_but_no_foreign_one_of_its_name() {
+    let mut cluster = cluster_of_the_last_release().await;
+    let mut policy = cluster.object(&path("demo"));
     cluster.settings.max_concurrent_updates = 1;
     cluster.replace_operator();
+    cluster.settle_ready().await;
+    assert_eq!(cluster.object(&path("demo")), Value::Null);
+    assert_eq!(opened(&cluster), None);
+    policy["metadata"]["ownerReferences"] = json!([]);
+    cluster.state().insert(&path("demo"), policy);
     cluster.touch();
     cluster.settle_ready().await;
+    assert!(cluster.object(&path("demo")).is_object());
     assert_eq!(opened(&cluster), rules(&[MEMBERS, OPERATOR]));
+}
+
+#[tokio::test]
+async fn a_change_of_the_spec_replaces_the_policy_of_the_last_release_at_once() {
+    let operator = ("operator", &[8080, 2281, 2181][..]);
+    let restricted = rules(&[MEMBERS, operator, ("everybody", &[7000])]);
+    for (options, policy) in [
+        (json!({"clients": []}), restricted),
+        (json!({"enabled": false}), None),
+    ] {
+        let mut cluster = cluster_of_the_last_release().await;
+        cluster.set("networkPolicy", options);
+        cluster.settle_ready().await;
+        assert_eq!(cluster.object(&path("demo")), Value::Null);
+        assert_eq!(opened(&cluster), policy);
+        cluster.assert_restarts(0);
+    }
 }

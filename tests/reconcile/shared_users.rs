@@ -229,3 +229,47 @@ async fn a_recreated_user_waits_until_the_former_secret_is_deleted() {
     provide_login(&mut cluster).await;
     assert!(has_login(&cluster));
 }
+
+#[tokio::test]
+async fn a_reference_that_is_no_name_never_reaches_the_api_server() {
+    for field in ["name", "namespace"] {
+        let cluster = shared_cluster().await;
+        cluster.edit_object(USER, |user| {
+            user["spec"]["cluster"][field] = json!("x/zookeeperclusters?watch=1&a=");
+        });
+        let reads = cluster.state().reads;
+        assert_eq!(reconcile_user(&cluster).await.0, "NotAllowed");
+        assert_eq!(cluster.state().reads, reads);
+    }
+}
+
+#[tokio::test]
+async fn a_user_gets_no_credentials_before_its_node_is_protected() {
+    let cluster = shared_cluster().await;
+    cluster.state().has_foreign_shared_root = true;
+    assert_eq!(reconcile_user(&cluster).await.0, "RequestFailed");
+    assert_eq!(cluster.object(SECRET), Value::Null);
+}
+
+#[tokio::test]
+async fn the_owners_quota_replaces_a_larger_and_a_missing_one() {
+    let mut cluster = shared_cluster().await;
+    cluster.edit(|resource| {
+        resource["spec"]["auth"]["maxUserQuota"] = json!({"nodes": 500, "bytes": "1Ki"});
+    });
+    provide_login(&mut cluster).await;
+    for (quota, nodes_max) in [
+        (json!({"nodes": 100, "bytes": "1Mi"}), 100),
+        (Value::Null, 500),
+    ] {
+        cluster.edit_object(USER, |user| user["spec"]["quota"] = quota);
+        let (_, message) = reconcile_user(&cluster).await;
+        assert!(message.contains("1024 bytes"), "{message}");
+        let nodes = cluster.state().user_nodes[PATH].clone();
+        assert_eq!(
+            (nodes.nodes_max, nodes.bytes_max),
+            (Some(nodes_max), Some(1024))
+        );
+    }
+    cluster.assert_restarts(0);
+}

@@ -108,3 +108,20 @@ async fn a_setting_that_disables_a_protection_is_refused_in_every_spelling() {
         assert_eq!(validation_error(field, &value).await, None, "{value}");
     }
 }
+
+#[tokio::test]
+async fn a_name_that_would_change_the_url_of_a_request_is_refused() {
+    let name = "x/pods?watch=1&a=";
+    for (field, value) in [
+        ("auth", json!({"userNamespaces": [name]})),
+        ("auth", json!({"superuser": {"secretName": name}})),
+        (
+            "auth",
+            json!({"users": [{"name": "a", "secretName": name}]}),
+        ),
+        ("tls", json!({"secretName": name})),
+    ] {
+        let error = validation_error(field, &value).await;
+        assert!(error.is_some_and(|text| text.contains(name)), "{value}");
+    }
+}

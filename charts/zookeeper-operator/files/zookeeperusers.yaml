@@ -52,12 +52,14 @@ spec:
                     description: Name of the ZooKeeperCluster.
                     maxLength: 63
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
                     description: Namespace of the ZooKeeperCluster. Defaults to the namespace of this resource.
                     maxLength: 63
                     minLength: 1
                     nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -66,7 +68,9 @@ spec:
                 - message: cluster is immutable, because nodes are not moved. Set it back, or create another ZooKeeperUser
                   rule: self == oldSelf
               quota:
-                description: Limits for the user's nodes. Requests that would exceed them fail. Defaults to none.
+                description: |-
+                  Limits for the user's nodes. Requests that would exceed them fail. The cluster's
+                  `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
                 nullable: true
                 properties:
                   bytes:
@@ -78,7 +82,7 @@ spec:
                     - message: write the size as a Kubernetes quantity above zero, such as 10Gi
                       rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
                   nodes:
-                    description: Number of nodes, including the one at `status.path`. Defaults to no limit.
+                    description: Number of nodes, including the user's own node. Defaults to no limit.
                     format: int64
                     minimum: 1.0
                     nullable: true

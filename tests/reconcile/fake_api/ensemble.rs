@@ -357,7 +357,7 @@ impl State {
             fault: is_damaged.then(|| "the log is damaged: run accept-loss".to_owned()),
             cluster_id: None,
             voters: ensemble.voters(),
-            plaintext_clients: (!self.has_older_server).then_some(self.plaintext_clients),
+            plaintext_clients: (!self.is_older(id)).then_some(self.plaintext_clients),
             learners: learners
                 .map(|other| Learner {
                     id: *other,
@@ -365,8 +365,8 @@ impl State {
                     synced: !ensemble.lagging.contains(other),
                 })
                 .collect(),
-            peer_tls: (!self.has_older_server).then(|| self.peer_tls(id)),
-            certificates: (!self.has_older_server).then(|| self.certificates(id)),
+            peer_tls: (!self.is_older(id)).then(|| self.peer_tls(id)),
+            certificates: (!self.is_older(id)).then(|| self.certificates(id)),
         })
     }
 
@@ -391,9 +391,16 @@ impl State {
         }
     }
 
+    /// Whether the member's server or pod is of a release without TLS.
+    fn is_older(&self, id: u8) -> bool {
+        let volumes = self.objects[&pod_path(u64::from(id) - 1)]["spec"]["volumes"].as_array();
+        let mut volumes = volumes.into_iter().flatten();
+        self.has_older_server || !volumes.any(|volume| volume["name"] == "certificates")
+    }
+
     fn peer_tls(&self, id: u8) -> PeerTls {
         let config = &self.ensemble.initial_config[&id];
-        let has = |line: &str| !self.has_older_server && config.lines().any(|found| found == line);
+        let has = |line: &str| !self.is_older(id) && config.lines().any(|found| found == line);
         match (has("portUnification=true"), has("sslQuorum=true")) {
             (false, false) => PeerTls::Off,
             (true, false) => PeerTls::Accepted,
@@ -402,9 +409,25 @@ impl State {
         }
     }
 
-    /// Checks that every two members can connect to each other.
+    /// Checks that every two members can connect to each other, also after a container's restart.
     pub(crate) fn assert_members_can_connect(&self) {
         let running = self.running();
+        if running.iter().any(|id| self.is_older(*id)) {
+            let config = self.data(CONFIG_MAP, "zoo.cfg").unwrap_or_default();
+            for fatal in [
+                "audit.enable",
+                "/certificates",
+                "secureClientPort",
+                "sslQuorum",
+                "needClientAuth",
+                "x509",
+            ] {
+                assert!(
+                    !config.contains(fatal),
+                    "an older member cannot start with {fatal}"
+                );
+            }
+        }
         let members = running.iter();
         let members: Vec<PeerTls> = members.map(|id| self.peer_tls(*id)).collect();
         let can_connect =
@@ -468,14 +491,17 @@ impl State {
         Ok(())
     }
 
-    fn hand_over(&mut self, leader_ip: &str, password: &Password) -> Result<(), EnsembleError> {
+    fn hand_over(&mut self, leader_ip: &str) -> Result<(), EnsembleError> {
         self.accept_admin_request()?;
         let (serving, leader) = self.serving();
         let leader = leader
-            .filter(|id| leader_ip == pod_ip(*id) && self.is_superuser_password(password))
-            .ok_or_else(|| {
-                EnsembleError::Refused("not the leader, or a wrong password".to_owned())
-            })?;
+            .filter(|id| leader_ip == pod_ip(*id))
+            .ok_or_else(|| EnsembleError::Refused("not the leader".to_owned()))?;
+        let config = &self.ensemble.initial_config[&leader];
+        assert!(
+            config.contains("admin.superUser="),
+            "the leader cannot identify the operator"
+        );
         let voters = self.ensemble.voters().into_iter();
         self.ensemble.leader = { voters }.find(|id| serving.contains(id) && *id != leader);
         self.ensemble.handed_over.push(leader);
@@ -509,10 +535,15 @@ impl EnsembleAdmin for FakeApi {
     fn reconfigure<'a>(
         &'a self,
         leader_ip: &'a str,
-        _: Option<&'a OperatorTls>,
+        tls: Option<&'a OperatorTls>,
         password: &'a Password,
         change: &'a MembershipChange,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        assert_eq!(
+            tls.is_none(),
+            self.state().has_older_server,
+            "only an older server gets the password in plaintext"
+        );
         std::future::ready(self.state().reconfigure(leader_ip, password, change)).boxed()
     }
 
@@ -523,6 +554,10 @@ impl EnsembleAdmin for FakeApi {
         _: &'a Password,
         nodes: Option<&'a UserNodes>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        if self.state().has_foreign_shared_root {
+            let refused = EnsembleError::Refused("the node exists".to_owned());
+            return std::future::ready(Err(refused)).boxed();
+        }
         let all = &mut self.state().user_nodes;
         all.extend(nodes.map(|nodes| (nodes.path(), nodes.clone())));
         std::future::ready(Ok(())).boxed()
@@ -531,9 +566,8 @@ impl EnsembleAdmin for FakeApi {
     fn hand_over<'a>(
         &'a self,
         leader_ip: &'a str,
-        _: Option<&'a OperatorTls>,
-        password: &'a Password,
+        _: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        std::future::ready(self.state().hand_over(leader_ip, password)).boxed()
+        std::future::ready(self.state().hand_over(leader_ip)).boxed()
     }
 }

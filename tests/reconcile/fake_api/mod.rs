@@ -48,6 +48,8 @@ pub(crate) struct State {
     pub(crate) ensemble: Ensemble,
     /// The nodes of ZooKeeperUsers, by path.
     pub(crate) user_nodes: BTreeMap<String, UserNodes>,
+    /// Whether a stranger has created the node that contains those of ZooKeeperUsers.
+    pub(crate) has_foreign_shared_root: bool,
     /// Ordinals of the pods whose server cannot start.
     pub(crate) failing_pods: BTreeSet<u64>,
     /// The members run a server that has no TLS between members.
