@@ -2,6 +2,7 @@
 //! Source: `Commands.java` SnapshotCommand, RestoreCommand and handleAuthentication,
 //! `RateLimiter.java`.
 
+use super::audit::note_superuser;
 use super::commands::NOT_SERVING;
 use super::connection::Origin;
 use super::http::{AdminState, error_body, page};
@@ -86,6 +87,7 @@ pub(super) fn require_superuser(
     let origin = request.extensions.get::<Origin>();
     let subject = origin.and_then(|origin| origin.subject.as_ref());
     if subject.is_some() && subject == admin.config.super_user.as_ref() {
+        note_superuser(request);
         return Ok(());
     }
     let Some(header) = request.headers.get(AUTHORIZATION) else {
@@ -98,6 +100,7 @@ pub(super) fn require_superuser(
         return Err(Refusal(StatusCode::UNAUTHORIZED, "Not authenticated"));
     };
     if ids.iter().any(|id| id.scheme == "super") {
+        note_superuser(request);
         Ok(())
     } else {
         let text = "Not authorized: only the superuser of \

@@ -3,8 +3,8 @@
 use crate::config::AdminConfig;
 use crate::ensemble::HostPort;
 use crate::metrics::METRICS;
-use crate::net::is_over_loopback;
 use crate::net::tls::{HandshakeError, PeerTls, begins_with_handshake};
+use crate::net::{Refusals, is_over_loopback};
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
@@ -25,6 +25,7 @@ pub(super) struct Origin {
 pub(crate) struct AdminSecurity {
     tls: Option<Arc<PeerTls>>,
     allows_plaintext: bool,
+    pub(super) refusals: Arc<Refusals>,
 }
 
 impl AdminSecurity {
@@ -33,6 +34,7 @@ impl AdminSecurity {
         AdminSecurity {
             tls: tls.filter(|_| config.uses_tls()),
             allows_plaintext: !config.force_https,
+            refusals: Arc::default(),
         }
     }
 

@@ -2,6 +2,7 @@
 //! Source for the commands: `Commands.java`, `JettyAdminServer.java`.
 
 use super::VERSION;
+use super::audit::audit_request;
 use super::backup::{RateLimits, restore, snapshot};
 use super::commands::{self, CommandRequest};
 use super::connection::{AdminSecurity, Origin};
@@ -15,7 +16,7 @@ use super::usage::{count_seconds, usage};
 use crate::config::AdminConfig;
 use crate::net::peer::PeerSecurity;
 use crate::net::tls::TlsServer;
-use crate::net::{BACKLOG, listen_on};
+use crate::net::{BACKLOG, Refusals, listen_on};
 use crate::service::{LearnerStatus, MemberState, Service, Serving};
 use crate::sessions::SessionPasswords;
 use axum::body::Body;
@@ -23,7 +24,7 @@ use axum::extract::{ConnectInfo, Path, Query, Request, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
-use axum::middleware::{Next, from_fn};
+use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Json, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
@@ -150,7 +151,9 @@ impl AdminServer {
         let address = self.local_address();
         let address = address.unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
         let admin = AdminState::new(service, config, certificates, snapshots_have_zxid, address);
-        let security = admin.security.clone();
+        let audit_log = admin.service.audit_log();
+        let mut security = admin.security.clone();
+        security.refusals = Arc::new(Refusals::new(audit_log, "adminLogin"));
         let mut app = Router::new()
             .route("/member", get(member))
             .route("/leave", post(leave))
@@ -164,6 +167,9 @@ impl AdminServer {
             app = app.route_layer(from_fn(move |origin, request, next| {
                 require_certificate(trusts_loopback, origin, request, next)
             }));
+        }
+        if let Some(log) = audit_log {
+            app = app.route_layer(from_fn_with_state(log.clone(), audit_request));
         }
         // Kubernetes' probes have no certificate.
         app = app.route("/live", get(live)).route("/ready", get(ready));

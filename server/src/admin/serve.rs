@@ -9,12 +9,13 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use socket2::SockRef;
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-/// One more connection closes the oldest one.
+/// One more connection closes the oldest one of the address that has the most.
 const CONNECTIONS_MAX: usize = 64;
 /// Limits the head of a request, and the write buffer.
 const BUFFER_BYTES_MAX: usize = 32 << 10;
@@ -30,8 +31,8 @@ pub(super) async fn serve(socket: TcpListener, app: Router, security: AdminSecur
             Ok((stream, peer)) => {
                 let app = app.clone().layer(Extension(ConnectInfo(peer)));
                 let security = security.clone();
-                connections.spawn(async move {
-                    if let Err(error) = serve_connection(stream, app, &security).await {
+                connections.spawn(peer.ip(), async move {
+                    if let Err(error) = serve_connection(stream, peer, app, &security).await {
                         debug!(%peer, %error, "an HTTP connection ended early");
                     }
                 });
@@ -46,11 +47,19 @@ pub(super) async fn serve(socket: TcpListener, app: Router, security: AdminSecur
 
 async fn serve_connection(
     stream: TcpStream,
+    peer: SocketAddr,
     app: Router,
     security: &AdminSecurity,
 ) -> io::Result<()> {
     SockRef::from(&stream).set_tcp_user_timeout(Some(CLIENT_TIMEOUT))?;
     let accepted = timeout(CLIENT_TIMEOUT, security.accept(stream)).await?;
+    if let Err(error) = &accepted
+        && error.is_about_certificate()
+    {
+        security
+            .refusals
+            .report("a client of the AdminServer", peer, error);
+    }
     let (stream, origin) = accepted.map_err(io::Error::other)?;
     let app = app.layer(Extension(origin));
     http1::Builder::new()

@@ -1,6 +1,6 @@
 //! What the audit log records about a request.
 
-use super::line::{cut, cut_list};
+use super::line::{TEXT_BYTES_MAX, cut, cut_list};
 use crate::ids::SessionId;
 use crate::jute::{Reader, Record as _};
 use crate::proto::multi::MultiHeader;
@@ -9,6 +9,8 @@ use crate::proto::watches::read_path;
 use crate::proto::{Acl, ErrorCode, Id, OpCode};
 use crate::tree::CONFIG_NODE;
 use crate::txn::{Request, Txn};
+use std::collections::BTreeSet;
+use std::iter;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -64,6 +66,8 @@ pub(crate) struct Event {
     pub(crate) operation: &'static str,
     /// Of a login.
     pub(crate) scheme: Option<String>,
+    /// The method and path of a request to the AdminServer.
+    pub(crate) request: Option<String>,
     pub(crate) znode: Option<String>,
     /// Of a created node.
     pub(crate) znode_type: Option<&'static str>,
@@ -92,12 +96,28 @@ impl Event {
         }
     }
 
-    /// The memory that the event takes in the queue.
+    /// The memory that the event takes in the queue, without `user`.
     pub(super) fn size_bytes(&self) -> usize {
-        let ids = self.user.iter().map(|id| id.scheme.len() + id.id.len());
-        let acl = self.acl.iter().flatten().map(String::len);
-        let znode = self.znode.as_ref().map_or(0, String::len);
-        size_of::<Self>() + znode + ids.sum::<usize>() + acl.sum::<usize>()
+        let error = match &self.outcome {
+            Outcome::Failure(reason) => reason.len(),
+            Outcome::Success | Outcome::Invoked => 0,
+        };
+        let texts = [&self.scheme, &self.request, &self.znode]
+            .into_iter()
+            .flatten();
+        let acl = self
+            .acl
+            .iter()
+            .flatten()
+            .map(|entry| size_of::<String>() + entry.len());
+        size_of::<Self>() + error + texts.map(String::len).chain(acl).sum::<usize>()
+    }
+
+    /// The memory of `user`, which the events of a connection share.
+    pub(super) fn user_bytes(&self) -> usize {
+        let ids = self.user.iter();
+        ids.map(|id| size_of::<Id>() + id.scheme.len() + id.id.len())
+            .sum()
     }
 }
 
@@ -123,6 +143,15 @@ pub(crate) fn write_events(
         ..Event::default()
     };
     match (txn, error) {
+        (None, _) if request.op == OpCode::MULTI => parts_of_multi(&request.body)
+            .filter(|(op, _)| *op != OpCode::CHECK)
+            .map(|(op, path)| Event {
+                operation: operation_name(op),
+                znode: path,
+                outcome: Outcome::Invoked,
+                ..client.clone()
+            })
+            .collect(),
         (None, _) => vec![from_request(client, request, None, Outcome::Invoked)],
         (_, Some((part, err))) => vec![from_request(client, request, part, err.into())],
         (Some(Txn::Multi { txns }), None) => {
@@ -152,12 +181,20 @@ fn from_request(client: Event, request: &Request, part: Option<usize>, outcome: 
     let acl = (request.op == OpCode::SET_ACL).then(|| {
         let mut input = Reader::new(&request.body);
         let _path = read_path(&mut input);
-        // Decoded entry by entry, because the list may be long and only its start is used.
-        let count = input.count().unwrap_or(0);
-        cut_list((0..count).map_while(|_| Acl::read(&mut input).ok().map(|acl| entry_text(&acl))))
+        let mut count = input.count().unwrap_or(0);
+        if outcome != Outcome::Invoked {
+            // The list has no effect, so it is enough to decode what can fit into a line.
+            count = count.min(TEXT_BYTES_MAX);
+        }
+        let acl: Vec<_> = (0..count)
+            .map_while(|_| Acl::read(&mut input).ok())
+            .collect();
+        acl_texts(&acl)
     });
     let znode = match part {
-        Some(part) => path_in_multi(&request.body, part),
+        Some(part) => parts_of_multi(&request.body)
+            .nth(part)
+            .and_then(|(_, path)| path),
         None => path_in_request(request.op, &request.body),
     };
     Event {
@@ -191,14 +228,7 @@ fn from_txn(client: Event, op: OpCode, txn: &Txn) -> Option<Event> {
         Txn::Check { .. } | Txn::Error { .. } | Txn::Multi { .. } => return None,
     };
     let acl = match txn {
-        Txn::SetAcl { acl, .. } => {
-            // First, so that long names do not push it out of the line.
-            let (everybody, others) =
-                { acl.iter() }.partition::<Vec<_>, _>(|acl| acl.id.scheme == "world");
-            Some(cut_list(
-                everybody.into_iter().chain(others).map(entry_text),
-            ))
-        }
+        Txn::SetAcl { acl, .. } => Some(acl_texts(acl)),
         _ => None,
     };
     Some(Event {
@@ -264,14 +294,30 @@ pub(crate) fn path_in_request(op: OpCode, body: &[u8]) -> Option<String> {
     }
 }
 
-fn path_in_multi(body: &[u8], part: usize) -> Option<String> {
+/// The operations in the body of a multi, with their paths.
+fn parts_of_multi(body: &[u8]) -> impl Iterator<Item = (OpCode, Option<String>)> {
     let mut input = Reader::new(body);
-    for _ in 0..part {
-        let header = MultiHeader::read(&mut input).ok()?;
+    iter::from_fn(move || {
+        let header = MultiHeader::read(&mut input)
+            .ok()
+            .filter(|header| !header.done)?;
+        let path = read_path(&mut input.clone()).ok().map(|path| cut(&path));
         skip_multi_op(header.op, &mut input).ok()?;
-    }
-    let header = MultiHeader::read(&mut input).ok()?;
-    (!header.done).then(|| read_path(&mut input).ok().map(|path| cut(&path)))?
+        Some((header.op, path))
+    })
+}
+
+/// Everybody's permissions come first and only once, so that no other entries push them out of the line.
+fn acl_texts(acl: &[Acl]) -> Vec<String> {
+    let (everybody, others) = acl
+        .iter()
+        .partition::<Vec<_>, _>(|acl| acl.id.scheme == "world");
+    let everybody: BTreeSet<_> = everybody.into_iter().map(entry_text).collect();
+    cut_list(
+        everybody
+            .into_iter()
+            .chain(others.into_iter().map(entry_text)),
+    )
 }
 
 /// An identity without secrets: the hash in a `digest` would help to guess the password.
@@ -313,8 +359,7 @@ mod tests {
         write_events(request, Ipv4Addr::LOCALHOST.into(), txn, with_changes)
     }
 
-    #[test]
-    fn a_refused_multi_is_one_event_with_the_path_of_the_operation_that_failed() {
+    fn multi_of_three_deletes() -> Request {
         let mut body = Writer::new();
         for path in ["/a", "/b", "/c"] {
             let op = OpCode::DELETE;
@@ -328,7 +373,22 @@ mod tests {
             body.int(-1);
         }
         MultiHeader::END.write(&mut body);
-        let multi = request(OpCode::MULTI, body);
+        request(OpCode::MULTI, body)
+    }
+
+    #[test]
+    fn a_client_that_disconnects_can_not_hide_the_paths_of_a_multi() {
+        let recorded = events(&multi_of_three_deletes(), None, true);
+        let recorded = recorded
+            .iter()
+            .map(|it| (it.operation, it.znode.as_deref(), &it.outcome));
+        let expected = ["/a", "/b", "/c"].map(|path| ("delete", Some(path), &Outcome::Invoked));
+        assert_eq!(recorded.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_refused_multi_is_one_event_with_the_path_of_the_operation_that_failed() {
+        let multi = multi_of_three_deletes();
         let path = "/a".to_owned();
         let error = |err| (OpCode::ERROR, Txn::Error { err });
         let refused = |err| Txn::Multi {
@@ -352,14 +412,19 @@ mod tests {
     fn a_client_that_disconnects_can_not_hide_a_new_access_list() {
         let mut body = Writer::new();
         body.string("/a");
-        body.vector(&[Acl {
-            perms: Perms::ALL,
-            id: Id::new("digest", "bob:hash"),
-        }]);
+        let entry = |perms, scheme, id| Acl {
+            perms,
+            id: Id::new(scheme, id),
+        };
+        let mut acl = vec![entry(Perms::ALL, "digest", "bob:hash"); 2_000];
+        acl.extend(vec![entry(Perms::READ, "world", "anyone"); 2_000]);
+        acl.push(entry(Perms::WRITE, "world", "anyone"));
+        body.vector(&acl);
         body.int(-1);
         let recorded = events(&request(OpCode::SET_ACL, body), None, false);
         assert_eq!(recorded[0].outcome, Outcome::Invoked);
-        assert_eq!(recorded[0].acl, Some(vec!["digest:bob:cdrwa".to_owned()]));
+        let first = ["world:anyone:r", "world:anyone:w", "digest:bob:cdrwa"];
+        assert_eq!(recorded[0].acl.as_ref().unwrap()[..3], first);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde::Serialize;
 use std::fmt::Write as _;
 
 /// The longest path, and the longest list of identities, in a line. Longer ones end in `…`.
-const TEXT_BYTES_MAX: usize = 1024;
+pub(super) const TEXT_BYTES_MAX: usize = 1024;
 const CUT: &str = "…";
 
 /// Limits the length of a text that a client chooses.
@@ -52,6 +52,8 @@ struct Line<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     scheme: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    request: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     znode: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     znode_type: Option<&'a str>,
@@ -84,6 +86,7 @@ pub(super) fn format(event: &Event, time: Timestamp, dropped_lines: u64) -> Stri
         ip: event.ip.map(|ip| ip.to_canonical().to_string()),
         operation: event.operation,
         scheme: event.scheme.as_deref(),
+        request: event.request.as_deref(),
         znode: event.znode.as_deref(),
         znode_type: event.znode_type,
         acl: event.acl.as_deref(),

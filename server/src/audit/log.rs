@@ -6,6 +6,7 @@ use crate::config::AuditConfig;
 use crate::txn::{Request, Txn};
 use jiff::Timestamp;
 use parking_lot::{Condvar, Mutex};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::mem;
@@ -17,16 +18,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tracing::warn;
 
-/// Memory for events that wait. The batch that is being written can take as much again. This is
-/// enough for the parts of the largest multi that the default `jute.maxbuffer` allows.
+/// Memory for events that wait. The batch that is being written can take as much again. The share
+/// of one address is enough for the parts of the largest multi that the default `jute.maxbuffer` allows.
 const QUEUE_BYTES_MAX: usize = 16 << 20;
+/// The part of it that logins and refusals can't use. Anybody can cause these without an account.
+const BYTES_RESERVED_FOR_CHANGES: usize = 2 << 20;
 
 /// Pause after each batch. Without it, most events would have to wake the thread.
 const BATCH_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Records events. Never waits for the output: while the queue is full, events are dropped and
 /// counted.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct AuditLog {
     /// `audit.writes`.
     pub(crate) includes_writes: bool,
@@ -43,7 +46,7 @@ struct Queue {
 #[derive(Debug, Default)]
 struct QueueState {
     entries: Vec<Entry>,
-    bytes: usize,
+    memory: QueueMemory,
     is_writing: bool,
     /// Events dropped since the last entry.
     dropped: u64,
@@ -57,21 +60,48 @@ struct Entry {
     dropped_before: u64,
 }
 
+/// The memory that the queued events take.
+#[derive(Debug, Default)]
+struct QueueMemory {
+    bytes: usize,
+    bytes_by_ip: BTreeMap<Option<IpAddr>, usize>,
+    /// Pointers to the lists of identities that are counted. The queued events keep these alive.
+    users: BTreeSet<usize>,
+}
+
+impl QueueMemory {
+    /// Counts the event, unless its address has used up its share. The share is proportional to the
+    /// memory that remains free, so each address leaves some for the others.
+    fn try_reserve(&mut self, event: &Event) -> bool {
+        let user = Arc::as_ptr(&event.user).addr();
+        let mut size = event.size_bytes();
+        if !self.users.contains(&user) {
+            size += event.user_bytes();
+        }
+        let free = QUEUE_BYTES_MAX.saturating_sub(self.bytes + size);
+        let is_change = event.operation != LOGIN && !matches!(event.outcome, Outcome::Failure(_));
+        let share = if is_change {
+            free * 2
+        } else {
+            free.saturating_sub(BYTES_RESERVED_FOR_CHANGES) / 2
+        };
+        let used = self.bytes_by_ip.get(&event.ip).unwrap_or(&0) + size;
+        if used > share {
+            return false;
+        }
+        self.bytes += size;
+        self.bytes_by_ip.insert(event.ip, used);
+        self.users.insert(user);
+        true
+    }
+}
+
 impl QueueState {
     fn push(&mut self, event: Event, time: Timestamp) {
-        let bytes = self.bytes + event.size_bytes();
-        // Anybody can cause these without an account. They must not suppress changes.
-        let is_change = event.operation != LOGIN && !matches!(event.outcome, Outcome::Failure(_));
-        let bytes_max = if is_change {
-            QUEUE_BYTES_MAX
-        } else {
-            QUEUE_BYTES_MAX / 2
-        };
-        if bytes > bytes_max {
+        if !self.memory.try_reserve(&event) {
             self.note_dropped(1);
             return;
         }
-        self.bytes = bytes;
         self.entries.push(Entry {
             event,
             time,
@@ -179,7 +209,7 @@ impl Queue {
             self.changed.wait(&mut state);
         }
         state.is_writing = true;
-        state.bytes = 0;
+        state.memory = QueueMemory::default();
         mem::take(&mut state.entries)
     }
 }
@@ -233,6 +263,7 @@ impl Output {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::proto::Id;
 
     fn event(znode: &str) -> Event {
         Event {
@@ -276,5 +307,38 @@ mod tests {
             assert!(text.contains(znode) && text.lines().count() == 1, "{text}");
         }
         assert_eq!(log.dropped_lines(), 0);
+    }
+
+    #[test]
+    fn the_largest_multi_fits_also_with_a_long_identity() {
+        const SHORTEST_SET_DATA_BYTES: usize = 22;
+        let part = Event {
+            user: [Id::new("digest", "x".repeat(15_000))].into(),
+            ..event("/")
+        };
+        let mut memory = QueueMemory::default();
+        assert!((0..(1 << 20) / SHORTEST_SET_DATA_BYTES).all(|_| memory.try_reserve(&part)));
+    }
+
+    #[test]
+    fn a_flood_from_one_address_leaves_memory_for_the_others() {
+        let mut memory = QueueMemory::default();
+        let mut flood = |host, operation| {
+            let ip = Some(IpAddr::from([10, 0, 0, host]));
+            let event = Event {
+                ip,
+                operation,
+                ..event(&"x".repeat(500))
+            };
+            (0..100_000)
+                .take_while(|_| memory.try_reserve(&event))
+                .count()
+        };
+        for (host, operation) in [(1, LOGIN), (1, "setAcl"), (2, LOGIN)] {
+            assert!(flood(host, operation) > 1_000, "{host} {operation}");
+        }
+        assert_eq!((3..100).map(|host| flood(host, LOGIN)).min(), Some(0));
+        assert!(flood(100, "setAcl") > 1_000);
+        assert!(memory.bytes <= QUEUE_BYTES_MAX);
     }
 }

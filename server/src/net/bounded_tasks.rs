@@ -1,39 +1,51 @@
 //! Tasks for connections that have not identified themselves yet.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::future::Future;
+use std::net::IpAddr;
 use tokio::task::AbortHandle;
 
-/// Runs at most `max` tasks; one more aborts the oldest. A member identifies itself long before its
-/// task is the oldest, so a client that keeps opening connections can't lock members out.
+/// Runs at most `max` tasks. One more aborts the oldest task of the address that has the most, so a
+/// host that keeps opening connections closes only its own.
 #[derive(Debug)]
 pub(crate) struct BoundedTasks {
     max: usize,
     /// Oldest first; some may have ended.
-    tasks: VecDeque<AbortHandle>,
+    tasks: Vec<(IpAddr, AbortHandle)>,
 }
 
 impl BoundedTasks {
     pub(crate) fn new(max: usize) -> Self {
         BoundedTasks {
             max,
-            tasks: VecDeque::new(),
+            tasks: Vec::new(),
         }
     }
 
-    pub(crate) fn spawn<F>(&mut self, task: F)
+    pub(crate) fn spawn<F>(&mut self, from: IpAddr, task: F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        if self.tasks.len() >= self.max {
-            self.tasks.retain(|task| !task.is_finished());
+        self.tasks.push((from, tokio::spawn(task).abort_handle()));
+        if self.tasks.len() > self.max {
+            self.tasks.retain(|(_, task)| !task.is_finished());
         }
-        if self.tasks.len() >= self.max
-            && let Some(oldest) = self.tasks.pop_front()
+        if self.tasks.len() > self.max
+            && let Some(index) = self.oldest_of_busiest_address()
         {
-            oldest.abort();
+            self.tasks.remove(index).1.abort();
         }
-        self.tasks.push_back(tokio::spawn(task).abort_handle());
+    }
+
+    fn oldest_of_busiest_address(&self) -> Option<usize> {
+        let mut counts = BTreeMap::<_, usize>::new();
+        for (address, _) in &self.tasks {
+            *counts.entry(address).or_default() += 1;
+        }
+        let most = counts.values().max();
+        self.tasks
+            .iter()
+            .position(|(address, _)| counts.get(address) == most)
     }
 }
 
@@ -43,18 +55,20 @@ mod tests {
     use tokio::sync::mpsc;
 
     #[tokio::test]
-    async fn one_task_too_many_ends_the_oldest_that_still_runs() {
-        let mut tasks = BoundedTasks::new(2);
+    async fn one_task_too_many_ends_the_oldest_running_one_of_the_busiest_address() {
+        let mut tasks = BoundedTasks::new(3);
         let (ends, mut ended) = mpsc::unbounded_channel();
         let mut run = |name: &'static str, forever: bool| {
             let end = SendNameOnDrop(name, ends.clone());
-            tasks.spawn(async move {
+            let from = IpAddr::from([10, 0, 0, u8::from(name == "member")]);
+            tasks.spawn(from, async move {
                 let _end = end;
                 if forever {
                     std::future::pending::<()>().await;
                 }
             });
         };
+        run("member", true);
         run("first", true);
         run("short", false);
         assert_eq!(ended.recv().await, Some("short"));

@@ -4,10 +4,12 @@ mod bounded_tasks;
 pub mod client;
 mod listen;
 pub mod peer;
+mod refusals;
 pub mod tls;
 
 pub(crate) use bounded_tasks::BoundedTasks;
 pub(crate) use listen::{BACKLOG, listen_on};
+pub(crate) use refusals::Refusals;
 
 use tokio::net::TcpStream;
 

@@ -410,7 +410,12 @@ pub(super) fn report(
     let client = certificates.clients.as_ref().map(|tls| tls.certificates());
     let quorum = certificates.members.tls().map(|tls| tls.certificates());
     for (port, certificate) in [("client", client), ("quorum", quorum)] {
-        if let Some(expires @ 1..) = certificate.map(|it| it.expires) {
+        let Some(certificate) = certificate else {
+            continue;
+        };
+        let has_failed = u8::from(certificate.problem.is_some());
+        report.set_labelled(&METRICS.certificate_reload_failed, port, has_failed);
+        if let expires @ 1.. = certificate.expires {
             report.set_labelled(&METRICS.certificate_expiry_timestamp_seconds, port, expires);
         }
     }

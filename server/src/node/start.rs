@@ -64,13 +64,9 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
     // Before anything is written: a server with an invalid key store should leave the disk
     // unchanged.
     let tls = client_tls(&config)?;
-    let audit_log = start_audit_log(&config.audit)?;
     let (events, receiver) = mpsc::channel();
     let prepared = prepare(&config, &events, peers).await?;
     let service = Arc::clone(&prepared.service);
-    if let Some(log) = audit_log {
-        service.set_audit_log(log);
-    }
     service.set_consensus(Arc::clone(&prepared.inbox) as Arc<dyn Consensus>);
     service.set_maintenance(Arc::new(DiskMaintenance::new(
         prepared.snapshot_dir.clone(),
@@ -300,7 +296,13 @@ pub(super) async fn prepare(
     peers_runtime: &Handle,
 ) -> Result<PreparedNode, NodeError> {
     let storage = &config.storage;
-    let security = PeerSecurity::new(&config.peer_tls, &config.admin, &config.peer_auth)?;
+    let audit_log = start_audit_log(&config.audit)?;
+    let security = PeerSecurity::new(
+        &config.peer_tls,
+        &config.admin,
+        &config.peer_auth,
+        audit_log.as_ref(),
+    )?;
     let load_started = Instant::now();
     let (disk, opened) = open_disk(config).await?;
     let OpenDisk {
@@ -332,6 +334,9 @@ pub(super) async fn prepare(
         database,
         wall_now().0,
     );
+    if let Some(log) = audit_log {
+        service.set_audit_log(log);
+    }
     {
         let mut status = service.status.write();
         status.cluster_id = cluster_id;

@@ -6,7 +6,7 @@ use super::measurements::record_stale;
 use super::serve::WATCHES_AT_ONCE;
 use super::status::Serving;
 use super::{Service, WriteRequest};
-use crate::audit::Event;
+use crate::audit::{Event, Login, Outcome};
 use crate::ids::{ConnId, SessionId, Xid};
 use crate::jute::{Reader, Record};
 use crate::metrics::METRICS;
@@ -262,6 +262,8 @@ impl Service {
 
     fn refuse_password(&self, connection: &Connection, session: SessionId) {
         self.stats.note_wrong_password();
+        let login = Login::new("session", Outcome::Failure("wrong password".to_owned()));
+        self.record_login(connection, &connection.state.lock(), login);
         if self.wrong_password_log.allows_now() {
             tracing::warn!(peer = %connection.peer, %session, in_total = self.stats.wrong_passwords(),
                 "refusing a client: wrong password for its session");

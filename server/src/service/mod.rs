@@ -45,6 +45,7 @@ pub(crate) use auth::{identities, random_bytes, random_nonce};
 pub use connection::{CloseReason, Connection};
 pub(crate) use connection::{Phase, Queued, TryWrite};
 pub(crate) use incoming::{NextFrame, next_frame};
+pub(crate) use log_limit::RefusalLogLimit;
 pub(crate) use long_reads::Permit;
 pub use maintenance::{
     DirectorySizes, LearnerConnection, Maintenance, RestoreError, TakenSnapshot,
@@ -143,6 +144,7 @@ pub struct Service {
     audit_log: OnceLock<AuditLog>,
     wrong_password_log: LogLimit,
     pub(crate) plaintext_log: LogLimit,
+    pub(crate) tls_log: RefusalLogLimit,
     started: Instant,
     consensus: RwLock<Option<Arc<dyn Consensus>>>,
     maintenance: RwLock<Option<Arc<dyn Maintenance>>>,
@@ -195,6 +197,7 @@ impl Service {
             audit_log: OnceLock::new(),
             wrong_password_log: LogLimit::default(),
             plaintext_log: LogLimit::default(),
+            tls_log: RefusalLogLimit::default(),
             started: Instant::now(),
             watches: Mutex::new(settings.empty_watches()),
             settings,

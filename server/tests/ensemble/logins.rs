@@ -3,7 +3,6 @@
 use crate::clients::Writer;
 use crate::configure;
 use harness::pki::Authority;
-use harness::{PATIENCE, wait_until};
 
 const JAAS_FILE: &str = "java.security.auth.login.config=DIR/jaas.conf\n";
 const ENABLED: &str = "quorum.auth.enableSasl=true\n";
@@ -32,7 +31,7 @@ async fn a_running_ensemble_with_tls_changes_to_required_logins_member_by_member
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_with_a_wrong_password_or_without_a_login_is_refused_by_name() {
     let logins = format!("{ENABLED}{REQUIRED}");
-    let mut ensemble = configure("SSS", &format!("{JAAS_FILE}{logins}"));
+    let mut ensemble = configure("SSS", &format!("{JAAS_FILE}{logins}audit.enable=true\n"));
     for (member, password) in ensemble.members.iter().zip(["secret", "secret", "wrong"]) {
         member.write_jaas_file(password).unwrap();
     }
@@ -43,12 +42,10 @@ async fn a_member_with_a_wrong_password_or_without_a_login_is_refused_by_name() 
         ensemble.members[..2]
             .iter_mut()
             .for_each(|member| member.wait_until_it_serves().unwrap());
-        wait_until("the refusal in the log", PATIENCE, || {
-            let log = ensemble.members[1].log();
-            log.lines()
-                .any(|line| line.contains("127.0.0.1") && line.contains(refusal))
-        })
-        .unwrap();
+        for log in ["refused a", r#""memberLogin","scheme":"sasl""#] {
+            let line = [log, "127.0.0.1", refusal];
+            ensemble.members[1].wait_for_line(&line).unwrap();
+        }
         let stranger = &mut ensemble.members[2];
         assert_eq!(stranger.mode(), None, "the stranger has no quorum");
         stranger.stop().unwrap();

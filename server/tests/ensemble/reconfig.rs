@@ -350,3 +350,12 @@ async fn a_reconfiguration_that_lists_all_members_changes_their_weights() {
         ensemble.start_all().unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reconfiguration_is_in_the_audit_log() {
+    let ensemble = start("Ss", &format!("{RECONFIGURABLE}audit.enable=true\n"));
+    let leader = &ensemble.members[0];
+    reconfigure(&leader.client.to_string(), &[], &["2".to_owned()]).await;
+    let line = r#""operation":"reconfig","znode":"/zookeeper/config","result":"success""#;
+    leader.wait_for_line(&[line]).unwrap();
+}

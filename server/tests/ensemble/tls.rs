@@ -81,12 +81,8 @@ async fn a_member_with_a_certificate_of_another_authority_is_refused_by_name() {
     ensemble.members[..2]
         .iter_mut()
         .for_each(|member| member.wait_until_it_serves().unwrap());
-    let refusal = || {
-        let log = ensemble.members[1].log();
-        log.lines()
-            .any(|line| line.contains("UnknownIssuer") || line.contains("unknown issuer"))
-    };
-    wait_until("the refusal in the log", PATIENCE, refusal).unwrap();
+    let refusal = ["`CN=server` (issuer `CN=strangers`", "not trusted"];
+    ensemble.members[1].wait_for_line(&refusal).unwrap();
     assert_eq!(
         ensemble.members[2].mode(),
         None,

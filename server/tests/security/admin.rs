@@ -8,7 +8,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr};
 
 struct AdminServer {
-    _server: harness::Ensemble,
+    server: harness::Ensemble,
     address: SocketAddr,
     authority: Authority,
 }
@@ -23,7 +23,7 @@ impl AdminServer {
         });
         AdminServer {
             address: (Ipv4Addr::LOCALHOST, server.members[0].admin_port).into(),
-            _server: server,
+            server,
             authority,
         }
     }
@@ -122,4 +122,51 @@ fn a_certificate_replaces_the_password_of_the_superuser() {
         let page = admin.get("/commands/snapshot", Some(&holder));
         assert!(page.starts_with(expected), "{name}: {page}");
     }
+}
+
+#[test]
+fn the_audit_log_has_the_requests_of_the_superuser_and_refused_ones() {
+    if java().is_some() {
+        return;
+    }
+    let admin =
+        AdminServer::start("admin.forceHttps=true\nadmin.superUser=CN=root\naudit.enable=true");
+    let member = &admin.server.members[0];
+    let [alice, root] = ["alice", "root"].map(|name| admin.authority.issue(name));
+    assert!(admin.get("/member", Some(&root)).starts_with(OK));
+    let get = "GET /commands/snapshot";
+    let guess = "Authorization: digest super:guess\r\n";
+    let superuser = r#"["super","x509:CN=root"]"#;
+    for (holder, request, header, user, result) in [
+        (None, "GET /commands/monitor", "", "[]", "403 Forbidden"),
+        (Some(&alice), get, "", "CN=alice", "401 Unauthorized"),
+        (Some(&alice), get, guess, "CN=alice", "403 Forbidden"),
+        (Some(&root), get, "", superuser, "success"),
+        (
+            Some(&root),
+            "POST /commands/hand_over",
+            "",
+            superuser,
+            "409 Conflict",
+        ),
+        (
+            Some(&root),
+            "POST /commands/restore",
+            "",
+            superuser,
+            "failure",
+        ),
+    ] {
+        let mut stream = tls_client::connect(&admin.authority, admin.address, holder).unwrap();
+        write!(stream, "{request} HTTP/1.1\r\nHost: here\r\n{header}\r\n").unwrap();
+        stream.flush().unwrap();
+        member
+            .wait_for_line(&["adminRequest", request, user, result])
+            .unwrap();
+    }
+    let log = member.log();
+    assert!(
+        !log.contains("GET /member") && !log.contains("guess"),
+        "{log}"
+    );
 }

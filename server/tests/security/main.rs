@@ -10,6 +10,7 @@
 mod access;
 mod admin;
 mod audit;
+mod certificates;
 #[path = "../digest_md5/mod.rs"]
 mod digest_md5;
 mod sasl;

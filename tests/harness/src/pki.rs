@@ -53,6 +53,18 @@ impl Authority {
     pub fn issue_for(&self, name: &str, addresses: &[IpAddr]) -> Holder {
         let mut params = with_common_name(name);
         params.subject_alt_names = addresses.iter().copied().map(SanType::IpAddress).collect();
+        self.sign(&params)
+    }
+
+    /// Issues a certificate that expired in 2001.
+    #[must_use]
+    pub fn issue_expired(&self, name: &str) -> Holder {
+        let mut params = with_common_name(name);
+        params.not_after = rcgen::date_time_ymd(2001, 1, 1);
+        self.sign(&params)
+    }
+
+    fn sign(&self, params: &CertificateParams) -> Holder {
         let key = KeyPair::generate().expect("a key");
         let certificate = params.signed_by(&key, &self.issuer);
         Holder {

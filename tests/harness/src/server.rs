@@ -326,6 +326,13 @@ impl Server {
             .ok_or_else(|| format!("{self} has no metric {name}: {response}"))
     }
 
+    /// Waits until a line of its log contains all `parts`.
+    pub fn wait_for_line(&self, parts: &[&str]) -> Outcome {
+        let has_all = |line: &str| parts.iter().all(|part| line.contains(part));
+        let what = format!("a line with {parts:?} in the log of {self}");
+        wait_until(&what, PATIENCE, || self.log().lines().any(has_all))
+    }
+
     /// Waits until it serves.
     pub fn wait_until_it_serves(&mut self) -> Outcome {
         let what = format!("{self} to serve");

@@ -78,6 +78,7 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
     };
     let peer = forget.connection().peer;
     let in_progress = METRICS.outstanding_tls_handshake.hold();
+    let should_log = |reason: &str| forget.service().tls_log.allows_now(peer.ip(), reason);
     let secured = match timeout(handshake, tls.accept(stream, peer)).await {
         Ok(Ok(secured)) => secured,
         Ok(Err(HandshakeError::Failed(error))) if error.kind() == io::ErrorKind::UnexpectedEof => {
@@ -92,13 +93,17 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
             if is_about_certificate {
                 record_login(&forget, Outcome::Failure(cut(&error)));
             }
-            tracing::warn!(%peer, error = %error.escape_debug(), "closing a connection: its TLS handshake failed");
+            if should_log(&error) {
+                tracing::warn!(%peer, error = %error.escape_debug(), "closing a connection: its TLS handshake failed");
+            }
             return;
         }
         Err(_) => {
             METRICS.unsuccessful_handshake.add(1);
-            tracing::warn!(%peer, ms = forget.service().settings.handshake_timeout_ms,
-                "closing a connection: its TLS handshake timed out");
+            if should_log("timeout") {
+                tracing::warn!(%peer, ms = forget.service().settings.handshake_timeout_ms,
+                    "closing a connection: its TLS handshake timed out");
+            }
             return;
         }
     };
@@ -122,7 +127,9 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
             }
         } else {
             let reason = cut(&format!("{subject} is no user"));
-            tracing::warn!(%peer, reason = %reason.escape_debug(), "a client certificate is ignored");
+            if should_log(&reason) {
+                tracing::warn!(%peer, reason = %reason.escape_debug(), "a client certificate is ignored");
+            }
             Outcome::Failure(reason)
         };
         record_login(&forget, outcome);

@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
-use tracing::{debug, info, warn};
+use tracing::{debug, warn};
 
 /// Once this many peers are known, others, like observers and joining members, are refused.
 const KNOWN_PEERS_MAX: usize = 256;
@@ -283,10 +283,10 @@ impl ElectionNet {
             match listener.accept().await {
                 Ok((stream, from)) => {
                     let net = self.clone();
-                    nameless.spawn(async move {
+                    nameless.spawn(from.ip(), async move {
                         if let Err(error) = net.receive_connection(stream, from).await {
-                            let error = error.to_string();
-                            info!(%from, error = %error.escape_debug(), "refused an election connection");
+                            let refusals = &net.shared.security.refusals;
+                            refusals.report("an election connection", from, &error);
                         }
                     });
                 }

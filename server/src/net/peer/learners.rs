@@ -285,7 +285,7 @@ impl LearnerNet {
             match listener.accept().await {
                 Ok((stream, from)) => {
                     debug!(%from, "connection from a learner");
-                    unidentified.spawn(self.clone().admit(stream, from, port));
+                    unidentified.spawn(from.ip(), self.clone().admit(stream, from, port));
                 }
                 Err(error) => {
                     warn!(%error, "can't accept a learner's connection; retrying");
@@ -327,6 +327,7 @@ impl LearnerNet {
     async fn admit(self, stream: TcpStream, address: SocketAddr, port: Port) {
         let limit = self.shared.settings.handshake_timeout;
         let security = &self.shared.security;
+        let refusals = &security.refusals;
         let accepted = async {
             let mut stream = security.accept(stream, address, limit).await?;
             security.check_login(&mut stream, limit).await?;
@@ -337,13 +338,12 @@ impl LearnerNet {
         } = match accepted.await {
             Ok(stream) => stream,
             Err(error) => {
-                let error = error.to_string();
-                info!(%address, error = %error.escape_debug(), "refused a learner");
+                refusals.report("a learner", address, &error);
                 return;
             }
         };
         if port == Port::Quorum && !self.wait_until_leading().await {
-            info!("refused a learner: this member does not lead");
+            refusals.log("a learner", address, "this member does not lead");
             return;
         }
         let introduction = timeout(
@@ -352,7 +352,7 @@ impl LearnerNet {
         )
         .await;
         let Ok(Some(introduction)) = introduction else {
-            info!(%address, "refused a learner: it did not identify itself");
+            refusals.log("a learner", address, "it did not identify itself");
             return;
         };
         let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));

@@ -2,7 +2,9 @@
 
 use super::address;
 use super::login::Logins;
+use crate::audit::AuditLog;
 use crate::config::{AdminConfig, HostPort, PeerAuthConfig, PeerTlsConfig};
+use crate::net::Refusals;
 use crate::net::tls::{HandshakeError, PeerTls, TlsError, begins_with_handshake};
 use std::future::Future;
 use std::io;
@@ -29,6 +31,7 @@ pub struct PeerSecurity {
     accepts_tls: bool,
     connects_with_tls: bool,
     logins: Option<Arc<Logins>>,
+    pub(super) refusals: Arc<Refusals>,
 }
 
 impl PeerSecurity {
@@ -38,6 +41,7 @@ impl PeerSecurity {
         PeerSecurity {
             tls: None,
             logins: None,
+            refusals: Arc::default(),
             handshakes: Handle::current(),
             accepts_plain: true,
             accepts_tls: false,
@@ -50,10 +54,11 @@ impl PeerSecurity {
     ///
     /// # Errors
     /// [`TlsError`].
-    pub fn new(
+    pub(crate) fn new(
         settings: &PeerTlsConfig,
         admin: &AdminConfig,
         logins: &PeerAuthConfig,
+        audit_log: Option<&AuditLog>,
     ) -> Result<Self, TlsError> {
         let is_used = settings.ssl_quorum || settings.port_unification || admin.uses_tls();
         let tls = is_used.then(|| PeerTls::new(settings)).transpose()?;
@@ -64,6 +69,7 @@ impl PeerSecurity {
             accepts_tls: settings.port_unification || settings.ssl_quorum,
             connects_with_tls: settings.ssl_quorum,
             logins: Logins::new(logins).map(Arc::new),
+            refusals: Arc::new(Refusals::new(audit_log, "memberLogin")),
         })
     }
 

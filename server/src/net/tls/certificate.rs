@@ -23,6 +23,10 @@ impl<'a> Certificate<'a> {
         rfc2253(self.parsed.subject())
     }
 
+    pub(super) fn issuer(&self) -> String {
+        rfc2253(self.parsed.issuer())
+    }
+
     pub(super) fn subject_der(&self) -> &[u8] {
         self.parsed.subject().as_raw()
     }

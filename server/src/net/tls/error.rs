@@ -1,6 +1,7 @@
 //! Errors of stores, TLS settings and handshakes.
 
 use super::store::StoreError;
+use crate::audit::{Event, Outcome, cut};
 use crate::auth::digest_md5::LoginError;
 use std::io;
 use std::net::IpAddr;
@@ -45,6 +46,16 @@ pub enum TlsError {
         /// The problem.
         problem: String,
     },
+    /// An expired certificate would replace a valid one.
+    #[error("the new certificate of `{subject}` (fingerprint {fingerprint}) expired at {expired}")]
+    Expired {
+        /// Its subject.
+        subject: String,
+        /// Its SHA-256 hash.
+        fingerprint: String,
+        /// The end of its validity.
+        expired: jiff::Timestamp,
+    },
     /// The trust store contains no usable certificate.
     #[error("{}: there is no trusted certificate in it", path.display())]
     NoTrustedCertificate {
@@ -70,6 +81,14 @@ pub enum HandshakeError {
     /// The client violated the protocol, or its certificate was refused.
     #[error("{0}")]
     Failed(#[from] io::Error),
+    /// The certificate is not trusted, or not valid now.
+    #[error("the certificate of {certificate} is refused: {reason}")]
+    Refused {
+        /// Its subject, issuer, expiry and fingerprint.
+        certificate: String,
+        /// The problem.
+        reason: String,
+    },
     /// The certificate is not valid for the client's address.
     #[error("the certificate of `{subject}` is not for {host}")]
     HostMismatch {
@@ -98,6 +117,22 @@ pub enum HandshakeError {
 }
 
 impl HandshakeError {
+    /// The event for the audit log, if a certificate or a password was missing or refused.
+    pub(crate) fn audit_event(&self, operation: &'static str, from: IpAddr) -> Option<Event> {
+        let scheme = match self {
+            HandshakeError::NoLogin | HandshakeError::LoginFailed(_) => "sasl",
+            _ if self.is_about_certificate() => "x509",
+            _ => return None,
+        };
+        Some(Event {
+            ip: Some(from),
+            operation,
+            scheme: Some(scheme.to_owned()),
+            outcome: Outcome::Failure(cut(&self.to_string())),
+            ..Event::default()
+        })
+    }
+
     /// Whether the client's certificate was missing or refused.
     pub(crate) fn is_about_certificate(&self) -> bool {
         match self {
@@ -105,6 +140,7 @@ impl HandshakeError {
                 false
             }
             HandshakeError::HostMismatch { .. }
+            | HandshakeError::Refused { .. }
             | HandshakeError::NoCertificate
             | HandshakeError::NotAMember { .. } => true,
             HandshakeError::Failed(error) => {

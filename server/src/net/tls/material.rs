@@ -7,6 +7,7 @@ use super::suites;
 use super::trust::TrustStore;
 use crate::auth::digest_md5::hash::hex;
 use crate::config::{StoreFile, TlsFiles};
+use jiff::Timestamp;
 use parking_lot::{Mutex, RwLock};
 use rustls::SupportedProtocolVersion;
 use rustls::crypto::CryptoProvider;
@@ -89,7 +90,12 @@ pub struct CertificateReport {
     pub problem: Option<String>,
 }
 
-fn fingerprint(certificate: &[u8]) -> String {
+pub(super) fn timestamp(seconds: i64) -> Timestamp {
+    // Certificates without an expiry name the last second of the year 9999, which is out of range.
+    Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX)
+}
+
+pub(super) fn fingerprint(certificate: &[u8]) -> String {
     hex(&Sha256::digest(certificate))
 }
 
@@ -141,6 +147,14 @@ impl<T> Reloaded<T> {
     pub(super) fn reload(&self) -> Result<(), TlsError> {
         let fresh = Material::read(&self.files).and_then(|material| {
             let report = material.report();
+            let now = Timestamp::now().as_second();
+            if report.expires < now && now <= self.report().expires {
+                return Err(TlsError::Expired {
+                    subject: report.subject,
+                    fingerprint: report.fingerprint,
+                    expired: timestamp(report.expires),
+                });
+            }
             Ok((Arc::new((self.build)(material)?), report))
         });
         match fresh {
@@ -163,19 +177,21 @@ impl<T> Reloaded<T> {
             if mem::replace(&mut *self.seen.lock(), versions.clone()) == versions {
                 continue;
             }
-            match self.reload() {
+            let reloaded = self.reload();
+            let CertificateReport {
+                subject,
+                fingerprint,
+                expires,
+                ..
+            } = self.report();
+            let expires = timestamp(expires);
+            match reloaded {
                 Ok(()) => {
-                    let CertificateReport {
-                        subject,
-                        fingerprint,
-                        expires,
-                        ..
-                    } = self.report();
-                    let expires = jiff::Timestamp::from_second(expires).unwrap_or_default();
                     info!(port, %subject, fingerprint, %expires, "new certificates are in use");
                 }
                 Err(error) => {
-                    warn!(port, %error, "new certificates can't be used; the previous ones stay in use");
+                    warn!(port, %error, %subject, fingerprint, %expires,
+                        "new certificates can't be used; the previous ones stay in use");
                 }
             }
         }

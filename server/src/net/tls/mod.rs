@@ -10,6 +10,7 @@ mod client;
 mod error;
 mod material;
 mod peers;
+mod refusal;
 mod server;
 pub mod store;
 mod suites;

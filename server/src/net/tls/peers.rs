@@ -3,6 +3,7 @@
 use super::certificate::Certificate;
 use super::error::{HandshakeError, TlsError};
 use super::material::{CertificateReport, Material, Reloaded};
+use super::refusal::explain_refusal;
 use super::server::{KeyResolver, server_config, subject};
 use super::trust::PeerVerifier;
 use crate::config::{ClientAuth, PeerTlsConfig};
@@ -77,7 +78,7 @@ impl PeerTls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let config = Arc::clone(&self.config.current().accepting);
-        let stream = TlsAcceptor::from(config).accept(stream).await?;
+        let stream = explain_refusal(TlsAcceptor::from(config).accept(stream)).await?;
         self.checked(stream.into(), from)
     }
 
@@ -94,7 +95,7 @@ impl PeerTls {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let config = Arc::clone(&self.config.current().administration);
-        let stream = TlsAcceptor::from(config).accept(stream).await?;
+        let stream = explain_refusal(TlsAcceptor::from(config).accept(stream)).await?;
         let shown = stream.get_ref().1.peer_certificates();
         let subject = shown.and_then(<[_]>::first).and_then(subject);
         Ok((stream.into(), subject))
@@ -110,7 +111,7 @@ impl PeerTls {
     {
         let config = Arc::clone(&self.config.current().connecting);
         let name = ServerName::IpAddress(to.into());
-        let stream = TlsConnector::from(config).connect(name, stream).await?;
+        let stream = explain_refusal(TlsConnector::from(config).connect(name, stream)).await?;
         self.checked(stream.into(), to)
     }
 

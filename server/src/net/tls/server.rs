@@ -3,6 +3,7 @@
 use super::certificate::Certificate;
 use super::error::{HandshakeError, TlsError};
 use super::material::{CertificateReport, Material, Reloaded};
+use super::refusal::explain_refusal;
 use super::trust::ClientVerifier;
 use crate::config::{ClientAuth, TlsConfig};
 use rustls::client::{ResolvesClientCert, verify_server_name};
@@ -84,9 +85,8 @@ impl TlsServer {
             .handshakes
             .try_acquire()
             .map_err(|_| HandshakeError::TooMany)?;
-        let stream = TlsAcceptor::from(self.config.current())
-            .accept(stream)
-            .await?;
+        let acceptor = TlsAcceptor::from(self.config.current());
+        let stream = explain_refusal(acceptor.accept(stream)).await?;
         let shown = stream.get_ref().1.peer_certificates();
         let certificate = shown.and_then(<[_]>::first);
         let subject = certificate.and_then(subject);

@@ -685,3 +685,19 @@ async fn a_member_is_accepted_by_the_host_in_its_certificate() {
     let (_files, by_address) = member(&ca, &ca.sign(&certificate_for("10.0.0.7")), "");
     assert_eq!(connect_members(&zk1, &by_address).await, [Ok(()), Ok(())]);
 }
+
+#[tokio::test]
+async fn the_accepting_and_the_connecting_member_name_an_expired_certificate() {
+    let ca = Authority::new("members");
+    let (_files, valid) = member(&ca, &ca.sign(&named("zk-1.app.example")), "");
+    let mut old = named("o\u{1b}ld");
+    old.not_after = date_time_ymd(2001, 1, 1);
+    let (_files, old) = member(&ca, &ca.sign(&old), "");
+    let refusal = Err(format!(
+        "the certificate of `CN=old` (issuer `CN=members`, valid until 2001-01-01T00:00:00Z, \
+         fingerprint {}) is refused: it or its issuer has expired",
+        old.certificates().fingerprint
+    ));
+    assert_eq!(connect_members(&valid, &old).await[0], refusal);
+    assert_eq!(connect_members(&old, &valid).await[1], refusal);
+}

@@ -11,6 +11,7 @@
 //! of a pinned client certificate could issue certificates for any identity.
 
 use super::certificate::Certificate;
+use super::refusal::note_refusal;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{
@@ -230,14 +231,15 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match (
+        let verified = match (
             self.trust.verify_without_webpki(end_entity, now),
             &self.webpki,
         ) {
             (Some(decided), _) => decided.map(|()| ClientCertVerified::assertion()),
             (None, Some(webpki)) => webpki.verify_client_cert(end_entity, intermediates, now),
             (None, None) => Err(CertificateError::UnknownIssuer.into()),
-        }
+        };
+        verified.inspect_err(|error| note_refusal(end_entity, error))
     }
 
     fn verify_tls12_signature(
@@ -277,16 +279,18 @@ impl ServerCertVerifier for PeerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Self(trust) = self;
-        match trust.verify_without_webpki(end_entity, now) {
-            Some(decided) => decided?,
-            None => verify_server_cert_signed_by_trust_anchor(
-                &ParsedCertificate::try_from(end_entity)?,
-                &trust.authorities,
-                intermediates,
-                now,
-                trust.algorithms.all,
-            )?,
-        }
+        let verified = trust
+            .verify_without_webpki(end_entity, now)
+            .unwrap_or_else(|| {
+                verify_server_cert_signed_by_trust_anchor(
+                    &ParsedCertificate::try_from(end_entity)?,
+                    &trust.authorities,
+                    intermediates,
+                    now,
+                    trust.algorithms.all,
+                )
+            });
+        verified.inspect_err(|error| note_refusal(end_entity, error))?;
         Ok(ServerCertVerified::assertion())
     }
 
