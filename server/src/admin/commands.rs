@@ -5,7 +5,7 @@ use super::environment::environment;
 use super::page_text::{CONNECTIONS, SECURE_CONNECTIONS};
 use super::values::{self, PageLimit};
 use crate::ensemble::{Ensemble, HostPort, Member, PeerAddress};
-use crate::metrics::PROPOSAL_SIZES;
+use crate::metrics::{METRICS, PROPOSAL_SIZES, RESPONSE_SIZES};
 use crate::service::{MemberState, Role, Service, Serving};
 use serde_json::{Map, Value, json};
 use std::time::UNIX_EPOCH;
@@ -176,6 +176,10 @@ pub(super) fn object(value: Value) -> Map<String, Value> {
     }
 }
 
+fn buffer_stats((last, min, max): (i64, i64, i64)) -> Value {
+    json!({"last_buffer_size": last, "min_buffer_size": min, "max_buffer_size": max})
+}
+
 fn stats(service: &Service, clients: bool) -> PageResult {
     let serving = service.serving().ok_or(NOT_SERVING)?;
     let latency = service.stats.latency();
@@ -199,15 +203,23 @@ fn stats(service: &Service, clients: bool) -> PageResult {
             "last_processed_zxid": zxid.0,
             "data_dir_size": sizes.data,
             "log_dir_size": sizes.log,
+            "fsync_threshold_exceed_count": METRICS.fsync_threshold_exceed_count.get(),
+            "auth_failed_count": METRICS.auth_failed_count.get(),
+            // As Jackson spells `nonMTLSLocalConnCount`.
+            "non_mtlslocal_conn_count": METRICS.non_mtls_local_conn_count.get(),
+            "non_mtlsremote_conn_count": METRICS.non_mtls_remote_conn_count.get(),
+            "client_response_stats": buffer_stats(RESPONSE_SIZES.get()),
+            // Java's statistics always have a provider while the server serves.
+            "provider_null": false,
             "uptime": service.uptime_ms(),
         },
+        "client_response": buffer_stats(RESPONSE_SIZES.get()),
         "node_count": nodes,
     }));
     if serving == Serving::Leader {
-        let (last, min, max) = PROPOSAL_SIZES.get();
         page.insert(
             "proposal_stats".to_owned(),
-            json!({"last_buffer_size": last, "min_buffer_size": min, "max_buffer_size": max}),
+            buffer_stats(PROPOSAL_SIZES.get()),
         );
     }
     if clients {

@@ -5,6 +5,7 @@ mod compare;
 mod compare_logs;
 mod container;
 mod disk;
+mod doctor;
 mod init;
 mod leave;
 mod logging;
@@ -58,6 +59,10 @@ struct Plugin {
 /// The commands that the program has under both of its names.
 #[derive(Subcommand)]
 enum Tool {
+    /// Examine an ensemble, a manifest or a data directory, and say what is wrong and what to do.
+    ///
+    /// Exits with 0 if it finds nothing, 1 for errors, 3 for warnings only, and 2 if it can't start.
+    Doctor(doctor::Doctor),
     /// Read and change nodes, with the commands of zkCli.sh and more.
     ///
     /// Without a command, reads commands from the terminal or from standard input.
@@ -77,6 +82,7 @@ enum Tool {
 impl Tool {
     fn execute(self) -> ExitCode {
         match self {
+            Tool::Doctor(doctor) => doctor.execute(),
             Tool::Shell(shell) => shell.execute(),
             Tool::Completions { shell } => manuals::print_completions(shell),
             Tool::Man { dir } => manuals::write_man_pages(&dir),

@@ -59,6 +59,15 @@ impl Directories {
         Ok(directories)
     }
 
+    /// For reading only: a server may be using the directories.
+    pub(super) fn unlocked(data_dir: &Path, log_dir: &Path) -> Self {
+        Directories {
+            data_dir: data_dir.to_owned(),
+            log_dir: log_dir.to_owned(),
+            _locks: Vec::new(),
+        }
+    }
+
     fn check_not_mixed_up(&self) -> Result<(), StorageError> {
         for (dir, prefix, found) in [
             (self.logs(), "snapshot.", "snapshots, but is for logs"),

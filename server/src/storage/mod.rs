@@ -36,6 +36,7 @@ pub use log::{
 };
 pub use purge::{Purged, purge};
 pub use quarantine::{QUARANTINE_DIR, delete_quarantined, quarantine_files};
+pub(crate) use recover::inspect;
 pub use recover::{Damage, RecoverOptions, Recovered, recover, recover_epochs, recover_with};
 pub use snapshot::{
     SnapshotFile, SnapshotInfo, SnapshotOptions, SnapshotWriter, UnpublishedSnapshot,

@@ -15,7 +15,7 @@ use crate::tree::{Database, DigestCheck, Watches};
 use crate::txn::TxnEntry;
 use bytes::Bytes;
 use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 /// How a disk is read.
@@ -191,6 +191,21 @@ pub fn recover_with(
     Ok(recovered)
 }
 
+/// Reads the history as a server's start would, but takes no lock and changes no file. `None` for an
+/// empty disk.
+pub(crate) fn inspect(data_dir: &Path, log_dir: &Path) -> Result<Option<Database>, StorageError> {
+    let directories = Directories::unlocked(data_dir, log_dir);
+    let options = RecoverOptions::of(&StorageConfig::default(), false);
+    let read = |end| read_existing_history(&directories, &options, end, &mut Zxid::default());
+    let durable = watermark::read(&directories.logs());
+    let recovered = match read(None) {
+        // A running server has appended to the log, so its end proves nothing.
+        Err(_) if watermark::read(&directories.logs()) != durable => read(durable)?,
+        result => result?,
+    };
+    Ok(recovered.map(|recovered| recovered.database))
+}
+
 /// Reads a member's epoch files. If they are damaged, the member may have accepted a later epoch:
 /// it has no history, and so no vote, until a leader has synced it.
 ///
@@ -225,6 +240,19 @@ fn read_history(
     end: Option<Zxid>,
     whole_to: &mut Zxid,
 ) -> Result<Recovered, StorageError> {
+    match read_existing_history(directories, options, end, whole_to)? {
+        Some(recovered) => Ok(recovered),
+        None => start_empty(directories, options, whole_to),
+    }
+}
+
+/// Like [`read_history`], but returns `None` for an empty disk.
+fn read_existing_history(
+    directories: &Directories,
+    options: &RecoverOptions,
+    end: Option<Zxid>,
+    whole_to: &mut Zxid,
+) -> Result<Option<Recovered>, StorageError> {
     let started = Instant::now();
     let snapshot = load_newest_snapshot(directories, options)?;
     METRICS.startup_snap_load_time.add_ms_since(started);
@@ -236,7 +264,7 @@ fn read_history(
                 at_least,
                 end,
             };
-            replay(directories, options, loaded.database, &start, whole_to)
+            replay(directories, options, loaded.database, &start, whole_to).map(Some)
         }
         None if has_transactions(directories)? => {
             if !options.trust_empty_snapshot {
@@ -255,9 +283,9 @@ fn read_history(
                 at_least: Zxid::ZERO,
                 end,
             };
-            replay(directories, options, database, &start, whole_to)
+            replay(directories, options, database, &start, whole_to).map(Some)
         }
-        None => start_empty(directories, options, whole_to),
+        None => Ok(None),
     }
 }
 

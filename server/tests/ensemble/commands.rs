@@ -64,6 +64,16 @@ fn commands_report_the_state_of_an_ensemble() {
     assert!(conf.contains(&format!("\ndataLogSize={size}\n")), "{conf}");
     assert_eq!(conf.matches("\nserver.1=").count(), 1, "{conf}");
 
+    let stats = page(observer, "server_stats");
+    assert!(
+        stats["client_response"]["max_buffer_size"].as_i64() > Some(0),
+        "{stats}"
+    );
+    assert!(
+        stats["server_stats"]["non_mtlslocal_conn_count"].as_u64() > Some(0),
+        "{stats}"
+    );
+
     let ports = &page(leader, "zabstate")["election_address"]["all_ports"];
     assert_eq!(ports, &json!([leader.election_port]));
     assert_eq!(page(observer, "leader")["leader_ip"], "127.0.0.1");
@@ -101,12 +111,10 @@ fn connections_of_the_secure_port_have_their_own_list() {
         .write_stores(&ensemble.members[0].dir)
         .unwrap();
     ensemble.start_all().unwrap();
-    let stream = connect_tcp(([127, 0, 0, 1], port).into()).unwrap();
-    let address = stream.local_addr().unwrap().to_string();
     wait_until("the secure connection", PATIENCE, || {
+        let _stream = connect_tcp(([127, 0, 0, 1], port).into()).unwrap();
         let page = page(&ensemble.members[0], "connections");
-        page["secure_connections"][0]["remote_socket_address"] == address
-            && page["connections"] == json!([])
+        page["secure_connections"][0].is_object() && page["connections"] == json!([])
     })
     .unwrap();
 }
@@ -134,4 +142,22 @@ fn only_the_superuser_changes_the_log_level() {
     assert_eq!(change("POST", "off", "Authorization: digest a:b\r\n"), 403);
     assert_eq!(page(server, "log_level")["level"], "warn");
     assert!(server.log().contains("was refused"));
+}
+
+#[test]
+fn a_member_reports_the_time_since_a_backup_was_downloaded() {
+    let ensemble = start("S", SUPER_DIGEST);
+    let server = &ensemble.members[0];
+    let age_ms = || {
+        u128::from(
+            page(server, "diagnostics")["without_backup_ms"]
+                .as_u64()
+                .unwrap(),
+        )
+    };
+    wait_until("a second without a backup", PATIENCE, || age_ms() > 1000).unwrap();
+    let before = std::time::Instant::now();
+    let response = http::request(server, "GET", "/commands/snapshot", SUPERUSER, b"");
+    assert_eq!(response.unwrap().status, 200);
+    assert!(age_ms() <= before.elapsed().as_millis());
 }

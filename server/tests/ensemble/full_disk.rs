@@ -228,3 +228,23 @@ async fn a_leader_on_a_full_disk_hands_over_leadership_and_follows_when_space_is
     }
     ensemble.members[leader].check().unwrap();
 }
+
+#[test]
+fn doctor_reports_a_disk_that_is_nearly_full() {
+    let (ensemble, disks) = start_on_small_disks("S");
+    let subjects = [
+        format!("--admin=127.0.0.1:{}", ensemble.members[0].admin_port),
+        format!("--data-dir={}", disks[0].path().display()),
+    ];
+    let is_reported = |subject: &String| {
+        let mut doctor = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
+        let output = doctor
+            .args(["doctor", "--timeout=60", subject])
+            .output()
+            .unwrap();
+        String::from_utf8_lossy(&output.stdout).contains("stops serving. [disk-space]")
+    };
+    assert!(!subjects.iter().any(is_reported));
+    fs::write(disks[0].path().join("ballast"), vec![0; 14 << 20]).unwrap();
+    harness::wait_until("the warning", PATIENCE, || subjects.iter().all(is_reported)).unwrap();
+}

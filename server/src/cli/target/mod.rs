@@ -211,11 +211,6 @@ impl Target {
         })
     }
 
-    /// Opens a session at the first server that accepts it, and logs in.
-    pub(super) async fn session(&self) -> Result<Session, TargetError> {
-        Session::open(self.clone(), false).await
-    }
-
     async fn client_endpoints(&self) -> Result<Vec<Endpoint>, TargetError> {
         if let Route::Direct {
             servers, uses_tls, ..

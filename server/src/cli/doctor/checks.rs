@@ -1,0 +1,105 @@
+//! The checks of a data directory, and those that several subjects share.
+
+use super::facts::{DirectoryFacts, Disk};
+use super::report::Severity::{self, Error, Warning};
+use super::report::{Check, Report};
+use crate::admin::diagnostics::LargestNodes;
+use crate::cli::text::format_bytes;
+
+const FREE_PERCENT_MIN: u64 = 15;
+
+pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut Report) {
+    match &facts.tree {
+        Ok(nodes) => large_nodes(nodes, report),
+        Err(damage) => report.add(
+            Error,
+            Check::Damage,
+            format!("A server can't load this data: {damage}."),
+            "If the other members have a leader, restart this member: it copies the leader's data. \
+             Otherwise restore a backup, or see `zookeeper-server accept-loss --help`.",
+        ),
+    }
+    for damage in &facts.damaged_snapshots {
+        report.add(
+            Warning,
+            Check::Damage,
+            format!("A snapshot is damaged: {damage}."),
+            "Don't use the file as a backup. Look for errors of the disk in the kernel's log.",
+        );
+    }
+    if !facts.has_log {
+        let reason =
+            "The log has no transactions. If the server has a dataLogDir, add --data-log-dir.";
+        report.not_checked.insert(Check::Damage, reason.to_owned());
+    }
+    disk_space(&facts.disks, report);
+}
+
+/// Reports the fullest of a server's disks: often they are the same.
+pub(super) fn disk_space(disks: &[Disk], report: &mut Report) {
+    let free_percent = |disk: &Disk| {
+        disk.free_bytes
+            .saturating_mul(100)
+            .checked_div(disk.size_bytes)
+            .unwrap_or(100)
+    };
+    if let Some(disk) = disks.iter().min_by_key(|disk| free_percent(disk))
+        && free_percent(disk) < FREE_PERCENT_MIN
+    {
+        let (free, size) = (format_bytes(disk.free_bytes), format_bytes(disk.size_bytes));
+        report.add(
+            Severity::error_if(disk.free_bytes == 0),
+            Check::DiskSpace,
+            format!(
+                "{} has {free} free of {size}. A member with a full disk stops serving.",
+                disk.name
+            ),
+            "Enlarge the disk (spec.storage), or delete old files with `zookeeper-server purge`. \
+             autopurge.purgeInterval does that regularly.",
+        );
+    }
+}
+
+pub(super) fn large_nodes(nodes: &LargestNodes, report: &mut Report) {
+    let limit = format_bytes(nodes.limit_bytes as u64);
+    let is_large = |bytes| bytes > nodes.limit_bytes / 2;
+    for node in nodes.by_data.iter().filter(|node| is_large(node.bytes)) {
+        let (path, size) = (&node.path, format_bytes(node.bytes as u64));
+        report.add(
+            Warning,
+            Check::LargeNodes,
+            format!("{path} has {size} of data. Writes fail above {limit} (jute.maxbuffer)."),
+            "Split the data, or store it elsewhere and keep only its address in the node.",
+        );
+    }
+    for node in nodes.by_children.iter().filter(|node| is_large(node.bytes)) {
+        let (path, children, size) = (&node.path, node.children, format_bytes(node.bytes as u64));
+        report.add(
+            Severity::error_if(node.bytes > nodes.limit_bytes),
+            Check::LargeNodes,
+            format!(
+                "{path} has {children} children, whose names take {size}. Java clients can't list \
+                 more than {limit} (jute.maxbuffer)."
+            ),
+            "Delete the children that are no longer used, or spread them over several parents.",
+        );
+    }
+}
+
+pub(super) fn size(name: &str, voters: u64, report: &mut Report) {
+    let problem = match voters {
+        1 => format!("{name} has one voter. Every restart interrupts service."),
+        2 => format!("{name} has 2 voters, and stops when either fails."),
+        4.. if voters.is_multiple_of(2) => format!(
+            "{name} has {voters} voters, which tolerate no more failures than {}.",
+            voters - 1
+        ),
+        _ => return,
+    };
+    report.add(
+        Warning,
+        Check::Size,
+        problem,
+        "Use 3 or 5 voters (spec.replicas).",
+    );
+}
