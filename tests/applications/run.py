@@ -217,7 +217,10 @@ def examples(ensemble, jars, scratch):
             ensemble.replace_leader()
             waiting -= started
         for output, (process, last_line) in running.items():
-            process.wait(timeout=TIMEOUT)
+            try:
+                process.wait(timeout=TIMEOUT)
+            except subprocess.TimeoutExpired:
+                raise Failed(f"{output.stem} does not end:\n{output.read_text()}") from None
             lines = output.read_text().splitlines()
             # Kazoo may log another line when the leader is killed at this moment.
             if process.returncode != 0 or last_line not in lines:
@@ -265,8 +268,9 @@ def main():
                 PROGRAMS[name](ensemble, options.jars, directory)
                 print(f"  passed in {time.monotonic() - began:.1f} s", flush=True)
             except (Failed, subprocess.SubprocessError) as error:
-                print(f"  FAILED: {error}", flush=True)
                 ensemble.print_logs()
+                # Last, because a failed stage shows only the end of its log.
+                print(f"  FAILED: {error}", flush=True)
                 failed.append(name)
             finally:
                 ensemble.stop()

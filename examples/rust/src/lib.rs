@@ -1,5 +1,7 @@
 //! Functions that connect to an ensemble and repeat requests.
 
+pub mod lock;
+
 use std::future::Future;
 use std::time::Duration;
 use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, Error};

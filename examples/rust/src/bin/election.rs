@@ -1,11 +1,11 @@
 //! Group membership and master election: the members of a group know each other, and exactly one of them is the
 //! master. When the master leaves or fails, the next member takes over.
 
-use examples::{PERSISTENT, claim, connect, retry};
+use examples::{PERSISTENT, claim, connect, lock, retry};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use zookeeper_client::{Acls, Error, LockPrefix};
+use zookeeper_client::Error;
 
 const MEMBERS: &str = "/examples/rust/group/members";
 const ELECTION: &str = "/examples/rust/group/election";
@@ -22,22 +22,14 @@ async fn member(name: &str) -> Result<(), Error> {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     println!("{name} joined the group");
-    // Each candidate creates a sequential node and watches only the node before its own. So the end of a master
-    // notifies a single candidate.
-    let mastership = retry(|| async {
-        let candidate = LockPrefix::new_curator(ELECTION, "latch-")?;
-        client
-            .lock(candidate, name.as_bytes(), Acls::anyone_all())
-            .await
-    })
-    .await?;
+    // The master is the member that has this lock.
+    let node = lock::acquire(&client, ELECTION).await?;
     println!("{name} is the master");
     assert_eq!(MASTERS.fetch_add(1, Ordering::SeqCst), 0, "two masters");
     tokio::time::sleep(Duration::from_secs(1)).await;
     MASTERS.fetch_sub(1, Ordering::SeqCst);
     println!("{name} leaves");
-    drop(mastership);
-    Ok(())
+    lock::release(&client, &node).await
 }
 
 #[tokio::main]

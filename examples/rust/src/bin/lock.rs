@@ -1,9 +1,9 @@
 //! A distributed lock: several workers change one value, and no change is lost.
 
-use examples::{PERSISTENT, connect, retry};
+use examples::{PERSISTENT, connect, lock, retry};
 use std::time::Duration;
 use tokio::task::JoinSet;
-use zookeeper_client::{Acls, Error, LockPrefix};
+use zookeeper_client::Error;
 
 const LOCK: &str = "/examples/rust/lock";
 const STOCK: &str = "/examples/rust/stock";
@@ -11,24 +11,22 @@ const STOCK: &str = "/examples/rust/stock";
 async fn worker(name: &str) -> Result<(), Error> {
     let client = connect().await?;
     for _ in 0..5 {
-        // The lock is a queue of sequential nodes. Each worker watches only the node before its own, so a release
-        // notifies a single worker and causes no "herd effect". The node of a crashed worker is deleted when its
-        // session expires.
-        let lock = retry(|| async {
-            let prefix = LockPrefix::new_curator(LOCK, "lock-")?;
-            client
-                .lock(prefix, name.as_bytes(), Acls::anyone_all())
-                .await
-        })
-        .await?;
+        let node = lock::acquire(&client, LOCK).await?;
         let (stock, _) = retry(|| client.get_data(STOCK)).await?;
         let stock: u32 = String::from_utf8_lossy(&stock).parse().unwrap_or(0);
         tokio::time::sleep(Duration::from_millis(400)).await;
         let new_stock = (stock + 1).to_string();
         // The server executes this only if the lock's node exists. After a pause that is longer than its session
         // timeout, a worker has lost the lock. Then this fails.
-        retry(|| lock.set_data(STOCK, new_stock.as_bytes(), None)).await?;
+        retry(|| async {
+            let mut transaction = client.new_multi_writer();
+            transaction.add_check_version(&node, -1)?;
+            transaction.add_set_data(STOCK, new_stock.as_bytes(), None)?;
+            Ok(transaction.commit().await?)
+        })
+        .await?;
         println!("{name} had the lock and changed the stock from {stock} to {new_stock}");
+        lock::release(&client, &node).await?;
     }
     Ok(())
 }
