@@ -17,7 +17,9 @@ def register(server, address):
     except NodeExistsError:
         # An earlier attempt may have succeeded although its reply was lost.
         stat = server.retry(server.exists, SHOP)
-        return stat is not None and stat.owner_session_id == server.client_id[0]
+        while (session := server.client_id) is None:  # While it reconnects.
+            time.sleep(0.1)
+        return stat is not None and stat.owner_session_id == session[0]
 
 
 def look_up(client):
