@@ -142,6 +142,9 @@ impl Metrics {
         self.quorum.get_or_create(&cluster).set(i64::from(quorum));
         self.serving.get_or_create(&cluster).set(serving);
         self.wanted.get_or_create(&cluster).set(wanted);
+        // Prometheus misses the first increase of a counter that does not begin at 0.
+        self.restarts.get_or_create(&cluster).inc_by(0);
+        self.changes.get_or_create(&cluster).inc_by(0);
     }
 
     /// Records that the operator of another namespace is responsible for a cluster.

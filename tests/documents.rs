@@ -59,12 +59,14 @@ fn add_documents(directory: &Path, paths: &mut Vec<PathBuf>) {
 
 /// The chart appends the alert's name in lower case to the page's address.
 #[test]
-fn the_runbook_url_of_every_alert_leads_to_its_section() {
+fn every_alert_has_a_test_and_a_section_for_its_runbook_url() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = parse(&fs::read_to_string(root.join("docs/operate/operator.md")).unwrap());
+    let page = parse(&fs::read_to_string(root.join("docs/operate/monitoring.md")).unwrap());
     let alerts = include_str!("../charts/zookeeper-operator/files/alerts.yaml");
     let names = { alerts.lines() }.filter_map(|line| line.trim().strip_prefix("- alert: "));
     let names: BTreeSet<String> = names.map(str::to_lowercase).collect();
+    let tests = include_str!("alerts.yaml").to_lowercase();
+    assert_eq!(names.iter().find(|name| !tests.contains(*name)), None);
     let missing: Vec<_> = names.difference(&page.anchors).collect();
     assert!(!names.is_empty() && missing.is_empty(), "{missing:?}");
 }

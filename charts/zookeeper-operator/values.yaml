@@ -69,10 +69,10 @@ monitoring:
   # Alerts about ensembles and the operator.
   prometheusRule:
     enabled: false
-    # Where your team reads docs/operate/operator.md, such as https://docs.example.com/operate/operator.html. The
+    # Where your team reads docs/operate/monitoring.md, such as https://docs.example.com/operate/monitoring.html. The
     # annotation `runbook_url` of each alert then leads to its section there. Default: no such annotation.
     runbookUrl: ""
-  # A ConfigMap with a dashboard, for the sidecar of Grafana.
+  # A ConfigMap with two dashboards, for the sidecar of Grafana.
   dashboard:
     enabled: false
     labels:

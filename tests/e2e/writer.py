@@ -1,6 +1,6 @@
 """Writes to an ensemble and records every response, then verifies the writes on every member.
 
-    writer.py write --hosts HOSTS --root /PATH --journal FILE [--rate N]
+    writer.py write --hosts HOSTS --root /PATH --journal FILE [--rate N] [--authorities FILE]
     writer.py verify --journal FILE --member NAME=HOST:PORT ... [--tail N]
 
 `write` runs until SIGTERM. It appends each event to the journal as a line of JSON. An acknowledged
@@ -51,10 +51,10 @@ CONCURRENT_READS = 400
 ERRORS_SHOWN = 25
 
 
-def client(hosts, session_timeout):
+def client(hosts, session_timeout, authorities=None):
     # Reconnects at least every half second, so that gaps between writes are the ensemble's.
     retry = {"max_tries": -1, "delay": 0.1, "backoff": 1.5, "max_delay": 0.5, "max_jitter": 0.1}
-    return KazooClient(hosts, timeout=session_timeout, connection_retry=retry)
+    return KazooClient(hosts, timeout=session_timeout, connection_retry=retry, use_ssl=bool(authorities), ca=authorities)
 
 
 def payload(sequence, path):
@@ -75,7 +75,7 @@ class Journal:
 
 class Writer:
     def __init__(self, arguments):
-        self.hosts, self.rate = arguments.hosts, arguments.rate
+        self.hosts, self.rate, self.authorities = arguments.hosts, arguments.rate, arguments.authorities
         self.root = arguments.root.rstrip("/")
         self.journal = Journal(arguments.journal)
         self.connected = threading.Event()
@@ -86,7 +86,7 @@ class Writer:
         self.deletable = []
 
     def run(self):
-        self.zk = client(self.hosts, WRITER_TIMEOUT)
+        self.zk = client(self.hosts, WRITER_TIMEOUT, self.authorities)
         self.zk.add_listener(self.on_state)
         self.zk.start(timeout=60)
         for name in ["", "/c", "/s", *(f"/k{key:02}" for key in range(KEYS))]:
@@ -125,7 +125,7 @@ class Writer:
 
     def create_ephemeral(self):
         """Opens a second session, which must never expire, and creates an ephemeral node in it."""
-        self.ephemeral_session = zk = client(self.hosts, EPHEMERAL_TIMEOUT)
+        self.ephemeral_session = zk = client(self.hosts, EPHEMERAL_TIMEOUT, self.authorities)
         zk.add_listener(lambda state: self.journal.record("ephemeral-state", state=str(state)))
         zk.start(timeout=60)
         _, stat = zk.create(f"{self.root}/ephemeral", b"", ephemeral=True, include_data=True)
@@ -421,6 +421,7 @@ def main():
     write.add_argument("--root", required=True)
     write.add_argument("--journal", required=True)
     write.add_argument("--rate", type=float, default=0.0, help="operations per second (default: unlimited)")
+    write.add_argument("--authorities", help="connect with TLS, and trust the certificates in this file")
     write.set_defaults(run=run_writer)
     check = commands.add_parser("verify", help="compare a journal with the data of every member")
     check.add_argument("--journal", required=True)

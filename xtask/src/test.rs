@@ -103,7 +103,7 @@ enum Stage {
     Book,
     /// Check the licences and sources of all dependencies
     Dependencies,
-    /// Check the chart
+    /// Check the chart and its alerts
     Helm,
     /// `cargo xtask up` on a new cluster, and the commands of the book
     Up,
@@ -448,6 +448,12 @@ impl Session<'_> {
     fn helm(&self, log: &Path) -> Result<()> {
         let helm = Tools::build(self.project, self.progress)?.path("helm");
         chart::check(&helm, &self.project.root.join(CHART), log)?;
+        self.ensure_installed(&[debian("promtool", "prometheus")])?;
+        let alerts = self.project.root.join("tests/alerts.yaml");
+        command::run_logged(
+            Command::new("promtool").args(["test", "rules"]).arg(alerts),
+            log,
+        )?;
         release::manifest::generate(self.project, &helm, true)
     }
 
@@ -626,7 +632,10 @@ impl Session<'_> {
     }
 
     fn e2e(&self, log: &Path) -> Result<()> {
-        self.ensure_installed(&[debian("tcpdump", "tcpdump")])?;
+        self.ensure_installed(&[
+            debian("tcpdump", "tcpdump"),
+            debian("prometheus", "prometheus"),
+        ])?;
         let python = python::create_environment(self.project, self.progress)?;
         let cluster = Cluster::find(self.project, self.instance)?;
         let cert_manager = cert_manager::build(self.project, self.progress, log)?;
@@ -635,7 +644,49 @@ impl Session<'_> {
         cargo.env("CARGO_TARGET_DIR", self.project.target.join("e2e"));
         cargo.envs(environment(&cluster, self.instance, python)?);
         cargo.env("E2E_CERT_MANAGER", cert_manager);
+        cargo.args(
+            env::var("E2E_ONLY")
+                .iter()
+                .flat_map(|names| names.split(',')),
+        );
+        if let Ok(revision) = env::var("E2E_PREVIOUS") {
+            let previous = self.check_out(&revision)?;
+            let images = image::build(&previous, self.progress)?;
+            cluster.import_images(&images.tar)?;
+            // Both archives have the version as a tag, and the last import gets it.
+            cluster.import_images(&image::build(self.project, self.progress)?.tar)?;
+            let [server, _] = images.references();
+            cargo
+                .env("E2E_PREVIOUS_IMAGE", server)
+                .env("E2E_PREVIOUS_PROJECT", previous.root);
+        }
         command::run_logged(&mut cargo, log)
+    }
+
+    /// Copies a revision of this repository into the build directory.
+    fn check_out(&self, revision: &str) -> Result<Project> {
+        let git = |arguments: &[&str]| {
+            command::output(
+                Command::new("git")
+                    .args(arguments)
+                    .current_dir(&self.project.root),
+            )
+        };
+        let commit = git(&["rev-parse", "--verify", revision])?;
+        let root = self.project.target.join("previous").join(commit.trim());
+        fs::create_dir_all(&root)?;
+        let archive = root.with_extension("tar");
+        git(&[
+            "archive",
+            &format!("--output={}", archive.display()),
+            revision,
+        ])?;
+        tar::Archive::new(fs::File::open(archive)?).unpack(&root)?;
+        Ok(Project {
+            target: root.join("target"),
+            root,
+            ..self.project.clone()
+        })
     }
 }
 

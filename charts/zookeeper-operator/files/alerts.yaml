@@ -1,8 +1,15 @@
+# Only ZooKeeperQuorumLost pages. Warnings that follow from a lost quorum stay silent meanwhile.
 groups:
   - name: zookeeper-operator
     rules:
       - alert: ZooKeeperQuorumLost
-        expr: zookeeper_operator_cluster_quorum_available == 0
+        # The members' own state counts while the operator reports nothing.
+        expr: |-
+          (
+            max by (namespace, name) (zookeeper_operator_cluster_quorum_available)
+            or max by (namespace, name) (member_state{job="zookeeper-members", state!~"not-serving|read-only"})
+            or 0 * max by (namespace, name) (member_state{job="zookeeper-members"})
+          ) == 0
         for: 1m
         labels:
           severity: critical
@@ -10,7 +17,9 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} has had no quorum for a minute and does not serve clients"
           description: "Run `kubectl -n {{ $labels.namespace }} describe zk {{ $labels.name }}`. The conditions name the missing members and explain how to recover."
       - alert: ZooKeeperMemberMissing
-        expr: zookeeper_operator_cluster_members_serving < zookeeper_operator_cluster_members_wanted
+        expr: |-
+          zookeeper_operator_cluster_members_serving < zookeeper_operator_cluster_members_wanted
+          unless zookeeper_operator_cluster_quorum_available == 0
         for: 10m
         labels:
           severity: warning
@@ -18,7 +27,9 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} has had missing members for 10 minutes"
           description: "Run `kubectl -n {{ $labels.namespace }} describe zk {{ $labels.name }}`. The conditions name the members and the reasons."
       - alert: ZooKeeperClusterDegraded
-        expr: zookeeper_operator_cluster_degraded == 1
+        expr: |-
+          zookeeper_operator_cluster_degraded == 1
+          unless zookeeper_operator_cluster_quorum_available == 0
         for: 5m
         labels:
           severity: warning
@@ -49,3 +60,106 @@ groups:
         annotations:
           summary: "No ZooKeeper operator reports metrics"
           description: "The ensembles keep serving clients. Their configuration and status do not change until the operator runs again."
+      - alert: ZooKeeperDiskFillingUp
+        expr: |-
+          min by (namespace, name, pod) (
+            disk_free_bytes{job="zookeeper-members"} / disk_size_bytes < 0.1
+            or (disk_free_bytes{job="zookeeper-members"} / disk_size_bytes < 0.4 and predict_linear(disk_free_bytes{job="zookeeper-members"}[3h], 6 * 3600) < 0)
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} has {{ $value | humanizePercentage }} of its disk space left"
+          description: "A member with a full disk stops serving. Increase the size in spec.storage."
+      - alert: ZooKeeperDiskSlow
+        expr: histogram_quantile(0.99, sum by (namespace, name, pod, le) (rate(fsync_duration_seconds_bucket{job="zookeeper-members"}[5m]))) > 0.25
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "fsync takes {{ $value | humanizeDuration }} on {{ $labels.namespace }}/{{ $labels.pod }}"
+          description: "Every write waits for fsync on a quorum. Use a faster volume for the transaction log."
+      - alert: ZooKeeperWritesSlow
+        expr: histogram_quantile(0.99, sum by (namespace, name, le) (rate(proposal_commit_duration_seconds_bucket{job="zookeeper-members"}[5m]))) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Writes take {{ $value | humanizeDuration }} in {{ $labels.namespace }}/{{ $labels.name }}"
+          description: "Run `kubectl zk doctor -n {{ $labels.namespace }} {{ $labels.name }}`."
+      - alert: ZooKeeperMemberLagging
+        expr: max by (namespace, name, learner) (learner_lag_ms{job="zookeeper-members"}) > 2000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "server.{{ $labels.learner }} of {{ $labels.namespace }}/{{ $labels.name }} is more than 2 s behind its leader"
+          description: "Its clients read old data. Run `kubectl zk doctor -n {{ $labels.namespace }} {{ $labels.name }}`."
+      - alert: ZooKeeperFrequentElections
+        expr: max by (namespace, name) (changes(current_epoch{job="zookeeper-members"}[30m])) > 5
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.name }} has elected {{ $value }} leaders in 30 minutes"
+          description: "Each election disconnects all clients. The log line `looking for a leader` has the reason."
+      - alert: ZooKeeperDataDiffers
+        expr: max by (namespace, name, pod) (digest_mismatches_count{job="zookeeper-members"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The data of {{ $labels.namespace }}/{{ $labels.pod }} differs from its leader's"
+          description: "Keep a copy of its volume, and let it synchronise with an empty disk."
+      - alert: ZooKeeperMemberNearLimit
+        expr: |-
+          max by (namespace, name, pod) (
+            connection_memory_bytes{job="zookeeper-members"} / (connection_memory_limit_bytes > 0) > 0.8
+            or watch_memory_bytes{job="zookeeper-members"} / (watch_memory_limit_bytes > 0) > 0.8
+            or process_open_fds{job="zookeeper-members"} / process_max_fds > 0.8
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of a limit for connections, watches or open files"
+          description: "At the limit, it refuses or disconnects clients. Run `kubectl zk top -n {{ $labels.namespace }} {{ $labels.name }}`."
+      - alert: ZooKeeperCertificateExpiring
+        expr: |-
+          min by (namespace, name, port) (
+            certificate_expiry_timestamp_seconds{job="zookeeper-members"} - time()
+            < (certificate_expiry_timestamp_seconds - certificate_start_timestamp_seconds) / 6
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.port }} certificate of {{ $labels.namespace }}/{{ $labels.name }} expires in {{ $value | humanizeDuration }}"
+          description: "It should have been renewed. Run `kubectl -n {{ $labels.namespace }} describe zk {{ $labels.name }}`."
+      - alert: ZooKeeperCertificateNotLoaded
+        expr: max by (namespace, name, pod) (certificate_reload_failed{job="zookeeper-members"}) == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} cannot use its new certificate"
+          description: "It keeps the previous one. Its log has the file and the reason."
+      - alert: ZooKeeperAuditLinesDropped
+        expr: max by (namespace, name, pod) (increase(audit_lines_dropped{job="zookeeper-members"}[30m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The audit log of {{ $labels.namespace }}/{{ $labels.pod }} is incomplete"
+          description: "Events arrived faster than the member could write them."
+      - alert: ZooKeeperMemberNotScraped
+        expr: |-
+          max by (namespace, name, pod) (up{job="zookeeper-members"}) == 0
+          unless on (namespace, name) zookeeper_operator_cluster_members_serving < zookeeper_operator_cluster_members_wanted
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus gets no metrics from {{ $labels.namespace }}/{{ $labels.pod }}"
+          description: "Other alerts about this member cannot fire. Check whether a NetworkPolicy closes port 7000."

@@ -57,6 +57,11 @@ spec:
     - port: metrics
       path: /metrics
       interval: {{ .podMonitor.interval }}
+      # Apache's names have no prefix, so alerts and dashboards select by the job. `name` is the ensemble, as in the
+      # operator's metrics.
+      relabelings:
+        - {targetLabel: job, replacement: zookeeper-members}
+        - {targetLabel: name, sourceLabels: [__meta_kubernetes_pod_label_zookeeper_ensemble_dev_cluster]}
 ---
 {{- end }}
 {{- if .prometheusRule.enabled }}
@@ -87,7 +92,9 @@ metadata:
     {{- with .dashboard.labels }}{{ toYaml . | nindent 4 }}{{ end }}
     {{- include "zookeeper-operator.labels" $ | nindent 4 }}
 data:
-  zookeeper.json: |-
-    {{- $.Files.Get "files/dashboard.json" | nindent 4 }}
+  {{- range $path, $_ := $.Files.Glob "files/dashboards/*.json" }}
+  zookeeper-{{ base $path }}: |-
+    {{- $.Files.Get $path | nindent 4 }}
+  {{- end }}
 {{- end }}
 {{- end }}

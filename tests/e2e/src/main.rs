@@ -37,10 +37,11 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // The schedule decides which cases run at the same time. A trial only waits for its case.
     arguments.test_threads = Some(1);
-    let cases = match Environment::includes_long_cases() {
+    let mut cases = match Environment::includes_long_cases() {
         true => [cases::ALL, cases::LONG].concat(),
         false => cases::ALL.to_vec(),
     };
+    cases.extend(std::env::var_os("E2E_PREVIOUS").map(|_| cases::UPGRADE));
     let (schedule, trials) = schedule::schedule(&cases, &arguments);
     if arguments.list {
         return libtest_mimic::run(&arguments, trials).exit_code();

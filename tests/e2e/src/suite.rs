@@ -126,7 +126,14 @@ impl Suite {
         root: &str,
         rate: u32,
     ) -> Outcome<Writer> {
-        Writer::start(&self.environment, ensemble, self.directory(), root, rate)
+        Writer::start(
+            &self.environment,
+            ensemble,
+            self.directory(),
+            root,
+            rate,
+            None,
+        )
     }
 
     /// Stops a writer and verifies all its writes on every member.

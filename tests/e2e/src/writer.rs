@@ -39,20 +39,27 @@ pub(crate) struct Verified {
 impl Writer {
     /// Starts a client that writes below `/root` through the client Service, at `rate` operations per
     /// second (0: unlimited). A second session keeps one ephemeral node. Returns when both work.
+    /// With a file of `authorities`, they use TLS.
     pub(crate) fn start(
         environment: &Environment,
         ensemble: &Ensemble,
         directory: &Path,
         root: &str,
         rate: u32,
+        authorities: Option<&Path>,
     ) -> Outcome<Self> {
+        let hosts = match authorities {
+            Some(_) => ensemble.service.replace(":2181", ":2281"),
+            None => ensemble.service.clone(),
+        };
         let journal = directory.join(format!("{root}.jsonl"));
         // kazoo's messages about the connection help to explain a failure.
         let log = fs::File::create(directory.join(format!("{root}.log")))
             .map_err(|error| error.to_string())?;
         let process = environment
             .script("writer.py")
-            .args(["write", "--hosts", &ensemble.service])
+            .args(["write", "--hosts", &hosts])
+            .args(authorities.map(|file| format!("--authorities={}", file.display())))
             .args(["--root", &format!("/{root}"), "--rate", &rate.to_string()])
             .arg("--journal")
             .arg(&journal)

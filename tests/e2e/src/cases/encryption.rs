@@ -7,6 +7,7 @@ use crate::kube::run_command;
 use crate::network::{connect, exchange, exchange_in_pod, get, in_cluster_network};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use crate::writer::Writer;
 use serde_json::json;
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -14,7 +15,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const VALUE: &str = "a-value-that-nobody-else-may-read";
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// `tcpdump` on every node.
@@ -52,12 +52,12 @@ impl Capture {
     }
 
     /// Whether the value is in any packet so far.
-    fn contains_value(&self) -> Outcome<bool> {
+    fn contains(&self, value: &str) -> Outcome<bool> {
         for file in &self.files {
             let bytes = fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
             if bytes
-                .windows(VALUE.len())
-                .any(|part| part == VALUE.as_bytes())
+                .windows(value.len())
+                .any(|part| part == value.as_bytes())
             {
                 return Ok(true);
             }
@@ -75,33 +75,43 @@ impl Drop for Capture {
     }
 }
 
-pub(super) fn run(suite: &mut Suite) -> Outcome {
-    let ensemble = suite.ensemble()?;
+/// Saves the authorities that clients trust now, and returns the file.
+fn save_authorities(suite: &Suite) -> Outcome<PathBuf> {
     let decoded = r#"--output=go-template={{index .data "ca.crt" | base64decode}}"#;
     let authorities = suite
         .kube
         .run(&["get", "secret", "demo-binding", decoded])?;
     let file = suite.directory().join("ca.crt");
     fs::write(&file, authorities).map_err(|error| error.to_string())?;
-    let capture = Capture::start(&suite.environment, suite.directory())?;
+    Ok(file)
+}
+
+/// Writes a value with TLS to a new node, and returns whether it crossed the network in plaintext.
+pub(super) fn is_write_readable(suite: &Suite, ensemble: &Ensemble, node: &str) -> Outcome<bool> {
+    let file = save_authorities(suite)?;
+    let directory = tempfile::tempdir().map_err(|error| error.to_string())?;
+    let capture = Capture::start(&suite.environment, directory.path())?;
     // Through a follower, so that the value also passes between members.
     let follower = { ensemble.members.iter() }.find(|member| member.pod != ensemble.leader);
     let address = &follower.ok_or("the ensemble has no follower")?.address;
-    let write = |port: u16, path: &str, authorities: Option<&Path>| {
-        let mut command = suite.environment.script("write_value.py");
-        command.arg(format!("{address}:{port}")).args([path, VALUE]);
-        let read = run_command(command.args(authorities))?;
-        ensure(read.trim() == VALUE, || format!("{read} was read"))
-    };
-    write(2281, "/encrypted", Some(&file))?;
-    std::thread::sleep(Duration::from_secs(1));
-    ensure(!capture.contains_value()?, || {
-        "the value crossed the network in plaintext".to_owned()
+    let value = format!("a-secret-in-{node}");
+    let mut command = suite.environment.script("write_value.py");
+    command.arg(format!("{address}:2281")).args([node, &value]);
+    let read = run_command(command.arg(file))?;
+    ensure(read.trim() == value, || format!("{read} was read"))?;
+    // Once the capture has this later request, it has the write's packets, too.
+    let marker = "/live?the-end-of-the-capture";
+    get(&suite.environment, &format!("{address}:8080"), marker)?;
+    wait_until("plaintext is captured", PATIENCE, || {
+        ensure(capture.contains(marker)?, || "nothing captured".to_owned())
     })?;
-    // The capture would have seen it.
-    write(2181, "/plain", None)?;
-    wait_until("the captured plaintext", PATIENCE, || {
-        ensure(capture.contains_value()?, || "nothing captured".to_owned())
+    capture.contains(&value)
+}
+
+pub(super) fn run(suite: &mut Suite) -> Outcome {
+    let ensemble = suite.ensemble()?;
+    ensure(!is_write_readable(suite, &ensemble, "/encrypted")?, || {
+        "the value crossed the network in plaintext".to_owned()
     })?;
     for member in &ensemble.members {
         for port in [2888, 3888] {
@@ -138,14 +148,22 @@ fn deny_plaintext(suite: &Suite) -> Outcome {
     Ok(())
 }
 
-/// Replaces both authorities and all certificates while clients write.
+/// Replaces both authorities and all certificates while clients write with TLS.
 fn replace_certificates(suite: &mut Suite, before: &Ensemble) -> Outcome {
     let certificates = |member: &Member| {
         let report = member_report(&member.uid)?;
         Ok::<_, String>(report["certificates"].clone())
     };
     let old = certificates(&before.members[0])?;
-    let writer = suite.start_writer(before, "certificates", 100)?;
+    let authorities = save_authorities(suite)?;
+    let mut writer = Writer::start(
+        &suite.environment,
+        before,
+        suite.directory(),
+        "certificates",
+        100,
+        Some(&authorities),
+    )?;
     let annotation = "zookeeper.ensemble.dev/rotate-authorities";
     let now = run_command(Command::new("date").args(["--utc", "+%Y-%m-%dT%H:%M:%SZ"]))?;
     let patch = json!({"metadata": {"annotations": {annotation: now.trim()}}});
@@ -167,7 +185,9 @@ fn replace_certificates(suite: &mut Suite, before: &Ensemble) -> Outcome {
     note!("  replaced after {:.1} s", started.elapsed().as_secs_f32());
     let after = suite.ensemble()?;
     after.ensure_same_members(before)?;
-    suite.stop_and_verify(writer, &after).map(drop)
+    writer.wait_for_writes(50)?;
+    let failed = suite.stop_and_verify(writer, &after)?.unknown;
+    ensure(failed == 0, || format!("{failed} requests failed"))
 }
 
 /// Asks an AdminServer from another host, without a certificate.

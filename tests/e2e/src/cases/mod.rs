@@ -11,6 +11,7 @@ mod idle_clusters;
 mod install;
 mod invalid_specs;
 mod kubectl_output;
+mod monitoring;
 mod operator_crashes;
 mod options;
 mod quorum_recovery;
@@ -20,6 +21,7 @@ mod rolling_restart;
 mod scale;
 mod server_crashes;
 mod sharing;
+mod upgrade;
 mod users;
 
 pub(crate) use users::ChangedPassword;
@@ -65,6 +67,10 @@ pub(crate) const ALL: &[(&str, Case)] = &[
     (
         "kubectl_shows_the_members_the_leader_and_a_description_of_every_field",
         InLane(First, kubectl_output::run),
+    ),
+    (
+        "prometheus_scrapes_what_the_chart_selects_and_has_data_for_every_dashboard_and_alert",
+        InLane(First, monitoring::run),
     ),
     (
         "every_invalid_manifest_is_rejected_with_a_message_that_says_what_to_change",
@@ -164,3 +170,9 @@ pub(crate) const LONG: &[(&str, Case)] = &[(
     "a_thousand_idle_clusters_use_almost_no_cpu_and_memory",
     Alone(idle_clusters::run),
 )];
+
+/// Runs only if `E2E_PREVIOUS` names the Git revision of a release without TLS between members.
+pub(crate) const UPGRADE: (&str, Case) = (
+    "an_ensemble_of_the_previous_release_is_upgraded_and_downgraded_while_writes_continue",
+    Alone(upgrade::run),
+);

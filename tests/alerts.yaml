@@ -1,0 +1,208 @@
+# Tests of the chart's alerts, for `promtool test rules`. Each test lists all alerts that fire after 30 minutes, so it
+# also shows that the ensemble `good` causes none. A series has one value a minute.
+rule_files: [../charts/zookeeper-operator/files/alerts.yaml]
+tests:
+  - name: an outage fires one alert, and an election none
+    interval: 1m
+    input_series:
+      - &operator {series: 'zookeeper_operator_reconciles_total{outcome="success"}', values: 0+2x60}
+      - {series: 'zookeeper_operator_cluster_quorum_available{name="bad"}', values: '0x60'}
+      - {series: 'zookeeper_operator_cluster_degraded{name="bad"}', values: '1x60'}
+      - {series: 'zookeeper_operator_cluster_members_serving{name="bad"}', values: '0x60'}
+      - {series: 'zookeeper_operator_cluster_members_wanted{name="bad"}', values: '3x60'}
+      - {series: 'up{job="zookeeper-members", name="bad", pod="0"}', values: '0x60'}
+      - {series: 'up{job="zookeeper-members", name="bad", pod="1"}', values: '0x60'}
+      - {series: 'member_state{job="zookeeper-members", name="bad", pod="2", state="not-serving"}', values: '1x60'}
+      - {series: 'zookeeper_operator_cluster_quorum_available{name="good"}', values: '1x29 0 1'}
+    promql_expr_test:
+      - expr: &firing count by (alertname, name, severity) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperQuorumLost", name="bad", severity="critical"}', value: 1}
+  - name: an outage pages while the operator is down
+    interval: 1m
+    input_series:
+      - {series: 'member_state{job="zookeeper-members", name="bad", state="not-serving"}', values: '1x60'}
+      - {series: 'member_state{job="zookeeper-members", name="bad", state="read-only"}', values: '1x60'}
+      - {series: 'member_state{job="zookeeper-members", name="good", state="not-serving"}', values: '1x60'}
+      - {series: 'member_state{job="zookeeper-members", name="good", state="follower"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperQuorumLost", name="bad", severity="critical"}', value: 1}
+          - {labels: '{alertname="ZooKeeperOperatorDown", severity="warning"}', value: 1}
+  - name: a member that cannot run does not page
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'zookeeper_operator_cluster_quorum_available{name="bad"}', values: '1x60'}
+      - {series: 'zookeeper_operator_cluster_degraded{name="bad"}', values: '1x60'}
+      - {series: 'zookeeper_operator_cluster_members_serving{name="bad"}', values: '2x60'}
+      - {series: 'zookeeper_operator_cluster_members_wanted{name="bad"}', values: '3x60'}
+      - {series: 'up{job="zookeeper-members", name="bad"}', values: '0x60'}
+      - {series: 'zookeeper_operator_cluster_members_serving{name="good"}', values: '3x25 2x9'}
+      - {series: 'zookeeper_operator_cluster_members_wanted{name="good"}', values: '3x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperMemberMissing", name="bad", severity="warning"}', value: 1}
+          - {labels: '{alertname="ZooKeeperClusterDegraded", name="bad", severity="warning"}', value: 1}
+  - name: ClusterWithoutOperator
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'zookeeper_operator_cluster_left_alone{name="bad"}', values: '1x60'}
+      - {series: 'zookeeper_operator_cluster_left_alone{name="good"}', values: '1x60'}
+      - {series: 'zookeeper_operator_cluster_degraded{name="good"}', values: '0x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperClusterWithoutOperator", name="bad", severity="warning"}', value: 1}
+  - name: OperatorReconcileErrors
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'zookeeper_operator_reconciles_total{outcome="error"}', values: '0+6x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperOperatorReconcileErrors", severity="warning"}', value: 1}
+  - name: DiskFillingUp
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'disk_free_bytes{job="zookeeper-members", name="good"}', values: '30x60'}
+      - {series: 'disk_size_bytes{job="zookeeper-members", name="good"}', values: '100x60'}
+      - {series: 'disk_free_bytes{job="zookeeper-members", name="bad"}', values: '39-0.5x60'}
+      - {series: 'disk_size_bytes{job="zookeeper-members", name="bad"}', values: '100x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperDiskFillingUp", name="bad", severity="warning"}', value: 1}
+  - name: DiskSlow
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'fsync_duration_seconds_bucket{job="zookeeper-members", name="good", le="0.01"}', values: '0+60x60'}
+      - {series: 'fsync_duration_seconds_bucket{job="zookeeper-members", name="good", le="5"}', values: '0+60x60'}
+      - {series: 'fsync_duration_seconds_bucket{job="zookeeper-members", name="good", le="+Inf"}', values: '0+60x60'}
+      - {series: 'fsync_duration_seconds_bucket{job="zookeeper-members", name="bad", le="0.01"}', values: '0+6x60'}
+      - {series: 'fsync_duration_seconds_bucket{job="zookeeper-members", name="bad", le="5"}', values: '0+60x60'}
+      - {series: 'fsync_duration_seconds_bucket{job="zookeeper-members", name="bad", le="+Inf"}', values: '0+60x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperDiskSlow", name="bad", severity="warning"}', value: 1}
+  - name: WritesSlow
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'proposal_commit_duration_seconds_bucket{job="zookeeper-members", name="good", le="0.01"}', values: '0+60x60'}
+      - {series: 'proposal_commit_duration_seconds_bucket{job="zookeeper-members", name="good", le="5"}', values: '0+60x60'}
+      - {series: 'proposal_commit_duration_seconds_bucket{job="zookeeper-members", name="good", le="+Inf"}', values: '0+60x60'}
+      - {series: 'proposal_commit_duration_seconds_bucket{job="zookeeper-members", name="bad", le="0.01"}', values: '0+6x60'}
+      - {series: 'proposal_commit_duration_seconds_bucket{job="zookeeper-members", name="bad", le="5"}', values: '0+60x60'}
+      - {series: 'proposal_commit_duration_seconds_bucket{job="zookeeper-members", name="bad", le="+Inf"}', values: '0+60x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperWritesSlow", name="bad", severity="warning"}', value: 1}
+  - name: MemberLagging
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'learner_lag_ms{job="zookeeper-members", name="good", learner="2"}', values: '50x60'}
+      - {series: 'learner_lag_ms{job="zookeeper-members", name="bad", learner="2"}', values: '3000x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperMemberLagging", name="bad", severity="warning"}', value: 1}
+  - name: FrequentElections
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'current_epoch{job="zookeeper-members", name="good"}', values: '1 2 3 4x57'}
+      - {series: 'current_epoch{job="zookeeper-members", name="bad"}', values: '1+1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperFrequentElections", name="bad", severity="warning"}', value: 1}
+  - name: DataDiffers
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'digest_mismatches_count{job="zookeeper-members", name="good"}', values: '0x60'}
+      - {series: 'digest_mismatches_count{job="zookeeper-members", name="bad"}', values: '0 1x59'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperDataDiffers", name="bad", severity="warning"}', value: 1}
+  - name: MemberNearLimit
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'watch_memory_bytes{job="zookeeper-members", name="good"}', values: '70x60'}
+      - {series: 'watch_memory_limit_bytes{job="zookeeper-members", name="good"}', values: '100x60'}
+      - {series: 'watch_memory_bytes{job="zookeeper-members", name="bad"}', values: '90x60'}
+      - {series: 'watch_memory_limit_bytes{job="zookeeper-members", name="bad"}', values: '100x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperMemberNearLimit", name="bad", severity="warning"}', value: 1}
+  - name: CertificateExpiring
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'certificate_expiry_timestamp_seconds{job="zookeeper-members", name="good"}', values: '30000x60'}
+      - {series: 'certificate_start_timestamp_seconds{job="zookeeper-members", name="good"}', values: '-60000x60'}
+      - {series: 'certificate_expiry_timestamp_seconds{job="zookeeper-members", name="bad"}', values: '10000x60'}
+      - {series: 'certificate_start_timestamp_seconds{job="zookeeper-members", name="bad"}', values: '-80000x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperCertificateExpiring", name="bad", severity="warning"}', value: 1}
+  - name: CertificateNotLoaded
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'certificate_reload_failed{job="zookeeper-members", name="good"}', values: '1 0x59'}
+      - {series: 'certificate_reload_failed{job="zookeeper-members", name="bad"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperCertificateNotLoaded", name="bad", severity="warning"}', value: 1}
+  - name: AuditLinesDropped
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'audit_lines_dropped{job="zookeeper-members", name="good"}', values: '7x60'}
+      - {series: 'audit_lines_dropped{job="zookeeper-members", name="bad"}', values: '0+1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperAuditLinesDropped", name="bad", severity="warning"}', value: 1}
+  - name: MemberNotScraped
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'up{job="zookeeper-members", name="good"}', values: '0 0 1x58'}
+      - {series: 'up{job="zookeeper-members", name="bad"}', values: '0x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperMemberNotScraped", name="bad", severity="warning"}', value: 1}
