@@ -19,8 +19,8 @@ pub(crate) use platform::Platform;
 
 use crate::names::{OPERATOR_IMAGE, SERVER_IMAGE, VERSION};
 
-/// The maximum size of the server's program.
-const SERVER_BYTES_MAX: u64 = 12_000_000;
+/// The maximum size of the server's program, which also contains `shell`, `top` and `doctor`.
+const SERVER_BYTES_MAX: u64 = 16_000_000;
 
 /// The server starts as root, because Compose files for the official image mount directories that belong to root.
 /// It changes their owner and continues as the image's user.
