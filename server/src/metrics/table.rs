@@ -338,6 +338,8 @@ metrics! {
         disk_size_bytes: Polled(Gauge, "dir") "Size of the file system of `data` or `log`."
         certificate_expiry_timestamp_seconds: Polled(Gauge, "port")
             "When the certificate for `client` or `quorum` expires, since 1970."
+        certificate_start_timestamp_seconds: Polled(Gauge, "port")
+            "When the certificate for `client` or `quorum` became valid, since 1970."
         certificate_reload_failed: Polled(Gauge, "port")
             "1 while the certificate files for `client` or `quorum` can't be used, otherwise 0."
         connection_memory_bytes: Polled(Gauge) "Memory of all connections' requests and replies."

@@ -417,6 +417,11 @@ pub(super) fn report(
         report.set_labelled(&METRICS.certificate_reload_failed, port, has_failed);
         if let expires @ 1.. = certificate.expires {
             report.set_labelled(&METRICS.certificate_expiry_timestamp_seconds, port, expires);
+            report.set_labelled(
+                &METRICS.certificate_start_timestamp_seconds,
+                port,
+                certificate.starts,
+            );
         }
     }
     report

@@ -51,6 +51,11 @@ impl<'a> Certificate<'a> {
         self.parsed.is_ca() && may_sign
     }
 
+    /// When it becomes valid, in seconds since 1970.
+    pub(super) fn not_before(&self) -> i64 {
+        self.parsed.validity().not_before.timestamp()
+    }
+
     /// When it expires, in seconds since 1970.
     pub(super) fn not_after(&self) -> i64 {
         self.parsed.validity().not_after.timestamp()

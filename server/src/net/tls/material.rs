@@ -66,6 +66,7 @@ impl Material {
         CertificateReport {
             subject: parts.as_ref().map(Certificate::subject).unwrap_or_default(),
             fingerprint: own.map(|own| fingerprint(own)).unwrap_or_default(),
+            starts: parts.as_ref().map_or(0, Certificate::not_before),
             expires: parts.map_or(0, |parts| parts.not_after()),
             trusted: trusted.map(|trusted| fingerprint(trusted)).collect(),
             problem: None,
@@ -81,6 +82,8 @@ pub struct CertificateReport {
     pub subject: String,
     /// The SHA-256 hash of this server's certificate, in hexadecimal.
     pub fingerprint: String,
+    /// When this server's certificate becomes valid, in seconds since 1970.
+    pub starts: i64,
     /// When this server's certificate expires, in seconds since 1970.
     pub expires: i64,
     /// The SHA-256 hashes of the trusted certificates, in hexadecimal.

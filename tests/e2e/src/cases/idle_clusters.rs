@@ -39,6 +39,8 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     });
     let spec = json!({
         "replicas": 3,
+        // `hollow.py` answers without TLS.
+        "tls": {"members": "Disabled"},
         "storage": {"ephemeral": true},
         "pod": {"overrides": {"spec": {"nodeName": "hollow"}}},
     });

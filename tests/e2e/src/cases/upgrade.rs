@@ -50,6 +50,10 @@ pub(super) fn run(shared: &mut Suite) -> Outcome {
         "the capture misses plaintext between members".to_owned()
     })?;
     install(&suite, &previous)?;
+    wait_until("the newer operator has stopped", READY_TIMEOUT, || {
+        operator::pod(&suite.kube)
+    })?;
+    suite.kube.patch_spec(NAME, &json!({"tls": null}))?;
     let downgraded = wait_for_peer_tls(&suite, None)?;
     note!("  downgraded in {:.0} s", now() - since);
     writer.wait_for_writes(50)?;
