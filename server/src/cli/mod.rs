@@ -62,7 +62,7 @@ enum Tool {
     /// Examine an ensemble, a manifest or a data directory, and say what is wrong and what to do.
     ///
     /// Exits with 0 if it finds nothing, 1 for errors, 3 for warnings only, and 2 if it can't start.
-    Doctor(doctor::Doctor),
+    Doctor(Box<doctor::Doctor>),
     /// Read and change nodes, with the commands of zkCli.sh and more.
     ///
     /// Without a command, reads commands from the terminal or from standard input.
