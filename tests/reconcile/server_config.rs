@@ -78,6 +78,11 @@ async fn the_server_accepts_every_configuration_that_the_operator_writes_without
         json!({"replicas": 3, "storage": {"log": {"size": "1Gi"}}}),
         json!({"replicas": 3, "storage": {"ephemeral": true}, "services": {"members": {"type": "NodePort"}}}),
         json!({"replicas": 3, "config": config_with_all_known_keys()}),
+        json!({"replicas": 1, "config": {
+            "limit.jobs.user": "x509:CN=batch",
+            "limit.jobs.path": "/jobs",
+            "limit.jobs.requestsPerSecond": 500,
+        }}),
         json!({"replicas": 3, "auth": {
             "users": [{"name": "alice", "secretName": "alice-zk"}, {"name": "bob"}],
             "requireAuthentication": true,

@@ -71,7 +71,7 @@ impl RateLimiter {
 }
 
 /// Why a command is refused, with the HTTP status code.
-pub(super) struct Refusal(StatusCode, &'static str);
+pub(super) struct Refusal(pub(super) StatusCode, &'static str);
 
 /// Checks that a request has the header `Authorization: digest super:PASSWORD`, or comes from a client
 /// with the certificate of `admin.superUser`.

@@ -1,6 +1,6 @@
 //! `/commands/usage`: the clients, users, subtrees and operations that cause the most load.
 
-use super::backup::{refuse, require_superuser};
+use super::backup::require_superuser;
 use super::commands::object;
 use super::connection::Origin;
 use super::http::{AdminState, error_body, page};
@@ -39,7 +39,9 @@ pub(super) async fn usage(
     // With `admin.needClientAuth`, the router has checked the caller.
     let is_trusted = admin.config.need_client_auth || origin.is_some_and(|it| it.is_over_loopback);
     if !is_trusted && let Err(refusal) = require_superuser(admin, request, from.ip()) {
-        return refuse(NAME, from, refusal);
+        // Not logged: `top` asks every second.
+        let text = "log in as the superuser to read this page from another host";
+        return page(refusal.0, NAME, error_body(text));
     }
     let window = match window {
         None | Some("minute") => Window::Minute,

@@ -18,6 +18,7 @@ mod shell;
 mod snapshot;
 mod target;
 mod text;
+mod top;
 mod trim;
 mod txnlog;
 
@@ -67,6 +68,8 @@ enum Tool {
     ///
     /// Without a command, reads commands from the terminal or from standard input.
     Shell(Box<shell::Shell>),
+    /// Show the members of an ensemble, and the clients and paths that cause its load.
+    Top(Box<top::Top>),
     /// Print a script that completes this program's commands and options.
     Completions {
         /// The shell that will load the script.
@@ -86,6 +89,7 @@ impl Tool {
             Tool::Shell(shell) => shell.execute(),
             Tool::Completions { shell } => manuals::print_completions(shell),
             Tool::Man { dir } => manuals::write_man_pages(&dir),
+            Tool::Top(top) => top.execute(),
         }
     }
 }

@@ -4,9 +4,11 @@
 
 mod doctor;
 mod kubectl;
+mod limits;
 mod manuals;
 mod shell;
 mod terminal;
+mod top;
 
 use harness::{Ensemble, Programs};
 use std::process::Command;

@@ -1,0 +1,117 @@
+//! `top`: the members of an ensemble and the sources of its load. `poll` reads the AdminServers,
+//! `view` derives rates, `tables` formats them, and `live` draws them on a terminal.
+
+mod live;
+mod poll;
+mod tables;
+mod view;
+
+use super::disk::{Output, Printing};
+use super::target::{Target, TargetError, TargetOptions};
+use super::{FAILED, block_on, fail};
+use crate::usage::{Measure, Window};
+use clap::{Args, value_parser};
+use poll::Poller;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::process::ExitCode;
+use std::time::Duration;
+
+/// Rows of each list in text that is not drawn on a screen.
+const PRINTED_ROWS: usize = 10;
+
+#[derive(Args)]
+pub(super) struct Top {
+    /// Print one view, measured over one interval, and exit.
+    #[arg(long)]
+    once: bool,
+    /// Seconds between two views.
+    #[arg(long, value_name = "SECONDS", default_value_t = 1, value_parser = value_parser!(u64).range(1..=3600))]
+    interval: u64,
+    /// The period over which the load of clients, users, paths and operations is averaged.
+    #[arg(long, value_enum, default_value = "minute")]
+    window: Window,
+    /// The column by which they are sorted.
+    #[arg(long, value_enum, default_value = "requests")]
+    sort: Measure,
+    #[command(flatten)]
+    printing: Printing,
+    #[command(flatten)]
+    target: TargetOptions,
+}
+
+/// What is shown, and how often.
+#[derive(Clone, Copy)]
+struct Options {
+    interval: Duration,
+    window: Window,
+    sort: Measure,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum TopError {
+    #[error(transparent)]
+    Target(#[from] TargetError),
+    #[error("no member answers: {0}")]
+    NoAnswer(String),
+    #[error("can't print the view: {0}")]
+    Output(#[from] io::Error),
+}
+
+impl Top {
+    pub(super) fn execute(self) -> ExitCode {
+        match block_on(async { Ok(self.run().await) }) {
+            Ok(Ok(())) => ExitCode::SUCCESS,
+            Ok(Err(TopError::Output(error))) if error.kind() == io::ErrorKind::BrokenPipe => {
+                ExitCode::SUCCESS
+            }
+            Ok(Err(error)) => fail(FAILED, error),
+            Err(error) => fail(FAILED, error),
+        }
+    }
+
+    async fn run(self) -> Result<(), TopError> {
+        let target = self.target.resolve().await?;
+        let options = Options {
+            interval: Duration::from_secs(self.interval),
+            window: self.window,
+            sort: self.sort,
+        };
+        let output = self.printing.output;
+        let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
+        let has_screen = io::stdout().is_terminal() && io::stdin().is_terminal() && !is_dumb;
+        if has_screen && !self.once && output == Output::Text {
+            live::run(&target, options).await
+        } else {
+            print(&target, options, output, self.once).await
+        }
+    }
+}
+
+async fn print(
+    target: &Target,
+    options: Options,
+    output: Output,
+    once: bool,
+) -> Result<(), TopError> {
+    let mut poller = Poller::new(target).await?;
+    poller.read_all(options.window).await;
+    poller.require_an_answer()?;
+    let mut out = io::stdout();
+    loop {
+        tokio::time::sleep(options.interval).await;
+        poller.read_all(options.window).await;
+        let view = poller.view(options);
+        match output {
+            Output::Json => serde_json::to_writer(&out, &view).map_err(io::Error::from)?,
+            Output::Text => {
+                for line in tables::lines(&view, options.sort, PRINTED_ROWS, usize::MAX) {
+                    writeln!(out, "{}", line.content())?;
+                }
+            }
+        }
+        writeln!(out)?;
+        if once {
+            return poller.require_an_answer();
+        }
+    }
+}
