@@ -14,14 +14,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 use std::time::Instant;
 
-/// No stall of the machine ends a role or a session.
-const CONFIG: &str = "syncLimit=240\nmaxSessionTimeout=600000\nsnapCount=200\nenforceQuota=true\n";
+/// No stall of the machine ends a role or a session. Without workers, Java records values at once.
+const CONFIG: &str = "initLimit=240\nsyncLimit=240\nmaxSessionTimeout=600000\nsnapCount=200\n\
+                      enforceQuota=true\nmetricsProvider.numWorkerThreads=0\n";
 const PERCENT_MIN: f64 = 95.0;
 /// Its last table lists the exceptions.
 const REFERENCE: &str = include_str!("../../../../docs/reference/metrics.md");
 
-/// Whether these move depends on the scheduler. The counts of these summaries must still move.
-const MOVE_BY_CHANCE: [&str; 9] = [
+/// Prefixes of the series that move or not, depending on the scheduler.
+const MOVE_BY_CHANCE: [&str; 10] = [
+    "inflight_",
     "min_latency",
     "outstanding_requests",
     "pending_syncs",
@@ -31,6 +33,16 @@ const MOVE_BY_CHANCE: [&str; 9] = [
     "prep_processor_queue_size_sum",
     "read_commit_proc_req_queued_sum",
     "sync_processor_queue_size_sum",
+];
+/// Prefixes of the series that move when a role begins. They are compared since the start.
+const MOVE_AT_START: [&str; 7] = [
+    "dbinittime",
+    "looking_count",
+    "election_time",
+    "follower_sync_time",
+    "observer_sync_time",
+    "unavailable_time",
+    "leader_unavailable_time",
 ];
 /// Prefixes of the gauges whose values the load determines.
 const EQUAL: [&str; 7] = [
@@ -181,13 +193,17 @@ fn compare_names(java: &Scrape, ours: &Scrape, problems: &mut Vec<String>) -> St
     }
     for (series, expected) in &java.values {
         if is_gauge(java, series)
-            && EQUAL.iter().any(|prefix| series.starts_with(prefix))
+            && has_prefix(series, &EQUAL)
             && let Some(value) = ours.values.get(series).filter(|it| *it != expected)
         {
             problems.push(format!("{series} is {value}, in Java {expected}"));
         }
     }
     coverage(&java.values, &ours.values, problems)
+}
+
+fn has_prefix(series: &str, prefixes: &[&str]) -> bool {
+    prefixes.iter().any(|prefix| series.starts_with(prefix))
 }
 
 fn is_gauge(scrape: &Scrape, series: &str) -> bool {
@@ -201,12 +217,12 @@ fn moved<'a>(before: &Scrape, after: &'a Scrape) -> BTreeSet<&'a str> {
         let start = before
             .values
             .get(*series)
-            .filter(|_| !is_gauge(after, series));
+            .filter(|_| !is_gauge(after, series) && !has_prefix(series, &MOVE_AT_START));
         *value > start.unwrap_or(&0.0)
     });
     grown
         .map(|(series, _)| series.as_str())
-        .filter(|it| !it.contains("quantile=") && !MOVE_BY_CHANCE.contains(it))
+        .filter(|it| !it.contains("quantile=") && !has_prefix(it, &MOVE_BY_CHANCE))
         .filter(|it| !is_exception(it) && !is_of_jvm(it))
         .collect()
 }
