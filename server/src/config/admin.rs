@@ -108,8 +108,15 @@ pub(super) fn read_metrics(settings: &mut Settings) -> Result<MetricsConfig, Con
         let problem = format!("`{class}` is a Java class; only {PROMETHEUS} has an effect");
         settings.warn("metricsProvider.className", problem);
     }
-    // The provider's other settings (exportJvmInfo, worker threads) configure the JVM.
-    settings.take_prefix("metricsProvider.");
+    // These configure the JVM. Any other key gets a warning: it may be a misspelled one.
+    for key in [
+        "exportJvmInfo",
+        "numWorkerThreads",
+        "maxQueueSize",
+        "workerShutdownTimeoutMs",
+    ] {
+        settings.take_prefix(&format!("metricsProvider.{key}"));
+    }
     Ok(metrics)
 }
 

@@ -123,6 +123,25 @@ fn all_formats_report_the_files_and_the_steps_of_a_write() {
 }
 
 #[test]
+fn refused_clients_are_counted_by_reason() {
+    let (mut ensemble, ports) = with_ports(
+        "S",
+        "largeRequestThreshold=100\nlargeRequestMaxBytes=1000\n",
+    );
+    ensemble.start_all().unwrap();
+    let server = &ensemble.members[0];
+    let mut login = Encoder::default();
+    login.int(0).string("unknown").buffer(b"");
+    connect(server).ask(op::AUTH, &login.0).unwrap();
+    connect(server)
+        .create("/large", &[0; 2_000], PERSISTENT)
+        .unwrap_err();
+    for name in ["auth_failed_count", "large_requests_rejected"] {
+        wait_for_value(ports[0], name, 1.0..=1.0);
+    }
+}
+
+#[test]
 fn names_of_nodes_appear_only_if_everybody_may_list_the_root_or_a_setting_says_so() {
     for (config, expected) in [
         ("", [true, false]),
