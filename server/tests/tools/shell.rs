@@ -40,7 +40,7 @@ pub(crate) fn assert_fails((code, _, errors): (i32, String, String), reason: &st
     assert!(code == 1 && errors.contains(reason), "{code}: {errors}");
 }
 
-/// Types a line, and waits until it has run. Keys that arrive earlier may be lost or echoed twice.
+/// Types a line, and waits until it has run. Keys that arrive earlier may be echoed twice.
 pub(crate) fn enter(terminal: &mut Terminal, keys: &str) -> String {
     let is_ready = |screen: &str| screen.trim_end().ends_with('>');
     let prompts = |screen: &str| screen.matches("> ").count();
@@ -418,7 +418,8 @@ fn a_terminal_has_completion_and_a_history_without_passwords() {
     assert_eq!(history.metadata().unwrap().permissions().mode() & 0o77, 0);
     let mut terminal = Terminal::start(shell(&ensemble, ""), 84, 60);
     assert!(enter(&mut terminal, "\x1b[A").contains("\nblank"));
-    terminal.send("\x04");
+    terminal.send("sync\rversion\rquit\r");
+    terminal.wait_for("CLI version");
     assert!(terminal.wait_for_exit().success());
 }
 
@@ -442,5 +443,7 @@ fn the_session_its_logins_and_its_watches_survive_a_killed_server() {
     assert!(enter(&mut terminal, "get /e").contains("\nmine"));
     script(&ensemble, "create /new\ncreate -p /all/a");
     terminal.wait_for("NodeCreated /new");
-    terminal.wait_for("NodeCreated /all/a");
+    terminal.wait_for("NodeCreated /all/a\nzk> ");
+    terminal.send("\x04");
+    assert!(terminal.wait_for_exit().success());
 }

@@ -43,11 +43,13 @@ fn explain(code: ErrorCode) -> &'static str {
         ErrorCode::NO_NODE => "the node does not exist",
         ErrorCode::NODE_EXISTS => "the node already exists",
         ErrorCode::NOT_EMPTY => "the node has children; deleteall deletes them, too",
-        ErrorCode::NO_AUTH => "permission denied; log in with --user",
+        ErrorCode::NO_AUTH => "permission denied; check --user and the password",
         ErrorCode::BAD_VERSION => "the version does not match",
         ErrorCode::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral node can't have children",
         ErrorCode::INVALID_ACL => "the access control list is invalid",
-        ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH => "the server requires a login; use --user",
+        ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
+            "the server requires a login; check --user and the password"
+        }
         ErrorCode::NO_WATCHER => "the session has no such watch",
         ErrorCode::NOT_READ_ONLY => "the server has no quorum and serves only reads",
         ErrorCode::RECONFIG_DISABLED => "the servers need reconfigEnabled=true",
