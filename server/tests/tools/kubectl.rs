@@ -47,7 +47,10 @@ impl Cluster {
     }
 
     fn write(&self, file: &str, content: impl ToString) {
-        fs::write(self.dir.path().join(file), content.to_string()).unwrap();
+        // The script must never read half a file.
+        let new = self.dir.path().join("new");
+        fs::write(&new, content.to_string()).unwrap();
+        fs::rename(new, self.dir.path().join(file)).unwrap();
     }
 
     fn read(&self, file: &str) -> String {
@@ -112,4 +115,29 @@ fn a_killed_plugin_leaves_no_forwarder() {
     cluster.wait_for_forwarders(1);
     drop(terminal);
     cluster.wait_for_forwarders(0);
+}
+
+#[test]
+fn top_shows_a_pod_that_is_down_and_follows_one_that_is_replaced() {
+    let mut cluster = Cluster::start();
+    let mut top = Terminal::start(cluster.zk("top", ""), 120, 30);
+    top.wait_for("pod is not running");
+    top.wait_for("standalone");
+    cluster.ensemble.members[0].kill();
+    top.wait_for("can't reach demo-1");
+    let replacement = start("S", "standaloneEnabled=false");
+    cluster.write("demo-1:8080", replacement.members[0].admin_port);
+    top.wait_for("leader");
+    cluster.wait_for_forwarders(1);
+    top.send("q");
+    assert!(top.wait_for_exit().success());
+    cluster.wait_for_forwarders(0);
+}
+
+#[test]
+fn doctor_names_the_pod_that_is_down() {
+    let cluster = Cluster::start();
+    let (code, output, errors) = run(&mut cluster.zk("doctor", "demo"));
+    assert_eq!(code, 1, "{output}{errors}");
+    assert!(output.contains("demo-0: pod is not running"), "{output}");
 }
