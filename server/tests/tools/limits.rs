@@ -163,7 +163,7 @@ fn a_session_at_its_limit_of_watches_gets_another_when_one_has_fired() {
 fn the_limit_on_children_holds_on_every_member_and_within_a_multi() {
     let ensemble = start(
         "SSS",
-        "syncLimit=120\nlimit.q.user=digest:alice\nlimit.q.path=/q\nlimit.q.children=2",
+        "limit.q.user=digest:alice\nlimit.q.path=/q\nlimit.q.children=2",
     );
     let [mut alice, mut bob] = ["alice", "bob"].map(|user| log_in(&ensemble.members[0], user));
     create_all(&mut alice, &["/a", "/b", "/q", "/q/1"]);

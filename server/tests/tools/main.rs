@@ -20,7 +20,8 @@ const SUPERUSER_CONFIG: &str =
 
 /// Starts servers whose sessions survive a machine that stalls.
 fn start(layout: &str, config: &str) -> Ensemble {
-    let config = format!("maxSessionTimeout=180000\n{config}");
+    // Allocating the default of 64 MiB can take so long that a follower leaves its leader.
+    let config = format!("maxSessionTimeout=180000\nsyncLimit=120\npreAllocSize=64\n{config}");
     Ensemble::start(&Programs::ours(PROGRAM), layout, &config).unwrap()
 }
 

@@ -61,7 +61,7 @@ fn work(clients: &mut [Client], stop: &Receiver<()>) {
 
 /// Runs 500 clients, of which one floods, until the tools name it. Returns the result of [`flood`].
 fn name_one_among_500(limit: &str, inspect: impl FnOnce(&mut Terminal)) -> [f64; 2] {
-    let ensemble = start("SSS", &format!("syncLimit=120\n{limit}"));
+    let ensemble = start("SSS", limit);
     let connect =
         |number: usize| log_in(&ensemble.members[number % 3], ["batch", "web"][number % 2]);
     let mut culprit = connect(0);
