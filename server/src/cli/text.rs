@@ -13,6 +13,19 @@ pub(super) fn printable(text: &str) -> String {
     safe
 }
 
+/// Escapes the control characters that JSON allows in strings.
+pub(super) fn printable_json(json: &str) -> String {
+    let mut safe = String::with_capacity(json.len());
+    for c in json.chars() {
+        if c.is_control() {
+            safe += &format!("\\u{:04x}", u32::from(c));
+        } else {
+            safe.push(c);
+        }
+    }
+    safe
+}
+
 /// Formats a size as `12 B` or `1.5 MiB`.
 pub(super) fn format_bytes(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];

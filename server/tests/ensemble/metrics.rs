@@ -102,7 +102,8 @@ fn all_formats_report_the_files_and_the_steps_of_a_write() {
             .unwrap()
             .len();
         wait_for_value(port, name, bytes as f64..=bytes as f64);
-        assert_eq!(server.metric(&format!("zk_{name}")), Ok(bytes as i64));
+        let is_in_mntr = || server.metric(&format!("zk_{name}")) == Ok(bytes as i64);
+        wait_until(&format!("{name} in mntr"), PATIENCE, is_in_mntr).unwrap();
         assert_eq!(
             get(server, "/commands/monitor").unwrap().json()[name],
             bytes

@@ -98,12 +98,19 @@ fn the_audit_log_has_accepted_and_refused_certificates() {
     server.members[0]
         .wait_for_line(&["audit", "`CN=mallory`", "not trusted"])
         .unwrap();
-    let lines = stop_and_read(&mut server);
+    let mut lines = stop_and_read(&mut server);
+    // The fingerprint in the middle differs between runs.
+    let error = lines[1].as_object_mut().unwrap().remove("error").unwrap();
+    let error = error.as_str().unwrap();
+    assert!(
+        error.starts_with("the certificate of `CN=mallory` (issuer `CN=theirs`")
+            && error.ends_with("its issuer is not trusted (UnknownIssuer)"),
+        "{error}"
+    );
     let expected = [
         json!({"user": ["x509:CN=alice"], "operation": "login", "scheme": "x509",
             "result": "success"}),
-        json!({"user": [], "operation": "login", "scheme": "x509",
-            "result": "failure", "error": lines[1]["error"]}),
+        json!({"user": [], "operation": "login", "scheme": "x509", "result": "failure"}),
     ];
     assert_eq!(lines, expected);
 }

@@ -3,6 +3,7 @@
 
 use crate::terminal::Terminal;
 use crate::{PROGRAM, SUPERUSER_CONFIG, run, tool};
+use harness::pki::Authority;
 use harness::wire::op;
 use harness::{
     Client, Connect, Encoder, Ensemble, PATIENCE, Programs, Server, free_ports, wait_for,
@@ -10,6 +11,8 @@ use harness::{
 };
 use serde_json::Value;
 use std::fs;
+use std::io::{BufRead as _, BufReader};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
@@ -152,6 +155,42 @@ fn a_healthy_ensemble_has_no_findings_and_checks_without_permission_are_named() 
         "{out}"
     );
     assert_eq!(code, 0);
+}
+
+#[test]
+fn a_wrong_password_is_reported_and_a_tls_option_keeps_it_from_plain_http() {
+    let ensemble = start("S", "");
+    let (_, out, _) = run(doctor(&ensemble).env("ZOOKEEPER_PASSWORD", "wrong"));
+    assert!(out.contains("refuses the superuser's login"), "{out}");
+    let trusted = ensemble.dir().join("ca.crt");
+    fs::write(&trusted, &Authority::new("ca").certificate).unwrap();
+    let (_, out, errors) = run(doctor(&ensemble).arg("--cacert").arg(trusted));
+    assert!(out.contains("use --admin https://"), "{out}{errors}");
+}
+
+#[test]
+fn a_public_page_is_requested_without_the_password() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut command = doctor_of("--admin", listener.local_addr().unwrap().to_string());
+    let head = std::thread::spawn(move || {
+        let lines = BufReader::new(listener.accept().unwrap().0).lines();
+        lines
+            .map(Result::unwrap)
+            .take_while(|line| !line.is_empty())
+            .collect::<String>()
+    });
+    assert_eq!(
+        run(command
+            .arg("--user=super")
+            .env("ZOOKEEPER_PASSWORD", "hunter2"))
+        .0,
+        1
+    );
+    let head = head.join().unwrap();
+    assert!(
+        head.starts_with("GET /member") && !head.contains("hunter2"),
+        "{head}"
+    );
 }
 
 #[test]
@@ -374,6 +413,13 @@ fn a_data_directory_is_examined_while_it_is_in_use_and_damage_is_found() {
         assert!(fs::read(&file).unwrap() == bytes);
     }
 
+    fs::remove_file(data.join("version-2/snapshot.0")).unwrap();
+    let (_, out, _) = run(examine().arg("--output=json"));
+    assert!(
+        out.contains(r#""advice":"If the server has a dataLogDir"#),
+        "{out}"
+    );
+
     let empty = server.dir.join("version-2");
     fs::create_dir(&empty).unwrap();
     assert_eq!(run(&mut doctor_of("--data-dir", &server.dir)).0, 2);
@@ -415,5 +461,8 @@ fn risky_manifests_are_reported_and_the_examples_are_not() {
             "{out}"
         );
     }
+    examine(r#"{kind: ZooKeeperCluster, metadata: {name: "\x9b"}, spec: {replicas: 1}}"#);
+    let (_, out, _) = run(doctor_of("--manifest", &file).arg("--output=json"));
+    assert!(out.contains(r"\u009b"), "{out}");
     assert_eq!([examine("kind: Secret").0, examine("a: [").0], [2, 2]);
 }

@@ -7,7 +7,10 @@ use harness::{Ensemble, free_ports, scratch};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Seek, Write};
+use std::net::Shutdown;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
 use std::process::Command;
 
 fn shell(ensemble: &Ensemble, arguments: &str) -> Command {
@@ -112,6 +115,8 @@ fn zkcli_commands_read_and_change_nodes() {
     assert_fails(script(&ensemble, "deleteall /"), "can't be deleted");
     assert_fails(script(&ensemble, "close\nls /"), "the session is closed");
     assert_fails(script(&ensemble, "redo 0"), "no command 0");
+    let (code, _, errors) = script(&ensemble, "addauth digest bob hunter2");
+    assert!(code == 2 && !errors.contains("hunter2"), "{errors}");
     let (code, _, errors) = script(&ensemble, "craete /b");
     assert!(code == 2 && errors.contains("'create'"), "{errors}");
     check(
@@ -177,6 +182,10 @@ fn a_quota_is_enforced_and_leaves_no_nodes_when_deleted() {
         nodes: 2, soft limit none, hard limit 2
         bytes: 3, soft limit 9, hard limit none",
     );
+    assert_fails(
+        script(&ensemble, "deleteall /zookeeper/quota"),
+        "can't be deleted",
+    );
     assert_fails(script(&ensemble, "create /a/b/d"), "QuotaExceeded");
     assert_fails(script(&ensemble, "setquota -n 1 /a"), "/a/b has a quota");
     assert_fails(
@@ -234,8 +243,15 @@ fn a_pipe_gets_exact_data_or_json_and_a_terminal_no_control_characters() {
     );
     assert!(!output.contains('\u{9b}'));
     Terminal::start(shell(&ensemble, "get /a"), 80, 24).wait_for(r"\u{1b}[2J\u{9b}ä");
-    let (_, closed) = std::io::pipe().unwrap();
-    let (code, _, errors) = run(shell(&ensemble, "tree").stdout(closed));
+    // Unlike a pipe, a socket stays closed while another test's child holds a copy of its other end.
+    let into_closed = |line| {
+        let (closed, _reader) = UnixStream::pair().unwrap();
+        closed.shutdown(Shutdown::Write).unwrap();
+        run(shell(&ensemble, line).stdout(OwnedFd::from(closed)))
+    };
+    assert_fails(into_closed("diff / /a"), "the subtrees differ");
+    assert_fails(into_closed("export /a"), "the export is incomplete");
+    let (code, _, errors) = into_closed("tree");
     assert_eq!((code, errors.as_str()), (0, ""));
 }
 
@@ -338,6 +354,37 @@ fn an_import_reproduces_an_export_and_overwrites_only_on_request() {
 }
 
 #[test]
+fn import_and_deleteall_report_nodes_that_they_cannot_change() {
+    let ensemble = start("S", "");
+    let import = |create: &str, path: &str, acl: &str| {
+        let export = json!([{"path": "/", "data": "new", "acl": [acl]}]);
+        fs::write(ensemble.dir().join("file"), export.to_string()).unwrap();
+        script(
+            &ensemble,
+            &format!("create {path} {create}\nimport {path} file --overwrite\nget {path}"),
+        )
+    };
+    assert_fails(
+        import("new -e", "/e", "world:anyone:cdrwa"),
+        "/e is ephemeral",
+    );
+    for (_, output, errors) in [
+        import("old", "/a", "world:anyone:r"),
+        import("old world:anyone:ra", "/b", "world:anyone:rw"),
+    ] {
+        assert!(output.ends_with("\nnew\n"), "{errors}");
+    }
+    assert_fails(import("old", "/c", "ip:127.0.0.1:r"), "as the superuser");
+    check(&ensemble, "> get /c\nold");
+
+    let lines = "create -p /d/a/b\nsetAcl /d world:anyone:r\ndeleteall /d";
+    assert_fails(
+        script(&ensemble, lines),
+        "1 of 3 nodes are already deleted: /d/a: permission",
+    );
+}
+
+#[test]
 fn the_shell_verifies_the_server_and_logs_in_with_a_certificate_or_a_password() {
     let (dir, authority, port) = (scratch().unwrap(), Authority::new("ca"), free_ports(1)[0]);
     authority.write_stores(dir.path()).unwrap();
@@ -374,6 +421,11 @@ fn the_shell_verifies_the_server_and_logs_in_with_a_certificate_or_a_password() 
     }
     for (host, options, reason) in [
         ("127.0.0.1", "--cacert=trust.pem --user=bob", "login failed"),
+        (
+            "127.0.0.1",
+            "--cacert=trust.pem --user=super",
+            "refuses the superuser's login",
+        ),
         ("127.0.0.1", "--cacert=other.crt", "UnknownIssuer"),
         ("localhost", "--cacert=trust.pem", "is not for localhost"),
         ("127.0.0.1", "", "TLS"),

@@ -16,6 +16,7 @@ fn json_view(ensemble: &Ensemble) -> Value {
     let (code, out, error) =
         run(tool("top", ensemble).args(["--once", "--output=json", "--window=hour"]));
     assert_eq!(code, 0, "{error}");
+    assert!(!out.contains('\u{9b}'), "{out}");
     serde_json::from_str(&out).unwrap()
 }
 
@@ -125,7 +126,8 @@ fn one_misbehaving_client_among_500_is_named_and_a_limit_holds_back_only_that_cl
 #[test]
 fn json_has_each_measure_for_clients_users_paths_and_operations() {
     let ensemble = start("S", "limit.a.path=/a\nlimit.a.children=1");
-    let [mut alice, mut bob] = ["alice", "bob"].map(|user| log_in(&ensemble.members[0], user));
+    let [mut alice, mut bob] =
+        ["alice", "bob\u{9b}"].map(|user| log_in(&ensemble.members[0], user));
     create_all(&mut bob, &["/a", "/a/b"]);
     for watch in [true, false, false, false, false] {
         ask(&mut alice, op::GET_DATA, &read("/a/b", watch));
@@ -142,7 +144,7 @@ fn json_has_each_measure_for_clients_users_paths_and_operations() {
     for (list, key, measure, expected) in [
         ("users", "digest:alice", "requests", 5),
         ("users", "digest:alice", "watches", 1),
-        ("users", "digest:bob", "refused", 1),
+        ("users", "digest:bob\u{9b}", "refused", 1),
         ("paths", "/a", "requests", 9),
         ("paths", "/a/b", "requests", 7),
         ("operations", "getData", "bytes", 5 * (21 + 1092)),

@@ -15,8 +15,10 @@ pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut Report) {
             Error,
             Check::Damage,
             format!("A server can't load this data: {damage}."),
-            "If the other members have a leader, restart this member: it copies the leader's data. \
-             Otherwise restore a backup, or see `zookeeper-server accept-loss --help`.",
+            "If the server has a dataLogDir, first check that --data-log-dir names it, and --data-dir \
+             the dataDir. If the error stays and the other members have a leader, restart this member: \
+             it copies the leader's data. Without a leader, restore a backup, or \
+             see `zookeeper-server accept-loss --help`.",
         ),
     }
     for damage in &facts.damaged_snapshots {

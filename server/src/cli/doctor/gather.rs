@@ -8,7 +8,6 @@ use crate::storage::{self, StorageError, VERSION_DIR, list_snapshots, verify_sna
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -50,7 +49,10 @@ pub(super) async fn ensemble(options: TargetOptions) -> Result<EnsembleFacts, Ga
         }
     }
     let largest_nodes = match serving {
-        Some(at) => command(&target, at, "largest_nodes").await,
+        Some(at) => target
+            .get_protected(at, "/commands/largest_nodes")
+            .await
+            .map_err(skip_reason),
         None => Err("This check needs a member that answers and serves clients.".to_owned()),
     };
     Ok(EnsembleFacts {
@@ -68,9 +70,15 @@ pub(super) async fn ensemble(options: TargetOptions) -> Result<EnsembleFacts, Ga
 async fn member(target: &Target, at: &Member, pods: &[Value]) -> Result<MemberFacts, TargetError> {
     let status = target.get(at, "/member").await?;
     let before_ms = Timestamp::now().as_millisecond();
-    let diagnostics = command(target, at, "diagnostics").await;
+    let diagnostics = target
+        .get(at, "/commands/diagnostics")
+        .await
+        .map_err(skip_reason);
     let request_ms = (before_ms, Timestamp::now().as_millisecond());
-    let mut monitor = command::<Value>(target, at, "monitor").await;
+    let mut monitor = target
+        .get::<Value>(at, "/commands/monitor")
+        .await
+        .map_err(skip_reason);
     if monitor
         .as_ref()
         .is_ok_and(|page| page["watch_memory_limit_bytes"].is_null())
@@ -85,25 +93,24 @@ async fn member(target: &Target, at: &Member, pods: &[Value]) -> Result<MemberFa
             .map(str::to_owned),
         status,
         monitor,
-        usage: command(target, at, "usage?window=minute").await,
+        usage: target
+            .get_protected(at, "/commands/usage?window=minute")
+            .await
+            .map_err(skip_reason),
         diagnostics,
         request_ms,
     })
 }
 
-async fn command<T: DeserializeOwned>(
-    target: &Target,
-    at: &Member,
-    name: &str,
-) -> Result<T, String> {
-    let page = target.get(at, &format!("/commands/{name}")).await;
-    page.map_err(|error| match error {
+/// Why the checks that need a page are skipped.
+fn skip_reason(error: TargetError) -> String {
+    match error {
         TargetError::Page {
             status: 401 | 403, ..
         } => "This check needs the superuser's password: use --user super --password-file FILE."
             .to_owned(),
         error => error.to_string(),
-    })
+    }
 }
 
 /// The ZooKeeperClusters in a file with several documents or a `List`.

@@ -15,6 +15,7 @@ mod report;
 
 use super::disk::{Output, Printing};
 use super::target::TargetOptions;
+use super::text::printable_json;
 use super::{FAILED, USAGE, block_on, fail};
 use clap::Args;
 use gather::GatherError;
@@ -59,7 +60,7 @@ impl Doctor {
             Err(error) => return fail(USAGE, error),
         };
         let text = match output {
-            Output::Json => format!("{}\n", serde_json::json!(report)),
+            Output::Json => printable_json(&serde_json::json!(report).to_string()) + "\n",
             Output::Text if io::stdout().is_terminal() => {
                 let columns = crossterm::terminal::size().map_or(COLUMNS_MAX, |size| size.0);
                 let has_colour = std::env::var_os("NO_COLOR").is_none();

@@ -10,11 +10,11 @@ use crate::admin::VERSION;
 use crate::cli::target::session::{WatchKind, read_children, read_data};
 use crate::cli::target::{RequestError, Session};
 use crate::ensemble::{Ensemble, HostPort};
-use crate::jute::{Reader, Record, Writer, text};
+use crate::jute::{Record, Writer, text};
 use crate::proto::auth::AuthPacket;
 use crate::proto::change::ReconfigRequest;
 use crate::proto::create::CreateMode;
-use crate::proto::{Acl, ErrorCode, Id, OpCode, Stat};
+use crate::proto::{Acl, ErrorCode, OpCode, Stat};
 use crate::tree::{CONFIG_NODE, paths};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
@@ -310,11 +310,7 @@ impl Executor<'_> {
     }
 
     async fn identities(self) -> Outcome {
-        let read = |reply: &mut Reader<'_>| reply.vector::<Id>();
-        let ids = self
-            .session
-            .request(OpCode::WHO_AM_I, "whoami", Vec::new(), read)
-            .await?;
+        let ids = self.session.identities().await?;
         let ids: Vec<_> = ids
             .iter()
             .map(|id| format!("{}:{}", id.scheme, id.id))

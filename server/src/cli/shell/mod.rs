@@ -55,6 +55,8 @@ enum ShellError {
     Request(#[from] RequestError),
     #[error("{}", .0.to_string().trim_start_matches("error: ").trim_end())]
     Syntax(#[from] clap::Error),
+    #[error("{0}; the line is not shown, because it may contain a password")]
+    PrivateSyntax(clap::error::ErrorKind),
     #[error(transparent)]
     Quote(#[from] OpenQuote),
     #[error("{}", printable(.0))]
@@ -86,9 +88,13 @@ fn read_file(file: &Path) -> Outcome<Vec<u8>> {
 }
 
 impl ShellError {
+    fn is_closed_pipe(&self) -> bool {
+        matches!(self, Self::Io(error) if error.kind() == io::ErrorKind::BrokenPipe)
+    }
+
     fn exit_code(&self) -> u8 {
         match self {
-            Self::Syntax(_) | Self::Quote(_) => USAGE,
+            Self::Syntax(_) | Self::PrivateSyntax(_) | Self::Quote(_) => USAGE,
             Self::Script(_, error) => error.exit_code(),
             _ => FAILED,
         }
@@ -99,9 +105,7 @@ impl Shell {
     pub(super) fn execute(self) -> ExitCode {
         match self.run() {
             Ok(()) => ExitCode::SUCCESS,
-            Err(ShellError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
-                ExitCode::SUCCESS
-            }
+            Err(error) if error.is_closed_pipe() => ExitCode::SUCCESS,
             Err(error) => fail(error.exit_code(), error),
         }
     }
@@ -205,6 +209,9 @@ impl Interpreter {
         }
         let line = match Line::try_parse_from(with_long_options(split(text)?)) {
             Err(help) if !help.use_stderr() => return Ok(help.print()?),
+            Err(error) if self.editor.is_none() && is_private(text) => {
+                return Err(ShellError::PrivateSyntax(error.kind()));
+            }
             line => line?,
         };
         // A `redo` in the history could repeat itself.

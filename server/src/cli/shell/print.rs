@@ -2,7 +2,7 @@
 
 use super::Outcome;
 use crate::cli::disk::{Output, format_time};
-use crate::cli::text::printable;
+use crate::cli::text::{printable, printable_json};
 use crate::proto::Stat;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
@@ -92,19 +92,6 @@ impl Printer {
         out.flush()?;
         Ok(Vec::new())
     }
-}
-
-/// Escapes the control characters that JSON allows in strings.
-pub(super) fn printable_json(json: &str) -> String {
-    let mut safe = String::with_capacity(json.len());
-    for c in json.chars() {
-        if c.is_control() {
-            safe += &format!("\\u{:04x}", u32::from(c));
-        } else {
-            safe.push(c);
-        }
-    }
-    safe
 }
 
 /// A node with `data` if its data is text, and otherwise with `dataBase64`.

@@ -9,7 +9,9 @@ use crate::cli::target::{RequestError, Session};
 use crate::cli::text::format_bytes;
 use crate::jute::text;
 use crate::proto::{ErrorCode, OpCode, Stat};
-use futures::future::{join_all, try_join_all};
+use crate::tree::CONFIG_NODE;
+use crate::tree::quota::QUOTA_ROOT;
+use futures::future::join_all;
 use serde_json::json;
 use std::cmp::Reverse;
 use wildmatch::WildMatch;
@@ -165,13 +167,21 @@ impl Executor<'_> {
     }
 
     pub(super) async fn delete_all(self, root: &str, batch: usize) -> Outcome {
-        if root == "/" || self.session.absolute(root) == "/zookeeper" {
+        let absolute = self.session.absolute(root);
+        if root == "/" || ["/zookeeper", QUOTA_ROOT, CONFIG_NODE].contains(&absolute.as_str()) {
             return refuse(format!("{root} can't be deleted; name a node below it"));
         }
         let delete = async |path| unless(ErrorCode::NO_NODE, self.session.delete(path, -1).await);
         let paths = self.paths(root).await?;
+        let (mut deleted, total) = (0, paths.len());
         for batch in paths.rchunks(batch) {
-            try_join_all(batch.iter().rev().map(|path| delete(path))).await?;
+            let results = join_all(batch.iter().rev().map(|path| delete(path))).await;
+            deleted += results.iter().flatten().count();
+            if let Some(error) = results.into_iter().find_map(Result::err) {
+                return refuse(format!(
+                    "{deleted} of {total} nodes are already deleted: {error}"
+                ));
+            }
         }
         Ok(())
     }

@@ -3,12 +3,14 @@
 
 use super::acl::{format_entry, parse_entry};
 use super::commands::{Executor, ancestors, unless};
-use super::print::{Report, printable_json};
+use super::print::Report;
 use super::subtree::PIPELINE_DEPTH;
 use super::syntax::{Diff, Export, Import};
-use super::{Outcome, file_error, read_file, refuse};
+use super::{Outcome, ShellError, file_error, read_file, refuse};
+use crate::cli::target::RequestError;
 use crate::cli::target::session::relative;
-use crate::proto::{Acl, ErrorCode, Stat};
+use crate::cli::text::printable_json;
+use crate::proto::{Acl, ErrorCode, Perms, Stat};
 use crate::tree::{open_unsafe, paths};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::try_join_all;
@@ -175,7 +177,10 @@ impl Executor<'_> {
 
     pub(super) async fn export(self, export: Export) -> Outcome {
         let Some(name) = &export.file else {
-            return self.write_export(&export, io::stdout()).await.map(drop);
+            return match self.write_export(&export, io::stdout()).await {
+                Err(ShellError::Io(error)) => refuse(format!("the export is incomplete: {error}")),
+                result => result.map(drop),
+            };
         };
         let file = File::options()
             .write(true)
@@ -232,9 +237,11 @@ impl Executor<'_> {
         for changes in changes.chunks(PIPELINE_DEPTH) {
             let applied = try_join_all(changes.iter().map(|change| self.apply(change))).await;
             applied.or_else(|error| {
-                refuse(format!(
-                    "the import is incomplete, and can be repeated: {error}"
-                ))
+                let advice = match error.code {
+                    ErrorCode::NO_AUTH => "repeat it as the superuser",
+                    _ => "repeat it when this error is resolved",
+                };
+                refuse(format!("the import is incomplete; {advice}: {error}"))
             })?;
         }
         let (created, unchanged) = (changes.len() - changed, subtree.len() - changes.len());
@@ -248,6 +255,11 @@ impl Executor<'_> {
 
     async fn plan(self, path: String, content: &Content) -> Outcome<Option<Change<'_>>> {
         let existing = self.read_content(&path, !content.acl.is_empty()).await?;
+        if existing.iter().any(|(_, stat)| stat.ephemeral_owner.0 != 0) {
+            return refuse(format!(
+                "nothing was imported: {path} is ephemeral, and ends with its session; delete it first"
+            ));
+        }
         let existing = existing.map(|(current, stat)| (stat, current.differences(content)));
         let is_needed = existing
             .as_ref()
@@ -259,20 +271,24 @@ impl Executor<'_> {
         }))
     }
 
-    async fn apply(self, change: &Change<'_>) -> Outcome {
+    async fn apply(self, change: &Change<'_>) -> Result<(), RequestError> {
         let (path, Content { data, acl }) = (&change.path, change.content);
         let Some((stat, fields)) = &change.existing else {
             let acl = if acl.is_empty() { &open_unsafe() } else { acl };
-            return Ok(self.session.create(path, data.as_deref(), acl).await?);
+            return self.session.create(path, data.as_deref(), acl).await;
         };
-        // The new data must never be readable under the previous list.
+        let set_data = || self.session.set_data(path, data.as_deref(), stat.version);
+        let mut needs_data = fields.contains(&"data");
         if fields.contains(&"acl") {
+            // Either list may forbid the write, but only public data may be stored under the old one.
+            let is_public = |acl: &Acl| acl.id.scheme == "world" && acl.perms.allows(Perms::READ);
+            if needs_data && acl.iter().any(is_public) {
+                needs_data = unless(ErrorCode::NO_AUTH, set_data().await)?.is_none();
+            }
             self.session.set_acl(path, acl, stat.aversion).await?;
         }
-        if fields.contains(&"data") {
-            self.session
-                .set_data(path, data.as_deref(), stat.version)
-                .await?;
+        if needs_data {
+            set_data().await?;
         }
         Ok(())
     }
@@ -299,8 +315,11 @@ impl Executor<'_> {
             };
             let text = [&[mark, path], fields.as_slice()].concat().join(" ");
             let json = json!({"path": path, "in": side, "changed": fields});
-            self.out.print(Report::new(json, [text]))?;
             result = refuse("the subtrees differ");
+            match self.out.print(Report::new(json, [text])) {
+                Err(error) if error.is_closed_pipe() => break,
+                printed => printed?,
+            }
         }
         result
     }

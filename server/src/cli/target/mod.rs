@@ -43,6 +43,10 @@ pub(super) enum TargetError {
     NoPassword,
     #[error("can't read the password from {}: {}", .0.display(), .1)]
     PasswordFile(PathBuf, io::Error),
+    #[error("{0} refuses the superuser's login; check the user and the password")]
+    NotSuperuser(String),
+    #[error("the password is not sent to {0} without TLS; use --admin https://HOST:PORT")]
+    PasswordNeedsTls(String),
     #[error("{0}")]
     Kubernetes(String),
     #[error("can't reach {member}: {}", printable(&.source.to_string()))]
@@ -97,6 +101,10 @@ impl Login {
         } else {
             Login::Sasl(credentials)
         }
+    }
+
+    fn names_superuser(&self) -> bool {
+        matches!(self, Login::Digest(proof) if proof.split(':').next() == Some(SUPERUSER))
     }
 }
 
@@ -183,16 +191,50 @@ impl Target {
         Ok(members)
     }
 
-    /// Reads a JSON page of a member's AdminServer.
+    /// Reads a JSON page of a member's AdminServer, without the password.
     pub(super) async fn get<T: DeserializeOwned>(
         &self,
         member: &Member,
         path: &str,
     ) -> Result<T, TargetError> {
+        self.get_with_proof(member, path, None).await
+    }
+
+    /// Reads a page that may need the superuser. With any TLS option, the password is sent only
+    /// over TLS.
+    pub(super) async fn get_protected<T: DeserializeOwned>(
+        &self,
+        member: &Member,
+        path: &str,
+    ) -> Result<T, TargetError> {
+        let Some(Login::Digest(proof)) = &self.login else {
+            return self.get(member, path).await;
+        };
+        let requires_tls = matches!(self.route, Route::Direct { tls: Some(_), .. });
+        let proof = (member.endpoint.uses_tls || !requires_tls).then_some(proof.as_str());
+        match self.get_with_proof(member, path, proof).await {
+            Err(TargetError::Page {
+                status: 401 | 403,
+                member,
+                ..
+            }) => Err(match proof {
+                Some(_) => TargetError::NotSuperuser(member),
+                None => TargetError::PasswordNeedsTls(member),
+            }),
+            page => page,
+        }
+    }
+
+    async fn get_with_proof<T: DeserializeOwned>(
+        &self,
+        member: &Member,
+        path: &str,
+        proof: Option<&str>,
+    ) -> Result<T, TargetError> {
         let mut request = Request::get(path)
             .header(header::HOST, member.endpoint.address.to_string())
             .header(header::CONNECTION, "close");
-        if let Some(Login::Digest(proof)) = &self.login {
+        if let Some(proof) = proof {
             request = request.header(header::AUTHORIZATION, format!("digest {proof}"));
         }
         let response = self.connect(&member.endpoint, |stream| async {

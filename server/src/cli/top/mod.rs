@@ -8,6 +8,7 @@ mod view;
 
 use super::disk::{Output, Printing};
 use super::target::{Target, TargetError, TargetOptions};
+use super::text::printable_json;
 use super::{FAILED, block_on, fail};
 use crate::usage::{Measure, Window};
 use clap::{Args, value_parser};
@@ -102,7 +103,10 @@ async fn print(
         poller.read_all(options.window).await;
         let view = poller.view(options);
         match output {
-            Output::Json => serde_json::to_writer(&out, &view).map_err(io::Error::from)?,
+            Output::Json => {
+                let json = serde_json::to_string(&view).map_err(io::Error::from)?;
+                write!(out, "{}", printable_json(&json))?;
+            }
             Output::Text => {
                 for line in tables::lines(&view, options.sort, PRINTED_ROWS, usize::MAX) {
                     writeln!(out, "{}", line.content())?;

@@ -116,7 +116,7 @@ async fn read(target: &Target, member: &Member, window: Window) -> Result<Readin
         at: Instant::now(),
         window,
         usage: target
-            .get(member, &usage_page)
+            .get_protected(member, &usage_page)
             .await
             .map_err(|error| error.to_string()),
     })

@@ -6,11 +6,11 @@ mod watches;
 
 pub(in crate::cli) use watches::WatchKind;
 
-use super::{Route, Target, TargetError};
+use super::{Login, Route, Target, TargetError};
 use crate::cli::text::printable;
 use crate::jute::{JuteError, Reader, Record, Writer};
 use crate::proto::create::CreateMode;
-use crate::proto::{Acl, ErrorCode, OpCode, Stat};
+use crate::proto::{Acl, ErrorCode, Id, OpCode, Stat};
 use std::time::Duration;
 use tokio::sync::{broadcast, mpsc, oneshot};
 
@@ -98,8 +98,23 @@ impl Session {
         };
         let mut state = task::State::new(&target, allows_read_only, root, events);
         let stream = state.connect(&target).await?;
+        let expects_superuser = target.login.as_ref().is_some_and(Login::names_superuser);
         tokio::spawn(state.run(target, stream, queue));
+        // The scheme digest accepts every password. Apache's servers before 3.7 list no identities.
+        if expects_superuser
+            && let Ok(ids) = session.identities().await
+            && !ids.iter().any(|id| id.scheme == "super")
+        {
+            session.close().await;
+            return Err(TargetError::NotSuperuser("the server".to_owned()));
+        }
         Ok(session)
+    }
+
+    pub(in crate::cli) async fn identities(&self) -> Result<Vec<Id>, RequestError> {
+        let read = |reply: &mut Reader<'_>| reply.vector::<Id>();
+        self.request(OpCode::WHO_AM_I, "whoami", Vec::new(), read)
+            .await
     }
 
     /// The events from now on. `None` if the session is closed.
