@@ -14,6 +14,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::{Buf, Bytes};
+use futures::TryStreamExt;
 use parking_lot::Mutex;
 use serde_json::Map;
 use std::collections::HashMap;
@@ -173,9 +174,16 @@ pub(super) async fn snapshot(
                 .get("streaming")
                 .is_none_or(|text| text.eq_ignore_ascii_case("true"));
             let mut response = if streaming {
-                admin.service.status.write().last_backup = Some(Instant::now());
                 let file = tokio::fs::File::from_std(taken.file);
-                let mut response = Body::from_stream(ReaderStream::new(file)).into_response();
+                let (service, mut sent) = (Arc::clone(&admin.service), 0);
+                // hyper stops polling at the content's length, before the stream reports its end.
+                let pieces = ReaderStream::new(file).inspect_ok(move |piece| {
+                    sent += piece.len() as u64;
+                    if sent == taken.bytes {
+                        service.status.write().last_backup = Some(Instant::now());
+                    }
+                });
+                let mut response = Body::from_stream(pieces).into_response();
                 let headers = response.headers_mut();
                 let octets = HeaderValue::from_static("application/octet-stream");
                 headers.insert(CONTENT_TYPE, octets);

@@ -320,10 +320,11 @@ fn dump(service: &Service) -> PageResult {
 }
 
 fn hash(service: &Service) -> Map<String, Value> {
-    let db = service.database.read();
-    let digests = db.digest_log().map(|(zxid, digest)| {
-json!({"zxid": zxid.0, "digest": digest, "digest_version": crate::tree::DIGEST_VERSION})
-});
+    let digests: Vec<_> = service.database.read().digest_log().collect();
+    let version = crate::tree::DIGEST_VERSION;
+    let digests = digests
+        .into_iter()
+        .map(|(zxid, digest)| json!({"zxid": zxid.0, "digest": digest, "digest_version": version}));
     object(json!({"digests": digests.collect::<Vec<_>>()}))
 }
 

@@ -7,6 +7,8 @@ use crate::admin::{full_version, values};
 use crate::metrics::PROPOSAL_SIZES;
 use crate::service::{Connection, Phase, Service, Serving};
 use std::fmt::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
@@ -25,6 +27,30 @@ const WORDS: [&str; 18] = [
 pub fn word(input: &[u8]) -> Option<&'static str> {
     let first = input.get(..4)?;
     WORDS.into_iter().find(|word| word.as_bytes() == first)
+}
+
+/// Whether the word may wait for the disk or the engine, or lists all watches.
+pub(crate) fn is_slow(service: &Service, word: &str) -> bool {
+    matches!(word, "conf" | "dirs" | "dump" | "mntr" | "wchc" | "wchp")
+        && service.settings.client.allows_word(word)
+}
+
+/// Runs a slow word on a blocking thread.
+pub(crate) async fn execute_slow(service: Arc<Service>, word: &'static str) -> String {
+    /// Without it, connections would accumulate while a disk is stalled.
+    const TIMEOUT: Duration = Duration::from_secs(30);
+    let answer = tokio::time::timeout(TIMEOUT, async {
+        let permit = Arc::clone(&service.slow_word_permits).acquire_owned().await;
+        let run = move || {
+            let _permit = permit;
+            execute(&service, word, &[])
+        };
+        tokio::task::spawn_blocking(run).await
+    });
+    match answer.await {
+        Ok(answer) => answer.unwrap_or_else(|error| format!("{word} failed: {error}\n")),
+        Err(_) => format!("{word} timed out: the member or its disk is too busy; try again.\n"),
+    }
 }
 
 /// Runs a four-letter word and returns the response. `argument` is the input behind the word.
@@ -86,8 +112,9 @@ pub fn execute(service: &Service, word: &str, argument: &[u8]) -> String {
             format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
         }
         "hash" => {
-            let db = service.database.read();
-            db.digest_log()
+            let digests: Vec<_> = service.database.read().digest_log().collect();
+            digests
+                .into_iter()
                 .map(|(zxid, digest)| format!("{:x}: {digest}\n", zxid.0))
                 .collect()
         }

@@ -331,12 +331,14 @@ async fn get_command(
             } else {
                 None
             };
+            // The thread keeps the permit even if the client disconnects.
             let written = tokio::task::spawn_blocking(move || {
                 let body = commands::run_command(&service, &asked);
                 render_page(&service, &with_common_fields(name, body))
+                    .map(|text| json_response(text, turn))
             });
             let problem = match written.await {
-                Ok(Ok(text)) => return json_response(text, turn),
+                Ok(Ok(response)) => return response,
                 Ok(Err(problem)) => problem.to_string(),
                 Err(problem) => problem.to_string(),
             };
@@ -405,4 +407,27 @@ fn with_common_fields(name: &str, mut body: Map<String, Value>) -> Map<String, V
     body.insert("command".to_owned(), Value::from(name));
     body.entry("error").or_insert(Value::Null);
     body
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::Settings;
+    use crate::tree::Database;
+    use futures::FutureExt;
+
+    #[tokio::test]
+    async fn a_cancelled_listing_keeps_its_permit_while_its_thread_runs() {
+        let service = Service::new(Settings::default(), Database::new(), 0);
+        service.start_serving(Serving::Standalone);
+        let (config, address) = (AdminConfig::default(), (Ipv4Addr::LOCALHOST, 1).into());
+        let admin = AdminState::new(service, config, Certificates::none(), true, address);
+        let admin = Arc::new(admin);
+        let _blocks_the_thread = admin.service.database.write();
+        let (state, name) = (State(Arc::clone(&admin)), Path("dump".to_owned()));
+        let (request, ()) = Request::new(()).into_parts();
+        let dump = get_command(state, name, Query::default(), ConnectInfo(address), request);
+        assert!(dump.now_or_never().is_none());
+        assert_eq!(admin.listing_permits.available_permits(), LISTINGS_MAX - 1);
+    }
 }

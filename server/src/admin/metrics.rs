@@ -11,7 +11,7 @@ use rustix::process::{Resource, getrlimit};
 use serde_json::Value;
 use std::fs;
 
-/// Nodes with quotas that are visited while the tree is locked.
+/// Nodes with quotas that are visited for one report.
 const QUOTA_NODES_MAX: usize = 2_000;
 
 /// The keys and values of `monitor` and `mntr`. Source: `ZooKeeperServer.java` dumpMonitorValues.
@@ -31,13 +31,14 @@ pub(super) fn monitor_values(service: &Service) -> Vec<(String, Value)> {
         _ => None,
     };
     values.extend(peer_state.map(|state| ("peer_state".to_owned(), state.into())));
+    refresh_slow_metrics(service);
     values.extend(report(service).flatten());
     values
 }
 
-/// All metrics.
-pub(super) fn report(service: &Service) -> Report {
-    let mut report = service.slow_metrics.get(|| {
+/// May wait for the disk, so the caller must not hold a lock.
+pub(super) fn refresh_slow_metrics(service: &Service) {
+    service.slow_metrics.refresh(|| {
         let mut report = service
             .node_metrics
             .get()
@@ -45,9 +46,14 @@ pub(super) fn report(service: &Service) -> Report {
             .unwrap_or_default();
         add_process(&mut report);
         add_unsent_replies(&mut report, service);
-        add_quotas(&mut report, &service.database.read());
+        add_quotas(&mut report, service);
         report
     });
+}
+
+/// All metrics, the slow ones as of the last [`refresh_slow_metrics`].
+pub(super) fn report(service: &Service) -> Report {
+    let mut report = service.slow_metrics.get();
     METRICS.report(&mut report);
     add_clients(&mut report, service);
     add_memory(&mut report, service);
@@ -143,6 +149,9 @@ fn add_ensemble(report: &mut Report, service: &Service) {
     report.set_labelled(&METRICS.member_state, state, 1);
     let status = service.status.read();
     report.set(&METRICS.commit_log_bytes, status.commit_log_bytes);
+    if let Some(at) = status.last_backup {
+        report.set(&METRICS.last_backup_age_seconds, at.elapsed().as_secs());
+    }
     if status.voters.is_empty() {
         return;
     }
@@ -179,7 +188,7 @@ fn add_ensemble(report: &mut Report, service: &Service) {
 }
 
 /// Adds up the quotas in each namespace. Source: `QuotaMetricsUtils.java`.
-fn add_quotas(report: &mut Report, db: &Database) {
+fn add_quotas(report: &mut Report, service: &Service) {
     type Field = fn(&StatsTrack) -> i64;
     fn limit(hard: i64, soft: i64) -> i64 {
         if hard > -1 { hard } else { soft }
@@ -202,13 +211,16 @@ fn add_quotas(report: &mut Report, db: &Database) {
             StatsTrack::bytes,
         ),
     ];
+    // Clients choose the text of quotas, so it is parsed without the lock.
+    let (view, root) = {
+        let db = service.database.read();
+        match db.tree.get(QUOTA_ROOT) {
+            Some(root) if root.num_children() > 0 => (db.freeze(), root.slot()),
+            _ => return,
+        }
+    };
     let mut remaining = QUOTA_NODES_MAX;
-    for top in db
-        .tree
-        .get(QUOTA_ROOT)
-        .iter()
-        .flat_map(|root| root.children())
-    {
+    for top in view.at(root).children() {
         let nodes: Vec<_> = top.subtree().take(remaining + 1).collect();
         if nodes.len() > remaining {
             return;

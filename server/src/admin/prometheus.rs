@@ -1,7 +1,7 @@
 //! The metrics port: `GET /metrics` in Prometheus's text format or in OpenMetrics.
 
 use super::connection::AdminSecurity;
-use super::metrics::report;
+use super::metrics::{refresh_slow_metrics, report};
 use super::serve::serve;
 use crate::metrics::Format;
 use crate::service::Service;
@@ -50,6 +50,12 @@ async fn metrics(
                 "text/plain; version=0.0.4; charset=utf-8",
             )
         };
+    // Before the lock, so that a stalled disk blocks only this request.
+    let refreshed = Arc::clone(&service);
+    if let Err(error) = tokio::task::spawn_blocking(move || refresh_slow_metrics(&refreshed)).await
+    {
+        return (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response();
+    }
     // The thread keeps the lock even if the client disconnects.
     let mut pages = pages.lock_owned().await;
     let page = tokio::task::spawn_blocking(move || match &mut pages[format as usize] {
@@ -63,5 +69,33 @@ async fn metrics(
     match page.await {
         Ok(page) => ([(CONTENT_TYPE, content_type)], page).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::Report;
+    use crate::service::Settings;
+    use crate::tree::Database;
+
+    #[tokio::test]
+    async fn a_stalled_disk_blocks_only_one_scrape() {
+        let service = Service::new(Settings::default(), Database::new(), 0);
+        let (stall, mut stalls) = tokio::sync::mpsc::unbounded_channel();
+        let read_disk = move || {
+            let (resume, resumed) = std::sync::mpsc::channel();
+            stall.send(resume).unwrap();
+            resumed.recv().unwrap()
+        };
+        service.node_metrics.get_or_init(|| Box::new(read_disk));
+        let state = State((service, Pages::default()));
+        let first = tokio::spawn(metrics(state.clone(), HeaderMap::new()));
+        let resume = stalls.recv().await.unwrap();
+        let second =
+            tokio::time::timeout(Duration::from_secs(60), metrics(state, HeaderMap::new()));
+        assert_eq!(second.await.unwrap().status(), StatusCode::OK);
+        resume.send(Report::default()).unwrap();
+        assert_eq!(first.await.unwrap().status(), StatusCode::OK);
     }
 }

@@ -164,9 +164,9 @@ pub(crate) struct ReportCache {
 }
 
 impl ReportCache {
-    /// Calls `read` at most once a second. While it runs, other callers get the previous values, so
+    /// Calls `read` at most once a second. While it runs, other callers return at once, so
     /// a stalled disk blocks only one thread.
-    pub(crate) fn get(&self, read: impl FnOnce() -> Report) -> Report {
+    pub(crate) fn refresh(&self, read: impl FnOnce() -> Report) {
         if let Some(mut read_at) = self.read_at.try_lock()
             && read_at.is_none_or(|at| at.elapsed() >= Duration::from_secs(1))
         {
@@ -174,6 +174,9 @@ impl ReportCache {
             *self.report.lock() = report;
             *read_at = Some(Instant::now());
         }
+    }
+
+    pub(crate) fn get(&self) -> Report {
         self.report.lock().clone()
     }
 }

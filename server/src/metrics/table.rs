@@ -333,6 +333,8 @@ metrics! {
         snapshot_size_bytes: Polled(Gauge) "All snapshots."
         last_snapshot_size_bytes: Polled(Gauge) "The newest snapshot."
         last_snapshot_age_seconds: Polled(Gauge) "Time since the newest snapshot was written."
+        last_backup_age_seconds: Polled(Gauge)
+            "Time since `/commands/snapshot` sent a whole snapshot. Absent if none since the start."
         disk_free_bytes: Polled(Gauge, "dir")
             "Free space on the file system of `data` (snapshots) or `log`."
         disk_size_bytes: Polled(Gauge, "dir") "Size of the file system of `data` or `log`."

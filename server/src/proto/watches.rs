@@ -94,6 +94,19 @@ impl SetWatches {
 }
 
 impl SetWatches {
+    /// The paths in a request's body, as far as it is well formed.
+    pub(crate) fn paths_in(body: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
+        let mut lists = Reader::new(body.get(size_of::<Zxid>()..).unwrap_or_default());
+        let mut left_in_list = 0;
+        std::iter::from_fn(move || {
+            while left_in_list <= 0 {
+                left_in_list = lists.int().ok()?;
+            }
+            left_in_list -= 1;
+            read_watched_path(&mut lists).ok()
+        })
+    }
+
     /// Whether there is no watch.
     #[must_use]
     pub fn is_empty(&self) -> bool {

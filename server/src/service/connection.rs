@@ -25,7 +25,7 @@ use std::mem;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak, mpsc};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 /// Why a connection is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +83,8 @@ pub(crate) enum Queued {
     Write {
         xid: Xid,
         op: OpCode,
-        /// See [`WriteRequest::number`].
+        /// See [`WriteRequest::number`]. 0 for a refused request, which counts as outstanding only
+        /// for its connection.
         number: u64,
         at: Instant,
         /// The path that a sync's reply repeats.
@@ -177,6 +178,8 @@ pub(crate) struct ConnState {
     /// session. Until then, a transaction may answer a request of the session's former connection.
     /// See [`ConnState::barrier_sync`].
     pub(crate) has_passed_barrier: bool,
+    /// When this connection resumed its session; `None` for a new session.
+    pub(super) resumed_at: Option<Instant>,
     /// Arrival times of the input that waits at the request throttle.
     pub(crate) arrivals: Arrivals,
     /// The newest zxid sent to the client. A ping's reply must not have an older one: some clients
@@ -294,6 +297,7 @@ impl Connection {
                     queued_bytes: 0,
                     submitted: 0,
                     has_passed_barrier: false,
+                    resumed_at: None,
                     arrivals: Arrivals::default(),
                     newest_zxid: Zxid::ZERO,
                     session: SessionId(0),
@@ -390,6 +394,13 @@ impl ConnState {
             self.phase = Phase::Closed;
             self.close = Some(reason);
         }
+    }
+
+    /// Whether limits don't apply to setWatches. A session must get its watches back even if a
+    /// limit was lowered. Some clients send other requests first, so only the time decides.
+    pub(super) fn is_reconnecting(&self, now: Instant) -> bool {
+        let timeout = Duration::from_millis(self.timeout_ms.unsigned_abs().into());
+        self.resumed_at.is_some_and(|at| now < at + timeout)
     }
 
     pub(crate) fn enqueue(&mut self, queued: Queued) {

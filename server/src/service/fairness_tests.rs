@@ -12,6 +12,7 @@ use crate::proto::OpCode;
 use crate::sessions::Password;
 use crate::tree::{Database, Watches, open_unsafe};
 use crate::txn::{Txn, TxnEntry, TxnHeader};
+use crate::usage::Limit;
 use parking_lot::Mutex;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -320,4 +321,24 @@ fn a_connection_that_does_not_use_the_capacity_of_the_throttle_wakes_the_next() 
     assert!(is_woken(closed) && !is_woken(last));
     service.remove_connection(closed);
     assert!(is_woken(last));
+}
+
+#[test]
+fn refused_writes_count_as_outstanding_only_for_their_connection() {
+    let mut settings = Settings::default();
+    let limit = Limit {
+        path: "/".to_owned(),
+        bytes_per_second: 1.try_into().ok(),
+        ..Limit::default()
+    };
+    settings.client.limits = [limit].into();
+    let service = Service::new(settings, Database::new(), 0);
+    let connection = service.accept((Ipv4Addr::LOCALHOST, 1).into()).unwrap();
+    connection.state.lock().phase = Phase::Open;
+    let (xid, op, body) = test_client::create(1, &"/a".repeat(1000));
+    serve(&service, &connection, &request(xid, op, &body).repeat(10));
+    assert_eq!(connection.state.lock().outstanding(), 10);
+    assert_eq!(service.stats.outstanding(), 1);
+    service.remove_connection(&connection);
+    assert_eq!(service.stats.outstanding(), 0);
 }

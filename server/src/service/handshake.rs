@@ -326,6 +326,7 @@ impl Service {
             read_only: state.supports_read_only.then_some(read_only),
         };
         state.phase = Phase::Open;
+        state.resumed_at = (!state.has_passed_barrier).then(Instant::now);
         state.info.last_op = "SESS";
         // Always true for a new session.
         if state.has_passed_barrier {

@@ -61,8 +61,8 @@ pub(super) fn class_of_request(op: OpCode, body: &[u8], read_only: bool) -> Clas
     }
 }
 
-/// Whether the request is never queued: it stays in the input until the queue is empty.
-pub(super) fn needs_empty_queue(op: OpCode) -> bool {
+/// Such a request is never queued: it stays in the input until the queue is empty.
+pub(super) fn is_set_watches(op: OpCode) -> bool {
     matches!(op, OpCode::SET_WATCHES | OpCode::SET_WATCHES2)
 }
 
@@ -71,14 +71,9 @@ pub(super) fn is_throttlable(op: OpCode) -> bool {
     op != OpCode::PING && op != OpCode::CLOSE_SESSION
 }
 
-/// Whether the rates of users and subtrees apply. Clients ignore an error of setWatches, and would
-/// miss events.
+/// Whether the rates of users and subtrees apply.
 pub(super) fn is_limitable(op: OpCode) -> bool {
-    is_throttlable(op)
-        && !matches!(
-            op,
-            OpCode::AUTH | OpCode::SASL | OpCode::SET_WATCHES | OpCode::SET_WATCHES2
-        )
+    is_throttlable(op) && !matches!(op, OpCode::AUTH | OpCode::SASL)
 }
 
 /// The name that `cons` shows. Source: `FinalRequestProcessor.java` lastOp.

@@ -73,6 +73,10 @@ use request_throttle::RequestThrottle;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+
+/// The number of [`Service::slow_word_permits`].
+const SLOW_WORDS_MAX: usize = 4;
 use usage::Usage;
 
 /// A hundred years: the answer deadline while no other member can expire this server's sessions.
@@ -131,6 +135,8 @@ pub struct Service {
     /// Reads the metrics that only the node knows.
     pub(crate) node_metrics: OnceLock<Box<dyn Fn() -> Report + Send + Sync>>,
     pub(crate) slow_metrics: ReportCache,
+    /// For four-letter words that run on a blocking thread.
+    pub(crate) slow_word_permits: Arc<Semaphore>,
     pub(crate) watches: Mutex<Watches>,
     pub(crate) registry: Mutex<Registry>,
     pub(crate) request_throttle: RequestThrottle,
@@ -206,6 +212,7 @@ impl Service {
             stats: Stats::default(),
             node_metrics: OnceLock::new(),
             slow_metrics: ReportCache::default(),
+            slow_word_permits: Arc::new(Semaphore::new(SLOW_WORDS_MAX)),
             registry: Mutex::new(Registry::default()),
             consensus: RwLock::new(None),
             maintenance: RwLock::new(None),
@@ -415,7 +422,7 @@ impl Service {
         let mut changes = 0;
         for queued in done {
             self.request_throttle.release(queued.len_bytes());
-            changes += i64::from(matches!(queued, Queued::Write { .. }));
+            changes += i64::from(matches!(queued, Queued::Write { number: 1.., .. }));
         }
         if changes > 0 {
             self.stats.add_outstanding(-changes);

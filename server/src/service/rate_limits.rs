@@ -2,10 +2,11 @@
 
 use super::Service;
 use super::connection::{ConnState, Connection};
-use super::incoming::is_limitable;
+use super::incoming::{is_limitable, is_set_watches};
 use super::log_limit::LogLimit;
 use super::usage::nanoseconds_since;
 use crate::proto::record::paths_in_request;
+use crate::proto::watches::SetWatches;
 use crate::proto::{Id, OpCode};
 use crate::usage::{Bucket, Limit};
 use std::num::NonZeroU64;
@@ -137,8 +138,15 @@ impl Service {
             if !is_limitable(op) || !limit.applies_to(auth) {
                 return None;
             }
-            let covered = paths_in_request(op, body).filter(|path| limit.covers(path));
-            let operations = covered.count().max(usize::from(limit.path == "/"));
+            let covered = match is_set_watches(op) {
+                true => SetWatches::paths_in(body)
+                    .filter(|path| limit.covers(path))
+                    .count(),
+                false => paths_in_request(op, body)
+                    .filter(|path| limit.covers(path))
+                    .count(),
+            };
+            let operations = covered.max(usize::from(limit.path == "/"));
             let new = || all.iter().map(|_| Buckets::default()).collect();
             let buckets = match limit.is_per_session {
                 true => &connection.rates.own.get_or_init(new)[index],

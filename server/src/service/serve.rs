@@ -4,7 +4,7 @@ use super::connection::{
     CloseReason, ConnState, Connection, Phase, Queued, WatchRestore, is_ready,
 };
 use super::incoming::{
-    Class, NextFrame, class_of_op, class_of_request, is_throttlable, needs_empty_queue, needs_tree,
+    Class, NextFrame, class_of_op, class_of_request, is_set_watches, is_throttlable, needs_tree,
     next_frame, parse, short_name,
 };
 use super::long_reads::{LongReads, Permit, ReadBudget};
@@ -115,7 +115,7 @@ impl Service {
                 served.is_paused = true;
                 break;
             }
-            let waits_for_all = needs_empty_queue(op) && !batch.state.queue.is_empty();
+            let waits_for_all = is_set_watches(op) && !batch.state.queue.is_empty();
             let is_write = class_of_op(op) == Class::Write;
             let _until_counted = is_write.then(|| self.request_throttle.lock_admission());
             if batch.is_at_limit() || waits_for_all || batch.is_throttled(op) {
@@ -367,7 +367,6 @@ impl Batch<'_> {
             echo: None,
             request: None,
         });
-        self.service.stats.add_outstanding(1);
     }
 
     /// Checks the announced length of an incomplete request, to refuse it before it has arrived.
@@ -467,7 +466,8 @@ impl Batch<'_> {
         // A ping's reply always has this xid. Source: FinalRequestProcessor.java processRequest.
         let xid = if op == OpCode::PING { PING_XID } else { xid };
         let sample = self.service.usage.sample(state);
-        let is_admitted = self.service.admit(self.connection, state, op, body);
+        let is_exempt = is_set_watches(op) && state.is_reconnecting(at);
+        let is_admitted = is_exempt || self.service.admit(self.connection, state, op, body);
         let reply_start = state.out.len();
         let mut reads = ReadContext {
             db,
@@ -502,6 +502,15 @@ impl Batch<'_> {
             }
             Ok(Answer::Restore(watches_lost)) => {
                 frame.discard(&mut state.out);
+                if !is_exempt {
+                    self.service.charge(
+                        self.connection,
+                        &state.auth,
+                        op,
+                        body,
+                        request_bytes(body),
+                    );
+                }
                 state.watch_restore = Some(Box::new(WatchRestore {
                     xid,
                     op,
@@ -550,6 +559,10 @@ impl Batch<'_> {
         }
         if refused.is_some() {
             self.record_refusal(op, refused, ErrorCode::NO_AUTH);
+        }
+        if !is_admitted && is_set_watches(op) {
+            // Clients ignore this error and would miss events.
+            self.state.close(CloseReason::WatchesFull);
         }
         self.budget.spend(1);
         self.note_reply(zxid, xid, op, at);
@@ -630,7 +643,16 @@ impl Batch<'_> {
             ..Counts::default()
         };
         self.record_usage(Some(sample), restoring.op, &[], counts);
+        let exceeds_limit = !self.state.is_reconnecting(restoring.at)
+            && self.service.settings.client.limits.iter().any(|limit| {
+                let count = watches.lock().len_in_subtree(conn, &limit.path);
+                limit
+                    .watches_per_session
+                    .is_some_and(|max| count > max.get())
+                    && limit.applies_to(&self.state.auth)
+            });
         let err = match restored {
+            Ok(_) if exceeds_limit => ErrorCode::QUOTA_EXCEEDED,
             Ok(missed) => {
                 for event in missed {
                     self.state.write_event(&event);
@@ -653,7 +675,7 @@ impl Batch<'_> {
         if err == ErrorCode::QUOTA_EXCEEDED {
             // Clients ignore this error and would miss events.
             tracing::warn!(peer = %self.connection.peer, session = %self.state.session,
-                "closing a client's connection: its watches exceed watchMaxBytes or sessionWatchMaxBytes");
+                "closing a client's connection: its watches exceed watchMaxBytes, sessionWatchMaxBytes or watchesPerSession");
             self.state.close(CloseReason::WatchesFull);
         }
     }

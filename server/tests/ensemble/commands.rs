@@ -146,7 +146,10 @@ fn only_the_superuser_changes_the_log_level() {
 
 #[test]
 fn a_member_reports_the_time_since_a_backup_was_downloaded() {
-    let ensemble = start("S", SUPER_DIGEST);
+    let ensemble = start(
+        "S",
+        &format!("admin.rateLimiterIntervalInMS=0\n{SUPER_DIGEST}"),
+    );
     let server = &ensemble.members[0];
     let age_ms = || {
         u128::from(
@@ -155,9 +158,13 @@ fn a_member_reports_the_time_since_a_backup_was_downloaded() {
                 .unwrap(),
         )
     };
+    let metric = || page(server, "monitor")["last_backup_age_seconds"].as_u64();
+    let without_body = http::request(server, "HEAD", "/commands/snapshot", SUPERUSER, b"");
+    assert_eq!((without_body.unwrap().status, metric()), (200, None));
     wait_until("a second without a backup", PATIENCE, || age_ms() > 1000).unwrap();
     let before = std::time::Instant::now();
     let response = http::request(server, "GET", "/commands/snapshot", SUPERUSER, b"");
     assert_eq!(response.unwrap().status, 200);
+    assert!(metric().unwrap() <= before.elapsed().as_secs());
     assert!(age_ms() <= before.elapsed().as_millis());
 }

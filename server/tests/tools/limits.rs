@@ -101,7 +101,7 @@ fn requests_above_a_subtrees_rate_are_refused_in_order_and_change_nothing() {
 }
 
 #[test]
-fn a_users_sessions_share_a_rate_but_can_always_ping_restore_watches_and_close() {
+fn a_users_sessions_share_a_rate_but_can_always_ping_and_close() {
     let ensemble = start(
         "S",
         "limit.a.user=digest:alice\nlimit.a.requestsPerSecond=1",
@@ -114,10 +114,34 @@ fn a_users_sessions_share_a_rate_but_can_always_ping_restore_watches_and_close()
     assert_eq!(ask(&mut bob, op::WHO_AM_I, &[]), code::OK);
     second.send_as(xid::PING, op::PING, &[]).unwrap();
     assert_eq!(second.receive().unwrap().error, code::OK);
-    let mut watches = Encoder::default();
-    watches.long(0).strings(&[]).strings(&["/a"]).strings(&[]);
-    assert_eq!(ask(&mut second, op::SET_WATCHES, &watches.0), code::OK);
     assert_eq!(second.close().unwrap(), code::OK);
+}
+
+#[test]
+fn set_watches_may_exceed_limits_only_after_a_reconnect() {
+    let ensemble = start(
+        "S",
+        "limit.a.path=/a\nlimit.a.watchesPerSession=2\n\
+         limit.b.path=/b\nlimit.b.requestsPerSecond=1",
+    );
+    let server = &ensemble.members[0];
+    let watch = |client: &mut Client, paths: &[&str]| {
+        let mut body = Encoder::default();
+        body.long(0).strings(&[]).strings(paths).strings(&[]);
+        ask(client, op::SET_WATCHES, &body.0)
+    };
+    for (allowed, excess, error) in [
+        (&["/a/1", "/a/2", "/c"][..], "/a/3", code::QUOTA_EXCEEDED),
+        (&["/b"; 1000], "/b/1", code::THROTTLED_OP),
+    ] {
+        let mut client = log_in(server, "alice");
+        assert_eq!(watch(&mut client, allowed), code::OK);
+        assert_eq!(watch(&mut client, &[excess]), error);
+        assert!(harness::is_closed(&mut client.stream).unwrap());
+        let mut client = Client::connect(server.client, &Connect::resume(&client.session)).unwrap();
+        assert_eq!(watch(&mut client, allowed), code::OK);
+        assert_eq!(watch(&mut client, &[excess]), code::OK);
+    }
 }
 
 #[test]

@@ -73,6 +73,8 @@ pub(super) struct Task<S> {
     long_read_permit: Option<PendingPermit>,
     /// For a large write that waits to start.
     large_write_permit: Option<PendingPermit>,
+    /// A four-letter word to answer before the socket is shut down.
+    slow_word: Option<&'static str>,
     sending: Vec<u8>,
     sent: usize,
     last_activity: Instant,
@@ -103,6 +105,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             must_retry: false,
             long_read_permit: None,
             large_write_permit: None,
+            slow_word: None,
             sending: Vec::new(),
             sent: 0,
             last_activity: Instant::now(),
@@ -115,7 +118,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
     pub(super) async fn run(mut self) {
         let handshake = Duration::from_millis(self.service.settings.handshake_timeout_ms);
         let mut timer = Box::pin(tokio::time::sleep(handshake));
-        let end = poll_fn(|cx| self.poll(cx, timer.as_mut())).await;
+        let mut end = poll_fn(|cx| self.poll(cx, timer.as_mut())).await;
+        if let Some(word) = self.slow_word {
+            // Boxed, so that the tasks of all other connections stay small.
+            let answer = Box::pin(four_letter::execute_slow(Arc::clone(&self.service), word)).await;
+            self.answer_word(&answer);
+            end = poll_fn(|cx| self.poll(cx, timer.as_mut())).await;
+        }
         let reason = {
             let mut state = self.connection.state.lock();
             state.close(CloseReason::ClientGone);
@@ -450,17 +459,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         }
     }
 
+    fn answer_word(&self, answer: &str) {
+        let mut state = self.connection.state.lock();
+        state.out.raw(answer.as_bytes());
+        state.info.received += 1;
+        self.service.stats.received(1);
+    }
+
     /// Serves the first packet: a four-letter word or a connect request.
     fn serve_first(&mut self, input: &[u8]) -> usize {
         if let Some(word) = four_letter::word(input) {
-            let answer = four_letter::execute(&self.service, word, &input[4..]);
-            let mut state = self.connection.state.lock();
-            state.out.raw(answer.as_bytes());
-            state.info.received += 1;
-            state.close(CloseReason::FourLetterWord);
-            drop(state);
-            self.service.stats.received(1);
-            self.connection.wake();
+            if four_letter::is_slow(&self.service, word) {
+                self.slow_word = Some(word);
+            } else {
+                self.answer_word(&four_letter::execute(&self.service, word, &input[4..]));
+            }
+            self.connection.close(CloseReason::FourLetterWord);
             return 4;
         }
         match next_frame(input, CONNECT_BYTES_MAX) {
@@ -548,8 +562,9 @@ mod tests {
     use super::*;
     use crate::service::Settings;
     use crate::tree::Database;
+    use futures::FutureExt as _;
     use std::net::{Ipv4Addr, SocketAddr};
-    use tokio::io::AsyncReadExt as _;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     #[tokio::test]
     async fn a_closed_connection_sends_its_last_output_although_its_idle_timer_has_expired() {
@@ -573,5 +588,26 @@ mod tests {
         });
         assert!(matches!(end, End::Graceful));
         assert_eq!(&reply, b"the last reply");
+    }
+
+    #[tokio::test]
+    async fn a_slow_word_waits_for_a_permit_and_is_answered_after_a_half_close() {
+        let mut settings = Settings::default();
+        settings.client.four_letter_words = vec!["dirs".to_owned()];
+        let service = Service::new(settings, Database::new(), 0);
+        let expected = four_letter::execute(&service, "dirs", &[]);
+        let permits = Arc::clone(&service.slow_word_permits);
+        permits.forget_permits(permits.available_permits());
+        let connection = service.accept(([127, 0, 0, 1], 1).into()).unwrap();
+        let (mut client, stream) = tokio::io::duplex(1000);
+        client.write_all(b"dirs\n").await.unwrap();
+        client.shutdown().await.unwrap();
+        let mut task = Box::pin(Task::new(ConnectionGuard::new(service, connection), stream).run());
+        assert!(task.as_mut().now_or_never().is_none());
+        permits.add_permits(1);
+        task.await;
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).await.unwrap();
+        assert_eq!(answer, expected);
     }
 }
