@@ -26,12 +26,25 @@ tests:
       - {series: 'member_state{job="zookeeper-members", name="bad", state="read-only"}', values: '1x60'}
       - {series: 'member_state{job="zookeeper-members", name="good", state="not-serving"}', values: '1x60'}
       - {series: 'member_state{job="zookeeper-members", name="good", state="follower"}', values: '1x60'}
+      - {series: 'up{job="zookeeper-members", name="bad"}', values: '1x60'}
+      - {series: 'up{job="zookeeper-members", name="good"}', values: '1x60'}
     promql_expr_test:
       - expr: *firing
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="ZooKeeperQuorumLost", name="bad", severity="critical"}', value: 1}
           - {labels: '{alertname="ZooKeeperOperatorDown", severity="warning"}', value: 1}
+  - name: an outage pages while the operator and all members are down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="zookeeper-members", name="bad"}', values: '0x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperQuorumLost", name="bad", severity="critical"}', value: 1}
+          - {labels: '{alertname="ZooKeeperOperatorDown", severity="warning"}', value: 1}
+          - {labels: '{alertname="ZooKeeperMemberNotScraped", name="bad", severity="warning"}', value: 1}
   - name: a member that cannot run does not page
     interval: 1m
     input_series:
@@ -198,6 +211,8 @@ tests:
   - name: MemberNotScraped
     interval: 1m
     input_series:
+      - {series: 'zookeeper_operator_cluster_quorum_available{name="bad"}', values: '1x60'}
+      - {series: 'zookeeper_operator_cluster_quorum_available{name="good"}', values: '1x60'}
       - *operator
       - {series: 'up{job="zookeeper-members", name="good"}', values: '0 0 1x58'}
       - {series: 'up{job="zookeeper-members", name="bad"}', values: '0x60'}
@@ -206,3 +221,14 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="ZooKeeperMemberNotScraped", name="bad", severity="warning"}', value: 1}
+  - name: SnapshotsFailing
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'snapshot_error_count{job="zookeeper-members", name="good"}', values: '7x60'}
+      - {series: 'snapshot_error_count{job="zookeeper-members", name="bad"}', values: '0+1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperSnapshotsFailing", name="bad", severity="warning"}', value: 1}

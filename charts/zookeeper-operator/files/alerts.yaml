@@ -8,7 +8,7 @@ groups:
           (
             max by (namespace, name) (zookeeper_operator_cluster_quorum_available)
             or max by (namespace, name) (member_state{job="zookeeper-members", state!~"not-serving|read-only"})
-            or 0 * max by (namespace, name) (member_state{job="zookeeper-members"})
+            or 0 * max by (namespace, name) (up{job="zookeeper-members"})
           ) == 0
         for: 1m
         labels:
@@ -72,6 +72,14 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has {{ $value | humanizePercentage }} of its disk space left"
           description: "A member with a full disk stops serving. Increase the size in spec.storage."
+      - alert: ZooKeeperSnapshotsFailing
+        expr: max by (namespace, name, pod) (increase(snapshot_error_count{job="zookeeper-members"}[1h])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} could not write a snapshot"
+          description: "Without snapshots, its transaction logs grow. Its log has the error."
       - alert: ZooKeeperDiskSlow
         expr: histogram_quantile(0.99, sum by (namespace, name, pod, le) (rate(fsync_duration_seconds_bucket{job="zookeeper-members"}[5m]))) > 0.25
         for: 15m
