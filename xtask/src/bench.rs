@@ -45,12 +45,5 @@ pub(crate) fn cargo(project: &Project, arguments: &[&str]) -> Command {
         .args(arguments)
         .current_dir(&project.root)
         .env("CARGO_TARGET_DIR", &project.target);
-    // Some build scripts run again when these variables change. Cargo has set them for xtask.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
-            cargo.env_remove(&name);
-        }
-    }
     cargo
 }

@@ -387,12 +387,7 @@ impl Session<'_> {
     }
 
     fn cargo(&self, arguments: &[&str]) -> Command {
-        let mut cargo = command::cargo();
-        cargo
-            .args(arguments)
-            .current_dir(&self.project.root)
-            .env("CARGO_TARGET_DIR", &self.project.target);
-        cargo
+        crate::bench::cargo(self.project, arguments)
     }
 
     /// Another task in a new process, so that its output goes to the log of the stage.
@@ -644,11 +639,7 @@ impl Session<'_> {
         cargo.env("CARGO_TARGET_DIR", self.project.target.join("e2e"));
         cargo.envs(environment(&cluster, self.instance, python)?);
         cargo.env("E2E_CERT_MANAGER", cert_manager);
-        cargo.args(
-            env::var("E2E_ONLY")
-                .iter()
-                .flat_map(|names| names.split(',')),
-        );
+        cargo.args(env::var_os("E2E_ONLY"));
         if let Ok(revision) = env::var("E2E_PREVIOUS") {
             let previous = self.check_out(&revision)?;
             let images = image::build(&previous, self.progress)?;
