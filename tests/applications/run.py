@@ -95,7 +95,7 @@ class Ensemble:
             (home / "data" / "myid").write_text(f"{n + 1}\n")
             (home / "zoo.cfg").write_text(
                 f"tickTime=1000\ninitLimit=10\nsyncLimit=5\ndataDir={home / 'data'}\nclientPort={ports[n + 6]}\n"
-                "clientPortAddress=127.0.0.1\nadmin.enableServer=false\nmaxClientCnxns=0\n"
+                "clientPortAddress=127.0.0.1\nadmin.enableServer=false\nmaxClientCnxns=0\npreAllocSize=1024\n"
                 f"extendedTypesEnabled=true\n4lw.commands.whitelist=*\n{servers}")
             self.members.append(Member(program, home, ports[n + 6]))
         self.connect = ",".join(f"127.0.0.1:{member.port}" for member in self.members)

@@ -17,7 +17,7 @@ const CONFIG: [&str; 5] = [
     "tickTime=2000",
     "initLimit=10",
     "syncLimit=5",
-    "admin.enableServer=false",
+    "preAllocSize=65536",
     // With the default, the servers write snapshots all the time under these loads.
     "snapCount=10000000",
 ];

@@ -203,8 +203,10 @@ impl Server {
         } else {
             ""
         };
+        // In memory, allocating the usual 64 MiB of a log takes so long on a busy machine that a follower leaves
+        // its leader.
         let defaults = format!(
-            "tickTime=500\ninitLimit=40\nsyncLimit=12\ndataDir={}\nclientPort={}\n\
+            "tickTime=500\ninitLimit=40\nsyncLimit=12\npreAllocSize=1024\ndataDir={}\nclientPort={}\n\
              clientPortAddress=127.0.0.1\nadmin.enableServer={}\nadmin.serverPort={}\n\
              admin.serverAddress=127.0.0.1\nmaxClientCnxns=0\n4lw.commands.whitelist=*\n{role}",
             data.display(),
