@@ -84,6 +84,30 @@ spec:
                 description: Authentication of clients.
                 nullable: true
                 properties:
+                  maxUserQuota:
+                    description: |-
+                      Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this
+                      quota. A change restarts no member. Defaults to none.
+                    nullable: true
+                    properties:
+                      bytes:
+                        description: Size of all nodes' data, such as 100Mi. Defaults
+                          to no limit.
+                        maxLength: 32
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write the size as a Kubernetes quantity above zero,
+                            such as 10Gi
+                          rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
+                      nodes:
+                        description: Number of nodes, including the user's own node.
+                          Defaults to no limit.
+                        format: int64
+                        minimum: 1
+                        nullable: true
+                        type: integer
+                    type: object
                   requireAuthentication:
                     description: |-
                       Serves only clients that have logged in as one of the users or as the superuser, with a
@@ -112,6 +136,7 @@ spec:
                     items:
                       maxLength: 63
                       minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     maxItems: 100
                     nullable: true
@@ -229,18 +254,20 @@ spec:
                 - message: 'remove this TLS key from config: the operator sets up
                     TLS; spec.tls has its options'
                   rule: self.all(key, !(key in ['admin.forceHttps', 'admin.needClientAuth',
-                    'admin.portUnification', 'admin.trustLoopback', 'client.portUnification',
-                    'client.requireTls', 'portUnification', 'secureClientPort', 'secureClientPortAddress',
-                    'sslQuorum', 'client.certReload', 'sslQuorumReloadCertFiles',
-                    'admin.forcehttps', 'ADMIN.FORCEHTTPS', 'Admin.forceHttps', 'admin.needclientauth',
-                    'ADMIN.NEEDCLIENTAUTH', 'Admin.needClientAuth', 'admin.portunification',
-                    'ADMIN.PORTUNIFICATION', 'Admin.portUnification', 'admin.trustloopback',
-                    'ADMIN.TRUSTLOOPBACK', 'Admin.trustLoopback', 'client.portunification',
-                    'CLIENT.PORTUNIFICATION', 'Client.portUnification', 'client.requiretls',
-                    'CLIENT.REQUIRETLS', 'Client.requireTls', 'portunification', 'PORTUNIFICATION',
-                    'PortUnification', 'secureclientport', 'SECURECLIENTPORT', 'SecureClientPort',
-                    'secureclientportaddress', 'SECURECLIENTPORTADDRESS', 'SecureClientPortAddress',
-                    'sslquorum', 'SSLQUORUM', 'SslQuorum', 'client.certreload', 'CLIENT.CERTRELOAD',
+                    'admin.portUnification', 'admin.superUser', 'admin.trustLoopback',
+                    'client.portUnification', 'client.requireTls', 'portUnification',
+                    'secureClientPort', 'secureClientPortAddress', 'sslQuorum', 'client.certReload',
+                    'sslQuorumReloadCertFiles', 'admin.forcehttps', 'ADMIN.FORCEHTTPS',
+                    'Admin.forceHttps', 'admin.needclientauth', 'ADMIN.NEEDCLIENTAUTH',
+                    'Admin.needClientAuth', 'admin.portunification', 'ADMIN.PORTUNIFICATION',
+                    'Admin.portUnification', 'admin.superuser', 'ADMIN.SUPERUSER',
+                    'Admin.superUser', 'admin.trustloopback', 'ADMIN.TRUSTLOOPBACK',
+                    'Admin.trustLoopback', 'client.portunification', 'CLIENT.PORTUNIFICATION',
+                    'Client.portUnification', 'client.requiretls', 'CLIENT.REQUIRETLS',
+                    'Client.requireTls', 'portunification', 'PORTUNIFICATION', 'PortUnification',
+                    'secureclientport', 'SECURECLIENTPORT', 'SecureClientPort', 'secureclientportaddress',
+                    'SECURECLIENTPORTADDRESS', 'SecureClientPortAddress', 'sslquorum',
+                    'SSLQUORUM', 'SslQuorum', 'client.certreload', 'CLIENT.CERTRELOAD',
                     'Client.certReload', 'sslquorumreloadcertfiles', 'SSLQUORUMRELOADCERTFILES',
                     'SslQuorumReloadCertFiles'])) && self.all(key, !(key.startsWith('ssl.')))
                 - message: 'remove the password from config, where everyone can read
@@ -2159,6 +2186,16 @@ spec:
                   and renews the certificates.
                 nullable: true
                 properties:
+                  certificateLifetimeDays:
+                    description: |-
+                      Days for which the operator's certificates for members and users are valid. The operator
+                      renews them after two thirds of this time, or after 60 days if that is sooner. Members with an
+                      expired certificate cannot form a quorum. A change restarts no member. Defaults to 365.
+                    format: int32
+                    maximum: 365
+                    minimum: 1
+                    nullable: true
+                    type: integer
                   issuerRef:
                     description: |-
                       Issuer of cert-manager that issues the certificate of the secure client port. Connections
@@ -2226,10 +2263,6 @@ spec:
                 - message: 'remove tls.issuerRef or tls.secretName: the secure client
                     port has one certificate'
                   rule: '!(has(self.issuerRef) && has(self.secretName))'
-                - message: 'set tls.plaintext to Allowed while tls.members is Disabled:
-                    the operator then connects without TLS, too'
-                  rule: '!(has(self.members) && has(self.plaintext) && self.members
-                    == ''Disabled'' && self.plaintext == ''Denied'')'
               updates:
                 description: |-
                   When the members' pods get the changes that an upgrade of the operator brings to their image,
@@ -2598,6 +2631,7 @@ spec:
                     description: Name of the ZooKeeperCluster.
                     maxLength: 63
                     minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   namespace:
                     description: Namespace of the ZooKeeperCluster. Defaults to the
@@ -2605,6 +2639,7 @@ spec:
                     maxLength: 63
                     minLength: 1
                     nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                 required:
                 - name
@@ -2614,8 +2649,9 @@ spec:
                     it back, or create another ZooKeeperUser
                   rule: self == oldSelf
               quota:
-                description: Limits for the user's nodes. Requests that would exceed
-                  them fail. Defaults to none.
+                description: |-
+                  Limits for the user's nodes. Requests that would exceed them fail. The cluster's
+                  `spec.auth.maxUserQuota` is the default, and replaces a larger limit.
                 nullable: true
                 properties:
                   bytes:
@@ -2629,8 +2665,8 @@ spec:
                         such as 10Gi
                       rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
                   nodes:
-                    description: Number of nodes, including the one at `status.path`.
-                      Defaults to no limit.
+                    description: Number of nodes, including the user's own node. Defaults
+                      to no limit.
                     format: int64
                     minimum: 1
                     nullable: true
