@@ -12,6 +12,8 @@
 
 #[path = "../../src/ids.rs"]
 pub mod ids;
+// Only the server reads the values for metrics.
+#[allow(dead_code)]
 #[path = "../../src/zab/mod.rs"]
 pub mod zab;
 
