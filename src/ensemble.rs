@@ -172,7 +172,15 @@ async fn connect(
         Some(tls) => tls
             .forward_client(address(PORT_SECURE_CLIENT)?)
             .await
-            .map_err(|error| EnsembleError::Unconfirmed(format!("TLS: {error}")))?,
+            .map_err(|error| {
+                EnsembleError::Unconfirmed(match error.kind() {
+                    std::io::ErrorKind::ConnectionRefused => format!(
+                        "the leader does not listen on port {PORT_SECURE_CLIENT}. If this lasts \
+                         during an upgrade to TLS, delete the leader's pod"
+                    ),
+                    _ => format!("TLS: {error}"),
+                })
+            })?,
     };
     Client::connector()
         .with_connection_timeout(Duration::from_secs(5))
