@@ -76,6 +76,10 @@ fn count(program: &Path, step: &str, repeats: u64) -> Result<u64> {
         .arg(program)
         .args(step.split(' '))
         .arg(repeats.to_string());
+    if step.starts_with("getData") {
+        // Its replies collect in one buffer. By default, glibc copies that buffer in some runs and not in others.
+        valgrind.envs([("MALLOC_MMAP_THRESHOLD_", "4096"), ("MALLOC_TOP_PAD_", "0")]);
+    }
     let output = command::output(&mut valgrind)?;
     let total = output
         .lines()
