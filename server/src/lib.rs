@@ -19,6 +19,8 @@ pub mod cli;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod config;
 pub mod ensemble;
+#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
+pub mod history;
 pub mod ids;
 pub mod jute;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -180,7 +180,7 @@ pub enum StorageError {
 
 impl StorageError {
     /// Wraps an I/O error; `doing` is the operation, as a verb.
-    pub(super) fn io(
+    pub(crate) fn io(
         doing: &'static str,
         path: impl Into<PathBuf>,
     ) -> impl FnOnce(io::Error) -> StorageError {

@@ -49,7 +49,7 @@ pub(super) fn list<T>(
 }
 
 /// The logs of a directory, sorted by their first zxid.
-pub(super) fn list_logs(dir: &Path) -> Result<Vec<(Zxid, PathBuf)>, StorageError> {
+pub(crate) fn list_logs(dir: &Path) -> Result<Vec<(Zxid, PathBuf)>, StorageError> {
     let logs = list(dir, |name| parse_log_name(name).map(|zxid| (zxid, ())))?;
     Ok(logs
         .into_iter()

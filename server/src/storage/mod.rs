@@ -24,6 +24,7 @@ pub use dynamic_config::DynamicConfigFiles;
 pub use epochs::EpochFiles;
 pub use error::StorageError;
 pub use files::VERSION_DIR;
+pub(crate) use files::list_logs;
 pub(crate) use identity::has_initialize_marker;
 pub use identity::{
     CLUSTER_ID_FILE, INITIALIZE_FILE, MYID_FILE, accept_any_loss, accept_loss_after, is_empty_disk,
@@ -36,8 +37,8 @@ pub use log::{
 };
 pub use purge::{Purged, purge};
 pub use quarantine::{QUARANTINE_DIR, delete_quarantined, quarantine_files};
-pub(crate) use recover::inspect;
 pub use recover::{Damage, RecoverOptions, Recovered, recover, recover_epochs, recover_with};
+pub(crate) use recover::{follows, inspect};
 pub use snapshot::{
     SnapshotFile, SnapshotInfo, SnapshotOptions, SnapshotWriter, UnpublishedSnapshot,
     list_snapshots, open_snapshot, read_snapshot_stream, save_snapshot, verify_snapshot,

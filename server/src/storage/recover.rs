@@ -573,6 +573,6 @@ fn check_end(
 }
 
 /// Whether `next` can directly follow `last`: the next of its epoch, or the first of a later one.
-pub(super) fn follows(last: Zxid, next: Zxid) -> bool {
+pub(crate) fn follows(last: Zxid, next: Zxid) -> bool {
     next == last.next() || (next.epoch() > last.epoch() && next.counter() == 1)
 }

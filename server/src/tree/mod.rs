@@ -46,6 +46,7 @@ pub use reply::write_reply;
 pub(crate) use secret::is_reserved;
 pub use secret::{SECRET_NODE, access_list as secret_access_list};
 pub use shared::SessionMap;
+pub(crate) use snapshot::scan_snapshot;
 pub use snapshot::{
     SnapshotCounts, SnapshotError, check_snapshot, read_snapshot, read_snapshot_with,
 };

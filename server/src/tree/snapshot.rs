@@ -210,6 +210,14 @@ pub struct SnapshotCounts {
 /// # Errors
 /// [`SnapshotError`], all but `Misplaced`.
 pub fn check_snapshot(input: &mut dyn Read) -> Result<SnapshotCounts, SnapshotError> {
+    scan_snapshot(input, &mut |_, _| {})
+}
+
+/// Like [`check_snapshot`], and calls `visit` with each node's path and stat.
+pub(crate) fn scan_snapshot(
+    input: &mut dyn Read,
+    visit: &mut dyn FnMut(&[u8], &StatPersisted),
+) -> Result<SnapshotCounts, SnapshotError> {
     let mut source = StreamReader { input, nodes: 0 };
     let sessions = source.count()?;
     for _ in 0..sessions {
@@ -224,10 +232,14 @@ pub fn check_snapshot(input: &mut dyn Read) -> Result<SnapshotCounts, SnapshotEr
             source.bytes()?;
         }
     }
-    while source.bytes()?.as_deref() != Some(b"/") {
+    loop {
+        let path = source.bytes()?.unwrap_or_default();
+        if path == b"/" {
+            break;
+        }
         source.bytes()?;
         source.long()?;
-        source.stat()?;
+        visit(&path, &source.stat()?);
         source.nodes += 1;
     }
     match source.nodes {

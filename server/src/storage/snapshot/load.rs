@@ -7,10 +7,12 @@ use super::{HEADER_LEN, MAGIC, VERSION};
 use crate::config::Compression;
 use crate::ids::Zxid;
 use crate::storage::error::StorageError;
-use crate::tree::{DIGEST_VERSION, Database, SnapshotError, check_snapshot, read_snapshot_with};
+use crate::tree::{
+    DIGEST_VERSION, Database, SnapshotError, StatPersisted, read_snapshot_with, scan_snapshot,
+};
 use flate2::bufread::MultiGzDecoder;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufReader, Read};
 
 #[derive(Debug)]
 pub(crate) struct LoadedSnapshot {
@@ -60,6 +62,8 @@ pub fn verify_snapshot(file: &SnapshotFile) -> Result<SnapshotInfo, StorageError
 pub(crate) struct Checked {
     /// As in [`SnapshotInfo`].
     pub(crate) fuzzy_until: Zxid,
+    /// As in [`SnapshotInfo`].
+    pub(crate) digest: Option<(Zxid, i64)>,
 }
 
 /// Checks a snapshot's structure and seals without building the tree.
@@ -68,28 +72,40 @@ pub(crate) struct Checked {
 /// As [`verify_snapshot`].
 pub(crate) fn check(file: &SnapshotFile) -> Result<Checked, StorageError> {
     let open = File::open(&file.path).map_err(StorageError::io("read", &file.path))?;
-    let packed = BufReader::with_capacity(64 * 1024, open);
-    let checked = match file.compression {
-        Compression::None => check_stream(packed.into_inner(), file.zxid),
-        Compression::Gzip => check_stream(MultiGzDecoder::new(packed), file.zxid),
-        Compression::Snappy => SnappyReader::new(packed)
-            .map_err(|error| error.to_string())
-            .and_then(|packed| check_stream(packed, file.zxid)),
-    };
-    checked.map_err(|problem| StorageError::InvalidFile {
+    scan(open, file.zxid, &mut |_, _| {}).map_err(|problem| StorageError::InvalidFile {
         path: file.path.clone(),
         expected: "snapshot",
         problem,
     })
 }
 
-fn check_stream<R: Read>(input: R, zxid: Zxid) -> Result<Checked, String> {
+/// Like [`check`], for a stream of any compression. Calls `visit` with each node's path and stat,
+/// before the seals are checked.
+pub(crate) fn scan(
+    input: impl Read,
+    zxid: Zxid,
+    visit: &mut dyn FnMut(&[u8], &StatPersisted),
+) -> Result<Checked, String> {
+    let input = decompress(input).map_err(|error| error.to_string())?;
     let mut input = SealedReader::new(input);
     check_header(&mut input).map_err(|error| error.to_string())?;
-    check_snapshot(&mut input).map_err(|error| with_cause(&error))?;
+    scan_snapshot(&mut input, visit).map_err(|error| with_cause(&error))?;
     let sections = read_sections(&mut input).map_err(|error| error.to_string())?;
     Ok(Checked {
         fuzzy_until: sections.fuzzy_until(zxid),
+        digest: sections.digest,
+    })
+}
+
+/// The content of a snapshot file, whose first bytes tell its compression.
+pub(crate) fn decompress<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+    let mut first = [0; 7];
+    input.read_exact(&mut first)?;
+    let input = BufReader::with_capacity(64 * 1024, io::Cursor::new(first).chain(input));
+    Ok(match &first {
+        [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(input)),
+        b"\x82SNAPPY" => Box::new(SnappyReader::new(input)?),
+        _ => Box::new(input),
     })
 }
 
@@ -114,17 +130,8 @@ pub fn read_snapshot_stream(
     input: &mut dyn Read,
     extended_types: bool,
 ) -> Result<(Database, Zxid), String> {
-    let mut input = BufReader::with_capacity(64 * 1024, input);
-    let first = input.fill_buf().map_err(|error| error.to_string())?;
-    let zxid = Zxid::ZERO;
-    let loaded = if first.starts_with(&[0x1f, 0x8b]) {
-        read_stream(MultiGzDecoder::new(input), zxid, extended_types)?
-    } else if first.starts_with(b"\x82SNAPPY") {
-        let packed = SnappyReader::new(input).map_err(|error| error.to_string())?;
-        read_stream(packed, zxid, extended_types)?
-    } else {
-        read_stream(input, zxid, extended_types)?
-    };
+    let input = decompress(input).map_err(|error| error.to_string())?;
+    let loaded = read_stream(input, Zxid::ZERO, extended_types)?;
     let zxid = loaded.info.last_processed.ok_or(
         "it has no last zxid (serializeLastProcessedZxid.enabled was off when it was taken)",
     )?;
@@ -153,7 +160,7 @@ pub(crate) fn load(
 }
 
 /// Source: `FileSnap.java` deserialize. The error is the reason as text.
-pub(super) fn read_stream<R: Read>(
+pub(crate) fn read_stream<R: Read>(
     input: R,
     zxid: Zxid,
     extended_types: bool,

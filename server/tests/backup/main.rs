@@ -1,0 +1,4 @@
+//! Archives and restores with real servers. `S3_SERVER` is the path of `s3s-fs`, and
+//! `ZOOKEEPER_CLASSPATH` has Apache's server.
+
+#![allow(clippy::unwrap_used)]
