@@ -8,6 +8,7 @@ use super::commands::{self, CommandRequest};
 use super::connection::{AdminSecurity, Origin};
 use super::diagnostics::{RecentLookups, diagnostics, largest_nodes};
 use super::hand_over::hand_over;
+use super::history::{self, read_history, read_journal};
 use super::leave::{self, leave};
 use super::log_level;
 use super::page_text::render_page;
@@ -79,6 +80,8 @@ pub(super) struct AdminState {
     pub(super) leave_state: leave::SharedLeaveState,
     /// Permits for pages whose length depends on the number of sessions, connections or watches.
     pub(super) listing_permits: Arc<Semaphore>,
+    /// Permits for threads that read snapshots and logs.
+    pub(super) history_permits: Arc<Semaphore>,
 }
 
 impl AdminState {
@@ -102,6 +105,7 @@ impl AdminState {
             address,
             leave_state: leave::SharedLeaveState::default(),
             listing_permits: Arc::new(Semaphore::new(LISTINGS_MAX)),
+            history_permits: Arc::new(Semaphore::new(history::READERS_MAX)),
         }
     }
 }
@@ -298,7 +302,11 @@ async fn get_command(
     request: Parts,
 ) -> Response {
     let Some(name) = commands::full_name(&asked) else {
-        return unknown_command(&asked);
+        return match asked.as_str() {
+            "history" => history::stream(&admin, &asked, &request, from, read_history),
+            "session_journal" => history::stream(&admin, &asked, &request, from, read_journal),
+            _ => unknown_command(&asked),
+        };
     };
     match name {
         "snapshot" => snapshot(&admin, &asked, &arguments, &request, from).await,

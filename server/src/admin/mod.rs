@@ -9,6 +9,7 @@ pub(crate) mod diagnostics;
 mod environment;
 pub mod four_letter;
 mod hand_over;
+mod history;
 mod http;
 pub(crate) mod leave;
 pub(crate) mod log_level;

@@ -308,7 +308,7 @@ fn parts_of_multi(body: &[u8]) -> impl Iterator<Item = (OpCode, Option<String>)>
 }
 
 /// Everybody's permissions come first and only once, so that no other entries push them out of the line.
-fn acl_texts(acl: &[Acl]) -> Vec<String> {
+pub(crate) fn acl_texts(acl: &[Acl]) -> Vec<String> {
     let (everybody, others) = acl
         .iter()
         .partition::<Vec<_>, _>(|acl| acl.id.scheme == "world");

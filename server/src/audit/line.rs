@@ -2,6 +2,7 @@
 
 use super::event::{Event, Outcome, identity_text};
 use crate::ids::SessionId;
+use crate::proto::Id;
 use jiff::Timestamp;
 use serde::Serialize;
 use std::fmt::Write as _;
@@ -38,6 +39,14 @@ pub(super) fn cut_list(texts: impl Iterator<Item = String>) -> Vec<String> {
     list
 }
 
+/// A client's identities, without its address and without secrets.
+pub(crate) fn identity_texts(ids: &[Id]) -> Vec<String> {
+    let users = ids.iter().filter(|id| id.scheme != "ip");
+    // Anybody can add a `digest` identity of any length, which must not push out the others.
+    let (digest, proven) = users.partition::<Vec<_>, _>(|id| id.scheme == "digest");
+    cut_list(proven.into_iter().chain(digest).map(identity_text))
+}
+
 /// `timestamp` and `target` are also in the lines of `--log-format json`.
 #[derive(Serialize)]
 struct Line<'a> {
@@ -69,10 +78,6 @@ struct Line<'a> {
 /// Formats an event as one line of JSON. `dropped_lines` is the number of lines that are missing
 /// before this one.
 pub(super) fn format(event: &Event, time: Timestamp, dropped_lines: u64) -> String {
-    // The field `ip` has the client's address.
-    let users = event.user.iter().filter(|id| id.scheme != "ip");
-    // Anybody can add a `digest` identity of any length, which must not push out the others.
-    let (digest, proven) = users.partition::<Vec<_>, _>(|id| id.scheme == "digest");
     let (result, error) = match &event.outcome {
         Outcome::Success => ("success", None),
         Outcome::Failure(reason) => ("failure", Some(reason.as_str())),
@@ -82,7 +87,7 @@ pub(super) fn format(event: &Event, time: Timestamp, dropped_lines: u64) -> Stri
         timestamp: format!("{time:.3}"),
         target: "audit",
         session: (event.session != SessionId(0)).then(|| event.session.to_string()),
-        user: cut_list(proven.into_iter().chain(digest).map(identity_text)),
+        user: identity_texts(&event.user),
         ip: event.ip.map(|ip| ip.to_canonical().to_string()),
         operation: event.operation,
         scheme: event.scheme.as_deref(),

@@ -13,6 +13,6 @@ mod line;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 mod log;
 
-pub(crate) use event::{Event, Login, Outcome, operation_name, path_in_request};
-pub(crate) use line::cut;
+pub(crate) use event::{Event, Login, Outcome, acl_texts, operation_name, path_in_request};
+pub(crate) use line::{cut, identity_texts};
 pub(crate) use log::AuditLog;

@@ -21,6 +21,7 @@ mod text;
 mod top;
 mod trim;
 mod txnlog;
+mod undo;
 
 use crate::admin::connection::AdminSecurity;
 use crate::config::{HostPort, PeerTlsConfig, ServerConfig};
@@ -70,6 +71,12 @@ enum Tool {
     Shell(Box<shell::Shell>),
     /// Show the members of an ensemble, and the clients and paths that cause its load.
     Top(Box<top::Top>),
+    /// List who changed a node, when, and from what to what. Needs the superuser.
+    History(Box<undo::History>),
+    /// Return a subtree to an earlier moment, while clients continue. Needs the superuser.
+    ///
+    /// Shows what was added, changed and deleted since then, and asks before it changes anything.
+    Restore(Box<undo::Restore>),
     /// Print a script that completes this program's commands and options.
     Completions {
         /// The shell that will load the script.
@@ -89,6 +96,8 @@ impl Tool {
             Tool::Shell(shell) => shell.execute(),
             Tool::Completions { shell } => manuals::print_completions(shell),
             Tool::Man { dir } => manuals::write_man_pages(&dir),
+            Tool::History(history) => history.execute(),
+            Tool::Restore(restore) => restore.execute(),
             Tool::Top(top) => top.execute(),
         }
     }

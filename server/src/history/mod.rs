@@ -2,8 +2,10 @@
 //! directory or an archive. All functions block.
 
 mod data_dir;
+pub(crate) mod items;
 mod moment;
 mod progress;
+pub(crate) mod subtree;
 
 pub use data_dir::DataDir;
 pub use moment::{Moment, Position, Range, format_time, now};

@@ -5,6 +5,7 @@ use super::NodeEvent;
 use super::disk::run_with_heartbeat;
 use super::engine::{Engine, Mode};
 use super::error::NodeError;
+use crate::history::DataDir;
 use crate::ids::Zxid;
 use crate::service::{DirectorySizes, LearnerConnection, Maintenance, RestoreError, TakenSnapshot};
 use crate::storage::{SnapshotDir, StorageError, read_snapshot_stream};
@@ -90,6 +91,11 @@ impl Maintenance for DiskMaintenance {
     fn directory_sizes(&self) -> Result<DirectorySizes, StorageError> {
         let (data, log) = self.dir.sizes()?;
         Ok(DirectorySizes { data, log })
+    }
+
+    fn history(&self, committed: Zxid) -> DataDir {
+        let (snapshots, logs) = self.dir.version_dirs();
+        DataDir::new(snapshots, logs, Some(committed))
     }
 
     fn session_expiries(&self) -> Option<BTreeMap<i64, Vec<i64>>> {

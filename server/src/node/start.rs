@@ -82,7 +82,10 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
     let report = move || measurements::report(started, &files, &reported);
     service.node_metrics.get_or_init(|| Box::new(report));
 
-    let mut listeners = vec![start_client_port(&config, &prepared, tls.as_ref()).await?];
+    let mut listeners = vec![
+        service.start_journal(&config.data_dir),
+        start_client_port(&config, &prepared, tls.as_ref()).await?,
+    ];
     if let Some(tls) = tls.clone() {
         listeners.push(tokio::spawn(
             async move { tls.reload_changed_files().await },

@@ -12,6 +12,7 @@ pub mod multi;
 mod op_code;
 pub mod record;
 pub mod reply;
+pub(crate) mod restore;
 pub mod watches;
 
 pub use acl_bytes::AclBytes;

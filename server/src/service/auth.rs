@@ -129,6 +129,7 @@ impl ConnState {
             return false;
         }
         self.identity_bytes = bytes;
+        self.is_in_journal &= all.len() == self.auth.len();
         self.auth = all.into();
         true
     }

@@ -215,6 +215,8 @@ pub(crate) struct ConnState {
     /// How much of the incomplete request had arrived when it was last checked.
     pub(crate) received_bytes: usize,
     pub(crate) is_in_wake_list: bool,
+    /// Whether the session journal has this connection with its current identities.
+    pub(super) is_in_journal: bool,
     pub(super) sampler: Sampler,
     pub(crate) info: ConnInfo,
 }
@@ -318,6 +320,7 @@ impl Connection {
                     waits_for_client: false,
                     received_bytes: 0,
                     is_in_wake_list: false,
+                    is_in_journal: false,
                     sampler: Sampler::new(id.0),
                     info: ConnInfo::default(),
                 },

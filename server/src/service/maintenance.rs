@@ -1,5 +1,6 @@
 //! Access to a running member's disk and engine for the admin commands.
 
+use crate::history::DataDir;
 use crate::ids::Zxid;
 use crate::storage::StorageError;
 use crate::tree::FrozenDatabase;
@@ -86,6 +87,9 @@ pub trait Maintenance: Send + Sync {
     /// # Errors
     /// [`StorageError::Io`].
     fn directory_sizes(&self) -> Result<DirectorySizes, StorageError>;
+
+    /// The member's snapshots and transactions up to `committed`.
+    fn history(&self, committed: Zxid) -> DataDir;
 
     /// The ids of global sessions by the time at which they expire without further activity, in
     /// milliseconds since 1970. Empty on followers and observers.

@@ -18,6 +18,7 @@ mod connection_throttle;
 mod fairness_tests;
 mod handshake;
 mod incoming;
+mod journal;
 mod large_writes;
 mod log_limit;
 mod long_reads;
@@ -45,6 +46,7 @@ pub(crate) use auth::{identities, random_bytes, random_nonce};
 pub use connection::{CloseReason, Connection};
 pub(crate) use connection::{Phase, Queued, TryWrite};
 pub(crate) use incoming::{NextFrame, next_frame};
+pub(crate) use journal::JournalEntry;
 pub(crate) use log_limit::RefusalLogLimit;
 pub(crate) use long_reads::Permit;
 pub use maintenance::{
@@ -148,6 +150,7 @@ pub struct Service {
     pub(crate) large_writes: LargeWrites,
     connection_throttle: Mutex<ConnectionThrottle>,
     audit_log: OnceLock<AuditLog>,
+    pub(crate) journal: OnceLock<journal::Journal>,
     wrong_password_log: LogLimit,
     pub(crate) plaintext_log: LogLimit,
     pub(crate) tls_log: RefusalLogLimit,
@@ -201,6 +204,7 @@ impl Service {
                 now_ms.cast_unsigned(),
             )),
             audit_log: OnceLock::new(),
+            journal: OnceLock::new(),
             wrong_password_log: LogLimit::default(),
             plaintext_log: LogLimit::default(),
             tls_log: RefusalLogLimit::default(),

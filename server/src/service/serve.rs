@@ -754,6 +754,9 @@ impl Batch<'_> {
         if !state.has_passed_barrier && state.submitted == 0 && op != OpCode::SYNC {
             writes.push(state.barrier_sync(self.connection.id));
         }
+        if !state.is_in_journal && !matches!(op, OpCode::SYNC | OpCode::CLOSE_SESSION) {
+            self.service.add_to_journal(self.connection, state);
+        }
         let number = state.next_number();
         let request = Request {
             session: state.session,

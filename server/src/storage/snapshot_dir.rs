@@ -53,6 +53,11 @@ impl SnapshotDir {
         }
     }
 
+    /// The directories of the snapshots and of the logs.
+    pub(crate) fn version_dirs(&self) -> (PathBuf, PathBuf) {
+        (self.snapshots.clone(), self.logs.clone())
+    }
+
     /// Like [`SnapshotDir::save`], but fails at once if there is not enough free space for both the
     /// snapshot and the log's next extension. A snapshot that fails halfway would use up the space
     /// that the log needs meanwhile.

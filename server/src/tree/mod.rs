@@ -34,6 +34,7 @@ mod watchers;
 mod watches;
 
 pub use access_list::AccessList;
+pub(crate) use acl_table::OPEN_UNSAFE_ID;
 pub use acl_table::{open_unsafe, read_unsafe};
 pub use apply::{Applied, DigestCheck, OpResult, Outcome};
 pub use digest::DIGEST_VERSION;
@@ -46,10 +47,10 @@ pub use reply::write_reply;
 pub(crate) use secret::is_reserved;
 pub use secret::{SECRET_NODE, access_list as secret_access_list};
 pub use shared::SessionMap;
-pub(crate) use snapshot::scan_snapshot;
 pub use snapshot::{
     SnapshotCounts, SnapshotError, check_snapshot, read_snapshot, read_snapshot_with,
 };
+pub(crate) use snapshot::{SnapshotPart, scan_snapshot};
 pub use store::{CONFIG_NODE, Tree};
 pub use watch_memory::{WatchLimits, WatchesFull};
 pub use watches::{

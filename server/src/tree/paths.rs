@@ -64,6 +64,14 @@ pub fn split(path: &str) -> Option<(&str, &str)> {
     path.rsplit_once('/')
 }
 
+/// The parent's path, with `/` for the root and its children.
+pub(crate) fn parent(path: &str) -> &str {
+    match split(path) {
+        None | Some(("", _)) => "/",
+        Some((parent, _)) => parent,
+    }
+}
+
 /// Whether `path` is `root` or below it.
 pub(crate) fn is_same_or_below(path: &str, root: &str) -> bool {
     let rest = path.strip_prefix(root);

@@ -210,13 +210,24 @@ pub struct SnapshotCounts {
 /// # Errors
 /// [`SnapshotError`], all but `Misplaced`.
 pub fn check_snapshot(input: &mut dyn Read) -> Result<SnapshotCounts, SnapshotError> {
-    scan_snapshot(input, &mut |_, _| {})
+    scan_snapshot(input, &mut |_| {})
 }
 
-/// Like [`check_snapshot`], and calls `visit` with each node's path and stat.
+pub(crate) enum SnapshotPart<'a> {
+    /// An entry of the access list with this id. All lists precede the nodes.
+    Acl(i64, Acl),
+    Node {
+        path: &'a [u8],
+        data: Option<&'a [u8]>,
+        acl: i64,
+        stat: &'a StatPersisted,
+    },
+}
+
+/// Like [`check_snapshot`], and calls `visit` with each part.
 pub(crate) fn scan_snapshot(
     input: &mut dyn Read,
-    visit: &mut dyn FnMut(&[u8], &StatPersisted),
+    visit: &mut dyn FnMut(SnapshotPart<'_>),
 ) -> Result<SnapshotCounts, SnapshotError> {
     let mut source = StreamReader { input, nodes: 0 };
     let sessions = source.count()?;
@@ -225,11 +236,11 @@ pub(crate) fn scan_snapshot(
         source.int()?;
     }
     for _ in 0..source.count()? {
-        source.long()?;
+        let list = source.long()?;
         for _ in 0..source.count()? {
-            source.int()?;
-            source.bytes()?;
-            source.bytes()?;
+            let perms = Perms(source.int()?);
+            let id = Id::new(source.string()?, source.string()?);
+            visit(SnapshotPart::Acl(list, Acl { perms, id }));
         }
     }
     loop {
@@ -237,9 +248,12 @@ pub(crate) fn scan_snapshot(
         if path == b"/" {
             break;
         }
-        source.bytes()?;
-        source.long()?;
-        visit(&path, &source.stat()?);
+        visit(SnapshotPart::Node {
+            path: &path,
+            data: source.bytes()?.as_deref(),
+            acl: source.long()?,
+            stat: &source.stat()?,
+        });
         source.nodes += 1;
     }
     match source.nodes {

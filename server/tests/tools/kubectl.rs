@@ -141,3 +141,20 @@ fn doctor_names_the_pod_that_is_down() {
     assert_eq!(code, 1, "{output}{errors}");
     assert!(output.contains("demo-0: pod is not running"), "{output}");
 }
+
+#[test]
+fn history_and_restore_work_while_a_pod_is_down() {
+    let cluster = Cluster::start();
+    let zk = |tool, arguments: &str| {
+        let (code, output, errors) = run(&mut cluster.zk(tool, arguments));
+        assert_eq!(code, 0, "{errors}");
+        output + &errors
+    };
+    zk("shell", "create /a x");
+    zk("shell", "--user=alice delete /a");
+    assert!(zk("history", "/a").contains("sasl:alice@127.0.0.1"));
+    let history = zk("history", "demo /a --recursive");
+    let (_, options) = history.split_once("run restore with").unwrap();
+    zk("restore", &format!("demo --yes {options}"));
+    assert_eq!(zk("shell", "get /a"), "x");
+}

@@ -9,6 +9,7 @@ mod manuals;
 mod shell;
 mod terminal;
 mod top;
+mod undo;
 
 use harness::{Ensemble, Programs};
 use std::process::Command;

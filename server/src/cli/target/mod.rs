@@ -1,6 +1,7 @@
 //! The ensemble that a tool works on: its members, their AdminServers' pages, and client sessions.
 //! The members are reached by their addresses, or through `kubectl port-forward`.
 
+mod items;
 mod kubernetes;
 mod options;
 pub(super) mod session;
@@ -15,6 +16,7 @@ use crate::admin::connection::Stream;
 use crate::auth::Credentials;
 use crate::ensemble::{Ensemble, HostPort};
 use crate::net::tls::{TlsClient, TlsError};
+use bytes::Bytes;
 use http_body_util::Empty;
 use hyper::{Request, header};
 use parking_lot::Mutex;
@@ -58,6 +60,11 @@ pub(super) enum TargetError {
         status: u16,
         text: String,
     },
+    #[error("only the superuser may do this; log in with --user super")]
+    NeedsSuperuser,
+    /// The member and its error.
+    #[error("{0}: {1}")]
+    Stream(String, String),
     /// One reason for each server.
     #[error("can't open a session: {}", printable(&.0.join("; ")))]
     NoSession(Vec<String>),
@@ -153,6 +160,10 @@ impl Target {
         }
     }
 
+    pub(super) fn has_chroot(&self) -> bool {
+        matches!(&self.route, Route::Direct { servers, .. } if !servers.root.is_empty())
+    }
+
     /// The same login and certificates for other servers. `None` for a Kubernetes cluster, whose
     /// credentials must not reach other servers.
     pub(super) fn with_servers(&self, others: ConnectString) -> Option<Target> {
@@ -207,21 +218,32 @@ impl Target {
         member: &Member,
         path: &str,
     ) -> Result<T, TargetError> {
+        let has_password = matches!(self.login, Some(Login::Digest(_)));
+        match self
+            .get_with_proof(member, path, self.proof_for(member))
+            .await
+        {
+            Err(TargetError::Page {
+                status: 401 | 403, ..
+            }) if has_password => Err(self.login_error(member)),
+            page => page,
+        }
+    }
+
+    fn proof_for(&self, member: &Member) -> Option<&str> {
         let Some(Login::Digest(proof)) = &self.login else {
-            return self.get(member, path).await;
+            return None;
         };
         let requires_tls = matches!(self.route, Route::Direct { tls: Some(_), .. });
-        let proof = (member.endpoint.uses_tls || !requires_tls).then_some(proof.as_str());
-        match self.get_with_proof(member, path, proof).await {
-            Err(TargetError::Page {
-                status: 401 | 403,
-                member,
-                ..
-            }) => Err(match proof {
-                Some(_) => TargetError::NotSuperuser(member),
-                None => TargetError::PasswordNeedsTls(member),
-            }),
-            page => page,
+        (member.endpoint.uses_tls || !requires_tls).then_some(proof)
+    }
+
+    /// Why a member has refused a page that needs the superuser.
+    fn login_error(&self, member: &Member) -> TargetError {
+        match (&self.login, self.proof_for(member)) {
+            (_, Some(_)) => TargetError::NotSuperuser(member.name.clone()),
+            (Some(Login::Digest(_)), None) => TargetError::PasswordNeedsTls(member.name.clone()),
+            _ => TargetError::NeedsSuperuser,
         }
     }
 
@@ -231,15 +253,13 @@ impl Target {
         path: &str,
         proof: Option<&str>,
     ) -> Result<T, TargetError> {
-        let mut request = Request::get(path)
-            .header(header::HOST, member.endpoint.address.to_string())
-            .header(header::CONNECTION, "close");
-        if let Some(proof) = proof {
-            request = request.header(header::AUTHORIZATION, format!("digest {proof}"));
-        }
         let response = self.connect(&member.endpoint, |stream| async {
-            let request = request.body(Empty::new()).map_err(io::Error::other)?;
-            send(stream, request, RESPONSE_BYTES_MAX).await
+            send(
+                stream,
+                page_request(member, path, proof)?,
+                RESPONSE_BYTES_MAX,
+            )
+            .await
         });
         let response = response.await.map_err(|source| TargetError::Unreachable {
             member: member.name.clone(),
@@ -299,6 +319,20 @@ impl Target {
             _ => Ok(Stream::Right(stream)),
         }
     }
+}
+
+fn page_request(
+    member: &Member,
+    path: &str,
+    proof: Option<&str>,
+) -> io::Result<Request<Empty<Bytes>>> {
+    let mut request = Request::get(path)
+        .header(header::HOST, member.endpoint.address.to_string())
+        .header(header::CONNECTION, "close");
+    if let Some(proof) = proof {
+        request = request.header(header::AUTHORIZATION, format!("digest {proof}"));
+    }
+    request.body(Empty::new()).map_err(io::Error::other)
 }
 
 async fn within<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {

@@ -8,7 +8,8 @@ use crate::config::Compression;
 use crate::ids::Zxid;
 use crate::storage::error::StorageError;
 use crate::tree::{
-    DIGEST_VERSION, Database, SnapshotError, StatPersisted, read_snapshot_with, scan_snapshot,
+    DIGEST_VERSION, Database, SnapshotError, SnapshotPart, StatPersisted, read_snapshot_with,
+    scan_snapshot,
 };
 use flate2::bufread::MultiGzDecoder;
 use std::fs::File;
@@ -85,6 +86,19 @@ pub(crate) fn scan(
     input: impl Read,
     zxid: Zxid,
     visit: &mut dyn FnMut(&[u8], &StatPersisted),
+) -> Result<Checked, String> {
+    scan_parts(input, zxid, &mut |part| {
+        if let SnapshotPart::Node { path, stat, .. } = part {
+            visit(path, stat);
+        }
+    })
+}
+
+/// Like [`scan`], with data and access lists.
+pub(crate) fn scan_parts(
+    input: impl Read,
+    zxid: Zxid,
+    visit: &mut dyn FnMut(SnapshotPart<'_>),
 ) -> Result<Checked, String> {
     let input = decompress(input).map_err(|error| error.to_string())?;
     let mut input = SealedReader::new(input);

@@ -8,7 +8,7 @@ mod seal;
 mod snappy;
 mod write;
 
-pub(crate) use load::{LoadedSnapshot, check, decompress, load, read_stream, scan};
+pub(crate) use load::{LoadedSnapshot, check, decompress, load, read_stream, scan, scan_parts};
 pub use load::{SnapshotInfo, open_snapshot, read_snapshot_stream, verify_snapshot};
 pub use name::{SnapshotFile, list_snapshots};
 pub(crate) use write::remove_leftovers;

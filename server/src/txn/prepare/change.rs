@@ -129,6 +129,7 @@ impl PrepareContext<'_> {
         self.check_list(acl.identities())?;
         let node = self.state(&path)?;
         self.check_acl(&node, Perms::ADMIN)?;
+        self.check_expected(&path, self.restore_options(input.rest())?.first())?;
         let acl = self.fix_up(&acl.to_vec())?;
         let version = next_version(node.stat.aversion, version)?;
         let mut after = node.clone();

@@ -39,6 +39,8 @@ struct Parent {
     path: String,
     state: NodeState,
     mode: CreateMode,
+    /// Its sequence counter after the create.
+    next_cversion: i32,
 }
 
 impl PrepareContext<'_> {
@@ -63,10 +65,20 @@ impl PrepareContext<'_> {
         self.create_below(parent, op, request, ttl_ms)
     }
 
-    /// For a part of a multi.
-    pub(super) fn create(&mut self, op: OpCode, request: CreateRequest, ttl_ms: i64) -> Prepared {
+    /// For a part of a multi. A positive `counter_min` raises the parent's counter: Java, too, stores
+    /// any higher one that a transaction has. Source: `DataTree.java` createNode.
+    pub(super) fn create(
+        &mut self,
+        op: OpCode,
+        request: CreateRequest,
+        ttl_ms: i64,
+        counter_min: i32,
+    ) -> Prepared {
         let list = request.acl.iter().map(|acl| (&acl.id.scheme, &acl.id.id));
-        let parent = self.check_create(op, &request.path, request.flags, ttl_ms, list)?;
+        let mut parent = self.check_create(op, &request.path, request.flags, ttl_ms, list)?;
+        if counter_min > parent.state.stat.cversion.max(0) {
+            parent.next_cversion = counter_min;
+        }
         self.create_below(parent, op, request, ttl_ms)
     }
 
@@ -92,6 +104,7 @@ impl PrepareContext<'_> {
         self.check_acl(&state, Perms::CREATE)?;
         Ok(Parent {
             path: parent_path.to_owned(),
+            next_cversion: state.stat.cversion.wrapping_add(1),
             state,
             mode,
         })
@@ -113,6 +126,7 @@ impl PrepareContext<'_> {
         let Parent {
             path: parent_path,
             state: parent,
+            next_cversion: parent_cversion,
             mode,
         } = parent;
         let list = self.fix_up(&acl)?;
@@ -135,7 +149,6 @@ impl PrepareContext<'_> {
         self.check_quota(&path, 1, to_i64(length))?;
         self.check_children(&parent_path, parent.num_children)?;
 
-        let parent_cversion = parent.stat.cversion.wrapping_add(1);
         // As when the transaction is applied, the operation decides, not the flags.
         let owner = match op {
             OpCode::CREATE_CONTAINER => CONTAINER_OWNER,

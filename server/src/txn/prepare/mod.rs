@@ -19,6 +19,7 @@ pub use session::ENDING_TIMEOUT_MS;
 use super::{Request, SessionCheck, Txn, TxnDigest, TxnEntry, TxnHeader};
 use crate::ids::{SessionId, WallMs, Xid, Zxid};
 use crate::jute::JuteError;
+use crate::proto::restore::RestoreOptions;
 use crate::proto::{Acl, ErrorCode, OpCode, Perms};
 use crate::tree::acl::{self, AuthExpansionLimit, Schemes};
 use crate::tree::quota::{self, StatsTrack};
@@ -286,6 +287,28 @@ impl PrepareContext<'_> {
         } else {
             Err(ErrorCode::NO_AUTH)
         }
+    }
+
+    /// The options in the bytes after the request's record, if the superuser sent it.
+    fn restore_options(&self, rest: &[u8]) -> Result<Vec<RestoreOptions>, ErrorCode> {
+        if rest.is_empty() || !self.request.auth.iter().any(acl::is_super) {
+            return Ok(Vec::new());
+        }
+        RestoreOptions::parse(rest).map_err(marshalling_error)
+    }
+
+    fn check_expected(
+        &self,
+        path: &str,
+        options: Option<&RestoreOptions>,
+    ) -> Result<(), ErrorCode> {
+        if let Some(expected) = options.and_then(|options| options.expected) {
+            let stat = self.state(path)?.stat;
+            if (stat.czxid, stat.aversion) != expected {
+                return Err(ErrorCode::BAD_VERSION);
+            }
+        }
+        Ok(())
     }
 
     /// Refuses an invalid list. As in Java, this comes before the permission check.

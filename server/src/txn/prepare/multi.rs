@@ -1,8 +1,9 @@
 //! Prepares multis. Source: `PrepRequestProcessor.java` pRequestHelper, case multi.
 
 use super::{PrepareContext, Prepared, marshalling_error};
-use crate::jute::Record;
+use crate::jute::{Reader, Record};
 use crate::proto::multi::{MultiRequest, WriteOp};
+use crate::proto::restore::RestoreOptions;
 use crate::proto::{ErrorCode, OpCode};
 use crate::txn::Txn;
 
@@ -11,7 +12,9 @@ impl PrepareContext<'_> {
     /// back, and it and all later ones become errors. Those before it stay in the transaction, but
     /// members do not apply them.
     pub(super) fn prepare_multi(&mut self) -> Prepared {
-        let request = MultiRequest::from_slice(&self.request.body).map_err(marshalling_error)?;
+        let mut input = Reader::new(&self.request.body);
+        let request = MultiRequest::read(&mut input).map_err(marshalling_error)?;
+        let options = self.restore_options(input.rest())?;
         let mut txns = Vec::with_capacity(request.ops.len());
         let mut failed = false;
         for part in request.ops {
@@ -21,7 +24,7 @@ impl PrepareContext<'_> {
                 txns.push(error(ErrorCode::RUNTIME_INCONSISTENCY));
                 continue;
             }
-            match self.prepare_part(part) {
+            match self.prepare_part(part, options.get(txns.len())) {
                 Ok(txn) => txns.push((op, txn)),
                 // Java throws here, which refuses the whole multi.
                 Err(ErrorCode::MARSHALLING_ERROR) => {
@@ -38,14 +41,24 @@ impl PrepareContext<'_> {
         Ok(Txn::Multi { txns })
     }
 
-    fn prepare_part(&mut self, part: WriteOp) -> Prepared {
+    fn prepare_part(&mut self, part: WriteOp, options: Option<&RestoreOptions>) -> Prepared {
+        let counter_min = options.map_or(0, |options| options.parent_counter);
         match part {
-            WriteOp::Create(op, request) => self.create(op, request, -1),
-            WriteOp::CreateTtl(request) => {
-                self.create(OpCode::CREATE_TTL, request.create, request.ttl_ms)
+            WriteOp::Create(op, request) => self.create(op, request, -1, counter_min),
+            WriteOp::CreateTtl(request) => self.create(
+                OpCode::CREATE_TTL,
+                request.create,
+                request.ttl_ms,
+                counter_min,
+            ),
+            WriteOp::Delete(request) => {
+                self.check_expected(&request.path, options)?;
+                self.delete(request)
             }
-            WriteOp::Delete(request) => self.delete(request),
-            WriteOp::SetData(request) => self.set_data(request),
+            WriteOp::SetData(request) => {
+                self.check_expected(&request.path, options)?;
+                self.set_data(request)
+            }
             WriteOp::Check(request) => self.check(request),
         }
     }

@@ -1,0 +1,235 @@
+//! `restore`: shows how a subtree differs from an earlier moment, asks, and writes the old state.
+
+use super::apply::apply;
+use super::nodes::{Nodes, describe, node_json, raise_counter, replay};
+use super::plan::{Difference, Plan, Status, plan};
+use super::{Members, Outcome, UndoError, count_nodes, execute, parse_path, path_option};
+use crate::cli::disk::{Output, zxid};
+use crate::cli::target::{Session, Target, TargetOptions};
+use crate::cli::text::{printable, printable_json};
+use crate::history::items::Item;
+use crate::history::{Moment, format_time, now};
+use crate::ids::{WallMs, Zxid};
+use clap::{ArgGroup, Args};
+use serde_json::{Value, json};
+use std::io::{self, IsTerminal, Write};
+use std::process::ExitCode;
+
+/// Lines of text for each status, except in a dry run.
+const LINES_MAX: usize = 20;
+const STATUSES: [(Status, &str); 4] = [
+    (Status::Added, "added"),
+    (Status::Changed, "changed"),
+    (Status::Deleted, "deleted"),
+    (Status::Kept, "kept"),
+];
+
+#[derive(Args)]
+pub(in crate::cli) struct Restore {
+    #[command(flatten)]
+    target: TargetOptions,
+    #[command(flatten)]
+    options: RestoreArguments,
+}
+
+#[derive(Args)]
+#[command(group(ArgGroup::new("moment").required(true)))]
+struct RestoreArguments {
+    /// The root of the subtree.
+    #[arg(long, value_parser = parse_path)]
+    path: String,
+    /// The moment to return to: "10 minutes ago", 2026-12-17T10:00:00Z, or a zxid.
+    #[arg(long, value_name = "MOMENT", group = "moment")]
+    at: Option<Moment>,
+    /// Return to the state just before this transaction. `history` lists the zxids.
+    #[arg(long, value_name = "ZXID", value_parser = zxid, group = "moment")]
+    before: Option<Zxid>,
+    /// Do not ask.
+    #[arg(short, long)]
+    yes: bool,
+    /// List all differences, and change nothing.
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Output format.
+    #[arg(short, long, value_enum, default_value = "text")]
+    output: Output,
+}
+
+/// The subtree and its ancestors, at the moment and now.
+#[derive(Default)]
+struct States {
+    then: Nodes,
+    then_zxid: Zxid,
+    then_time: WallMs,
+    next_zxid: Zxid,
+    now: Nodes,
+    now_zxid: Option<Zxid>,
+    request_bytes_max: usize,
+    warning: Option<String>,
+}
+
+impl States {
+    fn add(&mut self, item: Item) {
+        match item {
+            Item::Snapshot(_) => *self = States::default(),
+            Item::Node(path, node) if self.now_zxid.is_some() => drop(self.now.insert(path, node)),
+            Item::Node(path, node) => drop(self.then.insert(path, node)),
+            Item::Change(entry) => replay(&mut self.then, entry),
+            Item::Counter(path, counter) => raise_counter(&mut self.then, &path, counter),
+            Item::Reached(last, next) => {
+                (self.then_zxid, self.then_time, self.next_zxid) = (last.zxid, last.time, next);
+            }
+            Item::Incomplete(reason) => self.warning = Some(printable(&reason)),
+            Item::Current(zxid, bytes_max) => {
+                self.now_zxid = Some(zxid);
+                self.request_bytes_max = bytes_max.try_into().unwrap_or_default();
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Restore {
+    pub(in crate::cli) fn execute(self) -> ExitCode {
+        execute(async { self.options.run(Members::find(self.target).await?).await })
+    }
+}
+
+impl RestoreArguments {
+    async fn run(&self, members: Members) -> Outcome {
+        let states = self.read(&members).await?;
+        let plan = plan(&self.path, &states.then, &states.now);
+        self.show(&plan, &states)?;
+        if self.dry_run || plan.steps.is_empty() {
+            return Ok(());
+        }
+        if !self.yes {
+            confirm(&format!(
+                "Restore {} of {}?",
+                printable(&self.path),
+                members.target.name()
+            ))?;
+        }
+        self.write(members.target, &plan, &states).await
+    }
+
+    async fn read(&self, members: &Members) -> Outcome<States> {
+        let before = self
+            .before
+            .map(|zxid| Moment::Zxid(Zxid(zxid.0.max(1) - 1)));
+        let moment = before.or(self.at).unwrap_or(Moment::Latest);
+        if matches!(moment, Moment::Time(time) if time > now()) {
+            return Err(UndoError::Future(moment.to_string()));
+        }
+        let mut states = States::default();
+        let query = format!("recursive=true&restore=true&since={moment}&until={moment}");
+        members
+            .read_history(&self.path, &query, |item| states.add(item))
+            .await?;
+        match (self.before, moment) {
+            (Some(zxid), _) if zxid != states.next_zxid => Err(UndoError::NoTransaction(zxid)),
+            // The counter 0 is the start of an epoch.
+            (None, Moment::Zxid(zxid)) if zxid != states.then_zxid && zxid.counter() > 0 => {
+                Err(UndoError::NoTransaction(zxid))
+            }
+            _ if states.then.contains_key(&self.path) || states.now.contains_key(&self.path) => {
+                Ok(states)
+            }
+            _ => Err(UndoError::NoNode(self.path.clone())),
+        }
+    }
+
+    fn print(&self, json: &Value, text: &str) -> io::Result<()> {
+        match self.output {
+            Output::Json => writeln!(io::stdout(), "{}", printable_json(&json.to_string())),
+            Output::Text => writeln!(io::stdout(), "{}", printable(text.trim_end())),
+        }
+    }
+
+    fn show(&self, plan: &Plan<'_>, states: &States) -> io::Result<()> {
+        let shows_all = self.dry_run || self.output == Output::Json;
+        let mut counts = [0; STATUSES.len()];
+        for ((status, name), count) in STATUSES.into_iter().zip(&mut counts) {
+            let differences = plan.differences.iter().filter(|it| it.status == status);
+            *count = differences.clone().count();
+            let shown = if shows_all { *count } else { LINES_MAX };
+            for &Difference {
+                path, then, now, ..
+            } in differences.take(shown)
+            {
+                let json = json!({"status": name, "path": path, "then": then.map(node_json), "now": now.map(node_json)});
+                self.print(&json, &format!("{name:8} {path}  {}", describe(then, now)))?;
+            }
+            if *count > shown {
+                writeln!(
+                    io::stdout(),
+                    "{name:8} {} more, which --dry-run lists",
+                    *count - shown
+                )?;
+            }
+        }
+        let [added, changed, deleted, kept] = counts;
+        let (zxid, time) = (states.then_zxid.to_string(), format_time(states.then_time));
+        let mut text =
+            format!("Since {zxid} ({time}): {added} added, {changed} changed, {deleted} deleted");
+        if kept > 0 {
+            text += &format!(", {kept} kept because of ephemeral nodes");
+        }
+        text += &match added {
+            _ if plan.steps.is_empty() => ". There is nothing to restore.".to_owned(),
+            0 => ".".to_owned(),
+            _ => format!(". A restore deletes {}.", count_nodes(added)),
+        };
+        let json = json!({"zxid": zxid, "time": time, "added": added, "changed": changed, "deleted": deleted, "kept": kept});
+        self.print(&json, &text)?;
+        if let Some(reason) = &states.warning {
+            eprintln!(
+                "warning: sequence numbers that were used after {zxid} may be used again: {reason}"
+            );
+        }
+        Ok(())
+    }
+
+    async fn write(&self, target: Target, plan: &Plan<'_>, states: &States) -> Outcome {
+        let undo_at = states.now_zxid.unwrap_or_default();
+        let [again, undo] = [states.then_zxid, undo_at]
+            .map(|zxid| format!("{} --at {zxid}", path_option(&self.path)));
+        let session = Session::open(target, false).await?;
+        // Before the first write, because the tool may be killed.
+        eprintln!("If this restore is interrupted, run restore with {again}");
+        eprintln!("To undo it, run restore with {undo}");
+        let conflicts = apply(&session, &plan.steps, states.request_bytes_max).await;
+        session.close().await;
+        let conflicts = conflicts.map_err(|error| UndoError::Interrupted(error, again.clone()))?;
+        for path in &conflicts {
+            self.print(
+                &json!({"status": "skipped", "path": path}),
+                &format!("skipped  {path}"),
+            )?;
+        }
+        let planned = plan
+            .differences
+            .iter()
+            .filter(|it| it.status != Status::Kept);
+        let restored = planned.count() - conflicts.len();
+        let json = json!({"restored": restored, "skipped": conflicts.len(), "undoAt": undo_at.to_string()});
+        self.print(&json, &format!("Restored {}.", count_nodes(restored)))?;
+        match conflicts.len() {
+            0 => Ok(()),
+            count => Err(UndoError::Conflicts(count_nodes(count), again)),
+        }
+    }
+}
+
+fn confirm(question: &str) -> Outcome {
+    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        return Err(UndoError::NeedsConsent);
+    }
+    eprint!("{question} [y/N] ");
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    match answer.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(UndoError::Declined),
+    }
+}

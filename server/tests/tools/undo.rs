@@ -1,0 +1,436 @@
+//! `history` and `restore`.
+
+use crate::shell::assert_fails;
+use crate::terminal::Terminal;
+use crate::{SUPERUSER_CONFIG, run, start, tool};
+use harness::wire::{code, create_mode, op};
+use harness::{Client, Connect, Encoder, Ensemble, PATIENCE, Server, connect_tcp, wait_until};
+use serde_json::{Value, json};
+use std::fs;
+use std::io::{Read, Seek, Write};
+use std::path::PathBuf;
+use std::process::Command;
+use zookeeper_server::history::{format_time, now};
+
+fn start_with(layout: &str, config: &str) -> Ensemble {
+    start(
+        layout,
+        &format!("{SUPERUSER_CONFIG}\nextendedTypesEnabled=true\n{config}"),
+    )
+}
+
+/// A tool and its arguments, as the superuser.
+fn command(ensemble: &Ensemble, line: &str) -> Command {
+    let mut words = line.split_whitespace();
+    let mut command = tool(words.next().unwrap(), ensemble);
+    command
+        .arg("--user=super")
+        .args(words)
+        .env("ZOOKEEPER_PASSWORD", "change-me");
+    command
+}
+
+/// Standard output, followed by standard error.
+#[track_caller]
+fn succeed(command: &mut Command) -> String {
+    let (code, output, errors) = run(command);
+    assert_eq!(code, 0, "{output}{errors}");
+    output + &errors
+}
+
+#[track_caller]
+fn zk(ensemble: &Ensemble, line: &str) -> String {
+    succeed(&mut command(ensemble, line))
+}
+
+#[track_caller]
+fn zk_json(ensemble: &Ensemble, line: &str) -> Vec<Value> {
+    let (code, output, errors) = run(command(ensemble, line).arg("--output=json"));
+    assert_eq!(code, 0, "{errors}");
+    output
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
+}
+
+/// Runs commands of the shell, separated by semicolons.
+#[track_caller]
+fn script(ensemble: &Ensemble, commands: &str) -> String {
+    let mut input = tempfile::tempfile().unwrap();
+    input
+        .write_all(commands.replace(';', "\n").as_bytes())
+        .unwrap();
+    input.rewind().unwrap();
+    succeed(command(ensemble, "shell").stdin(input))
+}
+
+fn last_change(ensemble: &Ensemble) -> String {
+    zk_json(ensemble, "history / -R --limit=1")[0]["zxid"]
+        .as_str()
+        .unwrap()
+        .to_owned()
+}
+
+/// The command that follows `advice` in a tool's output.
+#[track_caller]
+fn advised(output: &str, advice: &str) -> String {
+    let (_, rest) = output
+        .split_once(&format!("{advice}, run restore with"))
+        .expect(output);
+    format!("restore --yes {}", rest.lines().next().unwrap())
+}
+
+#[track_caller]
+fn assert_has(output: &str, text: &str) {
+    assert!(output.contains(text), "`{text}` is not in:\n{output}");
+}
+
+fn connect(member: &Server) -> Client {
+    Client::connect(
+        member.client,
+        &Connect {
+            timeout_ms: 180_000,
+            ..Connect::default()
+        },
+    )
+    .unwrap()
+}
+
+fn get(member: &Server, page: &str, password: &str) -> String {
+    let mut stream = connect_tcp(([127, 0, 0, 1], member.admin_port).into()).unwrap();
+    let request = format!("GET {page} HTTP/1.0\r\nAuthorization: digest super:{password}\r\n\r\n");
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).unwrap();
+    String::from_utf8_lossy(&response).into_owned()
+}
+
+fn take_snapshot(member: &Server) -> PathBuf {
+    let response = get(member, "/commands/snapshot?streaming=false", "change-me");
+    let zxid = response
+        .lines()
+        .find_map(|line| line.strip_prefix("last_zxid: 0x"));
+    member.dir.join(format!(
+        "data/version-2/snapshot.{}",
+        zxid.expect(&response)
+    ))
+}
+
+/// Leaves only a snapshot of the present.
+fn delete_history(member: &Server) {
+    let newest = take_snapshot(member);
+    for entry in fs::read_dir(newest.parent().unwrap()).unwrap() {
+        let path = entry.unwrap().path();
+        if path.file_stem().unwrap() == "snapshot" && path != newest {
+            fs::remove_file(path).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_deleteall_is_found_and_undone_and_so_is_the_restore() {
+    let ensemble = start_with("S", "");
+    script(
+        &ensemble,
+        "create /app old digest:a:hash:ra; create -c /app/box; create /app/box/a ''; create /app-2",
+    );
+    take_snapshot(&ensemble.members[0]);
+    script(
+        &ensemble,
+        "create -t 9000000 /app/ttl; set -b /app/ttl /0E=; setAcl /app-2 ip:10.0.0.1:r",
+    );
+    let before = script(&ensemble, "export /");
+    script(
+        &ensemble,
+        "deleteall /app; create -p /new/a; set /app-2 x; setAcl /app-2 world:anyone:r; set / x",
+    );
+    script(
+        &ensemble,
+        "create -c /app; create /app/ttl; setquota -n 100 /app-2",
+    );
+    let after = script(&ensemble, "export /");
+
+    let history = zk(&ensemble, "history / --recursive");
+    assert_has(&history, "4 nodes by super,digest:super@127.0.0.1");
+    let restore = advised(&history, "To undo it");
+    let dry_run = zk(&ensemble, &restore.replace("--yes", "--dry-run"));
+    assert_has(&dry_run, "2 added, 4 changed, 2 deleted");
+    assert_fails(
+        run(&mut command(&ensemble, &restore.replace("--yes", ""))),
+        "add --yes",
+    );
+    assert_eq!(script(&ensemble, "export /"), after);
+
+    let restored = zk(&ensemble, &restore);
+    assert_eq!(script(&ensemble, "export /"), before);
+    assert_eq!(script(&ensemble, "ls /zookeeper/quota"), "[app-2]\n");
+    for (path, kind) in [
+        ("/app", "persistent"),
+        ("/app/box", "container"),
+        ("/app/ttl", "ttl"),
+    ] {
+        assert_eq!(
+            zk_json(&ensemble, &format!("history {path} --limit=1"))[0]["after"]["kind"],
+            kind
+        );
+    }
+    assert_has(&zk(&ensemble, &restore), "nothing to restore");
+    zk(&ensemble, &advised(&restored, "To undo it"));
+    assert_eq!(script(&ensemble, "export /"), after);
+}
+
+#[test]
+fn sequence_numbers_never_repeat_and_ancestors_return_with_their_lists() {
+    let mut ensemble = start_with("S", "");
+    script(
+        &ensemble,
+        "create /a x ip:10.0.0.1:r; create /a/other; create -p /a/b/queue; create /a/b/lock",
+    );
+    script(
+        &ensemble,
+        "create -s /a/b/queue/; create -s /a/b/queue/; delete /a/b/queue/0000000000",
+    );
+    let moment = now();
+    wait_until("a later time", PATIENCE, || now() > moment).unwrap();
+    script(
+        &ensemble,
+        &"create -s /a/b/queue/; create -s -e /a/b/lock/;".repeat(3),
+    );
+    script(&ensemble, "deleteall /a");
+    zk(
+        &ensemble,
+        &format!("restore --yes --path /a/b --at {}", format_time(moment)),
+    );
+    assert_eq!(
+        ensemble.members[0].metric("zk_digest_mismatches_count"),
+        Ok(0)
+    );
+    ensemble.members[0].kill();
+    ensemble.start_all().unwrap();
+    assert_eq!(
+        script(
+            &ensemble,
+            "ls /a; ls /a/b/lock; create -s /a/; create -s /a/b/queue/; create -s /a/b/lock/"
+        ),
+        "[b]\n[]\nCreated /a/0000000002\nCreated /a/b/queue/0000000005\nCreated /a/b/lock/0000000003\n"
+    );
+    assert_has(&script(&ensemble, "getAcl /a"), "ip:10.0.0.1:r");
+}
+
+#[test]
+fn live_ephemeral_nodes_stay_and_dead_ones_do_not_return() {
+    let ensemble = start_with("S", "");
+    let [mut dead, mut live] = [(); 2].map(|()| connect(&ensemble.members[0]));
+    script(&ensemble, "create -p /a/taken/child");
+    dead.create("/a/dead", b"", create_mode::EPHEMERAL).unwrap();
+    let moment = last_change(&ensemble);
+    dead.close().unwrap();
+    script(&ensemble, "deleteall /a/taken; create -p /a/new/plain");
+    for path in ["/a/taken", "/a/new/live"] {
+        live.create(path, b"", create_mode::EPHEMERAL).unwrap();
+    }
+    let lines = zk_json(&ensemble, &format!("restore --yes --path /a --at {moment}"));
+    assert_eq!(
+        lines.iter().filter(|line| line["status"] == "kept").count(),
+        3
+    );
+    assert_eq!(
+        script(&ensemble, "ls -R /a"),
+        "/a\n/a/new\n/a/new/live\n/a/taken\n"
+    );
+    assert_eq!(
+        zk_json(&ensemble, "history /a/dead")[1]["operation"],
+        "delete"
+    );
+}
+
+#[test]
+fn a_terminal_is_asked_and_writes_during_the_question_are_not_overwritten() {
+    let ensemble = start_with("S", "");
+    script(
+        &ensemble,
+        "create /a old; create /a/set old; create /a/gone old; create /a/acl old",
+    );
+    let before = script(&ensemble, "export /a");
+    let restore = format!("restore --path /a --at {}", last_change(&ensemble));
+    script(
+        &ensemble,
+        "set /a bad; set /a/set bad; delete /a/gone; create /a/new; delete /a/acl; create /a/acl old world:anyone:r",
+    );
+    let answer = |keys: &str, meanwhile: &str| {
+        let mut terminal = Terminal::start(command(&ensemble, &restore), 200, 30);
+        assert_has(&terminal.wait_for("[y/N]"), "changed  /a  'old' -> 'bad'");
+        script(&ensemble, meanwhile);
+        terminal.send(keys);
+        assert_eq!(terminal.wait_for_exit().code(), Some(1));
+        terminal.text()
+    };
+    assert_has(&answer("\r", ""), "nothing was changed");
+    // The last two nodes have the same versions as before.
+    let screen = answer(
+        "y\r",
+        "set /a/set 1; create /a/gone 2; delete /a/new; create /a/new 3; delete /a/acl; create /a/acl",
+    );
+    assert_has(&screen, "other clients changed 4 nodes");
+    assert_eq!(
+        script(&ensemble, "get /a; get /a/set; get /a/gone; get /a/new"),
+        "old\n1\n2\n3\n"
+    );
+    zk(&ensemble, &advised(&screen, "their changes"));
+    assert_eq!(script(&ensemble, "export /a"), before);
+}
+
+#[test]
+fn a_restore_larger_than_a_request_can_be_finished_after_a_failure() {
+    let ensemble = start_with("S", "jute.maxbuffer=2000\nenforceQuota=true");
+    let creates: String = (0..40)
+        .map(|n| format!("create /a/{n} {n:0200};"))
+        .collect();
+    script(
+        &ensemble,
+        &format!(
+            "create /a; {creates} set /a {0:01970}; set /a/1 {0:01970}",
+            1
+        ),
+    );
+    let before = script(&ensemble, "export /a");
+    let restore = format!("restore --yes --path /a --at {}", last_change(&ensemble));
+    script(&ensemble, "deleteall /a; create /a; setquota -N 10 /a");
+    let failed = run(&mut command(&ensemble, &restore));
+    assert_fails(failed.clone(), "quota");
+    script(&ensemble, "stat /a/0; delquota /a");
+    zk(&ensemble, &advised(&failed.2, "To finish it"));
+    assert_eq!(script(&ensemble, "export /a"), before);
+}
+
+#[test]
+fn history_names_the_clients_of_all_members_and_any_disk_can_restore() {
+    let ensemble = start_with("SSS", "");
+    let mut client = connect(&ensemble.members[2]);
+    client
+        .create("/a", b"one", create_mode::PERSISTENT)
+        .unwrap();
+    client
+        .ask(
+            op::AUTH,
+            &Encoder::default()
+                .int(0)
+                .string("digest")
+                .string("bob\x1b:pw")
+                .0,
+        )
+        .unwrap();
+    for (data, version) in [("refused", 7), ("two\x1b", 1)] {
+        let mut multi = Encoder::default();
+        multi
+            .multi_header(op::SET_DATA)
+            .string("/a")
+            .string(data)
+            .int(-1);
+        multi
+            .multi_header(op::CHECK)
+            .string("/a")
+            .int(version)
+            .multi_end();
+        client.ask(op::MULTI, &multi.0).unwrap();
+    }
+    client
+        .create("/a/child", b"", create_mode::PERSISTENT)
+        .unwrap();
+    let lines = zk_json(&ensemble, "history /a");
+    let summary = |it: &Value| json!([it["identities"], it["before"]["data"], it["after"]["data"]]);
+    assert_eq!(
+        Value::from_iter(lines.iter().map(summary)),
+        json!([[[], null, "one"], [["digest:bob\x1b"], "one", "two\x1b"]])
+    );
+    assert_eq!(lines[1]["session"], format!("{:#x}", client.session.id));
+    let created = lines[0]["zxid"].as_str().unwrap();
+    let text = zk(&ensemble, &format!("history /a --since {created}"));
+    assert_has(
+        &text,
+        r"digest:bob\u{1b}@127.0.0.1  setData    /a  'one' -> 'two\u{1b}'",
+    );
+    assert!(!text.contains("create"), "{text}");
+
+    script(&ensemble, "deleteall /a");
+    delete_history(&ensemble.members[0]);
+    zk(
+        &ensemble,
+        &format!("restore --yes --path /a --at {created}"),
+    );
+    assert_eq!(
+        script(&ensemble, "get /a; create -s /a/"),
+        "one\nCreated /a/0000000001\n"
+    );
+}
+
+#[test]
+fn a_damaged_snapshot_is_replaced_by_an_older_one() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a-node");
+    let snapshot = take_snapshot(&ensemble.members[0]);
+    let mut bytes = fs::read(&snapshot).unwrap();
+    let name = bytes.windows(6).position(|it| it == b"a-node").unwrap();
+    bytes[name] = b'b';
+    fs::write(snapshot, bytes).unwrap();
+    script(&ensemble, "delete /a-node");
+    zk(
+        &ensemble,
+        &format!("restore --yes --path / --before {}", last_change(&ensemble)),
+    );
+    assert_eq!(script(&ensemble, "ls /"), "[a-node, zookeeper]\n");
+}
+
+#[test]
+fn only_the_superuser_reads_the_history_or_raises_a_counter() {
+    let ensemble = start_with("S", "audit.enable=true");
+    let member = &ensemble.members[0];
+    zk(&ensemble, "history /");
+    member
+        .wait_for_line(&["GET /commands/history", "success"])
+        .unwrap();
+    assert_fails(run(tool("history", &ensemble).arg("/")), "--user super");
+    assert_has(
+        &get(member, "/commands/session_journal", "guess"),
+        "403 Forbidden",
+    );
+    let mut multi = Encoder::default();
+    multi
+        .multi_header(op::CREATE)
+        .string("/a")
+        .null()
+        .open_acl()
+        .int(0)
+        .multi_end();
+    multi.0.extend(b"restore1");
+    multi.int(1).boolean(false).int(1000);
+    assert_eq!(
+        connect(member).ask(op::MULTI, &multi.0).unwrap().error,
+        code::OK
+    );
+    assert_eq!(script(&ensemble, "create -s /"), "Created /0000000001\n");
+}
+
+#[test]
+fn mistakes_are_explained() {
+    let mut ensemble = start_with("S", "");
+    script(&ensemble, "create /a");
+    for (options, reason) in [
+        ("--path /a --at 2001-01-01T00:00:00Z", "begins only at"),
+        ("--path /a --at 2999-01-01T00:00:00Z", "in the future"),
+        ("--path /a --at 0x7700000007", "ends with transaction"),
+        ("--path /a --before 0x7700000001", "no transaction"),
+        ("--path /typo --at latest", "check the path"),
+    ] {
+        assert_fails(
+            run(&mut command(&ensemble, &format!("restore --yes {options}"))),
+            reason,
+        );
+    }
+    assert_has(
+        &zk(&ensemble, "history /a --since 2001-01-01T00:00:00Z"),
+        "later than --since",
+    );
+    ensemble.members[0].kill();
+    assert_fails(run(&mut command(&ensemble, "history /a")), "can't reach");
+}
