@@ -32,6 +32,7 @@ pub mod node;
 pub mod properties;
 pub mod proto;
 pub mod quorum_proto;
+mod retention;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod service;
 pub mod sessions;

@@ -274,6 +274,7 @@ fn member_page(service: &Service, certificates: &Certificates) -> Value {
         "connections": connections,
         "plaintextClients": service.stats.plaintext_clients(),
         "fault": status.fault,
+        "disk": super::disk::page(&status),
         "sessionPasswords": passwords.mode(),
         "peerTls": members.mode(),
         "certificates": {

@@ -148,6 +148,7 @@ fn add_ensemble(report: &mut Report, service: &Service) {
     let state = serving.map_or("not-serving", Serving::as_str);
     report.set_labelled(&METRICS.member_state, state, 1);
     let status = service.status.read();
+    super::disk::report(&status, report);
     report.set(&METRICS.commit_log_bytes, status.commit_log_bytes);
     if let Some(at) = status.last_backup {
         report.set(&METRICS.last_backup_age_seconds, at.elapsed().as_secs());

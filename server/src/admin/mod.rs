@@ -6,6 +6,7 @@ pub(crate) mod client;
 mod commands;
 pub(crate) mod connection;
 pub(crate) mod diagnostics;
+mod disk;
 mod environment;
 pub mod four_letter;
 mod hand_over;

@@ -61,6 +61,13 @@ section! {
         /// Treats an empty disk as an empty database. If false, a member on an empty disk has no vote
         /// until a leader has synchronised it, unless the file `initialize` exists.
         db_autocreate: bool = flag("db.autocreate", true);
+        /// Bytes to keep free on each volume, but at most a tenth of it. If a quorum lacks them,
+        /// writes that add data are refused. 0: free space neither refuses writes nor deletes files
+        /// before the disk is full.
+        reserve_bytes_max: u64 = number("diskReserveMaxBytes", 0, u64::MAX, 256 << 20).only_here();
+        /// Seconds between two checks of all old snapshots and logs. 0: never.
+        check_interval_seconds: u32 =
+            number("diskCheckIntervalSeconds", 0, COUNT_MAX, 86_400).only_here();
     }
 }
 
@@ -69,8 +76,10 @@ section! {
     pub struct PurgeConfig {
         /// Snapshots to keep, each with the logs that follow it; at least 3.
         snap_retain_count: usize = number("autopurge.snapRetainCount", 0, 1_000_000, RETAIN_MIN);
-        /// Hours between two deletions. 0: never.
+        /// Hours between two deletions by age. 0: files are never deleted, not even for free space.
         purge_interval_hours: u32 = number("autopurge.purgeInterval", 0, 1_000_000, 0);
+        /// Hours of history to keep for undo, as far as free disk space allows.
+        retain_hours: u32 = number("autopurge.retainHours", 0, 1_000_000, 24).only_here();
     }
 }
 

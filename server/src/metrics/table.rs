@@ -338,6 +338,15 @@ metrics! {
         disk_free_bytes: Polled(Gauge, "dir")
             "Free space on the file system of `data` (snapshots) or `log`."
         disk_size_bytes: Polled(Gauge, "dir") "Size of the file system of `data` or `log`."
+        disk_low: Polled(Gauge) "1 while a volume has less free space than its reserve, otherwise 0."
+        disk_refusing_writes: Polled(Gauge)
+            "1 while this leader refuses writes because disks are almost full, otherwise 0."
+        disk_full_in_seconds: Polled(Gauge)
+            "Forecast time until only the reserve is left. Absent without steady growth."
+        disk_check_age_seconds: Polled(Gauge)
+            "Time since all old snapshots and logs were checked. Absent before the first check."
+        disk_damaged_files: Number(Counter) "Damaged snapshots and logs that checks found."
+        undo_range_seconds: Polled(Gauge) "How far back this member's snapshots and logs reach."
         certificate_expiry_timestamp_seconds: Polled(Gauge, "port")
             "When the certificate for `client` or `quorum` expires, since 1970."
         certificate_start_timestamp_seconds: Polled(Gauge, "port")

@@ -6,6 +6,7 @@ use super::full_disk::{FullDiskBackoff, WaitResult};
 use super::held::HeldMessages;
 use super::inbox::{Inbox, Queued};
 use super::log_thread::LogThread;
+use super::low_disks::LowDisks;
 use super::measurements::Measurements;
 use super::observer_masters::ObserverMasters;
 use super::passwords::UncheckedPassword;
@@ -114,6 +115,7 @@ pub(super) struct Storage {
     pub(super) log_source: LogSource,
     pub(super) snapshots: Snapshots,
     pub(super) full_disk_backoff: FullDiskBackoff,
+    pub(super) low_disks: LowDisks,
     /// Why the disk may lack acknowledged transactions. Cleared when a leader's snapshot is
     /// installed, or when an administrator accepts the loss.
     pub(super) damage: Option<Damage>,
@@ -563,6 +565,17 @@ impl Engine {
             NodeEvent::LogSearched { conn, found } => self.step(Input::LogSearched { conn, found }),
             NodeEvent::SnapshotDone(result) => {
                 self.storage.snapshots.finish(result);
+                Ok(())
+            }
+            NodeEvent::DiskMeasured {
+                is_low,
+                wants_snapshot,
+            } => {
+                self.storage.low_disks.includes_own = is_low;
+                self.update_write_refusal();
+                if wants_snapshot && self.serving {
+                    self.storage.snapshots.request();
+                }
                 Ok(())
             }
             NodeEvent::Restore(restore) => self.restore(restore),

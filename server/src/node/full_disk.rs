@@ -127,6 +127,7 @@ impl Engine {
         self.outputs.clear();
         self.writes.preparer.reset();
         self.clear_sessions();
+        self.update_write_refusal();
         let mut status = self.service.status.write();
         status.fault = Some(fault);
         status.state = crate::service::MemberState::Looking;

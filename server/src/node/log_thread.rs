@@ -192,6 +192,7 @@ impl LogThread {
         self.generation += 1;
         let notify = self.written_notifier();
         self.send(Command::Replace(Box::new(move |log| {
+            snapshots.mark_gap(zxid)?;
             snapshot.publish()?;
             if let Some(directories) = damaged {
                 quarantine_files(&directories, zxid)?;

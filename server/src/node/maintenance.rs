@@ -154,6 +154,7 @@ impl Engine {
         );
         run_with_heartbeat(&self.service, || {
             log.flush()?;
+            snapshots.dir().mark_gap(zxid)?;
             snapshots.write_now(zxid, &tree)?;
             log.continue_after_snapshot(zxid)
         })?;

@@ -8,10 +8,11 @@
 //!        ^──────────────────────────────────────────────────────────────────┘
 //! ```
 
-mod autopurge;
 mod containers;
 mod damage;
 mod disk;
+mod disk_check;
+mod disk_monitor;
 mod engine;
 mod error;
 mod full_disk;
@@ -22,6 +23,7 @@ mod learning_tests;
 mod lease;
 mod local_sessions;
 mod log_thread;
+mod low_disks;
 mod maintenance;
 mod measurements;
 mod membership;
@@ -84,6 +86,8 @@ pub(crate) enum NodeEvent {
     },
     /// A snapshot was written, or writing it failed.
     SnapshotDone(Result<Zxid, StorageError>),
+    /// Sent once a tick by [`disk_monitor`].
+    DiskMeasured { is_low: bool, wants_snapshot: bool },
     /// An administrator sent a snapshot that is to replace the tree.
     Restore(maintenance::RestoreRequest),
     /// An admin command reads the engine's state.

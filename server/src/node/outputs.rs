@@ -333,6 +333,7 @@ impl Engine {
         self.writes.postponed.clear();
         self.writes.preparer.reset();
         self.clear_sessions();
+        self.update_write_refusal();
         self.update_status();
         Ok(())
     }

@@ -195,6 +195,7 @@ impl Engine {
         }
         match message {
             FromLearner::Ping { stamp, touched } => {
+                self.storage.low_disks.note_ping(conn, &touched);
                 let now_ms = self.now_ms();
                 let tracker = &mut self.sessions.tracker;
                 tracker.report(owner, stamp, touched, now_ms);
@@ -323,6 +324,7 @@ impl Engine {
     fn report_to_leader(&mut self, mut touched: Vec<(SessionId, i32)>) {
         let (stamp, relayed) = self.sessions.observer_sessions.take_report();
         touched.extend(relayed);
+        touched.extend(self.low_disk_mark());
         if let Some(link) = self.link() {
             link.queue(FromLearner::Ping { stamp, touched });
         }
@@ -331,6 +333,7 @@ impl Engine {
     /// Removes a disconnected learner. Session activity that it has not reported is lost.
     pub(super) fn remove_learner(&mut self, conn: LearnerConn) {
         self.measurements.remove_learner(conn);
+        self.storage.low_disks.learners.remove(&conn);
         let Some(member) = self.sessions.learners.remove(&conn) else {
             return;
         };
@@ -568,6 +571,7 @@ impl Engine {
         self.sessions.observer_sessions = ObserverSessions::default();
         self.sessions.session_observers.clear();
         self.sessions.learners.clear();
+        self.storage.low_disks.learners.clear();
         self.sessions.close_queue = CloseQueue::default();
         self.sessions.held_syncs.clear();
     }

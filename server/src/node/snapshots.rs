@@ -10,6 +10,7 @@ use crate::tree::FrozenDatabase;
 use crate::zab::Entry;
 use std::sync::mpsc;
 use std::thread;
+use std::time::{Duration, Instant};
 use tracing::{error, info};
 
 /// Counts logged transactions and starts snapshots.
@@ -26,6 +27,8 @@ pub(super) struct Snapshots {
     /// take snapshots at the same time.
     due_fraction: f64,
     is_writing: bool,
+    is_requested: bool,
+    failed_at: Option<Instant>,
     events: mpsc::Sender<NodeEvent>,
 }
 
@@ -45,8 +48,17 @@ impl Snapshots {
             bytes: 0,
             due_fraction: due_fraction(seed),
             is_writing: false,
+            is_requested: false,
+            failed_at: None,
             events,
         }
+    }
+
+    /// Makes a snapshot due, unless one is being written or has just failed.
+    pub(super) fn request(&mut self) {
+        const RETRY_AFTER: Duration = Duration::from_secs(30);
+        let has_failed = self.failed_at.is_some_and(|at| at.elapsed() < RETRY_AFTER);
+        self.is_requested = !self.is_writing && !has_failed;
     }
 
     pub(super) fn count_logged(&mut self, entries: &[Entry]) {
@@ -65,7 +77,8 @@ impl Snapshots {
     fn is_due(&self) -> bool {
         let threshold = |limit: u64| (limit as f64 * self.due_fraction) as u64;
         !self.is_writing
-            && (self.transactions > threshold(self.snap_count)
+            && (self.is_requested
+                || self.transactions > threshold(self.snap_count)
                 || (self.snap_bytes > 0 && self.bytes > threshold(self.snap_bytes)))
     }
 
@@ -88,6 +101,7 @@ impl Snapshots {
     }
 
     fn start(&mut self, zxid: Zxid, frozen: FrozenDatabase) {
+        self.is_requested = false;
         self.transactions = 0;
         self.bytes = 0;
         self.due_fraction = due_fraction(zxid.0.unsigned_abs());
@@ -111,6 +125,7 @@ impl Snapshots {
         match result {
             Ok(zxid) => info!(%zxid, "snapshot written"),
             Err(error) => {
+                self.failed_at = Some(Instant::now());
                 METRICS.snapshot_error_count.add(1);
                 error!(%error, "can't write a snapshot; the log still has all transactions")
             }

@@ -10,6 +10,7 @@ use super::held::HeldMessages;
 use super::inbox::Inbox;
 use super::local_sessions::LocalSessions;
 use super::log_thread::LogThread;
+use super::low_disks::LowDisks;
 use super::maintenance::DiskMaintenance;
 use super::measurements::{self, Measurements};
 use super::observer_masters::ObserverMasters;
@@ -19,7 +20,7 @@ use super::requests::{Sessions, wall_now};
 use super::snapshots::Snapshots;
 use super::standalone::Standalone;
 use super::transfers::LogSource;
-use super::{autopurge, membership, settings};
+use super::{disk_monitor, membership, settings};
 use crate::admin::{AdminServer, Certificates, serve_metrics};
 use crate::audit::AuditLog;
 use crate::config::{AuditConfig, HostPort, MetricsConfig, ServerConfig};
@@ -31,7 +32,9 @@ use crate::net::peer::{
 use crate::net::tls::TlsServer;
 use crate::net::{BACKLOG, listen_on};
 use crate::service::{Consensus, Service};
-use crate::storage::{DynamicConfigFiles, EpochFiles, Recovered, SnapshotDir, read_cluster_id};
+use crate::storage::{
+    Directories, DynamicConfigFiles, EpochFiles, Recovered, SnapshotDir, read_cluster_id,
+};
 use crate::txn::Preparer;
 use crate::zab::{NowMs, Zab};
 use std::collections::{BTreeMap, VecDeque};
@@ -110,10 +113,12 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
         listeners.extend(start_metrics(&config.metrics, &service).await);
     }
 
-    listeners.extend(autopurge::start(
-        config.purge,
-        prepared.snapshot_dir.clone(),
-    ));
+    let directories = Arc::clone(&prepared.directories);
+    let monitor = disk_monitor::start(&config, directories, Arc::clone(&service), events.clone());
+    monitor.map_err(|source| NodeError::System {
+        operation: "start the disk's threads",
+        source,
+    })?;
     let (result_sender, result) = oneshot::channel();
     thread::Builder::new()
         .name("engine".into())
@@ -261,6 +266,7 @@ pub(super) struct PreparedNode {
     pub(super) service: Arc<Service>,
     peer_security: PeerSecurity,
     snapshot_dir: SnapshotDir,
+    directories: Arc<Directories>,
     /// Changes when a reconfiguration moves the client port.
     client_address: watch::Receiver<Option<HostPort>>,
     pub(super) inbox: Arc<Inbox>,
@@ -352,6 +358,7 @@ pub(super) async fn prepare(
     })?;
     let log_source = LogSource::new(disk.directories().logs(), storage.snapshot_size_factor);
     let snapshot_dir = disk.snapshots();
+    let directories = disk.shared_directories();
     let snapshots = Snapshots::new(
         snapshot_dir.clone(),
         u64::from(storage.snap_count),
@@ -419,6 +426,7 @@ pub(super) async fn prepare(
                 log_source,
                 snapshots,
                 full_disk_backoff: FullDiskBackoff::new(),
+                low_disks: LowDisks::default(),
                 damage,
                 to_log: Vec::new(),
                 held_messages: HeldMessages::default(),
@@ -451,6 +459,7 @@ pub(super) async fn prepare(
         service,
         peer_security: security,
         snapshot_dir,
+        directories,
         client_address: client_address_updates,
         inbox,
         build_engine: Box::new(build_engine),

@@ -57,7 +57,9 @@ pub(crate) use registry::Registry;
 pub use serve::ServeOutcome;
 pub use settings::Settings;
 pub use stats::{Latency, Stats};
-pub use status::{Lag, LearnerStatus, MemberState, NodeStatus, Role, Serving};
+pub use status::{
+    DamageStatus, DiskStatus, Lag, LearnerStatus, MemberState, NodeStatus, Role, Serving,
+};
 
 use crate::audit::AuditLog;
 use crate::ids::{ConnId, SessionId, Zxid};

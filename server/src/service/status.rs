@@ -1,6 +1,7 @@
 //! The state of this member: written by the node, read by admin pages and four-letter words.
 
-use crate::ids::{Epoch, ServerId, Zxid};
+use crate::history::Position;
+use crate::ids::{Epoch, ServerId, WallMs, Zxid};
 use crate::shutdown_permission::ShutdownPermissions;
 use std::net::IpAddr;
 use std::time::Instant;
@@ -110,6 +111,38 @@ pub struct Lag {
     pub ms: u64,
 }
 
+/// The state of this member's disks. The sizes are those of the volume nearest to its reserve.
+#[derive(Clone, Debug, Default)]
+pub struct DiskStatus {
+    /// The oldest snapshot from which the logs lead to the present.
+    pub undo_from: Option<Position>,
+    /// The volume's free space.
+    pub free_bytes: u64,
+    /// The volume's size.
+    pub size_bytes: u64,
+    /// The space that should remain free.
+    pub reserve_bytes: u64,
+    /// Whether the free space has fallen below the reserve.
+    pub is_low: bool,
+    /// When only the reserve will be left, if the data grows steadily.
+    pub full_at: Option<WallMs>,
+    /// When the last check of all old files ended.
+    pub last_check: Option<WallMs>,
+    /// The last damaged file that a check found.
+    pub last_damage: Option<DamageStatus>,
+}
+
+/// A damaged snapshot or log.
+#[derive(Clone, Debug)]
+pub struct DamageStatus {
+    /// When it was found.
+    pub time: WallMs,
+    /// The file and what is wrong with it.
+    pub problem: String,
+    /// Whether all damaged files are replaced.
+    pub is_repaired: bool,
+}
+
 /// The state of this member.
 #[derive(Clone, Debug)]
 pub struct NodeStatus {
@@ -145,6 +178,10 @@ pub struct NodeStatus {
     pub shutdown_permissions: ShutdownPermissions,
     /// Why the member does not participate for now, for example a full disk: a sentence for people.
     pub fault: Option<String>,
+    /// `None` until the disks are measured.
+    pub disk: Option<DiskStatus>,
+    /// On the leader: whether it refuses writes that add data, because disks are almost full.
+    pub refuses_writes: bool,
     /// When the engine loop last ran. `/live` fails if that is too long ago.
     pub heartbeat: Instant,
     /// When it last began to serve.
@@ -178,6 +215,8 @@ impl Default for NodeStatus {
             learners: Vec::new(),
             shutdown_permissions: ShutdownPermissions::default(),
             fault: None,
+            disk: None,
+            refuses_writes: false,
             heartbeat: Instant::now(),
             serving_since: Instant::now(),
             pending_syncs: 0,

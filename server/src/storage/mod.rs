@@ -12,10 +12,12 @@ mod error;
 mod files;
 mod free_space;
 mod identity;
+mod inventory;
 pub mod log;
 mod purge;
 mod quarantine;
 mod recover;
+pub(crate) mod scrub;
 pub mod snapshot;
 mod snapshot_dir;
 
@@ -31,11 +33,13 @@ pub use identity::{
     read_cluster_id, remove_initialize_marker, write_cluster_id, write_initialize_marker,
     write_myid,
 };
+pub(crate) use inventory::{delete_planned, mark_gap, take_inventory};
 pub use log::{
     LogCursor, LogOptions, LogReader, TornTail, TxnLog, copy_log_start, read_log, read_log_file,
     search_log, sync_and_evict_log, truncate_log_file,
 };
 pub use purge::{Purged, purge};
+pub(crate) use quarantine::add_to_quarantine;
 pub use quarantine::{QUARANTINE_DIR, delete_quarantined, quarantine_files};
 pub use recover::{Damage, RecoverOptions, Recovered, recover, recover_epochs, recover_with};
 pub(crate) use recover::{follows, inspect};

@@ -26,9 +26,9 @@ pub fn quarantine_files(directories: &Directories, kept: Zxid) -> Result<(), Sto
     // its logs. Then the newest log first, so that no remaining log seems to follow an earlier one.
     let snapshots = list_snapshots(&directories.snapshots())?.into_iter();
     let snapshots = snapshots.filter(|file| file.zxid != kept);
-    move_to_staging(&directories.snapshots(), snapshots.map(|file| file.path))?;
+    move_into(STAGING_DIR, snapshots.map(|file| file.path))?;
     let logs = files::list_logs(&directories.logs())?.into_iter().rev();
-    move_to_staging(&directories.logs(), logs.map(|(_, path)| path))?;
+    move_into(STAGING_DIR, logs.map(|(_, path)| path))?;
     for dir in [directories.logs(), directories.snapshots()] {
         let gathered = dir.join(STAGING_DIR);
         if gathered.is_dir() {
@@ -42,13 +42,18 @@ pub fn quarantine_files(directories: &Directories, kept: Zxid) -> Result<(), Sto
     Ok(())
 }
 
-fn move_to_staging(dir: &Path, paths: impl Iterator<Item = PathBuf>) -> Result<(), StorageError> {
-    let gathered = dir.join(STAGING_DIR);
+/// Moves files into quarantine, in this order, beside those that are there.
+pub(crate) fn add_to_quarantine(paths: &[PathBuf]) -> Result<(), StorageError> {
+    move_into(QUARANTINE_DIR, paths.iter().cloned())
+}
+
+fn move_into(subdirectory: &str, paths: impl Iterator<Item = PathBuf>) -> Result<(), StorageError> {
     for path in paths {
+        let gathered = path.with_file_name(subdirectory);
         fs::create_dir_all(&gathered).map_err(StorageError::io("create", &gathered))?;
         let name = path.file_name().unwrap_or_default();
         fs::rename(&path, gathered.join(name)).map_err(StorageError::io("move", &path))?;
-        files::sync_dir(dir)?;
+        path.parent().map_or(Ok(()), files::sync_dir)?;
     }
     Ok(())
 }

@@ -69,12 +69,7 @@ impl SnapshotDir {
         zxid: Zxid,
         frozen: &FrozenDatabase,
     ) -> Result<PathBuf, StorageError> {
-        // Compressed snapshots usually have a third of the size.
-        let packed = match self.options.compression {
-            Compression::None => 1,
-            Compression::Gzip | Compression::Snappy => 3,
-        };
-        let wanted = frozen.snapshot_bytes() / packed + self.log_reserve_bytes;
+        let wanted = self.estimate_bytes(frozen) + self.log_reserve_bytes;
         let free = free_space::available_bytes(&self.snapshots)
             .map_err(StorageError::io("inspect", &self.snapshots))?;
         if free < wanted {
@@ -84,6 +79,20 @@ impl SnapshotDir {
             ));
         }
         self.save(zxid, frozen)
+    }
+
+    pub(crate) fn estimate_bytes(&self, frozen: &FrozenDatabase) -> u64 {
+        // Compressed snapshots usually have a third of the size.
+        let packed = match self.options.compression {
+            Compression::None => 1,
+            Compression::Gzip | Compression::Snappy => 3,
+        };
+        frozen.snapshot_bytes() / packed
+    }
+
+    /// To be called before a snapshot is saved that this member's logs do not lead to.
+    pub(crate) fn mark_gap(&self, zxid: Zxid) -> Result<(), StorageError> {
+        super::mark_gap(&self.snapshots, zxid)
     }
 
     /// Writes a snapshot; durable on return. See [`save_snapshot`].

@@ -1,6 +1,7 @@
 //! Members whose disk is full: small file systems in memory, in mount namespaces of their own.
 
 use crate::clients::{PARENT, PERSISTENT, assert_has_writes, connect, create};
+use crate::old_files::{doctor, wait_for_disk};
 use crate::{configure, http};
 use harness::{Ensemble, PATIENCE, Server};
 use std::collections::BTreeSet;
@@ -10,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
-use zookeeper_client::Client;
+use zookeeper_client::{Client, Error};
 
 /// The log grows in small steps, so that a small disk is full soon.
 const SMALL_LOGS: &str = "preAllocSize=64\n";
@@ -75,6 +76,11 @@ impl SmallDisk {
         }
     }
 
+    /// Leaves less free space than the reserve, which is a tenth.
+    fn fill_into_reserve(&self) {
+        fs::write(self.path().join("ballast"), vec![0; 15 << 20]).unwrap();
+    }
+
     fn free_space(&self) {
         fs::remove_file(self.path().join("ballast")).unwrap();
     }
@@ -88,8 +94,8 @@ impl Drop for SmallDisk {
 }
 
 /// Starts an ensemble with each member on a small disk.
-fn start_on_small_disks(layout: &str) -> (Ensemble, Vec<SmallDisk>) {
-    let mut ensemble = configure(layout, SMALL_LOGS);
+fn start_on_small_disks(layout: &str, config: &str) -> (Ensemble, Vec<SmallDisk>) {
+    let mut ensemble = configure(layout, &format!("{SMALL_LOGS}{config}"));
     let disks = ensemble.members.iter_mut().map(SmallDisk::mount).collect();
     ensemble.start_all().unwrap();
     (ensemble, disks)
@@ -164,7 +170,7 @@ impl Load {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standalone_server_on_a_full_disk_refuses_writes_and_resumes_when_space_is_free() {
-    let (mut ensemble, disks) = start_on_small_disks("S");
+    let (mut ensemble, disks) = start_on_small_disks("S", "diskReserveMaxBytes=0\n");
     let mut load = Load::start(&ensemble).await;
     let server = &mut ensemble.members[0];
     disks[0].fill();
@@ -194,7 +200,7 @@ async fn a_standalone_server_on_a_full_disk_refuses_writes_and_resumes_when_spac
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_on_a_full_disk_leaves_the_others_serving_and_resumes_when_space_is_free() {
-    let (mut ensemble, disks) = start_on_small_disks("SSS");
+    let (mut ensemble, disks) = start_on_small_disks("SSS", "");
     let leader = ensemble.leader().unwrap();
     let follower = (leader + 1) % 3;
     let mut load = Load::start(&ensemble).await;
@@ -212,7 +218,7 @@ async fn a_follower_on_a_full_disk_leaves_the_others_serving_and_resumes_when_sp
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_on_a_full_disk_hands_over_leadership_and_follows_when_space_is_free() {
-    let (mut ensemble, disks) = start_on_small_disks("SSS");
+    let (mut ensemble, disks) = start_on_small_disks("SSS", "");
     let leader = ensemble.leader().unwrap();
     let mut load = Load::start(&ensemble).await;
     disks[leader].fill();
@@ -231,7 +237,7 @@ async fn a_leader_on_a_full_disk_hands_over_leadership_and_follows_when_space_is
 
 #[test]
 fn doctor_reports_a_disk_that_is_nearly_full() {
-    let (ensemble, disks) = start_on_small_disks("S");
+    let (ensemble, disks) = start_on_small_disks("S", "");
     let subjects = [
         format!("--admin=127.0.0.1:{}", ensemble.members[0].admin_port),
         format!("--data-dir={}", disks[0].path().display()),
@@ -247,4 +253,68 @@ fn doctor_reports_a_disk_that_is_nearly_full() {
     assert!(!subjects.iter().any(is_reported));
     fs::write(disks[0].path().join("ballast"), vec![0; 14 << 20]).unwrap();
     harness::wait_until("the warning", PATIENCE, || subjects.iter().all(is_reported)).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_that_add_data_are_refused_only_while_the_quorum_needs_a_low_disk() {
+    let (ensemble, disks) = start_on_small_disks("SSS", "");
+    let index = ensemble.leader().unwrap();
+    let (leader, first, second) = (&ensemble.members[index], (index + 1) % 3, (index + 2) % 3);
+    create(&connect(leader.client).await, "/old", b"data").await;
+    disks[first].fill_into_reserve();
+    disks[second].fill_into_reserve();
+    wait_for_disk(leader, |disk| disk["refusingWrites"] == true);
+    assert!(doctor(leader).contains("refuses writes"));
+
+    let client = connect(ensemble.members[first].client).await;
+    let created = client.create("/new", b"", &PERSISTENT).await;
+    assert_eq!(created.unwrap_err(), Error::NotReadOnly);
+    let changed = client.set_data("/old", b"more", None).await;
+    assert_eq!(changed.unwrap_err(), Error::NotReadOnly);
+    let mut multi = client.new_multi_writer();
+    multi.add_create("/new", b"", &PERSISTENT).unwrap();
+    assert_eq!(
+        Error::from(multi.commit().await.unwrap_err()),
+        Error::NotReadOnly
+    );
+    client.set_data("/old", b"", None).await.unwrap();
+    client.delete("/old", None).await.unwrap();
+
+    disks[second].free_space();
+    wait_for_disk(leader, |disk| disk["refusingWrites"] == false);
+    wait_for_disk(&ensemble.members[first], |disk| disk["low"] == true);
+    create(&connect(leader.client).await, "/new", b"").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_with_autopurge_logs_more_than_its_disk_holds() {
+    let (mut ensemble, disks) = start_on_small_disks("S", "autopurge.purgeInterval=24\n");
+    let server = &mut ensemble.members[0];
+    let client = connect(server.client).await;
+    create(&client, "/n", b"").await;
+    for round in 0..18 {
+        for _ in 0..8 {
+            client
+                .set_data("/n", &vec![round; 128 << 10], None)
+                .await
+                .unwrap();
+        }
+        // The writer must not outrun the deletions on a busy machine.
+        let has_space = || {
+            let stat = rustix::fs::statvfs(disks[0].path()).unwrap();
+            stat.f_bavail * stat.f_frsize > DISK_BYTES / 5
+        };
+        let deadline = Instant::now() + PATIENCE;
+        while !has_space() {
+            assert!(Instant::now() < deadline, "{}", server.log_tail(30));
+            // A log can be deleted once the next one has begun.
+            client.set_data("/", b"", None).await.unwrap();
+            sleep(Duration::from_millis(50)).await;
+        }
+    }
+    wait_for_disk(server, |disk| disk["undoFrom"]["zxid"] != "0x0");
+    server.kill();
+    server.start().unwrap();
+    let (_, stat) = connect(server.client).await.get_data("/n").await.unwrap();
+    assert_eq!(stat.version, 144);
 }

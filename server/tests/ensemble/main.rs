@@ -13,6 +13,7 @@ mod leave;
 mod logins;
 mod metrics;
 mod observers;
+mod old_files;
 mod passwords;
 mod read_only;
 mod reconfig;

@@ -37,6 +37,7 @@ pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut
         dns(member, report);
         lag(member, &facts.members, report);
         disk_space(member, report);
+        disk_status(member, report);
         fsync(member, thresholds, report);
         certificates(member, facts.now, report);
         watches(member, report);
@@ -162,6 +163,28 @@ fn disk_space(member: &MemberFacts, report: &mut Report) {
         })
     });
     checks::disk_space(&disks.collect::<Vec<_>>(), report);
+}
+
+fn disk_status(member: &MemberFacts, report: &mut Report) {
+    let (name, disk) = (&member.name, &member.status.disk);
+    let enlarge = "Enlarge the disks (spec.storage), or delete nodes.";
+    if disk["refusingWrites"] == true {
+        let problem = format!("{name} refuses writes that add data: disks are almost full.");
+        report.add(Error, Check::DiskSpace, problem, enlarge);
+    } else if let Some(time) = disk["fullAt"].as_str() {
+        let problem = format!("At its present growth, a disk of {name} will be full at {time}.");
+        report.add(Warning, Check::DiskSpace, problem, enlarge);
+    }
+    if let Some(problem) = disk["lastDamage"]["problem"].as_str() {
+        let is_repaired = disk["lastDamage"]["repaired"] == true;
+        let verb = if is_repaired { "replaced" } else { "has" };
+        report.add(
+            Severity::error_if(!is_repaired),
+            Check::Damage,
+            format!("{name} {verb} a damaged file: {problem}."),
+            "Check the disk's hardware.",
+        );
+    }
 }
 
 fn fsync(member: &MemberFacts, thresholds: &Thresholds, report: &mut Report) {

@@ -36,6 +36,9 @@ pub(super) struct Status {
     pub(super) state: String,
     pub(super) serving: bool,
     pub(super) fault: Option<String>,
+    /// Null for an earlier release.
+    #[serde(default)]
+    pub(super) disk: Value,
     pub(super) voters: Vec<i64>,
     pub(super) learners: Vec<Learner>,
     pub(super) connections: u32,

@@ -17,6 +17,8 @@ pub(super) trait LogFile: Send {
     /// Extends the file with zeros, and reserves the blocks if the file system can.
     fn grow(&mut self, from: u64, to: u64) -> io::Result<()>;
     fn set_len(&mut self, len: u64) -> io::Result<()>;
+    /// Frees the blocks of zeros if the file system can. Readers see no change.
+    fn release(&mut self, _from: u64, _to: u64) {}
 }
 
 pub(super) struct RealFileSystem;
@@ -61,5 +63,11 @@ impl LogFile for File {
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
         File::set_len(self, len)
+    }
+
+    fn release(&mut self, from: u64, to: u64) {
+        use rustix::fs::FallocateFlags;
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        let _only_costs_space = rustix::fs::fallocate(&*self, flags, from, to - from);
     }
 }

@@ -587,3 +587,49 @@ fn a_failed_write_that_can_t_be_undone_poisons_the_log() {
     assert!(log.commit().is_err());
     assert!(matches!(log.commit(), Err(StorageError::Poisoned { .. })));
 }
+
+#[test]
+fn a_completed_log_keeps_its_length_and_transactions_but_not_its_unused_blocks() {
+    use std::os::unix::fs::MetadataExt;
+    let dir = tempfile::tempdir().unwrap();
+    let pre_alloc_bytes = 4 << 20;
+    let mut log = open_with(
+        dir.path(),
+        LogOptions {
+            pre_alloc_bytes,
+            ..OPTIONS
+        },
+    );
+    append(&mut log, 1..=2000);
+    log.roll().unwrap();
+    let meta = fs::metadata(dir.path().join("log.1")).unwrap();
+    assert!(meta.len() > pre_alloc_bytes && meta.blocks() * 512 < 1 << 20);
+    assert_eq!(
+        read_log(dir.path(), Zxid::ZERO).unwrap().flatten().count(),
+        2000
+    );
+}
+
+#[test]
+fn the_background_check_ignores_a_torn_record_and_a_concurrent_truncation() {
+    use crate::storage::{Directories, scrub::check_file, take_inventory};
+    let dir = tempfile::tempdir().unwrap();
+    let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
+    let mut log = open(&directories.logs());
+    append(&mut log, 1..=10);
+    let end = usize::try_from(log.file_bytes()).unwrap();
+    log.roll().unwrap();
+    append(&mut log, 11..=20);
+    let before = take_inventory(&directories).unwrap();
+    let first = &before.logs[0];
+    let mut bytes = fs::read(&first.path).unwrap();
+    bytes.copy_within(FILE_HEADER_LEN..FILE_HEADER_LEN + 20, end);
+    fs::write(&first.path, bytes).unwrap();
+    let check = || check_file(first, Some(Zxid(11)), &mut |_| {}).unwrap();
+    assert!(check().is_none());
+
+    log.truncate(Zxid(5)).unwrap();
+    let finding = check().unwrap();
+    assert!(finding.applies_to(&before));
+    assert!(!finding.applies_to(&take_inventory(&directories).unwrap()));
+}

@@ -255,7 +255,7 @@ impl TxnLog {
             .size_limit_bytes
             .is_some_and(|limit| self.file_bytes() > limit);
         if full {
-            self.current = None;
+            self.close_file();
         }
         Ok(())
     }
@@ -280,8 +280,20 @@ impl TxnLog {
     /// As [`TxnLog::commit`].
     pub fn roll(&mut self) -> Result<(), StorageError> {
         self.commit()?;
-        self.current = None;
+        self.close_file();
         Ok(())
+    }
+
+    /// Frees the file's preallocated space, which is often larger than its transactions.
+    fn close_file(&mut self) {
+        /// No block with a transaction may be written again.
+        const BLOCK_BYTES_MAX: u64 = 128 << 10;
+        if let Some(mut current) = self.current.take() {
+            let unused = current.position.next_multiple_of(BLOCK_BYTES_MAX);
+            if unused < current.size {
+                current.file.release(unused, current.size);
+            }
+        }
     }
 
     /// Removes every transaction after `to` from the buffer and the disk, durably. Returns the new

@@ -103,6 +103,9 @@ impl PrepareContext<'_> {
         let node = self.state(&path)?;
         self.check_acl(&node, Perms::WRITE)?;
         let length = data.as_ref().map_or(0, |data| data.len());
+        if length >= node.data_length {
+            self.check_disk_space()?;
+        }
         self.check_quota(&path, 0, to_i64(length) - to_i64(node.data_length))?;
         let version = next_version(node.stat.version, version)?;
         let mut after = node.clone();

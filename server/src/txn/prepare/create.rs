@@ -146,6 +146,7 @@ impl PrepareContext<'_> {
             return Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS);
         }
         let length = data.as_ref().map_or(0, |data| data.len());
+        self.check_disk_space()?;
         self.check_quota(&path, 1, to_i64(length))?;
         self.check_children(&parent_path, parent.num_children)?;
 

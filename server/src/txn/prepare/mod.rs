@@ -68,6 +68,7 @@ pub struct Preparer {
     settings: PrepareSettings,
     ensemble: Option<EnsembleView>,
     changes: Changes,
+    refuses_data: bool,
 }
 
 impl Preparer {
@@ -78,6 +79,7 @@ impl Preparer {
             settings,
             ensemble: None,
             changes: Changes::default(),
+            refuses_data: false,
         }
     }
 
@@ -96,6 +98,7 @@ impl Preparer {
             settings: &self.settings,
             ensemble: self.ensemble.as_ref(),
             changes: &mut self.changes,
+            refuses_data: self.refuses_data,
             db,
             request,
             session,
@@ -203,6 +206,11 @@ impl Preparer {
         self.ensemble = Some(view);
     }
 
+    /// Sets whether creates are refused, and each setData that does not make its node smaller.
+    pub fn set_refuses_data(&mut self, refuses: bool) {
+        self.refuses_data = refuses;
+    }
+
     /// Removes the changes up to `zxid`, which the database has applied.
     pub fn mark_applied(&mut self, zxid: Zxid) {
         self.changes.remove_applied(zxid);
@@ -233,6 +241,7 @@ struct PrepareContext<'a> {
     settings: &'a PrepareSettings,
     ensemble: Option<&'a EnsembleView>,
     changes: &'a mut Changes,
+    refuses_data: bool,
     db: &'a Database,
     request: &'a Request,
     session: SessionCheck,
@@ -339,6 +348,14 @@ impl PrepareContext<'_> {
     fn push(&mut self, path: &str, before: Option<&NodeState>, after: Option<NodeState>) {
         let tree = &self.db.tree;
         self.changes.push(tree, self.zxid, path, before, after);
+    }
+
+    /// Clients before 3.7 don't know QuotaExceeded, and some fail on an unknown error code.
+    fn check_disk_space(&self) -> Result<(), ErrorCode> {
+        if self.refuses_data {
+            return Err(ErrorCode::NOT_READ_ONLY);
+        }
+        Ok(())
     }
 
     /// Checks only applied counts, as in Java. Source: `ZooKeeperServer.java` checkQuota.

@@ -51,7 +51,9 @@ fn explain(code: ErrorCode) -> &'static str {
             "the server requires a login; check --user and the password"
         }
         ErrorCode::NO_WATCHER => "the session has no such watch",
-        ErrorCode::NOT_READ_ONLY => "the server has no quorum and serves only reads",
+        ErrorCode::NOT_READ_ONLY => {
+            "the server has no quorum and serves only reads, or the disks are almost full"
+        }
         ErrorCode::RECONFIG_DISABLED => "the servers need reconfigEnabled=true",
         ErrorCode::QUOTA_EXCEEDED | ErrorCode::THROTTLED_OP => "a quota or limit is exceeded",
         ErrorCode::UNIMPLEMENTED => {

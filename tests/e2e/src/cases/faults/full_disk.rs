@@ -37,7 +37,8 @@ fn run_with(suite: &Suite, volumes: &mut SmallVolumes) -> Outcome {
         &json!({
             "replicas": OLD_VOTERS,
             // The log grows in small steps, so that a full disk has an effect soon.
-            "config": {"preAllocSize": 64},
+            // Without a reserve, the member frees no space, and no write is refused before that.
+            "config": {"preAllocSize": 64, "diskReserveMaxBytes": 0},
             "storage": {"data": {"size": SIZE, "storageClassName": volumes.class}},
             "pod": {"resources": {"requests": {"cpu": "10m", "memory": "32Mi"}}},
         }),

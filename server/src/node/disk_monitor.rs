@@ -1,0 +1,329 @@
+//! The thread that measures the disk once a tick, deletes old files and replaces damaged ones.
+//!
+//! It changes files only while the member serves. At other times, a leader may be truncating or
+//! replacing them, and the tree may be incomplete.
+
+use super::NodeEvent;
+use super::disk_check::{self, CheckEvent};
+use super::requests::wall_now;
+use crate::background;
+use crate::config::ServerConfig;
+use crate::history::Position;
+use crate::ids::{WallMs, Zxid};
+use crate::metrics::METRICS;
+use crate::retention::{Forecast, Inventory, Plan, Policy, StoredFile};
+use crate::service::{DamageStatus, DiskStatus, Service, Serving};
+use crate::storage::scrub::{Finding, check_file};
+use crate::storage::{
+    Directories, SnapshotDir, StorageError, add_to_quarantine, delete_planned, mark_gap,
+    take_inventory,
+};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+use tracing::{error, info, warn};
+
+/// The pause after a failed deletion, and between two snapshots for repairs.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
+
+struct DiskMonitor {
+    config: ServerConfig,
+    directories: Arc<Directories>,
+    service: Arc<Service>,
+    checks: mpsc::Receiver<CheckEvent>,
+    /// Damaged files that are not replaced yet.
+    damaged: Vec<Finding>,
+    tree: TreeSize,
+    /// One for each volume.
+    forecasts: [Forecast; 2],
+    status: DiskStatus,
+    next_sample: Instant,
+    next_purge: Instant,
+    next_change: Instant,
+    next_repair_snapshot: Instant,
+}
+
+/// The estimated size of a snapshot.
+#[derive(Default)]
+struct TreeSize {
+    zxid: Zxid,
+    bytes: u64,
+    /// The largest estimate since the snapshot `peak_since`.
+    peak_bytes: u64,
+    peak_since: Option<Zxid>,
+}
+
+pub(super) fn start(
+    config: &ServerConfig,
+    directories: Arc<Directories>,
+    service: Arc<Service>,
+    events: mpsc::Sender<NodeEvent>,
+) -> io::Result<()> {
+    let (sender, checks) = mpsc::channel();
+    let interval = Duration::from_secs(config.storage.check_interval_seconds.into());
+    if !interval.is_zero() {
+        let directories = Arc::clone(&directories);
+        background::spawn("disk-check", move || {
+            disk_check::run(&directories, interval, &sender)
+        })?;
+    }
+    let now = Instant::now();
+    let monitor = DiskMonitor {
+        config: config.clone(),
+        directories,
+        service,
+        checks,
+        damaged: Vec::new(),
+        tree: TreeSize::default(),
+        forecasts: Default::default(),
+        status: DiskStatus::default(),
+        next_sample: now,
+        next_purge: now,
+        next_change: now,
+        next_repair_snapshot: now,
+    };
+    let thread = thread::Builder::new().name("disk-monitor".into());
+    thread.spawn(move || monitor.run(&events)).map(drop)
+}
+
+impl DiskMonitor {
+    fn run(mut self, events: &mpsc::Sender<NodeEvent>) {
+        let tick_ms = self.config.tick_time_ms.unsigned_abs().clamp(500, 5_000);
+        let mut was_failing = false;
+        loop {
+            let result = self.tick();
+            if let (Err(error), false) = (&result, was_failing) {
+                error!(%error, "can't measure the disk, so no old files are deleted; retrying");
+            }
+            was_failing = result.is_err();
+            let event = NodeEvent::DiskMeasured {
+                is_low: self.status.is_low,
+                wants_snapshot: result.unwrap_or(false),
+            };
+            if events.send(event).is_err() {
+                return;
+            }
+            thread::sleep(Duration::from_millis(tick_ms.into()));
+        }
+    }
+
+    fn serving_since(&self) -> Option<Instant> {
+        self.service
+            .serving()
+            .filter(|mode| *mode != Serving::ReadOnly)?;
+        Some(self.service.status.read().serving_since)
+    }
+
+    /// Returns whether the engine should take a snapshot.
+    fn tick(&mut self) -> Result<bool, StorageError> {
+        let (now, since) = (Instant::now(), self.serving_since());
+        // Before the inventory, which must be newer than the findings.
+        let checks: Vec<_> = self.checks.try_iter().collect();
+        let mut files = take_inventory(&self.directories)?;
+        for event in checks {
+            match event {
+                CheckEvent::Found(finding) => self.note_finding(finding, &files)?,
+                CheckEvent::Completed => self.status.last_check = Some(wall_now()),
+            }
+        }
+        self.damaged.retain(|finding| finding.applies_to(&files));
+        let is_damaged =
+            |file: &StoredFile| self.damaged.iter().any(|it| it.file.path == file.path);
+        files.snapshots.retain(|file| !is_damaged(file));
+        if since.is_some() {
+            self.measure_tree(&files);
+        }
+        let policy = self.policy(now);
+        let plan = Plan::new(files.clone(), &policy);
+        if let Some(since) = since
+            && now >= self.next_change
+        {
+            match self.change_files(&files, &plan, &policy, since) {
+                Ok(true) => files = plan.remaining,
+                // The inventory is out of date.
+                Ok(false) => return Ok(false),
+                Err(error) => {
+                    error!(%error, "can't remove old or damaged files; retrying");
+                    self.next_change = now + RETRY_AFTER;
+                }
+            }
+        }
+        self.publish(&files, &policy, now);
+        let repairs =
+            since.is_some() && !self.damaged.is_empty() && now >= self.next_repair_snapshot;
+        if repairs {
+            self.next_repair_snapshot = now + RETRY_AFTER;
+        }
+        Ok(repairs || policy.wants_snapshot(&files, self.tree.zxid))
+    }
+
+    fn measure_tree(&mut self, files: &Inventory) {
+        let tree = &mut self.tree;
+        if self.service.database.read().last_processed() != tree.zxid {
+            let frozen = self.service.database.read().freeze();
+            tree.zxid = frozen.last_processed();
+            tree.bytes = SnapshotDir::of(&self.directories, &self.config).estimate_bytes(&frozen);
+        }
+        let newest = files.snapshots.last().map(|file| file.zxid);
+        if newest != tree.peak_since || tree.bytes > tree.peak_bytes {
+            (tree.peak_since, tree.peak_bytes) = (newest, tree.bytes);
+        }
+    }
+
+    fn policy(&self, now: Instant) -> Policy {
+        let ServerConfig { purge, storage, .. } = &self.config;
+        Policy {
+            may_delete: purge.purge_interval_hours > 0,
+            is_purge_due: now >= self.next_purge,
+            retain_count: purge.snap_retain_count,
+            retain_ms: i64::from(purge.retain_hours) * 3_600_000,
+            reserve_bytes_max: storage.reserve_bytes_max,
+            step_bytes: storage.pre_alloc_bytes,
+            snapshot_bytes: self.tree.bytes,
+            shrunk_bytes: self.tree.peak_bytes - self.tree.bytes,
+            archived: None,
+            now: wall_now(),
+        }
+    }
+
+    fn note_finding(&mut self, finding: Finding, files: &Inventory) -> Result<(), StorageError> {
+        let is_known = self
+            .damaged
+            .iter()
+            .any(|it| it.file.path == finding.file.path);
+        if is_known || !finding.applies_to(files) {
+            return Ok(());
+        }
+        // A leader's snapshot leaves such a gap, and Apache's server does not mark it.
+        let end = finding.obsolete_at();
+        if matches!(finding.problem, StorageError::LogGap { .. })
+            && files.snapshots.iter().any(|file| file.zxid >= end)
+        {
+            return mark_gap(&self.directories.snapshots(), end);
+        }
+        error!(problem = %finding.problem, "a file is damaged: a newer snapshot will replace it; check the disk's hardware");
+        METRICS.disk_damaged_files.add(1);
+        self.status.last_damage = Some(DamageStatus {
+            time: wall_now(),
+            problem: finding.problem.to_string(),
+            is_repaired: false,
+        });
+        self.damaged.push(finding);
+        Ok(())
+    }
+
+    /// Whether other files may be removed in favour of these snapshots: they are intact, and the
+    /// member has served without a pause.
+    fn can_rely_on<'a>(
+        &mut self,
+        snapshots: impl IntoIterator<Item = &'a StoredFile>,
+        since: Instant,
+    ) -> Result<bool, StorageError> {
+        for file in snapshots {
+            if let Some(finding) = check_file(file, None, &mut |_| {})? {
+                self.note_finding(finding, &take_inventory(&self.directories)?)?;
+                return Ok(false);
+            }
+        }
+        Ok(self.serving_since() == Some(since))
+    }
+
+    /// Quarantines a damaged file, or else carries out the plan. Returns whether it did the latter.
+    fn change_files(
+        &mut self,
+        files: &Inventory,
+        plan: &Plan,
+        policy: &Policy,
+        since: Instant,
+    ) -> Result<bool, StorageError> {
+        let newest = files.snapshots.last();
+        let is_obsolete = |it: &&Finding| newest.is_some_and(|file| file.zxid >= it.obsolete_at());
+        if let Some(finding) = self.damaged.iter().find(is_obsolete) {
+            let paths = finding.unusable_files(files);
+            if self.can_rely_on(newest, since)? {
+                add_to_quarantine(&paths)?;
+                warn!(
+                    files = paths.len(),
+                    "moved a damaged file and the files that depend on it to version-2/damaged"
+                );
+            }
+            return Ok(false);
+        }
+        if !plan.delete.is_empty() || plan.deletes_quarantined {
+            // Recovery needs the newest snapshot, and undo needs the oldest.
+            let count = if policy.is_purge_due {
+                policy.retain_count
+            } else {
+                1
+            };
+            let kept = &plan.remaining.snapshots;
+            let (older, newer) = kept.split_at(kept.len().saturating_sub(count));
+            let new_base = older
+                .first()
+                .filter(|base| Some(*base) != files.snapshots.first());
+            if !self.can_rely_on(newer.iter().chain(new_base), since)? {
+                return Ok(false);
+            }
+            delete_planned(&self.directories, plan)?;
+            let reason = if policy.is_purge_due {
+                "autopurge.purgeInterval"
+            } else {
+                "free disk space"
+            };
+            info!(
+                files = plan.delete.len(),
+                reason, "deleted old snapshots and logs"
+            );
+        }
+        if policy.is_purge_due {
+            let hours = u64::from(self.config.purge.purge_interval_hours);
+            self.next_purge = Instant::now() + Duration::from_secs(hours * 3_600);
+        }
+        Ok(true)
+    }
+
+    fn publish(&mut self, files: &Inventory, policy: &Policy, now: Instant) {
+        let status = &mut self.status;
+        let volumes = files
+            .volumes
+            .iter()
+            .map(|it| (it, policy.reserve(files, it)));
+        let fullest = volumes.min_by_key(|(it, reserve)| it.free_bytes.saturating_sub(*reserve));
+        if let Some((volume, reserve_bytes)) = fullest {
+            let free_bytes = volume.free_bytes;
+            // The margin keeps the state from changing with every few writes.
+            let margin = policy.base_reserve(volume) / 4 * u64::from(status.is_low);
+            let is_low = free_bytes < reserve_bytes + margin;
+            match (status.is_low, is_low) {
+                (false, true) => warn!(
+                    free_bytes,
+                    reserve_bytes, "the disk is almost full: enlarge it or delete data"
+                ),
+                (true, false) => info!(free_bytes, "the disk has its reserve of free space again"),
+                _ => {}
+            }
+            (status.free_bytes, status.size_bytes) = (free_bytes, volume.size_bytes);
+            (status.reserve_bytes, status.is_low) = (reserve_bytes, is_low);
+        }
+        if now >= self.next_sample {
+            self.next_sample += Forecast::INTERVAL;
+            let forecasts = self.forecasts.iter_mut().zip(policy.headroom(files));
+            let left = forecasts.filter_map(|(it, bytes)| it.add(bytes)).min();
+            status.full_at =
+                left.map(|left| WallMs(policy.now.0 + left.as_secs().cast_signed() * 1000));
+        }
+        let has_damaged_log = self.damaged.iter().any(|it| it.next_log.is_some());
+        let base = files.undo_base().filter(|_| !has_damaged_log);
+        status.undo_from = base.map(|file| Position {
+            zxid: file.zxid,
+            time: file.modified,
+        });
+        if let Some(damage) = &mut status.last_damage {
+            if !damage.is_repaired && self.damaged.is_empty() {
+                info!("the damaged files are replaced: the disk is complete again");
+            }
+            damage.is_repaired = self.damaged.is_empty();
+        }
+        self.service.status.write().disk = Some(status.clone());
+    }
+}

@@ -1,0 +1,137 @@
+//! Verifies files that are no longer written, while the server runs.
+
+use super::error::StorageError;
+use super::log::read_log_file;
+use super::recover::follows;
+use super::snapshot::{decompress, scan};
+use crate::ids::Zxid;
+use crate::retention::{Inventory, StoredFile};
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+/// A file that failed its check.
+#[derive(Debug)]
+pub(crate) struct Finding {
+    pub(crate) file: StoredFile,
+    /// The log after this one; `None` for a snapshot.
+    pub(crate) next_log: Option<Zxid>,
+    pub(crate) problem: StorageError,
+}
+
+impl Finding {
+    /// False if the file was deleted, truncated or replaced since before it was read.
+    pub(crate) fn applies_to(&self, files: &Inventory) -> bool {
+        let is_same =
+            |file: &StoredFile| file.path == self.file.path && file.modified == self.file.modified;
+        match self.next_log {
+            None => files.snapshots.iter().any(is_same),
+            Some(next) => {
+                { files.logs.windows(2) }.any(|two| is_same(&two[0]) && two[1].zxid == next)
+            }
+        }
+    }
+
+    /// The file itself, and for a log all earlier files, in the order of a purge. A log that is
+    /// missing at the end of an epoch would leave no gap between zxids, so a learner could be sent
+    /// the logs around it as a complete history.
+    pub(crate) fn unusable_files(&self, files: &Inventory) -> Vec<PathBuf> {
+        if self.next_log.is_none() {
+            return vec![self.file.path.clone()];
+        }
+        let end = self.obsolete_at();
+        let snapshots = files.snapshots.iter().filter(|file| file.zxid < end);
+        let logs = files.logs.iter().filter(|file| file.zxid <= end);
+        snapshots
+            .chain(logs)
+            .map(|file| file.path.clone())
+            .collect()
+    }
+
+    /// With an intact snapshot at this position or a later one, recovery does not need the file.
+    pub(crate) fn obsolete_at(&self) -> Zxid {
+        self.next_log
+            .map_or(self.file.zxid, |next| Zxid(next.0 - 1))
+    }
+}
+
+/// Drops a file from the page cache, so that the next read returns what the disk has.
+pub(crate) fn evict(path: &Path) {
+    if let Ok(file) = File::open(path) {
+        // Only advice: file systems in memory ignore it.
+        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+    }
+}
+
+struct Throttled<'a>(File, &'a mut dyn FnMut(usize));
+
+impl Read for Throttled<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).inspect(|bytes| self.1(*bytes))
+    }
+}
+
+/// Checks a snapshot, or the log before `next_log`. Calls `throttle` with the bytes that it reads.
+pub(crate) fn check_file(
+    file: &StoredFile,
+    next_log: Option<Zxid>,
+    throttle: &mut dyn FnMut(usize),
+) -> Result<Option<Finding>, StorageError> {
+    let checked = match next_log {
+        None => check_snapshot(file, throttle),
+        Some(next) => check_log(file, next, throttle),
+    };
+    match checked {
+        Err(problem) if problem.is_damage() => Ok(Some(Finding {
+            file: file.clone(),
+            next_log,
+            problem,
+        })),
+        other => other.map(|()| None),
+    }
+}
+
+fn check_snapshot(file: &StoredFile, throttle: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+    let open = File::open(&file.path).map_err(StorageError::io("read", &file.path))?;
+    decompress(Throttled(open, throttle))
+        .map_err(|error| error.to_string())
+        .and_then(|input| scan(input, file.zxid, &mut |_, _| {}))
+        .map(drop)
+        .map_err(|problem| StorageError::InvalidFile {
+            path: file.path.clone(),
+            expected: "snapshot",
+            problem,
+        })
+}
+
+fn check_log(
+    file: &StoredFile,
+    next: Zxid,
+    throttle: &mut dyn FnMut(usize),
+) -> Result<(), StorageError> {
+    let mut reader = read_log_file(&file.path);
+    let mut last = Zxid(file.zxid.0 - 1);
+    for entry in reader.by_ref() {
+        let (zxid, payload) = entry?;
+        throttle(payload.len());
+        last = zxid;
+        // Java can leave a torn record here, or repeat transactions in the next file.
+        if last >= Zxid(next.0 - 1) {
+            return Ok(());
+        }
+    }
+    let path = file.path.clone();
+    match reader.torn().first() {
+        Some(tail) if tail.later_intact.is_some() => Err(StorageError::LogDamaged {
+            path,
+            offset: tail.offset,
+            problem: format!("{}, but a later transaction is intact", tail.reason),
+        }),
+        _ if follows(last, next) => Ok(()),
+        _ => Err(StorageError::LogGap {
+            from: last,
+            to: next,
+            path,
+        }),
+    }
+}

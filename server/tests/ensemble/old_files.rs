@@ -1,0 +1,153 @@
+//! Old snapshots and logs: how long they are kept, and what happens if they are damaged.
+
+use crate::clients::{connect, create_with_retries, has_node};
+use crate::damaged_disks::find_log_with;
+use crate::{http, start};
+use harness::{PATIENCE, Server, wait_for, wait_until};
+use serde_json::Value;
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+
+const CHECKS: &str = "preAllocSize=64\ndiskCheckIntervalSeconds=1\n";
+
+/// Waits until `disk` of the page `/member` meets a condition.
+#[track_caller]
+pub(crate) fn wait_for_disk(member: &Server, holds: impl Fn(&Value) -> bool) -> Value {
+    let disk = || Some(http::get(member, "/member")?.json()["disk"].take());
+    let found = wait_for("the disk's state", PATIENCE, || disk().filter(&holds));
+    assert!(found.is_ok(), "{:?}\n{}", disk(), member.log_tail(30));
+    found.unwrap()
+}
+
+pub(crate) fn doctor(member: &Server) -> String {
+    let admin = format!("--admin=127.0.0.1:{}", member.admin_port);
+    let mut doctor = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
+    let output = doctor.args(["doctor", "--timeout=60", &admin]).output();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
+/// Flips a bit of `text` in place.
+fn damage(path: &Path, text: &str) {
+    let bytes = fs::read(path).unwrap();
+    let at = bytes
+        .windows(text.len())
+        .position(|it| it == text.as_bytes())
+        .unwrap()
+        + 1;
+    let file = File::options().write(true).open(path).unwrap();
+    file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
+}
+
+async fn write(member: &Server, path: &str) {
+    create_with_retries(&connect(member.client).await, path).await;
+}
+
+fn restart(member: &mut Server) {
+    member.kill();
+    member.start().unwrap();
+    member.wait_until_it_serves().unwrap();
+}
+
+/// Starts a server and takes `count` snapshots. Returns all of them, oldest first.
+async fn start_with_snapshots(config: &str, count: usize) -> (harness::Ensemble, Vec<PathBuf>) {
+    let ensemble = start(
+        "S",
+        &format!(
+            "{config}admin.rateLimiterIntervalInMS=0\n{}",
+            http::SUPER_DIGEST
+        ),
+    );
+    let server = &ensemble.members[0];
+    for number in 0..count {
+        write(server, &format!("/node{number}")).await;
+        let taken = http::request(server, "GET", "/commands/snapshot", http::SUPERUSER, b"");
+        assert_eq!(taken.unwrap().status, 200);
+    }
+    let files = zookeeper_server::storage::list_snapshots(&server.dir.join("data/version-2"));
+    let paths = files
+        .unwrap()
+        .into_iter()
+        .rev()
+        .map(|file| file.path)
+        .collect();
+    (ensemble, paths)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn autopurge_keeps_an_intact_snapshot_from_before_the_last_day() {
+    let config = "autopurge.purgeInterval=1\ndiskReserveMaxBytes=0\n";
+    let (mut ensemble, snapshots) = start_with_snapshots("", 6).await;
+    let server = &mut ensemble.members[0];
+    server.edit_config(|text| text + config).unwrap();
+    damage(&snapshots[2], "/node0");
+    for (path, hours) in snapshots.iter().zip([50, 40, 30, 20]) {
+        let time = SystemTime::now() - Duration::from_secs(hours * 3600);
+        File::open(path).unwrap().set_modified(time).unwrap();
+    }
+    restart(server);
+    let base = format!("0x{}", snapshots[1].extension().unwrap().display());
+    wait_for_disk(server, |disk| disk["undoFrom"]["zxid"] == *base);
+    let kept: Vec<_> = snapshots.iter().map(|path| path.exists()).collect();
+    assert_eq!(kept, [false, true, false, true, true, true, true]);
+    assert!(server.metric("zk_undo_range_seconds").unwrap() >= 39 * 3600);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_only_snapshot_is_replaced_while_the_server_serves() {
+    let (mut ensemble, snapshots) = start_with_snapshots(CHECKS, 1).await;
+    let server = &mut ensemble.members[0];
+    fs::remove_file(&snapshots[0]).unwrap();
+    damage(&snapshots[1], "/node0");
+    wait_for_disk(server, |disk| disk["lastDamage"]["repaired"] == true);
+    assert!(doctor(server).contains("replaced a damaged file"));
+    restart(server);
+    assert!(has_node(server, "/node0").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_is_damaged_on_a_whole_quorum_is_replaced_and_a_lagging_member_gets_its_writes()
+{
+    let mut ensemble = start(
+        "SSS",
+        &format!("{CHECKS}commitLogCount=0\nsnapshotSizeFactor=0\n"),
+    );
+    write(&ensemble.members[0], "/first").await;
+    ensemble.members[0].kill();
+    // Each restart begins a log and an epoch, so the damaged log's absence leaves no gap in zxids.
+    let restart_quorum = |ensemble: &mut harness::Ensemble| {
+        ensemble.members[1..].iter_mut().for_each(Server::kill);
+        for member in &mut ensemble.members[1..] {
+            member.start().unwrap();
+        }
+    };
+    for path in ["/second", "/third"] {
+        restart_quorum(&mut ensemble);
+        write(&ensemble.members[1], path).await;
+    }
+    for member in &ensemble.members[1..] {
+        let log = find_log_with(member, b"/second").unwrap();
+        damage(&log, "/second");
+        let moved = log.with_file_name("damaged").join(log.file_name().unwrap());
+        wait_until("the quarantine", PATIENCE, || moved.exists()).unwrap();
+        let disk = wait_for_disk(member, |disk| disk["lastDamage"]["repaired"] == true);
+        assert_ne!(disk["undoFrom"]["zxid"], "0x0");
+    }
+    ensemble.start_all().unwrap();
+    assert!(has_node(&ensemble.members[0], "/second").await);
+
+    // The leader's snapshot left a gap in this member's logs, which is no damage.
+    let lagging = &ensemble.members[0];
+    let mut disk = wait_for_disk(lagging, Value::is_object);
+    for _ in 0..2 {
+        disk = wait_for_disk(lagging, |now| now["lastCheck"] != disk["lastCheck"]);
+    }
+    assert_eq!(disk["lastDamage"], Value::Null);
+    assert_ne!(disk["undoFrom"]["zxid"], "0x0");
+
+    ensemble.members[0].kill();
+    restart_quorum(&mut ensemble);
+    assert!(has_node(&ensemble.members[1], "/second").await);
+}
