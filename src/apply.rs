@@ -3,6 +3,7 @@
 //! Every write names the object version that the decision is based on, and only the cluster's own
 //! objects are written.
 
+mod archive;
 mod claims;
 mod objects;
 

@@ -1,5 +1,6 @@
 //! Changes the ensemble as the superuser: `reconfig` over the client protocol, and the leader's
-//! hand-over through its AdminServer. Also maintains the nodes of ZooKeeperUsers.
+//! hand-over and commands for the archive through the AdminServer. Also
+//! maintains the nodes of ZooKeeperUsers.
 
 mod nodes;
 
@@ -9,6 +10,7 @@ use crate::admin_server::{Response, send_request, socket_address};
 use crate::crd::names::{PORT_CLIENT, PORT_SECURE_CLIENT};
 use crate::objects::Password;
 use crate::operator_tls::OperatorTls;
+use crate::plan::archive::ArchiveCommand;
 use crate::plan::scale::Change;
 use crate::plan::shared_users::UserNodes;
 use futures::FutureExt;
@@ -20,6 +22,7 @@ use zookeeper_client::{Client, EnsembleUpdate, Error};
 
 const RECONFIG_TIMEOUT: Duration = Duration::from_secs(20);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(8);
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: usize = 16 * 1024;
 
 /// Why the ensemble did not confirm a request.
@@ -70,6 +73,14 @@ pub trait EnsembleAdmin: Send + Sync {
         nodes: Option<&'a UserNodes>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
 
+    /// Sends a command to the archiver of the member at this address.
+    fn command_archiver<'a>(
+        &'a self,
+        ip: &'a str,
+        tls: Option<&'a OperatorTls>,
+        command: &'a ArchiveCommand,
+    ) -> BoxFuture<'a, Result<(), EnsembleError>>;
+
     /// Asks the leader at this address to hand over leadership. The operator's certificate permits it.
     fn hand_over<'a>(
         &'a self,
@@ -113,7 +124,26 @@ impl EnsembleAdmin for EnsembleClient {
         leader_ip: &'a str,
         tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        with_timeout(HAND_OVER_TIMEOUT, hand_over(leader_ip, tls))
+        let request = post(leader_ip, Some(tls), "hand_over", |page| {
+            page["leader"].is_number()
+        });
+        with_timeout(HAND_OVER_TIMEOUT, request)
+    }
+
+    fn command_archiver<'a>(
+        &'a self,
+        ip: &'a str,
+        tls: Option<&'a OperatorTls>,
+        command: &'a ArchiveCommand,
+    ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        with_timeout(ARCHIVE_TIMEOUT, async move {
+            let command = match command {
+                ArchiveCommand::Start => "archive?active=true",
+                ArchiveCommand::Stop => "archive?active=false",
+                ArchiveCommand::Backup(name) => &format!("backup?name={name}"),
+            };
+            post(ip, tls, command, |page| page["error"].is_null()).await
+        })
     }
 }
 
@@ -212,17 +242,22 @@ fn classify_error(error: &Error) -> EnsembleError {
     }
 }
 
-async fn hand_over(leader_ip: &str, tls: &OperatorTls) -> Result<(), EnsembleError> {
-    let request = http::Request::post("/commands/hand_over")
+async fn post(
+    ip: &str,
+    tls: Option<&OperatorTls>,
+    command: &str,
+    confirms: fn(&serde_json::Value) -> bool,
+) -> Result<(), EnsembleError> {
+    let request = http::Request::post(format!("/commands/{command}"))
         .header("host", "member")
         .header("content-length", "0")
         .body(Empty::new());
-    let answer = send_request(leader_ip, Some(tls), request, ANSWER_BYTES_MAX).await;
+    let answer = send_request(ip, tls, request, ANSWER_BYTES_MAX).await;
     let Response { status, body } = answer.map_err(EnsembleError::Unconfirmed)?;
     let bytes = body.map_err(EnsembleError::Unconfirmed)?;
     let page: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
     // An unknown command is answered with 200 as well, as in Java.
-    if status.is_success() && page["leader"].is_number() {
+    if status.is_success() && confirms(&page) {
         return Ok(());
     }
     let text = String::from_utf8_lossy(&bytes);

@@ -109,6 +109,30 @@ named_enum! {
         InvalidSpec,
         /// A reconciliation failed.
         ReconcileFailed,
+        /// The first member cannot restore the archive.
+        RestoreFailed,
+        /// Volumes are older than the resource, so nothing is restored.
+        RestoreSkipped,
+        /// Too many disks are nearly full, so the ensemble accepts only deletes.
+        WritesRefused,
+        /// A member has less free disk space than its reserve.
+        DiskLow,
+        /// A member has not repaired a damaged file.
+        FileDamaged,
+        /// The first member restores an archive.
+        Restoring,
+        /// The archive is up to date.
+        Archiving,
+        /// No serving member writes the archive.
+        NoArchiver,
+        /// The chosen member has not begun to archive.
+        ArchiverStarting,
+        /// The chosen member cannot write the archive.
+        ArchivingFailed,
+        /// The archive is more than a minute behind.
+        ArchiveLagging,
+        /// The last check of the archive failed.
+        VerificationFailed,
     }
 }
 
@@ -143,6 +167,8 @@ named_enum! {
         HandingOverLeadership,
         /// The ensemble changed its membership.
         MembershipChanged,
+        /// A member began to write the archive.
+        ArchiverChosen,
         /// The size of a volume claim was increased.
         ExpandingVolume,
         /// The volume of a removed member was deleted.
@@ -162,12 +188,13 @@ mod tests {
     use crate::plan::Predicate;
     use std::collections::BTreeSet;
 
-    const CONDITIONS: [&str; 5] = [
+    const CONDITIONS: [&str; 6] = [
         "Ready",
         "QuorumAvailable",
         "Progressing",
         "Degraded",
         "Paused",
+        "ContinuousArchiving",
     ];
 
     #[test]

@@ -3,8 +3,16 @@
 //! The API server already rejects most invalid specs by the rules in `crd::rules`. What they cannot
 //! express, or an older CRD lets through, is an [`InvalidSpec`] here and becomes a condition.
 
+mod backup;
+mod schedule;
+
+pub use backup::ValidBackup;
+pub(crate) use backup::parse_zxid;
+pub use schedule::Schedule;
+
 use crate::certificates::LIFETIME_DAYS_MAX;
 use crate::crd::ZooKeeperCluster;
+use crate::crd::backup::RestoreFrom;
 use crate::crd::names::{
     ANNOTATION_ALLOW_VERSION, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, ANNOTATION_RESTART,
     ANNOTATION_ROTATE_AUTHORITIES, ANNOTATION_UPDATE, LABEL_CLUSTER, SERVER_CONTAINER,
@@ -214,6 +222,10 @@ pub struct ValidCluster {
     pub log: Option<ValidVolume>,
     /// Whether volumes are kept or deleted.
     pub retention: Retention,
+    /// The continuous archive.
+    pub backup: Option<ValidBackup>,
+    /// The data that the ensemble starts with.
+    pub restore_from: Option<RestoreFrom>,
     /// Options for the pods.
     pub pod: PodOptions,
     /// The client service's type.
@@ -340,6 +352,8 @@ impl ValidCluster {
             data: volume(storage.data),
             log: storage.log.map(|log| volume(Some(log))),
             retention: storage.retention.unwrap_or_default(),
+            backup: backup::parse_backup(spec)?,
+            restore_from: backup::parse_restore(spec)?,
             pod: pod_options(spec.pod.as_ref())?,
             client_service_type: client_service.type_.unwrap_or_default(),
             client_service_ip_families: client_service.ip_family_policy,

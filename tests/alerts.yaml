@@ -90,7 +90,9 @@ tests:
       - *operator
       - {series: 'disk_free_bytes{job="zookeeper-members", name="good"}', values: '30x60'}
       - {series: 'disk_size_bytes{job="zookeeper-members", name="good"}', values: '100x60'}
-      - {series: 'disk_free_bytes{job="zookeeper-members", name="bad"}', values: '39-0.5x60'}
+      - {series: 'disk_free_bytes{job="zookeeper-members", name="bad"}', values: '30x60'}
+      - {series: 'disk_full_in_seconds{job="zookeeper-members", name="good"}', values: '90000x60'}
+      - {series: 'disk_full_in_seconds{job="zookeeper-members", name="bad"}', values: '9000x60'}
       - {series: 'disk_size_bytes{job="zookeeper-members", name="bad"}', values: '100x60'}
     promql_expr_test:
       - expr: *firing
@@ -232,3 +234,83 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="ZooKeeperSnapshotsFailing", name="bad", severity="warning"}', value: 1}
+  - name: WritesRefused
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'disk_refusing_writes{job="zookeeper-members", name="good"}', values: '0x60'}
+      - {series: 'disk_refusing_writes{job="zookeeper-members", name="bad"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperWritesRefused", name="bad", severity="warning"}', value: 1}
+  - name: FileDamaged
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'disk_damaged_files{job="zookeeper-members", name="good"}', values: '1x60'}
+      - {series: 'disk_damaged_files{job="zookeeper-members", name="bad"}', values: '0x20 1x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperFileDamaged", name="bad", severity="warning"}', value: 1}
+  - name: NoArchiver
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'archive_active{job="zookeeper-members", name="good"}', values: '0x60'}
+      - {series: 'archive_active{job="zookeeper-members", name="bad"}', values: '0x60'}
+      - {series: 'archive_active{job="zookeeper-members", name="good", pod="1"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperNoArchiver", name="bad", severity="warning"}', value: 1}
+  - name: ArchiveFailing
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'archive_failing{job="zookeeper-members", name="good"}', values: '0x29 1 0'}
+      - {series: 'archive_failing{job="zookeeper-members", name="bad"}', values: '1x60'}
+      - {series: 'archive_lag_seconds{job="zookeeper-members", name="bad"}', values: '0+60x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperArchiveFailing", name="bad", severity="warning"}', value: 1}
+  - name: ArchiveLagging
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'archive_lag_seconds{job="zookeeper-members", name="good"}', values: '8x60'}
+      - {series: 'archive_lag_seconds{job="zookeeper-members", name="bad"}', values: '45x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperArchiveLagging", name="bad", severity="warning"}', value: 1}
+  - name: ArchiveGap
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'archive_gaps{job="zookeeper-members", name="good"}', values: '1x60'}
+      - {series: 'archive_gaps{job="zookeeper-members", name="bad", pod="0"}', values: '0x10'}
+      - {series: 'archive_gaps{job="zookeeper-members", name="bad", pod="1"}', values: '_x20 1x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperArchiveGap", name="bad", severity="warning"}', value: 1}
+  - name: ArchiveVerificationFailed
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'archive_verification_failed{job="zookeeper-members", name="good"}', values: '0x60'}
+      - {series: 'archive_verification_failed{job="zookeeper-members", name="bad"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperArchiveVerificationFailed", name="bad", severity="warning"}', value: 1}

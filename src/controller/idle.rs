@@ -4,9 +4,11 @@ use super::{Operator, lock};
 use crate::crd::ZooKeeperCluster;
 use crate::observe::read_secrets;
 use crate::operator_tls::OperatorTls;
+use crate::plan::archive::due_snapshot;
 use crate::plan::observed::{MemberReport, Secrets};
+use crate::plan::reports::DiskReport;
 use crate::plan::{Action, Observed, Plan};
-use crate::valid::{Member, ValidCluster};
+use crate::valid::{Member, Schedule, ValidCluster};
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use std::hash::{BuildHasher, RandomState};
@@ -51,20 +53,33 @@ pub(super) struct IdleCluster {
     /// When all objects were last read.
     read_at: Instant,
     /// The leader, its address and its report, which covers the followers. If only a follower
-    /// notices a fault, its pod becomes unready, and a watch reports that. None without pods.
-    leader: Option<(Member, String, MemberReport)>,
-    /// How to connect to it.
+    /// notices a fault, its pod becomes unready, and a watch reports that. With an archive, all
+    /// members, because each may be archiving.
+    members: Vec<(Member, String, MemberReport)>,
+    /// When snapshots are archived.
+    schedule: Option<Schedule>,
+    /// How to connect to the members.
     operator_tls: Option<OperatorTls>,
     /// The passwords, if the spec names Secrets. The operator cannot watch those.
     secrets: Option<(ValidCluster, Secrets)>,
 }
 
-/// The report without what changes all the time: the last zxid, the number of clients, and the order
-/// of the learners.
+/// The report without what changes all the time: the last zxid, the number of clients, the order of
+/// the learners, and times that advance.
 fn without_volatile_fields(mut report: MemberReport) -> MemberReport {
     report.last_zxid.clear();
     report.plaintext_clients = None;
     report.learners.sort_by_key(|learner| learner.id);
+    if let Some(disk) = &mut report.disk {
+        (disk.undo_from, disk.full_at) = (None, None);
+    }
+    report.disk.take_if(|disk| *disk == DiskReport::default());
+    if let Some(archive) = &mut report.archive {
+        archive.lag_seconds = archive.lags().then_some(f64::INFINITY);
+        if let Some(range) = &mut archive.restorable {
+            range.until = range.from.clone();
+        }
+    }
     report
 }
 
@@ -74,8 +89,8 @@ impl Operator {
         Intervals::for_clusters(lock(&self.idle).len())
     }
 
-    /// Whether nothing changed since the cluster became idle: no watch reported a change, and the
-    /// leader's report is the same.
+    /// Whether nothing changed since the cluster became idle: no watch reported a change, the
+    /// reports are the same, and no snapshot is due.
     pub(super) async fn is_still_idle(
         &self,
         resource: &ZooKeeperCluster,
@@ -98,14 +113,19 @@ impl Operator {
         {
             return false;
         }
-        let Some((leader, address, before)) = &steady.leader else {
-            return true;
-        };
-        let report = self
-            .members
-            .read(leader, address, steady.operator_tls.as_ref())
-            .await;
-        report.is_ok_and(|report| without_volatile_fields(report) == *before)
+        for (member, address, before) in &steady.members {
+            if let (Some(schedule), Some(archive)) = (&steady.schedule, &before.archive)
+                && due_snapshot(schedule, archive, (self.clock)()).is_some()
+            {
+                return false;
+            }
+            let tls = steady.operator_tls.as_ref();
+            let report = self.members.read(member, address, tls).await;
+            if !report.is_ok_and(|report| without_volatile_fields(report) == *before) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Records the state of the cluster if it is idle.
@@ -118,21 +138,35 @@ impl Operator {
         degraded: bool,
     ) {
         let key = ObjectRef::from_obj(resource);
-        if degraded || !matches!(plan.action, Action::Nothing | Action::Paused) {
+        let archiver = plan
+            .archiving
+            .member
+            .as_ref()
+            .and_then(|member| observed.archive(member.id));
+        // A failing archiver is replaced after some time, without any change of its report.
+        let is_archive_unsettled = !plan.archiving.commands.is_empty()
+            || archiver.is_some_and(|report| report.error.is_some());
+        if degraded
+            || is_archive_unsettled
+            || !matches!(plan.action, Action::Nothing | Action::Paused)
+        {
             lock(&self.idle).remove(&key);
             return;
         }
-        let leader = plan.ensemble.leader.and_then(|id| {
-            let member = plan.roster.members.iter().find(|member| member.id == id)?;
+        let leads = |member: &Member| plan.ensemble.leader == Some(member.id);
+        let watched = { plan.roster.members.iter() }
+            .filter(|member| leads(member) || cluster.backup.is_some());
+        let members = watched.filter_map(|member| {
             let address = observed.pods.get(&member.pod)?.ip.clone()?;
-            let report = observed.reports.get(&id)?.as_ref().ok()?;
+            let report = observed.reports.get(&member.id)?.as_ref().ok()?;
             Some((
                 member.clone(),
                 address,
                 without_volatile_fields(report.clone()),
             ))
         });
-        if leader.is_none() && !observed.pods.is_empty() {
+        let members: Vec<_> = members.collect();
+        if !members.iter().any(|(member, ..)| leads(member)) && !observed.pods.is_empty() {
             // Without a leader, one request cannot tell whether the ensemble changed.
             lock(&self.idle).remove(&key);
             return;
@@ -140,7 +174,11 @@ impl Operator {
         let steady = IdleCluster {
             resource_version,
             read_at: Instant::now(),
-            leader,
+            members,
+            schedule: cluster
+                .backup
+                .as_ref()
+                .map(|backup| backup.schedule.clone()),
             operator_tls,
             secrets: cluster
                 .names_secrets()

@@ -1,5 +1,6 @@
 //! Reconciles clusters: observe, plan, apply, report.
 
+mod backups;
 mod idle;
 mod shared_users;
 mod update_limiter;
@@ -17,7 +18,7 @@ use crate::observe::{Clock, MemberReader, ObserveError, observe, read_shared_use
 use crate::other_operators::OtherOperators;
 use crate::plan::addresses::domain;
 use crate::plan::update::update_state;
-use crate::plan::{Action, Plan, Stage, Waiting, plan};
+use crate::plan::{Action, Observed, Plan, Stage, Waiting, plan};
 use crate::reasons::{EventReason, Reason};
 use crate::status::{Outcome, has_failed, is_worth_writing, status};
 use crate::valid::{Settings, ValidCluster};
@@ -365,16 +366,14 @@ impl Operator {
         let version = told.resource_version.clone();
         let decision = (cluster, &observed, &plan);
         self.record_if_idle(resource, version, decision, operator_tls.clone(), degraded);
-        let done = self
-            .writer
-            .execute(
-                resource,
-                cluster,
-                &observed.secrets.superuser,
-                operator_tls.as_ref(),
-                &plan.action,
-            )
-            .await?;
+        let (tls, superuser) = (operator_tls.as_ref(), &observed.secrets.superuser);
+        let (commanded, done) = futures::join!(
+            self.writer
+                .command_archivers(resource, &observed, tls, &plan.archiving.commands),
+            self.writer
+                .execute(resource, cluster, superuser, tls, &plan.action),
+        );
+        let done = done?;
         if retries {
             self.report_status(resource, told, &planned).await?;
         }
@@ -393,7 +392,9 @@ impl Operator {
             }
             _ => {}
         }
-        Ok(requeue_delay(&plan, degraded).unwrap_or(self.intervals().check))
+        let delay = requeue_delay(&plan, degraded)
+            .or_else(|| archive_delay(&observed, &plan, commanded.is_ok()));
+        Ok(delay.unwrap_or(self.intervals().check))
     }
 
     /// Writes status if it changed, and an Event for each new problem or warning. Returns whether
@@ -429,7 +430,7 @@ impl Operator {
             &resource.name_any(),
             after.is_some(),
         );
-        if is_worth_writing(old, &new) {
+        if is_worth_writing(old, &new, (self.clock)()) {
             let written = match self.writer.write_status(resource, &new).await {
                 Ok(written) => written,
                 Err(error) => {
@@ -534,6 +535,19 @@ fn requeue_delay(plan: &Plan, degraded: bool) -> Option<Duration> {
         | Action::Wait(_) => POLL_INTERVAL,
     };
     Some(pause)
+}
+
+/// When to check what a command for the archive has caused. None if nothing is about to change.
+fn archive_delay(observed: &Observed, plan: &Plan, is_accepted: bool) -> Option<Duration> {
+    if !plan.archiving.commands.is_empty() {
+        return Some(if is_accepted {
+            POLL_INTERVAL
+        } else {
+            SLOW_POLL_INTERVAL
+        });
+    }
+    let report = observed.archive(plan.archiving.member.as_ref()?.id)?;
+    (report.restorable.is_none() && report.error.is_none()).then_some(SLOW_POLL_INTERVAL)
 }
 
 #[cfg(test)]

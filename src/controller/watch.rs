@@ -3,9 +3,9 @@
 use super::{Operator, RETRY_DELAY_MAX, ReconcileError};
 use crate::apply::ApplyError;
 use crate::crd::names::LABEL_CLUSTER;
-use crate::crd::{ZooKeeperCluster, ZooKeeperUser};
+use crate::crd::{ZooKeeperBackup, ZooKeeperCluster, ZooKeeperUser};
 use crate::plan::shared_users::requested_cluster;
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
 use futures::{FutureExt, StreamExt, stream};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount};
@@ -26,8 +26,8 @@ use tokio::sync::Notify;
 /// How many clusters are reconciled at the same time. The watched namespaces share this number, but
 /// each gets at least 2.
 const CONCURRENCY: u16 = 16;
-/// How many ZooKeeperUsers of a watched namespace are reconciled at the same time. A team can create
-/// many.
+/// How many ZooKeeperUsers, and how many ZooKeeperBackups, of a watched namespace are reconciled at the
+/// same time. A team can create many.
 const USER_CONCURRENCY: u16 = 4;
 
 /// A watched cluster. All clusters share a watch, so one that this release cannot read must not stop it.
@@ -80,7 +80,39 @@ pub async fn run(
             );
             run_user_controller(&operator, controller, stop.clone())
         });
-    join(join_all(clusters), join_all(users)).await;
+    let backups = { scopes.iter() }
+        .map(|namespace| run_backup_controller(&operator, *namespace, stop.clone()));
+    join3(join_all(clusters), join_all(users), join_all(backups)).await;
+}
+
+/// Without the resource's definition, only this controller's watch fails and retries.
+async fn run_backup_controller(
+    operator: &Arc<Operator>,
+    namespace: Option<&String>,
+    stop: impl Future<Output = ()>,
+) {
+    Controller::new(
+        api_in(&operator.client, namespace),
+        watcher::Config::default(),
+    )
+    .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
+    .run(
+        async |backup: Arc<ZooKeeperBackup>, operator: Arc<Operator>| {
+            let delay = operator.reconcile_backup(&backup).await?;
+            Ok(delay.map_or_else(
+                controller::Action::await_change,
+                controller::Action::requeue,
+            ))
+        },
+        |_, error: &ReconcileError, _| {
+            tracing::warn!(%error, "reconciliation of a ZooKeeperBackup failed; retrying");
+            controller::Action::requeue(RETRY_DELAY_MAX)
+        },
+        operator.clone(),
+    )
+    .take_until(stop)
+    .for_each(|_| std::future::ready(()))
+    .await;
 }
 
 /// The ZooKeeperUsers of a watched namespace.

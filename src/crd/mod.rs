@@ -1,8 +1,9 @@
-//! The resources: `ZooKeeperCluster` with its [`spec`] and [`status`], and [`user`] with
-//! `ZooKeeperUser`; the API server's validation [`rules`],
+//! The resources: `ZooKeeperCluster` with its [`spec`] and [`status`], [`user`] with
+//! `ZooKeeperUser`, and [`backup`] with `ZooKeeperBackup`; the API server's validation [`rules`],
 //! [`protections`] that `spec.config` cannot disable, [`names`] of labels and annotations, and
 //! the [`reference`](fn@reference) of its fields.
 
+pub mod backup;
 pub mod names;
 pub mod protections;
 mod reference;
@@ -11,6 +12,7 @@ pub mod spec;
 pub mod status;
 pub mod user;
 
+pub use backup::{ZooKeeperBackup, ZooKeeperBackupStatus};
 pub use reference::reference;
 pub use spec::{ZooKeeperCluster, ZooKeeperClusterSpec};
 pub use status::ZooKeeperClusterStatus;
@@ -28,7 +30,7 @@ pub fn definition() -> CustomResourceDefinition {
 }
 
 /// The CustomResourceDefinitions by plural name, as YAML with a header comment.
-pub fn definitions_yaml() -> Result<[(&'static str, String); 2], serde_norway::Error> {
+pub fn definitions_yaml() -> Result<[(&'static str, String); 3], serde_norway::Error> {
     let yaml = |definition: &CustomResourceDefinition| {
         let yaml = serde_norway::to_string(definition)?;
         Ok::<_, serde_norway::Error>(format!(
@@ -38,5 +40,6 @@ pub fn definitions_yaml() -> Result<[(&'static str, String); 2], serde_norway::E
     Ok([
         ("zookeeperclusters", yaml(&definition())?),
         ("zookeeperusers", yaml(&ZooKeeperUser::crd())?),
+        ("zookeeperbackups", yaml(&ZooKeeperBackup::crd())?),
     ])
 }

@@ -5,7 +5,7 @@
 use kube::core::{Message, Rule};
 
 /// zoo.cfg keys that the operator sets.
-pub const RESERVED_KEYS: [&str; 26] = [
+pub const RESERVED_KEYS: [&str; 34] = [
     "DigestAuthenticationProvider.digestAlg",
     "DigestAuthenticationProvider.superDigest",
     "DigestAuthenticationProvider.superDigestFile",
@@ -13,6 +13,14 @@ pub const RESERVED_KEYS: [&str; 26] = [
     "admin.enableServer",
     "admin.serverAddress",
     "admin.serverPort",
+    "archive.credentialsDir",
+    "archive.encryptionKeyFile",
+    "archive.endpoint",
+    "archive.region",
+    "archive.retainCount",
+    "archive.retainDays",
+    "archive.standby",
+    "archive.url",
     "clientPort",
     "clientPortAddress",
     "dataDir",
@@ -238,6 +246,100 @@ pub(super) fn cluster_is_immutable() -> Rule {
     )
 }
 
+pub(super) fn cluster_of_backup_is_immutable() -> Rule {
+    rule(
+        "self == oldSelf",
+        "cluster is immutable. Set it back, or create another ZooKeeperBackup",
+    )
+}
+
+pub(crate) const URL_OR_VOLUME_CLAIM: &str =
+    "set either url or volumeClaim; endpoint, region and credentialsSecret need url";
+
+pub(super) fn url_or_volume_claim() -> Rule {
+    rule(
+        "has(self.volumeClaim) ? !(has(self.url) || has(self.endpoint) || has(self.region) || \
+         has(self.credentialsSecret)) : has(self.url)",
+        URL_OR_VOLUME_CLAIM,
+    )
+}
+
+pub(crate) const ARCHIVE_URL: &str = "write url as s3://bucket/path, gs://bucket/path or \
+    az://container/path, with letters, digits, '.', '_' and '-'";
+
+pub(super) fn archive_url_is_valid() -> Rule {
+    rule(
+        "self.matches('^(s3|gs|az):/(/[-._A-Za-z0-9]+)+/?$')",
+        ARCHIVE_URL,
+    )
+}
+
+pub(crate) const MOMENT: &str = "set restoreFrom.at to latest, a zxid such as \"0x1000004bb\", or a \
+    time with its zone such as \"2026-12-17T10:00:00Z\"";
+
+pub(super) fn moment_is_valid() -> Rule {
+    rule(
+        "self.matches('^(latest|0x[0-9a-fA-F]{1,16}|[-0-9]{10}T[0-9:.]+(Z|[-+][0-9:]{5}))$')",
+        MOMENT,
+    )
+}
+
+pub(crate) const DESTINATION_IS_SOURCE: &str = "choose a backup.destination other than \
+    restoreFrom.archive: an archive holds the history of one ensemble";
+
+pub(super) fn destination_is_not_the_source() -> Rule {
+    let same = ["url", "endpoint", "volumeClaim"].map(|field| {
+        let one = format!("self.backup.destination.{field}");
+        let other = format!("self.restoreFrom.archive.{field}");
+        format!("(has({one}) ? has({other}) && {one} == {other} : !has({other}))")
+    });
+    rule(
+        format!(
+            "!(has(self.backup) && has(self.restoreFrom) && {})",
+            same.join(" && ")
+        ),
+        DESTINATION_IS_SOURCE,
+    )
+}
+
+pub(crate) const BACKUP_NEEDS_TLS: &str = "remove backup, or tls.members: Disabled. Members accept \
+    the operator's commands for the archive only with TLS";
+
+pub(super) fn backup_has_member_tls() -> Rule {
+    rule(
+        "!(has(self.backup) && has(self.tls) && has(self.tls.members) && self.tls.members == 'Disabled')",
+        BACKUP_NEEDS_TLS,
+    )
+}
+
+const HAD_QUORUM: &str = "has(oldSelf.status) && has(oldSelf.status.clusterId)";
+
+pub(super) fn restore_is_not_added() -> Rule {
+    rule(
+        "!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom)",
+        "restoreFrom cannot be added to an existing cluster: create another cluster with it, or \
+         restore nodes with `kubectl zk restore`",
+    )
+}
+
+pub(super) fn restore_is_not_abandoned() -> Rule {
+    rule(
+        format!("has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) || ({HAD_QUORUM})"),
+        "restoreFrom cannot be removed before the data is restored, because the ensemble would \
+         start empty: correct it, or delete the cluster",
+    )
+}
+
+pub(super) fn completed_restore_is_immutable() -> Rule {
+    rule(
+        format!(
+            "!(has(self.spec.restoreFrom) && has(oldSelf.spec.restoreFrom) && {HAD_QUORUM}) || \
+             self.spec.restoreFrom == oldSelf.spec.restoreFrom"
+        ),
+        "restoreFrom cannot be changed after the data is restored: remove it, or create another cluster",
+    )
+}
+
 pub(super) fn ephemeral_is_immutable() -> Rule {
     let ephemeral = |object: &str| {
         format!(
@@ -367,7 +469,8 @@ pub(super) fn no_reserved_key() -> Rule {
         ),
         "remove this key from config: the operator sets directories, ports, quorumListenOnAllIPs, \
          standaloneEnabled, reconfigEnabled, dynamicConfigFile, db.autocreate, the AdminServer and \
-         the metrics provider. The superuser, users and required logins are set in auth",
+         the metrics provider. The superuser, users and required logins are set in auth, the archive in \
+         backup",
     )
 }
 

@@ -6,6 +6,7 @@
 // The derive macros generate private copies of these public types.
 #![allow(unreachable_pub)]
 
+use super::backup::{Backup, RestoreFrom};
 use super::protections::PROTECTIONS;
 use super::rules;
 use super::status::ZooKeeperClusterStatus;
@@ -85,7 +86,10 @@ use std::collections::BTreeMap;
         priority = 1
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    validation = rules::cluster_name_is_valid()
+    validation = rules::cluster_name_is_valid(),
+    validation = rules::restore_is_not_added(),
+    validation = rules::restore_is_not_abandoned(),
+    validation = rules::completed_restore_is_immutable()
 )]
 #[x_kube(
     validation = rules::server_ids_in_range(),
@@ -96,7 +100,9 @@ use std::collections::BTreeMap;
     validation = rules::storage_class_is_immutable("log"),
     validation = rules::log_volume_is_immutable(),
     validation = rules::ephemeral_is_immutable(),
-    validation = rules::ephemeral_or_volumes()
+    validation = rules::ephemeral_or_volumes(),
+    validation = rules::destination_is_not_the_source(),
+    validation = rules::backup_has_member_tls()
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ZooKeeperClusterSpec {
@@ -154,6 +160,17 @@ pub struct ZooKeeperClusterSpec {
     /// Volumes of the members.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
+
+    /// Continuous archive of snapshots and transactions, from which any moment can be restored.
+    /// Adding or removing it restarts the members one at a time. Defaults to none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Backup>,
+
+    /// Creates the ensemble with the data of an archive. It cannot be added later. Until the first
+    /// quorum it can be corrected. After that it can be removed, which may restart the members one
+    /// at a time. Defaults to an empty ensemble.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore_from: Option<RestoreFrom>,
 
     /// Scheduling and resources of the members' pods. A change restarts the members one at a time,
     /// the leader last.

@@ -1,5 +1,6 @@
 //! The `status` of a ZooKeeperCluster. The doc comments are what `kubectl explain` prints.
 
+use super::backup::ArchiveStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use schemars::JsonSchema;
@@ -18,7 +19,7 @@ pub struct ZooKeeperClusterStatus {
     pub operator: Option<String>,
     /// Ready: every member serves and is up to date. QuorumAvailable: a quorum serves clients.
     /// Progressing: a change is in progress. Degraded: a person has to act. Paused: spec.paused is
-    /// set.
+    /// set. ContinuousArchiving, only with spec.backup: the archive is up to date.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conditions: Option<Vec<Condition>>,
     /// Serving members of desired members, such as `3/3`.
@@ -60,6 +61,16 @@ pub struct ZooKeeperClusterStatus {
     /// empty disk have no vote.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
+    /// Earliest time to which `kubectl zk restore` can go back with the members' own logs. Changes of
+    /// less than an hour are written only together with other fields of the status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undo_from: Option<Time>,
+    /// Forecast of when the first member's disk is full. Unset if that is more than a week away.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_full_at: Option<Time>,
+    /// State of the archive of `spec.backup`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<ArchiveStatus>,
     /// Update of the members' pods that an upgrade of the operator brings. Unset if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdateStatus>,

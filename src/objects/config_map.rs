@@ -2,7 +2,7 @@
 
 use super::pod::{AUTH_DIRECTORY, CERTIFICATE_DIRECTORY};
 use super::secrets::{DIGEST_FILE, USERS_FILE};
-use super::{BuildContext, Kind, metadata};
+use super::{BuildContext, Kind, archive, metadata};
 use crate::certificates::CertificateUse;
 use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT, SHARED_ROOT};
 use crate::crd::spec::Plaintext;
@@ -151,6 +151,9 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
             "x509,"
         };
         line("enforce.auth.schemes", &format!("sasl,{x509}super"));
+    }
+    if let Some(backup) = &cluster.backup {
+        archive::write_settings(backup, &mut line);
     }
     // An empty disk may vote only with the marker that `init` writes.
     line("db.autocreate", &false);

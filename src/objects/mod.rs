@@ -2,6 +2,7 @@
 //!
 //! [`desired_objects`] returns them in the order of writing: what pods read comes before the pods.
 
+mod archive;
 mod cert_manager;
 mod certificates;
 mod config_map;

@@ -2,7 +2,7 @@
 
 use super::merge::strategic_merge;
 use super::stateful_set::{DATA_VOLUME, LOG_VOLUME};
-use super::{labels, selector, to_json};
+use super::{archive, labels, selector, to_json};
 use crate::crd::names::{
     ANNOTATION_BOOTSTRAP, ANNOTATION_RESTART, PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS,
     PORT_QUORUM, PORT_SECURE_CLIENT, SERVER_CONTAINER,
@@ -82,6 +82,8 @@ pub(super) fn template(cluster: &ValidCluster) -> Value {
 fn spec(cluster: &ValidCluster) -> PodSpec {
     let options = &cluster.pod;
     let user = (!cluster.settings.assigns_user_ids).then_some(USER);
+    let (mut init, mut server, mut volumes) = (init(cluster), server(cluster), volumes(cluster));
+    volumes.extend(archive::attach(cluster, &mut init, &mut server));
     PodSpec {
         service_account_name: Some(cluster.name.clone()),
         automount_service_account_token: Some(false),
@@ -117,9 +119,9 @@ fn spec(cluster: &ValidCluster) -> PodSpec {
                 .clone()
                 .unwrap_or_else(|| vec![spread_over_zones(cluster)]),
         ),
-        init_containers: Some(vec![init(cluster)]),
-        containers: vec![server(cluster)],
-        volumes: Some(volumes(cluster)),
+        init_containers: Some(vec![init]),
+        containers: vec![server],
+        volumes: Some(volumes),
         ..Default::default()
     }
 }

@@ -11,7 +11,9 @@ mod shared_users;
 
 pub use members::{HttpMemberReader, MemberReader};
 pub use secrets::read_secrets;
-pub use shared_users::{LeaderAccess, observe_access, read_requested_cluster, read_shared_users};
+pub use shared_users::{
+    LeaderAccess, observe_access, read_cluster, read_requested_cluster, read_shared_users,
+};
 
 use crate::crd::ZooKeeperClusterStatus;
 use crate::objects::{

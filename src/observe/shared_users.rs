@@ -62,12 +62,21 @@ pub async fn read_requested_cluster(
     resource: &ZooKeeperUser,
 ) -> Result<Option<ZooKeeperCluster>, ObserveError> {
     let (namespace, name) = requested_cluster(resource);
-    if !is_object_name(&namespace) || !is_object_name(&name) {
+    read_cluster(client, &namespace, &name).await
+}
+
+/// Reads a cluster. None if there is none.
+pub async fn read_cluster(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<ZooKeeperCluster>, ObserveError> {
+    if !is_object_name(namespace) || !is_object_name(name) {
         return Ok(None);
     }
-    let clusters: Api<ZooKeeperCluster> = Api::namespaced(client.clone(), &namespace);
+    let clusters: Api<ZooKeeperCluster> = Api::namespaced(client.clone(), namespace);
     let what = format!("the ZooKeeperCluster {namespace}/{name}");
-    clusters.get_opt(&name).map_err(read_error(what)).await
+    clusters.get_opt(name).map_err(read_error(what)).await
 }
 
 /// How to connect to the leader as the superuser.

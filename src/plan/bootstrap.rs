@@ -48,10 +48,27 @@ fn has_operator_probe(stateful_set: &Value) -> bool {
 /// Whether members with empty disks may vote to form a new ensemble.
 ///
 /// They may only before the first quorum, and only if no volume is older than the resource: it may
-/// hold data that a majority of empty disks would outvote. An annotation skips the second check.
+/// hold data that a majority of empty disks would outvote. An annotation skips the second check,
+/// except for a restore: members with old volumes could form a quorum beside the restored member.
 pub fn may_bootstrap(cluster: &ValidCluster, observed: &Observed) -> bool {
-    observed.cluster_id.is_none()
-        && (cluster.bootstrap_allowed || older_claims(cluster, observed).is_empty())
+    let ignores_volumes = cluster.bootstrap_allowed && cluster.restore_from.is_none();
+    observed.cluster_id.is_none() && (ignores_volumes || older_claims(cluster, observed).is_empty())
+}
+
+/// Whether the first member has yet to restore an archive and serve its data.
+pub fn is_restoring(cluster: &ValidCluster, observed: &Observed) -> bool {
+    cluster.restore_from.is_some() && may_bootstrap(cluster, observed)
+}
+
+/// Removes a restored archive's volume from the pods: further members may be unable to mount it, and
+/// its deletion would stop them all. The first member restarts once, which ephemeral data would not
+/// survive. Secrets are optional mounts, so they stay.
+pub(super) fn release_restore_volume(cluster: &mut ValidCluster, observed: &Observed) {
+    let restore = cluster.restore_from.as_ref();
+    let has_volume = restore.is_some_and(|restore| restore.archive.volume_claim.is_some());
+    if has_volume && !is_restoring(cluster, observed) && !cluster.ephemeral {
+        (cluster.restore_from, cluster.spec.restore_from) = (None, None);
+    }
 }
 
 /// The cluster's volume claims that are older than the resource. Claims of members that the spec no
@@ -85,7 +102,7 @@ pub fn rebootstrap(
 ) -> Option<Rebootstrap> {
     let old = membership::stored_membership(observed)?;
     let set = observed.objects.get(&Kind::StatefulSet)?;
-    let is_as_wanted = old.roles == membership::desired_roles(cluster);
+    let is_as_wanted = old.roles == membership::initial_roles(cluster, observed);
     if ensemble.leader.is_some() || is_as_wanted || !may_bootstrap(cluster, observed) {
         return None;
     }

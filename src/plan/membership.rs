@@ -3,7 +3,7 @@
 //! The committed membership comes from the members' reports. Without enough reports, the last
 //! stored membership stays as it is: missing members never scale the ensemble in.
 
-use super::bootstrap::{Rebootstrap, rebootstrap};
+use super::bootstrap::{Rebootstrap, is_restoring, rebootstrap};
 use super::observed::Observed;
 use super::quorum::Ensemble;
 use crate::objects::{Kind, ZOO_CFG_FILE};
@@ -64,8 +64,18 @@ pub fn stored_membership(observed: &Observed) -> Option<Membership> {
     Membership::parse(config_map["data"][ZOO_CFG_FILE].as_str()?)
 }
 
-pub(super) fn desired_roles(cluster: &ValidCluster) -> BTreeMap<ServerId, Role> {
-    cluster.members.iter().map(|m| (m.id, m.role)).collect()
+/// The members that form the ensemble. A restored ensemble begins with one, so that the archive is
+/// read once and no empty disk can outvote its data.
+pub(super) fn initial_roles(
+    cluster: &ValidCluster,
+    observed: &Observed,
+) -> BTreeMap<ServerId, Role> {
+    let is_restoring = is_restoring(cluster, observed);
+    let members = cluster
+        .members
+        .iter()
+        .filter(|m| m.ordinal == 0 || !is_restoring);
+    members.map(|m| (m.id, m.role)).collect()
 }
 
 /// The members that get or keep a pod, and the server list to store.
@@ -98,7 +108,7 @@ impl Roster {
                     ..Self::from_config_map(cluster, observed, None)
                 },
                 Some(Rebootstrap::Starting) => {
-                    Self::from_roles(cluster, &desired_roles(cluster), 0)
+                    Self::from_roles(cluster, &initial_roles(cluster, observed), 0)
                 }
             };
         };
@@ -121,7 +131,7 @@ impl Roster {
         living_pods: Option<u8>,
     ) -> Self {
         let written = stored_membership(observed)
-            .map_or_else(|| desired_roles(cluster), |written| written.roles);
+            .map_or_else(|| initial_roles(cluster, observed), |written| written.roles);
         Self::from_roles(cluster, &written, living_pods.unwrap_or(0))
     }
 

@@ -6,6 +6,7 @@
 //! each restart.
 
 pub mod addresses;
+pub mod archive;
 pub mod bootstrap;
 pub mod certificates;
 pub mod client_certificate;
@@ -16,6 +17,7 @@ pub mod observed;
 pub mod ownership;
 pub mod quorum;
 pub mod recovery;
+pub mod reports;
 pub mod restart_permit;
 pub mod retention;
 pub mod rollout;
@@ -124,6 +126,8 @@ pub enum Waiting {
 pub struct Plan {
     /// The next step.
     pub action: Action,
+    /// The member that archives, and the commands that are sent beside the action.
+    pub archiving: archive::Archiving,
     /// Why no (other) member may be restarted or changed now.
     pub refusals: Vec<Refusal>,
     /// The pods that need a restart, each with the reason.
@@ -177,6 +181,7 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
         None => Cow::Borrowed(asked),
     };
     let mut cluster = cluster.into_owned();
+    bootstrap::release_restore_volume(&mut cluster, observed);
     let ensemble = Ensemble::from_reports(&cluster, observed);
     let roster = Roster::new(&cluster, observed, &ensemble, None);
     let wanted_tls = cluster.peer_tls;
@@ -204,6 +209,7 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
     let (rendered, update) = update::choose(asked, cluster, observed, unsupported.as_ref());
     let mut plan = Plan {
         action: Action::Nothing,
+        archiving: archive::plan(cluster, observed, &ensemble),
         refusals: Vec::new(),
         client_addresses: client_addresses(cluster, observed, &roster),
         not_expandable: storage::not_expandable(cluster, observed, &roster),

@@ -3,7 +3,9 @@
 //! The module `observe` reads it from the API server and the members; tests construct it.
 
 use super::ownership::ForeignOwner;
+use super::reports::{ArchiveReport, DiskReport};
 use crate::crd::ZooKeeperClusterStatus;
+use crate::crd::backup::ArchiveStatus;
 use crate::crd::status::UpdateState;
 use crate::objects::{Kind, Password};
 use crate::valid::{PeerTls, ServerId, ValidCluster};
@@ -79,6 +81,21 @@ impl Observed {
     pub fn updating_to(&self) -> Option<&str> {
         let update = self.status.as_ref()?.update.as_ref()?;
         (update.state == UpdateState::RollingOut).then_some(update.release.as_str())
+    }
+
+    /// A member's report about its archiver.
+    pub fn archive(&self, id: ServerId) -> Option<&ArchiveReport> {
+        self.reports.get(&id)?.as_ref().ok()?.archive.as_ref()
+    }
+
+    /// A member's report about its disk.
+    pub fn disk(&self, id: ServerId) -> Option<&DiskReport> {
+        self.reports.get(&id)?.as_ref().ok()?.disk.as_ref()
+    }
+
+    /// The archive in the resource's last status.
+    pub fn archive_status(&self) -> Option<&ArchiveStatus> {
+        self.status.as_ref()?.backup.as_ref()
     }
 
     /// Since when a condition of the resource has been False.
@@ -338,6 +355,10 @@ pub struct MemberReport {
     /// The certificates that it uses.
     #[serde(default)]
     pub certificates: Option<CertificateReports>,
+    /// Its archiver. None: it started without an archive.
+    pub archive: Option<ArchiveReport>,
+    /// Its disk. None: not measured yet, or an older server.
+    pub disk: Option<DiskReport>,
 }
 
 /// The certificates that a member uses.

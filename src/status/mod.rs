@@ -3,11 +3,14 @@
 //! The previous status provides only the cluster id, the transition times of conditions, and the
 //! last known data of members that do not answer. After a failure, the other fields stay.
 
+mod archive;
 mod certificates;
+mod disks;
 mod problems;
 mod progress;
 mod user;
 
+pub use archive::backup_status;
 pub use problems::SERVE_TIMEOUT;
 pub use user::user_status;
 
@@ -18,12 +21,14 @@ use crate::crd::status::{
     Binding, BlockedBy, MemberStatus, UpdateState, UpdateStatus, ZooKeeperClusterStatus,
 };
 use crate::objects::Kind;
+use crate::plan::archive::CONDITION as ARCHIVING;
+use crate::plan::bootstrap::is_restoring;
 use crate::plan::observed::Observed;
 use crate::plan::{Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready};
 use crate::reasons::Reason;
 use crate::valid::{InvalidSpec, Member, Role, ServerId, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use problems::{describe_voters_not_serving, worst_problem};
 use progress::progress;
 
@@ -93,7 +98,9 @@ pub fn status(
         }
         Outcome::Invalid(_) | Outcome::Planned(..) => generation,
     };
-    status.conditions = Some(merge_conditions(previous, judged, generation, now));
+    let mut conditions = merge_conditions(previous, judged, generation, now);
+    conditions.retain(|condition| condition.type_ != ARCHIVING || status.backup.is_some());
+    status.conditions = Some(conditions);
     status
 }
 
@@ -107,10 +114,11 @@ pub fn has_failed(status: Option<&ZooKeeperClusterStatus>) -> bool {
 }
 
 /// Whether a new status is worth writing. Zxids and their times alone are not: they change with
-/// every transaction. Neither are small changes of the number of clients.
+/// every transaction. Neither are small changes of the number of clients, or of times that advance.
 pub fn is_worth_writing(
     old: Option<&ZooKeeperClusterStatus>,
     new: &ZooKeeperClusterStatus,
+    now: Timestamp,
 ) -> bool {
     let is_similar = |old: i32, new: i32| old < 2 * new && new < 2 * old || old == new;
     let clients = old.and_then(|old| old.plaintext_clients);
@@ -121,13 +129,37 @@ pub fn is_worth_writing(
     let still = |status: &ZooKeeperClusterStatus| {
         let mut status = status.clone();
         status.plaintext_clients = clients.or(status.plaintext_clients);
+        (status.undo_from, status.disk_full_at) = (None, None);
+        if let Some(archive) = &mut status.backup {
+            (archive.restorable_to, archive.last_zxid) = (None, None);
+        }
         for member in status.members.iter_mut().flatten() {
             member.zxid = None;
             member.last_seen = None;
         }
         status
     };
-    old.map(still) != Some(still(new))
+    old.is_none_or(|old| still(old) != still(new) || has_outdated_times(old, new, now))
+}
+
+fn has_outdated_times(
+    old: &ZooKeeperClusterStatus,
+    new: &ZooKeeperClusterStatus,
+    now: Timestamp,
+) -> bool {
+    const TOLERANCE: SignedDuration = SignedDuration::from_hours(1);
+    // The time from now, which is zero for a range that has not begun.
+    let offset = |time: &Option<Time>| time.as_ref().map_or(now, |time| time.0).duration_since(now);
+    let change = |old, new| (offset(old) - offset(new)).abs();
+    let archive_grew =
+        { old.backup.as_ref().zip(new.backup.as_ref()) }.is_some_and(|(old, new)| {
+            old.last_zxid != new.last_zxid
+                && change(&old.restorable_to, &new.restorable_to) > TOLERANCE
+        });
+    archive_grew
+        || change(&old.undo_from, &new.undo_from) > TOLERANCE
+        || change(&old.disk_full_at, &new.disk_full_at)
+            > TOLERANCE.max(offset(&new.disk_full_at) / 2)
 }
 
 struct ConditionState {
@@ -195,6 +227,12 @@ fn observed_fields(
             }),
         config_version: leader_report.map(|report| report.config_version.clone()),
         cluster_id: observed.cluster_id.clone(),
+        undo_from: disks::undo_from(observed, plan),
+        disk_full_at: disks::full_at(observed, plan),
+        backup: cluster
+            .backup
+            .is_some()
+            .then(|| archive::archive_status(observed, plan)),
         update: plan
             .update
             .as_ref()
@@ -254,6 +292,7 @@ fn update_status(cluster: &ValidCluster, plan: &Plan, update: &Update) -> Update
 /// foreign ConfigMap.
 fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
     let mut warnings = certificates::warnings(cluster, observed, plan);
+    warnings.extend(disks::warning(observed, plan));
     let voters = cluster.voter_count;
     if voters.is_multiple_of(2) {
         warnings.push(format!(
@@ -416,7 +455,16 @@ fn evaluate_conditions(
 ) -> Vec<ConditionState> {
     let (serving, wanted) = count_serving(cluster, observed, plan);
     let degraded = worst_problem(cluster, observed, plan);
-    let (progressing, reason, message) = progress(plan);
+    let (progressing, reason, message) = match &plan.action {
+        Action::Wait(Waiting::Members(pods)) if is_restoring(cluster, observed) => {
+            let message = format!(
+                "{} restores the archive; then the other members join",
+                pods.join(", ")
+            );
+            (true, Reason::Restoring, message)
+        }
+        _ => progress(plan),
+    };
     let steady = matches!(
         plan.action,
         Action::Nothing | Action::Paused | Action::Wait(Waiting::Certificates(_))
@@ -441,7 +489,7 @@ fn evaluate_conditions(
             ),
         )
     };
-    vec![
+    let mut conditions = vec![
         ready,
         condition_state("Progressing", progressing, reason, message),
         match degraded {
@@ -464,7 +512,11 @@ fn evaluate_conditions(
                 "the operator applies changes",
             )
         },
-    ]
+    ];
+    if cluster.backup.is_some() {
+        conditions.push(archive::condition(observed, plan));
+    }
+    conditions
 }
 
 fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> ConditionState {
@@ -558,4 +610,14 @@ fn merge_conditions(
 /// The API server stores whole seconds, so fractions would always look like a change.
 fn whole_seconds(now: Timestamp) -> Timestamp {
     Timestamp::from_second(now.as_second()).unwrap_or(now)
+}
+
+fn stored_time(time: &Time) -> Time {
+    Time(whole_seconds(time.0))
+}
+
+/// The beginning of a period, rounded up so that the stored time is within the period.
+fn earliest_time(time: &Time) -> Time {
+    let later = time.0.checked_add(SignedDuration::from_millis(999));
+    Time(whole_seconds(later.unwrap_or(time.0)))
 }

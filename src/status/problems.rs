@@ -1,13 +1,13 @@
 //! Problems that need a person, and what to do about them.
 
-use super::last_known;
+use super::{disks, last_known};
 use crate::crd::names::{
     ANNOTATION_ADOPT, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, LABEL_CLUSTER, PORT_ADMIN,
     PORT_SECURE_CLIENT,
 };
 use crate::objects::Kind;
 use crate::plan::addresses::{domain_of, renamed_members, reported_membership};
-use crate::plan::bootstrap::{may_bootstrap, older_claims};
+use crate::plan::bootstrap::{is_restoring, may_bootstrap, older_claims};
 use crate::plan::client_certificate::UnavailableCertificate;
 use crate::plan::observed::{ContainerView, Observed, ReportError};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner};
@@ -39,11 +39,14 @@ pub(super) fn worst_problem(
     object_not_owned(cluster, observed, plan)
         .or_else(|| quorum_lost(cluster, observed, plan))
         .or_else(|| node_unresponsive(cluster, observed, plan))
+        .or_else(|| restore_failed(cluster, observed))
         .or_else(|| member_cannot_run(cluster, observed, plan))
         .or_else(|| member_fault(cluster, observed))
+        .or_else(|| disks::problem(observed, plan))
+        .or_else(|| restore_skipped(cluster, observed))
         .or_else(|| older_volumes(cluster, observed, plan))
         .or_else(|| members_unreachable(cluster, observed, plan))
-        .or_else(|| member_does_not_serve(observed, plan))
+        .or_else(|| member_does_not_serve(cluster, observed, plan))
         .or_else(|| wrong_member(observed))
         .or_else(|| sidecar_failed(observed, plan))
         .or_else(|| wrong_cluster_domain(cluster, observed))
@@ -222,6 +225,38 @@ fn is_undisturbed_and_unready(observed: &Observed) -> bool {
     observed.false_since("Ready").is_some_and(is_long_ago) && changes.all(is_long_ago)
 }
 
+fn restore_failed(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
+    let pod = &cluster.members.first()?.pod;
+    let ContainerView::Stuck { reason, message } = &observed.pods.get(pod)?.container else {
+        return None;
+    };
+    (reason == "CrashLoopBackOff" && is_restoring(cluster, observed)).then(|| {
+        let error = message.trim_end().lines().last().unwrap_or_default();
+        (
+            Reason::RestoreFailed,
+            format!(
+                "{pod} cannot restore the archive: {error}. Check spec.restoreFrom and its Secrets"
+            ),
+        )
+    })
+}
+
+/// The ensemble may serve, but not the data that the spec asks for.
+fn restore_skipped(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
+    cluster.restore_from.as_ref()?;
+    let claims = older_claims(cluster, observed).join(", ");
+    (!claims.is_empty()).then(|| {
+        (
+            Reason::RestoreSkipped,
+            format!(
+                "nothing is restored, because volumes of an earlier cluster exist ({claims}). To keep \
+                 their data, remove spec.restoreFrom once a quorum serves. To restore, create a \
+                 cluster with another name"
+            ),
+        )
+    })
+}
+
 fn member_cannot_run(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
     let is_late = cluster
         .created
@@ -365,9 +400,17 @@ fn members_unreachable(
     })
 }
 
-fn member_does_not_serve(observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn member_does_not_serve(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<Problem> {
     plan.roster.members.iter().find_map(|member| {
         let pod = observed.pods.get(&member.pod)?;
+        // A large archive takes long.
+        if pod.container == ContainerView::Starting && is_restoring(cluster, observed) {
+            return None;
+        }
         let since = pod.unready_since?;
         // If a sidecar is unready, too, Kubernetes does not report since when the server has been.
         // The best estimate is the time at which the cluster stopped being Ready.

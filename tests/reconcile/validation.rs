@@ -125,3 +125,43 @@ async fn a_name_that_would_change_the_url_of_a_request_is_refused() {
         assert!(error.is_some_and(|text| text.contains(name)), "{value}");
     }
 }
+
+#[tokio::test]
+async fn archives_that_cannot_work_or_would_inject_settings_are_refused() {
+    for (field, value, advice) in [
+        (
+            "/backup/destination/url",
+            "s3://b\nskipACL=yes",
+            "write url",
+        ),
+        ("/backup/destination/url", "file:///data", "write url"),
+        ("/backup/destination/url", "s3://b/./old", "write url"),
+        ("/backup/destination/url", "s3://b/old/", "other than"),
+        (
+            "/backup/destination/endpoint",
+            "http://a:pw@s3",
+            "write endpoint",
+        ),
+        ("/backup/destination/region", "eu\\", "write region"),
+        ("/backup/destination/volumeClaim", "too", "either url or"),
+        ("/backup/schedule", "* * * * * *", "backup.schedule"),
+        ("/backup/schedule", "0 0 30 2 *", "backup.schedule"),
+        (
+            "/restoreFrom/archive/credentialsSecret",
+            "A",
+            "names of Secrets",
+        ),
+        ("/restoreFrom/at", "2026-12-17T10:00:00", "with its zone"),
+        ("/tls/members", "Disabled", "only with TLS"),
+        ("/config/archive.standby", "false", "the operator sets it"),
+    ] {
+        let mut spec = json!({"replicas": 3, "backup": {"destination": {"url": "s3://b/new"}},
+            "restoreFrom": {"archive": {"url": "s3://b/old"}}});
+        let keys = field.split('/').skip(1);
+        *keys.fold(&mut spec, |object, key| &mut object[key]) = json!(value);
+        let cluster = TestCluster::new(spec);
+        cluster.run(1).await;
+        let message = cluster.assert_degraded("InvalidSpec");
+        assert!(message.contains(advice), "{value}: {message}");
+    }
+}

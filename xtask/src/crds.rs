@@ -14,10 +14,12 @@ pub(crate) fn generate(project: &Project) -> Result<()> {
         .args(["--bin", "zookeeper-operator", "--", "crd"])
         .current_dir(&project.root);
     let generated = command::output(&mut cargo)?;
-    let Some((clusters, users)) = generated.split_once("---\n") else {
-        bail!("`zookeeper-operator crd` did not print two CustomResourceDefinitions");
-    };
-    for (name, definition) in [("zookeeperclusters", clusters), ("zookeeperusers", users)] {
+    let names = ["zookeeperclusters", "zookeeperusers", "zookeeperbackups"];
+    let definitions: Vec<&str> = generated.split("---\n").collect();
+    if definitions.len() != names.len() {
+        bail!("`zookeeper-operator crd` did not print the CustomResourceDefinitions {names:?}");
+    }
+    for (name, definition) in names.into_iter().zip(definitions) {
         for directory in ["crds", "charts/zookeeper-operator/files"] {
             let path = format!("{directory}/{name}.yaml");
             fs::write(project.root.join(path), definition)?;

@@ -64,7 +64,7 @@ groups:
         expr: |-
           min by (namespace, name, pod) (
             disk_free_bytes{job="zookeeper-members"} / disk_size_bytes < 0.1
-            or (disk_free_bytes{job="zookeeper-members"} / disk_size_bytes < 0.4 and predict_linear(disk_free_bytes{job="zookeeper-members"}[3h], 6 * 3600) < 0)
+            or (disk_free_bytes{job="zookeeper-members"} / disk_size_bytes and on (namespace, name, pod) disk_full_in_seconds < 6 * 3600)
           )
         for: 10m
         labels:
@@ -72,6 +72,71 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has {{ $value | humanizePercentage }} of its disk space left"
           description: "A member with a full disk stops serving. Increase the size in spec.storage."
+      - alert: ZooKeeperWritesRefused
+        expr: max by (namespace, name) (disk_refusing_writes{job="zookeeper-members"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.name }} refuses writes, because its disks are nearly full"
+          description: "Increase the size in spec.storage, or delete nodes."
+      - alert: ZooKeeperFileDamaged
+        expr: max by (namespace, name, pod) (increase(disk_damaged_files{job="zookeeper-members"}[1h])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} found a damaged file"
+          description: "Its log names the file. If this happens again, replace the volume."
+      - alert: ZooKeeperNoArchiver
+        expr: |-
+          max by (namespace, name) (archive_active{job="zookeeper-members"}) == 0
+          unless on (namespace, name) zookeeper_operator_cluster_quorum_available == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No member of {{ $labels.namespace }}/{{ $labels.name }} writes the archive"
+          description: "Check that the operator runs and that the ensemble is not paused."
+      - alert: ZooKeeperArchiveFailing
+        expr: |-
+          max by (namespace, name) (archive_failing{job="zookeeper-members"}) == 1
+          unless on (namespace, name) zookeeper_operator_cluster_quorum_available == 0
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.name }} cannot write its archive"
+          description: "Run `kubectl -n {{ $labels.namespace }} describe zk {{ $labels.name }}`. The condition ContinuousArchiving has the error."
+      - alert: ZooKeeperArchiveLagging
+        expr: |-
+          max by (namespace, name) (archive_lag_seconds{job="zookeeper-members"}) > 30
+          unless on (namespace, name) archive_failing == 1
+          unless on (namespace, name) zookeeper_operator_cluster_quorum_available == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive of {{ $labels.namespace }}/{{ $labels.name }} is {{ $value | humanizeDuration }} behind"
+          description: "Check the bandwidth to the storage, and the CPU limit of the member in status.backup.member."
+      - alert: ZooKeeperArchiveGap
+        expr: |-
+          max by (namespace, name) (archive_gaps{job="zookeeper-members"})
+          > min by (namespace, name) (min_over_time(archive_gaps{job="zookeeper-members"}[1d]))
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive of {{ $labels.namespace }}/{{ $labels.name }} has a new gap"
+          description: "Run `kubectl -n {{ $labels.namespace }} describe zk {{ $labels.name }}`. The periods in status.backup.gaps cannot be restored."
+      - alert: ZooKeeperArchiveVerificationFailed
+        expr: max by (namespace, name) (archive_verification_failed{job="zookeeper-members"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The archive of {{ $labels.namespace }}/{{ $labels.name }} failed its check"
+          description: "Run `kubectl -n {{ $labels.namespace }} describe zk {{ $labels.name }}`. The error is in status.backup.verification."
       - alert: ZooKeeperSnapshotsFailing
         expr: max by (namespace, name, pod) (increase(snapshot_error_count{job="zookeeper-members"}[1h])) > 0
         for: 1m

@@ -168,6 +168,95 @@ spec:
                 x-kubernetes-validations:
                 - message: 'add users to auth.users, or remove auth.requireAuthentication: without users no client can log in'
                   rule: '!(has(self.requireAuthentication) && self.requireAuthentication) || (has(self.users) && size(self.users) > 0) || (has(self.userNamespaces) && size(self.userNamespaces) > 0)'
+              backup:
+                description: |-
+                  Continuous archive of snapshots and transactions, from which any moment can be restored.
+                  Adding or removing it restarts the members one at a time. Defaults to none.
+                nullable: true
+                properties:
+                  destination:
+                    description: |-
+                      Where the archive is written. Each ensemble needs its own. A change restarts the members one
+                      at a time.
+                    properties:
+                      credentialsSecret:
+                        description: |-
+                          Secret in the same namespace with keys such as `AWS_ACCESS_KEY_ID`, and `ca.crt` for a private
+                          authority. New content restarts no member. Defaults to the identity of the pod.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      encryptionKeySecret:
+                        description: |-
+                          Secret in the same namespace whose entry `key` encrypts the archive. Without that key, nobody
+                          can restore the archive. Defaults to no encryption.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      endpoint:
+                        description: Address of the storage service, such as `https://minio.storage:9000`. Defaults to the cloud's.
+                        maxLength: 512
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      region:
+                        description: Region of an S3 bucket.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        description: 'Bucket and path: `s3://bucket/path`, `gs://bucket/path` or `az://container/path`.'
+                        maxLength: 512
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write url as s3://bucket/path, gs://bucket/path or az://container/path, with letters, digits, '.', '_' and '-'
+                          rule: self.matches('^(s3|gs|az):/(/[-._A-Za-z0-9]+)+/?$')
+                      volumeClaim:
+                        description: |-
+                          PersistentVolumeClaim in the same namespace that contains the archive. All members mount a
+                          destination, so it needs the access mode ReadWriteMany.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: set either url or volumeClaim; endpoint, region and credentialsSecret need url
+                      rule: 'has(self.volumeClaim) ? !(has(self.url) || has(self.endpoint) || has(self.region) || has(self.credentialsSecret)) : has(self.url)'
+                  retention:
+                    description: What the archive keeps. A change restarts the members one at a time.
+                    nullable: true
+                    properties:
+                      count:
+                        description: Number of snapshots that are kept, however old they are. Defaults to 3.
+                        format: int32
+                        maximum: 36500.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      days:
+                        description: Days for which every moment stays restorable. Defaults to 7.
+                        format: int32
+                        maximum: 36500.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                    type: object
+                  schedule:
+                    description: |-
+                      When a snapshot is archived, as a cron expression of five fields in UTC. Transactions are
+                      archived all the time. A change restarts no member. Defaults to `0 3 * * *`.
+                    maxLength: 128
+                    minLength: 1
+                    nullable: true
+                    type: string
+                required:
+                - destination
+                type: object
               config:
                 additionalProperties:
                   maxLength: 1024
@@ -181,8 +270,8 @@ spec:
                 nullable: true
                 type: object
                 x-kubernetes-validations:
-                - message: 'remove this key from config: the operator sets directories, ports, quorumListenOnAllIPs, standaloneEnabled, reconfigEnabled, dynamicConfigFile, db.autocreate, the AdminServer and the metrics provider. The superuser, users and required logins are set in auth'
-                  rule: self.all(key, !(key in ['DigestAuthenticationProvider.digestAlg', 'DigestAuthenticationProvider.superDigest', 'DigestAuthenticationProvider.superDigestFile', 'X509AuthenticationProvider.usersOnly', 'admin.enableServer', 'admin.serverAddress', 'admin.serverPort', 'clientPort', 'clientPortAddress', 'dataDir', 'dataLogDir', 'db.autocreate', 'dynamicConfigFile', 'electionAlg', 'enforce.auth.enabled', 'enforce.auth.schemes', 'metricsProvider.className', 'metricsProvider.httpHost', 'metricsProvider.httpPort', 'peerType', 'quorumListenOnAllIPs', 'reconfigEnabled', 'sasl.usersFile', 'sessionRequireClientSASLAuth', 'skipReconfigACL', 'standaloneEnabled', 'digestauthenticationprovider.digestalg', 'DIGESTAUTHENTICATIONPROVIDER.DIGESTALG', 'digestauthenticationprovider.superdigest', 'DIGESTAUTHENTICATIONPROVIDER.SUPERDIGEST', 'digestauthenticationprovider.superdigestfile', 'DIGESTAUTHENTICATIONPROVIDER.SUPERDIGESTFILE', 'x509authenticationprovider.usersonly', 'X509AUTHENTICATIONPROVIDER.USERSONLY', 'admin.enableserver', 'ADMIN.ENABLESERVER', 'Admin.enableServer', 'admin.serveraddress', 'ADMIN.SERVERADDRESS', 'Admin.serverAddress', 'admin.serverport', 'ADMIN.SERVERPORT', 'Admin.serverPort', 'clientport', 'CLIENTPORT', 'ClientPort', 'clientportaddress', 'CLIENTPORTADDRESS', 'ClientPortAddress', 'datadir', 'DATADIR', 'DataDir', 'datalogdir', 'DATALOGDIR', 'DataLogDir', 'DB.AUTOCREATE', 'Db.autocreate', 'dynamicconfigfile', 'DYNAMICCONFIGFILE', 'DynamicConfigFile', 'electionalg', 'ELECTIONALG', 'ElectionAlg', 'ENFORCE.AUTH.ENABLED', 'Enforce.auth.enabled', 'ENFORCE.AUTH.SCHEMES', 'Enforce.auth.schemes', 'metricsprovider.classname', 'METRICSPROVIDER.CLASSNAME', 'MetricsProvider.className', 'metricsprovider.httphost', 'METRICSPROVIDER.HTTPHOST', 'MetricsProvider.httpHost', 'metricsprovider.httpport', 'METRICSPROVIDER.HTTPPORT', 'MetricsProvider.httpPort', 'peertype', 'PEERTYPE', 'PeerType', 'quorumlistenonallips', 'QUORUMLISTENONALLIPS', 'QuorumListenOnAllIPs', 'reconfigenabled', 'RECONFIGENABLED', 'ReconfigEnabled', 'sasl.usersfile', 'SASL.USERSFILE', 'Sasl.usersFile', 'sessionrequireclientsaslauth', 'SESSIONREQUIRECLIENTSASLAUTH', 'SessionRequireClientSASLAuth', 'skipreconfigacl', 'SKIPRECONFIGACL', 'SkipReconfigACL', 'standaloneenabled', 'STANDALONEENABLED', 'StandaloneEnabled']))
+                - message: 'remove this key from config: the operator sets directories, ports, quorumListenOnAllIPs, standaloneEnabled, reconfigEnabled, dynamicConfigFile, db.autocreate, the AdminServer and the metrics provider. The superuser, users and required logins are set in auth, the archive in backup'
+                  rule: self.all(key, !(key in ['DigestAuthenticationProvider.digestAlg', 'DigestAuthenticationProvider.superDigest', 'DigestAuthenticationProvider.superDigestFile', 'X509AuthenticationProvider.usersOnly', 'admin.enableServer', 'admin.serverAddress', 'admin.serverPort', 'archive.credentialsDir', 'archive.encryptionKeyFile', 'archive.endpoint', 'archive.region', 'archive.retainCount', 'archive.retainDays', 'archive.standby', 'archive.url', 'clientPort', 'clientPortAddress', 'dataDir', 'dataLogDir', 'db.autocreate', 'dynamicConfigFile', 'electionAlg', 'enforce.auth.enabled', 'enforce.auth.schemes', 'metricsProvider.className', 'metricsProvider.httpHost', 'metricsProvider.httpPort', 'peerType', 'quorumListenOnAllIPs', 'reconfigEnabled', 'sasl.usersFile', 'sessionRequireClientSASLAuth', 'skipReconfigACL', 'standaloneEnabled', 'digestauthenticationprovider.digestalg', 'DIGESTAUTHENTICATIONPROVIDER.DIGESTALG', 'digestauthenticationprovider.superdigest', 'DIGESTAUTHENTICATIONPROVIDER.SUPERDIGEST', 'digestauthenticationprovider.superdigestfile', 'DIGESTAUTHENTICATIONPROVIDER.SUPERDIGESTFILE', 'x509authenticationprovider.usersonly', 'X509AUTHENTICATIONPROVIDER.USERSONLY', 'admin.enableserver', 'ADMIN.ENABLESERVER', 'Admin.enableServer', 'admin.serveraddress', 'ADMIN.SERVERADDRESS', 'Admin.serverAddress', 'admin.serverport', 'ADMIN.SERVERPORT', 'Admin.serverPort', 'archive.credentialsdir', 'ARCHIVE.CREDENTIALSDIR', 'Archive.credentialsDir', 'archive.encryptionkeyfile', 'ARCHIVE.ENCRYPTIONKEYFILE', 'Archive.encryptionKeyFile', 'ARCHIVE.ENDPOINT', 'Archive.endpoint', 'ARCHIVE.REGION', 'Archive.region', 'archive.retaincount', 'ARCHIVE.RETAINCOUNT', 'Archive.retainCount', 'archive.retaindays', 'ARCHIVE.RETAINDAYS', 'Archive.retainDays', 'ARCHIVE.STANDBY', 'Archive.standby', 'ARCHIVE.URL', 'Archive.url', 'clientport', 'CLIENTPORT', 'ClientPort', 'clientportaddress', 'CLIENTPORTADDRESS', 'ClientPortAddress', 'datadir', 'DATADIR', 'DataDir', 'datalogdir', 'DATALOGDIR', 'DataLogDir', 'DB.AUTOCREATE', 'Db.autocreate', 'dynamicconfigfile', 'DYNAMICCONFIGFILE', 'DynamicConfigFile', 'electionalg', 'ELECTIONALG', 'ElectionAlg', 'ENFORCE.AUTH.ENABLED', 'Enforce.auth.enabled', 'ENFORCE.AUTH.SCHEMES', 'Enforce.auth.schemes', 'metricsprovider.classname', 'METRICSPROVIDER.CLASSNAME', 'MetricsProvider.className', 'metricsprovider.httphost', 'METRICSPROVIDER.HTTPHOST', 'MetricsProvider.httpHost', 'metricsprovider.httpport', 'METRICSPROVIDER.HTTPPORT', 'MetricsProvider.httpPort', 'peertype', 'PEERTYPE', 'PeerType', 'quorumlistenonallips', 'QUORUMLISTENONALLIPS', 'QuorumListenOnAllIPs', 'reconfigenabled', 'RECONFIGENABLED', 'ReconfigEnabled', 'sasl.usersfile', 'SASL.USERSFILE', 'Sasl.usersFile', 'sessionrequireclientsaslauth', 'SESSIONREQUIRECLIENTSASLAUTH', 'SessionRequireClientSASLAuth', 'skipreconfigacl', 'SKIPRECONFIGACL', 'SkipReconfigACL', 'standaloneenabled', 'STANDALONEENABLED', 'StandaloneEnabled']))
                 - message: 'remove this TLS key from config: the operator sets up TLS; spec.tls has its options'
                   rule: self.all(key, !(key in ['admin.forceHttps', 'admin.needClientAuth', 'admin.portUnification', 'admin.superUser', 'admin.trustLoopback', 'client.portUnification', 'client.requireTls', 'portUnification', 'secureClientPort', 'secureClientPortAddress', 'sslQuorum', 'client.certReload', 'sslQuorumReloadCertFiles', 'admin.forcehttps', 'ADMIN.FORCEHTTPS', 'Admin.forceHttps', 'admin.needclientauth', 'ADMIN.NEEDCLIENTAUTH', 'Admin.needClientAuth', 'admin.portunification', 'ADMIN.PORTUNIFICATION', 'Admin.portUnification', 'admin.superuser', 'ADMIN.SUPERUSER', 'Admin.superUser', 'admin.trustloopback', 'ADMIN.TRUSTLOOPBACK', 'Admin.trustLoopback', 'client.portunification', 'CLIENT.PORTUNIFICATION', 'Client.portUnification', 'client.requiretls', 'CLIENT.REQUIRETLS', 'Client.requireTls', 'portunification', 'PORTUNIFICATION', 'PortUnification', 'secureclientport', 'SECURECLIENTPORT', 'SecureClientPort', 'secureclientportaddress', 'SECURECLIENTPORTADDRESS', 'SecureClientPortAddress', 'sslquorum', 'SSLQUORUM', 'SslQuorum', 'client.certreload', 'CLIENT.CERTRELOAD', 'Client.certReload', 'sslquorumreloadcertfiles', 'SSLQUORUMRELOADCERTFILES', 'SslQuorumReloadCertFiles'])) && self.all(key, !(key.startsWith('ssl.')))
                 - message: 'remove the password from config, where everyone can read it: put it into a Secret, and name that Secret in auth.users'
@@ -1157,6 +1246,77 @@ spec:
                 x-kubernetes-validations:
                 - message: 'set replicas to a number from 1 to 15, preferably 3 or 5. To stop an ensemble and keep its volumes, delete the resource with storage.retention: Retain'
                   rule: self >= 1 && self <= 15
+              restoreFrom:
+                description: |-
+                  Creates the ensemble with the data of an archive. It cannot be added later. Until the first
+                  quorum it can be corrected. After that it can be removed, which may restart the members one
+                  at a time. Defaults to an empty ensemble.
+                nullable: true
+                properties:
+                  archive:
+                    description: 'The archive: `backup.destination` of the ensemble that wrote it. It is only read.'
+                    properties:
+                      credentialsSecret:
+                        description: |-
+                          Secret in the same namespace with keys such as `AWS_ACCESS_KEY_ID`, and `ca.crt` for a private
+                          authority. New content restarts no member. Defaults to the identity of the pod.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      encryptionKeySecret:
+                        description: |-
+                          Secret in the same namespace whose entry `key` encrypts the archive. Without that key, nobody
+                          can restore the archive. Defaults to no encryption.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      endpoint:
+                        description: Address of the storage service, such as `https://minio.storage:9000`. Defaults to the cloud's.
+                        maxLength: 512
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      region:
+                        description: Region of an S3 bucket.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        description: 'Bucket and path: `s3://bucket/path`, `gs://bucket/path` or `az://container/path`.'
+                        maxLength: 512
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: write url as s3://bucket/path, gs://bucket/path or az://container/path, with letters, digits, '.', '_' and '-'
+                          rule: self.matches('^(s3|gs|az):/(/[-._A-Za-z0-9]+)+/?$')
+                      volumeClaim:
+                        description: |-
+                          PersistentVolumeClaim in the same namespace that contains the archive. All members mount a
+                          destination, so it needs the access mode ReadWriteMany.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: set either url or volumeClaim; endpoint, region and credentialsSecret need url
+                      rule: 'has(self.volumeClaim) ? !(has(self.url) || has(self.endpoint) || has(self.region) || has(self.credentialsSecret)) : has(self.url)'
+                  at:
+                    description: |-
+                      Last transaction to restore: a time such as `"2026-12-17T10:00:00Z"`, a zxid such as
+                      `"0x1000004bb"`, or `latest`. Defaults to `latest`.
+                    maxLength: 40
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: set restoreFrom.at to latest, a zxid such as "0x1000004bb", or a time with its zone such as "2026-12-17T10:00:00Z"
+                      rule: self.matches('^(latest|0x[0-9a-fA-F]{1,16}|[-0-9]{10}T[0-9:.]+(Z|[-+][0-9:]{5}))$')
+                required:
+                - archive
+                type: object
               services:
                 description: Services through which clients reach the ensemble.
                 nullable: true
@@ -1408,10 +1568,85 @@ spec:
               rule: (has(self.storage) && has(self.storage.ephemeral) && self.storage.ephemeral) == (has(oldSelf.storage) && has(oldSelf.storage.ephemeral) && oldSelf.storage.ephemeral)
             - message: 'remove storage.data and storage.log, or storage.ephemeral: data kept in the pods has no volumes'
               rule: '!(has(self.storage) && has(self.storage.ephemeral) && self.storage.ephemeral) || !(has(self.storage.data) || has(self.storage.log))'
+            - message: 'choose a backup.destination other than restoreFrom.archive: an archive holds the history of one ensemble'
+              rule: '!(has(self.backup) && has(self.restoreFrom) && (has(self.backup.destination.url) ? has(self.restoreFrom.archive.url) && self.backup.destination.url == self.restoreFrom.archive.url : !has(self.restoreFrom.archive.url)) && (has(self.backup.destination.endpoint) ? has(self.restoreFrom.archive.endpoint) && self.backup.destination.endpoint == self.restoreFrom.archive.endpoint : !has(self.restoreFrom.archive.endpoint)) && (has(self.backup.destination.volumeClaim) ? has(self.restoreFrom.archive.volumeClaim) && self.backup.destination.volumeClaim == self.restoreFrom.archive.volumeClaim : !has(self.restoreFrom.archive.volumeClaim)))'
+            - message: 'remove backup, or tls.members: Disabled. Members accept the operator''s commands for the archive only with TLS'
+              rule: '!(has(self.backup) && has(self.tls) && has(self.tls.members) && self.tls.members == ''Disabled'')'
           status:
             description: Observed state of the ensemble.
             nullable: true
             properties:
+              backup:
+                description: State of the archive of `spec.backup`.
+                nullable: true
+                properties:
+                  gaps:
+                    description: Periods that cannot be restored, because their transactions are missing.
+                    items:
+                      description: Period that cannot be restored.
+                      properties:
+                        from:
+                          description: Last time before the gap that can be restored.
+                          format: date-time
+                          type: string
+                        to:
+                          description: First time after the gap that can be restored.
+                          format: date-time
+                          type: string
+                      required:
+                      - from
+                      - to
+                      type: object
+                    nullable: true
+                    type: array
+                  lastSnapshot:
+                    description: Time of the newest snapshot in the archive.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  lastZxid:
+                    description: |-
+                      Last transaction that is known to be archived. It is updated about once an hour, and together
+                      with other fields of the status.
+                    nullable: true
+                    type: string
+                  member:
+                    description: Pod of the member that writes the archive.
+                    nullable: true
+                    type: string
+                  memberSince:
+                    description: Time at which the operator chose this member.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  restorableFrom:
+                    description: Earliest time that can be restored.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  restorableTo:
+                    description: |-
+                      Latest time that is known to be restorable. While the condition ContinuousArchiving is True,
+                      later times can be restored, too.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  verification:
+                    description: Last check that the archive can be restored.
+                    nullable: true
+                    properties:
+                      error:
+                        description: Why the check failed. Unset if it passed.
+                        nullable: true
+                        type: string
+                      time:
+                        description: Time of the check.
+                        format: date-time
+                        type: string
+                    required:
+                    - time
+                    type: object
+                type: object
               binding:
                 description: Secret with the connection details, as defined by the Service Binding Specification.
                 nullable: true
@@ -1453,7 +1688,7 @@ spec:
                 description: |-
                   Ready: every member serves and is up to date. QuorumAvailable: a quorum serves clients.
                   Progressing: a change is in progress. Degraded: a person has to act. Paused: spec.paused is
-                  set.
+                  set. ContinuousArchiving, only with spec.backup: the archive is up to date.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1488,6 +1723,11 @@ spec:
                 type: array
               configVersion:
                 description: Version of the committed membership, in hexadecimal.
+                nullable: true
+                type: string
+              diskFullAt:
+                description: Forecast of when the first member's disk is full. Unset if that is more than a week away.
+                format: date-time
                 nullable: true
                 type: string
               leader:
@@ -1576,6 +1816,13 @@ spec:
                 description: Label selector of the members' pods, for the scale subresource.
                 nullable: true
                 type: string
+              undoFrom:
+                description: |-
+                  Earliest time to which `kubectl zk restore` can go back with the members' own logs. Changes of
+                  less than an hour are written only together with other fields of the status.
+                format: date-time
+                nullable: true
+                type: string
               update:
                 description: Update of the members' pods that an upgrade of the operator brings. Unset if there is none.
                 nullable: true
@@ -1618,6 +1865,12 @@ spec:
         x-kubernetes-validations:
         - message: 'choose a name of at most 40 lower-case letters, digits and ''-'' that begins with a letter: it becomes part of the names of pods and Services'
           rule: self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: 'restoreFrom cannot be added to an existing cluster: create another cluster with it, or restore nodes with `kubectl zk restore`'
+          rule: '!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom)'
+        - message: 'restoreFrom cannot be removed before the data is restored, because the ensemble would start empty: correct it, or delete the cluster'
+          rule: has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) || (has(oldSelf.status) && has(oldSelf.status.clusterId))
+        - message: 'restoreFrom cannot be changed after the data is restored: remove it, or create another cluster'
+          rule: '!(has(self.spec.restoreFrom) && has(oldSelf.spec.restoreFrom) && has(oldSelf.status) && has(oldSelf.status.clusterId)) || self.spec.restoreFrom == oldSelf.spec.restoreFrom'
     served: true
     storage: true
     subresources:

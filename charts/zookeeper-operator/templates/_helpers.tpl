@@ -45,10 +45,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
   resources: [zookeeperclusters]
   verbs: [get, list, watch]
 - apiGroups: [zookeeper.ensemble.dev]
-  resources: [zookeeperusers]
+  resources: [zookeeperusers, zookeeperbackups]
   verbs: [list, watch]
 - apiGroups: [zookeeper.ensemble.dev]
-  resources: [zookeeperclusters/status, zookeeperusers/status]
+  resources: [zookeeperclusters/status, zookeeperusers/status, zookeeperbackups/status]
   verbs: [patch]
 # The admission plugin OwnerReferencesPermissionEnforcement, which OpenShift enables, requires two permissions for
 # setting an owner: to update the owner's finalizers, and to delete the object. So the operator needs the verb delete

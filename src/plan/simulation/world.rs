@@ -510,6 +510,8 @@ impl World {
                 serving: synced.contains(&index),
                 leader_id: self.leader.map(id),
                 version: "1".to_owned(),
+                archive: None,
+                disk: None,
                 last_zxid: "0x0".to_owned(),
                 config_version: format!("{:#x}", self.membership_version),
                 config: (!self.roles.is_empty()).then(|| self.config_text()),

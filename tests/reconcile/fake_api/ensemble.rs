@@ -12,6 +12,7 @@ use zookeeper_operator::ensemble::{EnsembleAdmin, EnsembleError, MembershipChang
 use zookeeper_operator::objects::{Password, certificate_files};
 use zookeeper_operator::observe::MemberReader;
 use zookeeper_operator::operator_tls::OperatorTls;
+use zookeeper_operator::plan::archive::ArchiveCommand;
 use zookeeper_operator::plan::membership::Membership;
 use zookeeper_operator::plan::observed::{
     CertificateReport, CertificateReports, Learner, MemberReport, MemberState, ReportError,
@@ -67,6 +68,10 @@ impl Ensemble {
 /// The IP address of the pod of the member with this server id.
 fn pod_ip(id: impl Into<u64>) -> String {
     format!("fd00::{:x}", id.into())
+}
+
+fn first_transaction() -> Value {
+    json!({"zxid": "0x100000001", "time": "2026-01-01T00:00:00.123Z"})
 }
 
 impl State {
@@ -367,7 +372,45 @@ impl State {
                 .collect(),
             peer_tls: (!self.is_older(id)).then(|| self.peer_tls(id)),
             certificates: (!self.is_older(id)).then(|| self.certificates(id)),
+            archive: ensemble.initial_config[&id]
+                .contains("archive.url=")
+                .then(|| {
+                    let report = self.archivers.get(&id).cloned().unwrap_or(json!({}));
+                    serde_json::from_value(report).expect("a valid report")
+                }),
+            disk: serde_json::from_value(
+                self.disks
+                    .get(&id)
+                    .cloned()
+                    .unwrap_or_else(|| json!({"undoFrom": first_transaction()})),
+            )
+            .expect("a valid report"),
         })
+    }
+
+    fn command_archiver(
+        &mut self,
+        ip: &str,
+        command: &ArchiveCommand,
+    ) -> Result<(), EnsembleError> {
+        self.accept_admin_request()?;
+        let id = self.running().into_iter().find(|id| pod_ip(*id) == ip);
+        let id = id.filter(|_| !self.refuses_archive_commands);
+        let id = id.ok_or_else(|| EnsembleError::Refused("HTTP 500".to_owned()))?;
+        self.writes.push(format!("archive {command:?} {id}"));
+        let (report, first) = (self.archivers.entry(id).or_default(), first_transaction());
+        match command {
+            ArchiveCommand::Start => {
+                *report = json!({"active": true, "lagSeconds": 0.0, "backups": [],
+                    "restorable": {"from": first, "until": first}, "newestSnapshot": first});
+            }
+            ArchiveCommand::Stop => *report = json!({"active": false}),
+            ArchiveCommand::Backup(name) => {
+                let backups = report["backups"].as_array_mut().expect("no standby");
+                backups.push(json!({"name": name, "state": "running"}));
+            }
+        }
+        Ok(())
     }
 
     /// The certificates in the Secret, which members read again when it changes.
@@ -532,6 +575,15 @@ impl MemberReader for FakeApi {
 }
 
 impl EnsembleAdmin for FakeApi {
+    fn command_archiver<'a>(
+        &'a self,
+        ip: &'a str,
+        _: Option<&'a OperatorTls>,
+        command: &'a ArchiveCommand,
+    ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        std::future::ready(self.state().command_archiver(ip, command)).boxed()
+    }
+
     fn reconfigure<'a>(
         &'a self,
         leader_ip: &'a str,

@@ -46,6 +46,12 @@ pub(crate) struct State {
     /// Reason and note of each Event, in order.
     pub(crate) events: Vec<(String, String)>,
     pub(crate) ensemble: Ensemble,
+    /// What members with an archive report about it, by server id.
+    pub(crate) archivers: BTreeMap<u8, Value>,
+    /// Whether members refuse commands for the archive.
+    pub(crate) refuses_archive_commands: bool,
+    /// What members report about their disks, by server id.
+    pub(crate) disks: BTreeMap<u8, Value>,
     /// The nodes of ZooKeeperUsers, by path.
     pub(crate) user_nodes: BTreeMap<String, UserNodes>,
     /// Whether a stranger has created the node that contains those of ZooKeeperUsers.

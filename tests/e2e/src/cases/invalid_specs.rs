@@ -42,6 +42,11 @@ const INVALID: &str = r#"
 {"replicas": 3, "auth": {"users": [{"name": "super", "secretName": "x"}]}} => choose a user name of letters
 {"replicas": 3, "auth": {"users": [{"name": "Alice"}]}} => set secretName, or choose a name of lower-case letters
 {"replicas": 3, "auth": {"users": [{"name": "alice", "key": "x"}]}} => remove key, or set secretName
+{"replicas": 3, "backup": {"destination": {}}} => set either url or volumeClaim
+{"replicas": 3, "backup": {"destination": {"url": "bucket/demo"}}} => write url as s3://bucket/path
+{"replicas": 3, "backup": {"destination": {"url": "s3://a"}}, "tls": {"members": "Disabled"}} => remove backup, or tls.members
+{"replicas": 3, "backup": {"destination": {"url": "s3://a"}}, "restoreFrom": {"archive": {"url": "s3://a"}}} => choose a backup.destination other than
+{"replicas": 3, "restoreFrom": {"archive": {"url": "s3://a"}, "at": "yesterday"}} => set restoreFrom.at to latest
 {"replicas": 3, "replcias": 5} => unknown field "spec.replcias"
 {} => spec.replicas: Required value
 "#;
@@ -52,6 +57,7 @@ const INVALID_CHANGES: &str = r#"
 {"storage": {"data": {"size": "512Mi"}}} => storage.data.size cannot shrink
 {"storage": {"data": {"storageClassName": "other"}}} => storage.data.storageClassName is immutable
 {"storage": {"log": {"size": "1Gi"}}} => storage.log cannot be added or removed
+{"restoreFrom": {"archive": {"url": "s3://a"}}} => restoreFrom cannot be added
 {"firstServerId": 10} => firstServerId is immutable
 "#;
 

@@ -1,0 +1,25 @@
+# A continuous archive in S3, from which any moment of the last 14 days can be restored.
+apiVersion: zookeeper.ensemble.dev/v1alpha1
+kind: ZooKeeperCluster
+metadata:
+  name: archived
+spec:
+  replicas: 3
+  backup:
+    destination:
+      # The bucket must exist. Each ensemble needs its own path.
+      url: s3://my-bucket/archived
+      region: eu-central-1
+      credentialsSecret: archive-credentials
+    # A snapshot every night, in UTC. Transactions are archived all the time.
+    schedule: "0 3 * * *"
+    retention:
+      days: 14
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: archive-credentials
+stringData:
+  AWS_ACCESS_KEY_ID: change-me
+  AWS_SECRET_ACCESS_KEY: change-me

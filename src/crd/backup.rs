@@ -1,0 +1,248 @@
+//! The archive of a ZooKeeperCluster, and the resource ZooKeeperBackup. The doc comments are what
+//! `kubectl explain` prints.
+
+// The derive macros generate private copies of these public types.
+#![allow(unreachable_pub)]
+
+use super::rules;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Continuous archive of snapshots and transactions.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Backup {
+    /// Where the archive is written. Each ensemble needs its own. A change restarts the members one
+    /// at a time.
+    pub destination: ArchiveLocation,
+    /// When a snapshot is archived, as a cron expression of five fields in UTC. Transactions are
+    /// archived all the time. A change restarts no member. Defaults to `0 3 * * *`.
+    #[schemars(length(min = 1, max = 128))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    /// What the archive keeps. A change restarts the members one at a time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention: Option<ArchiveRetention>,
+}
+
+/// Location of an archive: `url` or `volumeClaim`.
+#[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
+#[x_kube(validation = rules::url_or_volume_claim())]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveLocation {
+    /// Bucket and path: `s3://bucket/path`, `gs://bucket/path` or `az://container/path`.
+    #[schemars(length(max = 512))]
+    #[x_kube(validation = rules::archive_url_is_valid())]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// Address of the storage service, such as `https://minio.storage:9000`. Defaults to the cloud's.
+    #[schemars(length(min = 1, max = 512))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// Region of an S3 bucket.
+    #[schemars(length(min = 1, max = 63))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+    /// Secret in the same namespace with keys such as `AWS_ACCESS_KEY_ID`, and `ca.crt` for a private
+    /// authority. New content restarts no member. Defaults to the identity of the pod.
+    #[schemars(length(min = 1, max = 253))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credentials_secret: Option<String>,
+    /// Secret in the same namespace whose entry `key` encrypts the archive. Without that key, nobody
+    /// can restore the archive. Defaults to no encryption.
+    #[schemars(length(min = 1, max = 253))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encryption_key_secret: Option<String>,
+    /// PersistentVolumeClaim in the same namespace that contains the archive. All members mount a
+    /// destination, so it needs the access mode ReadWriteMany.
+    #[schemars(length(min = 1, max = 253))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume_claim: Option<String>,
+}
+
+/// What an archive keeps.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveRetention {
+    /// Days for which every moment stays restorable. Defaults to 7.
+    #[schemars(range(min = 1, max = 36500))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub days: Option<i32>,
+    /// Number of snapshots that are kept, however old they are. Defaults to 3.
+    #[schemars(range(min = 1, max = 36500))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub count: Option<i32>,
+}
+
+/// Data that a new ensemble starts with.
+#[derive(Clone, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreFrom {
+    /// The archive: `backup.destination` of the ensemble that wrote it. It is only read.
+    pub archive: ArchiveLocation,
+    /// Last transaction to restore: a time such as `"2026-12-17T10:00:00Z"`, a zxid such as
+    /// `"0x1000004bb"`, or `latest`. Defaults to `latest`.
+    #[schemars(length(max = 40))]
+    #[x_kube(validation = rules::moment_is_valid())]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<String>,
+}
+
+/// Observed state of the archive.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveStatus {
+    /// Pod of the member that writes the archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
+    /// Time at which the operator chose this member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member_since: Option<Time>,
+    /// Earliest time that can be restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restorable_from: Option<Time>,
+    /// Latest time that is known to be restorable. While the condition ContinuousArchiving is True,
+    /// later times can be restored, too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restorable_to: Option<Time>,
+    /// Last transaction that is known to be archived. It is updated about once an hour, and together
+    /// with other fields of the status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_zxid: Option<String>,
+    /// Periods that cannot be restored, because their transactions are missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gaps: Option<Vec<ArchiveGap>>,
+    /// Time of the newest snapshot in the archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_snapshot: Option<Time>,
+    /// Last check that the archive can be restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verification: Option<Verification>,
+}
+
+/// Period that cannot be restored.
+#[derive(Clone, Debug, Deserialize, JsonSchema, PartialEq, Serialize)]
+pub struct ArchiveGap {
+    /// Last time before the gap that can be restored.
+    pub from: Time,
+    /// First time after the gap that can be restored.
+    pub to: Time,
+}
+
+/// Check that an archive can be restored.
+#[derive(Clone, Debug, Deserialize, JsonSchema, PartialEq, Serialize)]
+pub struct Verification {
+    /// Time of the check.
+    pub time: Time,
+    /// Why the check failed. Unset if it passed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// Request to archive a snapshot now.
+#[derive(Clone, CustomResource, Debug, Default, Deserialize, KubeSchema, PartialEq, Serialize)]
+#[kube(
+    group = "zookeeper.ensemble.dev",
+    version = "v1alpha1",
+    kind = "ZooKeeperBackup",
+    plural = "zookeeperbackups",
+    shortname = "zkbackup",
+    category = "zookeeper",
+    namespaced,
+    doc = "A snapshot on demand in the archive of an ensemble.",
+    status = "ZooKeeperBackupStatus",
+    derive = "PartialEq",
+    printcolumn(
+        name = "Cluster",
+        type_ = "string",
+        json_path = ".spec.cluster",
+        description = "Name of the ZooKeeperCluster"
+    ),
+    printcolumn(
+        name = "Phase",
+        type_ = "string",
+        json_path = ".status.phase",
+        description = "Progress of the backup"
+    ),
+    printcolumn(
+        name = "Zxid",
+        type_ = "string",
+        json_path = ".status.zxid",
+        description = "Last transaction in the backup"
+    ),
+    printcolumn(
+        name = "Bytes",
+        type_ = "integer",
+        json_path = ".status.sizeBytes",
+        description = "Size of the snapshot"
+    ),
+    printcolumn(
+        name = "Duration",
+        type_ = "string",
+        json_path = ".status.duration",
+        description = "Time that the backup took"
+    ),
+    printcolumn(
+        name = "Message",
+        type_ = "string",
+        json_path = ".status.message",
+        description = "Why the backup waits or failed"
+    ),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct ZooKeeperBackupSpec {
+    /// Name of a ZooKeeperCluster with `spec.backup`, in the same namespace. Immutable.
+    #[schemars(length(min = 1, max = 63), pattern(rules::NAME_PATTERN))]
+    #[x_kube(validation = rules::cluster_of_backup_is_immutable())]
+    pub cluster: String,
+}
+
+/// Observed state of the backup.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ZooKeeperBackupStatus {
+    /// Pending, Running, Completed or Failed. The last two are final.
+    pub phase: BackupPhase,
+    /// Why the backup waits or failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// Pod of the member that takes the snapshot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
+    /// Last transaction in the backup: the value for `restoreFrom.at`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zxid: Option<String>,
+    /// Size of the snapshot in the archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size_bytes: Option<i64>,
+    /// Time that the backup took, such as `1.5s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub duration: Option<String>,
+    /// Earliest time that the archive could restore when the backup was completed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restorable_from: Option<Time>,
+    /// Latest time that the backup covers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restorable_to: Option<Time>,
+}
+
+/// Progress of a backup.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
+pub enum BackupPhase {
+    /// No member has begun it.
+    #[default]
+    Pending,
+    /// A member takes or uploads the snapshot.
+    Running,
+    /// The snapshot is in the archive.
+    Completed,
+    /// The backup failed and is not repeated.
+    Failed,
+}

@@ -1,0 +1,106 @@
+//! How a pod reaches archives: volumes, keys of zoo.cfg, and arguments of `init`.
+
+use crate::crd::backup::{ArchiveLocation, RestoreFrom};
+use crate::valid::{ValidBackup, ValidCluster};
+use k8s_openapi::api::core::v1::{
+    Container, PersistentVolumeClaimVolumeSource, SecretVolumeSource, Volume, VolumeMount,
+};
+use std::fmt::Display;
+
+/// The prefixes of the volumes' names. Each volume is mounted at `/<name>`.
+const DESTINATION: &str = "archive";
+const SOURCE: &str = "restore";
+
+/// The settings of a location: key of zoo.cfg, option of `init`, and value.
+fn settings(
+    prefix: &str,
+    location: &ArchiveLocation,
+) -> impl Iterator<Item = (&'static str, &'static str, String)> {
+    let location = location.clone();
+    let url = location.url.or_else(|| Some(format!("file:///{prefix}")));
+    let credentials = location
+        .credentials_secret
+        .map(|_| format!("/{prefix}-credentials"));
+    let key_file = location
+        .encryption_key_secret
+        .map(|_| format!("/{prefix}-key/key"));
+    [
+        ("url", "from", url),
+        ("endpoint", "endpoint", location.endpoint),
+        ("region", "region", location.region),
+        ("credentialsDir", "credentials-dir", credentials),
+        ("encryptionKeyFile", "encryption-key-file", key_file),
+    ]
+    .into_iter()
+    .filter_map(|(key, option, value)| Some((key, option, value?)))
+}
+
+pub(super) fn write_settings(backup: &ValidBackup, mut line: impl FnMut(&str, &dyn Display)) {
+    for (key, _, value) in settings(DESTINATION, &backup.destination) {
+        line(&format!("archive.{key}"), &value);
+    }
+    line("archive.retainDays", &backup.retain_days);
+    line("archive.retainCount", &backup.retain_count);
+    // The operator chooses the member that archives.
+    line("archive.standby", &true);
+}
+
+/// Gives `init` the archive to restore, and the server the archive to write. Returns their volumes.
+pub(super) fn attach(
+    cluster: &ValidCluster,
+    init: &mut Container,
+    server: &mut Container,
+) -> Vec<Volume> {
+    let mut volumes = Vec::new();
+    if let Some(RestoreFrom { archive, at }) = &cluster.restore_from {
+        let command = init.command.get_or_insert_default();
+        for (_, option, value) in settings(SOURCE, archive) {
+            command.push(format!("--restore-{option}={value}"));
+        }
+        command.push(format!(
+            "--restore-at={}",
+            at.as_deref().unwrap_or("latest")
+        ));
+        volumes.extend(mount(SOURCE, archive, init));
+    }
+    if let Some(backup) = &cluster.backup {
+        volumes.extend(mount(DESTINATION, &backup.destination, server));
+    }
+    volumes
+}
+
+fn mount(prefix: &str, location: &ArchiveLocation, container: &mut Container) -> Vec<Volume> {
+    let secret = |suffix: &str, name: &Option<String>| {
+        name.is_some().then(|| Volume {
+            name: format!("{prefix}-{suffix}"),
+            secret: Some(SecretVolumeSource {
+                secret_name: name.clone(),
+                // A missing Secret must not keep a member from starting.
+                optional: Some(true),
+                ..Default::default()
+            }),
+            ..Default::default()
+        })
+    };
+    let claim = location.volume_claim.clone().map(|claim_name| Volume {
+        name: prefix.to_owned(),
+        persistent_volume_claim: Some(PersistentVolumeClaimVolumeSource {
+            claim_name,
+            read_only: None,
+        }),
+        ..Default::default()
+    });
+    let volumes: Vec<Volume> = claim
+        .into_iter()
+        .chain(secret("credentials", &location.credentials_secret))
+        .chain(secret("key", &location.encryption_key_secret))
+        .collect();
+    let mounts = container.volume_mounts.get_or_insert_default();
+    mounts.extend(volumes.iter().map(|volume| VolumeMount {
+        name: volume.name.clone(),
+        mount_path: format!("/{}", volume.name),
+        read_only: (volume.name != DESTINATION).then_some(true),
+        ..Default::default()
+    }));
+    volumes
+}

@@ -1,0 +1,171 @@
+//! Chooses the member that writes the archive, and requests scheduled snapshots.
+//!
+//! This is independent of the [`Action`](super::Action): an ensemble is archived during every change,
+//! and no change waits for the archive.
+
+use super::observed::Observed;
+use super::quorum::Ensemble;
+use super::reports::{ArchiveReport, BackupState};
+use crate::valid::{Member, Schedule, ValidCluster, parse_zxid};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+
+/// The condition that says whether the archive is up to date.
+pub const CONDITION: &str = "ContinuousArchiving";
+/// How long a member may fail by its own fault before another one archives.
+const MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
+/// The same if it cannot reach the storage, which most likely no member can.
+const STORAGE_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+const TIMEOUT_MAX: SignedDuration = SignedDuration::from_hours(1);
+/// How often a scheduled snapshot is attempted.
+const ATTEMPTS: u8 = 3;
+
+/// A command for a member's archiver. Each can be repeated.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum ArchiveCommand {
+    /// Write the archive.
+    Start,
+    /// Become a standby.
+    Stop,
+    /// Archive a snapshot, and report it under this name.
+    Backup(String),
+}
+
+/// The decision about the archive.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Archiving {
+    /// The member that is to write the archive.
+    pub member: Option<Member>,
+    /// The commands in order. One that fails cancels the rest, so an archiver stops only after its
+    /// successor has started.
+    pub commands: Vec<(Member, ArchiveCommand)>,
+}
+
+pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) -> Archiving {
+    let Some(backup) = &cluster.backup else {
+        return Archiving::default();
+    };
+    let all: Vec<Archiver<'_>> = { observed.reports.keys() }
+        .filter_map(|id| Some((cluster.member_with_id(*id)?, observed.archive(*id)?)))
+        .collect();
+    let mut active = { all.iter() }.filter_map(|(member, report)| report.active.then_some(member));
+    let chosen = choose(cluster, observed, ensemble, &all).filter(|_| !cluster.paused);
+    let Some((member, report)) = chosen else {
+        return Archiving {
+            member: active
+                .find(|member| ensemble.serving.contains(&member.id))
+                .cloned(),
+            commands: Vec::new(),
+        };
+    };
+    let own = if report.active {
+        due_snapshot(&backup.schedule, report, observed.now).map(ArchiveCommand::Backup)
+    } else {
+        Some(ArchiveCommand::Start)
+    };
+    let mut commands = Vec::from_iter(own.map(|command| (member.clone(), command)));
+    let others = active.filter(|other| *other != member);
+    commands.extend(others.map(|other| (other.clone(), ArchiveCommand::Stop)));
+    Archiving {
+        member: Some(member.clone()),
+        commands,
+    }
+}
+
+type Archiver<'a> = (Member, &'a ArchiveReport);
+
+fn choose<'a>(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    ensemble: &Ensemble,
+    all: &'a [Archiver<'a>],
+) -> Option<&'a Archiver<'a>> {
+    let known = observed.archive_status();
+    let active = all.iter().filter(|(_, report)| report.active);
+    let archived = active
+        .filter_map(|(_, report)| Some(&report.restorable.as_ref()?.until.zxid))
+        .chain(known.and_then(|known| known.last_zxid.as_ref()))
+        .filter_map(|zxid| parse_zxid(zxid))
+        .max();
+    // Where the member's logs begin, if that is after the end of the archive.
+    let gap = |member: &Member| {
+        let oldest = observed
+            .disk(member.id)
+            .and_then(|disk| disk.undo_from.as_ref());
+        let oldest = oldest
+            .and_then(|oldest| parse_zxid(&oldest.zxid))
+            .unwrap_or(i64::MAX);
+        (oldest > archived?).then_some(oldest)
+    };
+    let leads = |member: &Member| ensemble.leader == Some(member.id);
+    let votes = |member: &Member| ensemble.voters.contains(&member.id);
+    let was_chosen =
+        |member: &Member| known.is_some_and(|known| known.member.as_ref() == Some(&member.pod));
+    let candidates = all.iter().filter(|(member, _)| {
+        ensemble.serving.contains(&member.id) && cluster.members.contains(member)
+    });
+    let current = { candidates.clone() }
+        .filter(|(member, report)| report.active || (was_chosen(member) && gap(member).is_none()))
+        .min_by_key(|(member, report)| (!was_chosen(member), report.error.is_some()));
+    let Some((member, report)) = current else {
+        return candidates.min_by_key(|(member, report)| {
+            (
+                gap(member),
+                leads(member),
+                report.error.is_some(),
+                votes(member),
+            )
+        });
+    };
+    let successors = candidates.filter(|(other, report)| {
+        other != member && report.error.is_none() && gap(other).is_none()
+    });
+    let successor = if leads(member) {
+        successors.min_by_key(|(other, _)| votes(other))
+    } else if was_chosen(member) && has_timed_out(observed, report) {
+        // In turn, so that two failing members do not alternate.
+        successors.min_by_key(|(other, _)| (leads(other), other.id < member.id))
+    } else {
+        None
+    };
+    successor.or(current)
+}
+
+/// Whether the chosen member has failed for too long. Each member gets as much time as the outage had
+/// lasted when it was chosen, so a failure that affects all members causes few changes.
+fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
+    let chosen = observed
+        .archive_status()
+        .and_then(|known| known.member_since.as_ref());
+    let (Some(chosen), Some(outage)) = (chosen, observed.false_since(CONDITION)) else {
+        return false;
+    };
+    let (timeout, since) = match &report.error {
+        _ if !report.active => (MEMBER_TIMEOUT, outage),
+        Some(error) if error.reason == "MemberFailed" => (MEMBER_TIMEOUT, error.since.0),
+        Some(error) if error.reason == "StorageFailed" => (STORAGE_TIMEOUT, error.since.0),
+        // Another member would have the same settings, key and archive.
+        _ => return false,
+    };
+    let timeout = chosen.0.duration_since(outage).clamp(timeout, TIMEOUT_MAX);
+    observed.now.duration_since(since.max(chosen.0)) > timeout
+}
+
+/// The name of the scheduled snapshot to request from this member now. Missed times cause one snapshot.
+pub fn due_snapshot(schedule: &Schedule, report: &ArchiveReport, now: Timestamp) -> Option<String> {
+    // The archiver takes the first snapshot by itself.
+    let newest = report.newest_snapshot.as_ref()?.time.0;
+    let is_busy = report
+        .backups
+        .iter()
+        .any(|backup| backup.state == BackupState::Running);
+    if !report.active || report.error.is_some() || is_busy {
+        return None;
+    }
+    let due = schedule.last_due(now).filter(|due| newest < *due)?;
+    // Without new transactions, a completed backup leaves the newest snapshot as it is.
+    let state = |name: &String| report.backup(name).map(|backup| backup.state);
+    (1..=ATTEMPTS)
+        .map(|attempt| format!("scheduled-{}-{attempt}", due.as_second()))
+        .find(|name| state(name) != Some(BackupState::Failed))
+        .filter(|name| state(name).is_none())
+}

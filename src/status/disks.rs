@@ -1,0 +1,81 @@
+//! What the members report about their disks: how far undo reaches, forecasts and problems.
+
+use super::{earliest_time, stored_time};
+use crate::plan::reports::DiskReport;
+use crate::plan::{Observed, Plan};
+use crate::reasons::Reason;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::SignedDuration;
+
+const DAY: SignedDuration = SignedDuration::from_hours(24);
+const REMEDY: &str = "increase the size in spec.storage, or delete nodes";
+
+fn disks<'a>(
+    observed: &'a Observed,
+    plan: &'a Plan,
+) -> impl Iterator<Item = (&'a str, &'a DiskReport)> {
+    let members = plan.roster.members.iter();
+    members.filter_map(|member| Some((member.pod.as_str(), observed.disk(member.id)?)))
+}
+
+/// The pods whose disks match, or None if there are none.
+fn list_pods(
+    observed: &Observed,
+    plan: &Plan,
+    matches: impl Fn(&DiskReport) -> bool,
+) -> Option<String> {
+    let matching = disks(observed, plan).filter(|(_, disk)| matches(disk));
+    let pods: Vec<&str> = matching.map(|(pod, _)| pod).collect();
+    (!pods.is_empty()).then(|| pods.join(", "))
+}
+
+pub(super) fn undo_from(observed: &Observed, plan: &Plan) -> Option<Time> {
+    let oldest = disks(observed, plan).filter_map(|(_, disk)| disk.undo_from.as_ref());
+    oldest.map(|oldest| earliest_time(&oldest.time)).min()
+}
+
+pub(super) fn full_at(observed: &Observed, plan: &Plan) -> Option<Time> {
+    let first = disks(observed, plan)
+        .filter_map(|(_, disk)| disk.full_at.as_ref())
+        .min()?;
+    (first.0.duration_since(observed.now) < DAY * 7).then(|| stored_time(first))
+}
+
+/// A forecast is only a warning, because `Degraded` would make a working ensemble unready.
+pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
+    let is_soon = |full: &Time| full.0.duration_since(observed.now) < DAY;
+    let pods = list_pods(observed, plan, |disk| {
+        disk.full_at.as_ref().is_some_and(is_soon)
+    })?;
+    Some(format!(
+        "disk space on {pods} will run out within a day: {REMEDY}"
+    ))
+}
+
+pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<(Reason, String)> {
+    let low = list_pods(observed, plan, |disk| disk.low);
+    if disks(observed, plan).any(|(_, disk)| disk.refusing_writes) {
+        let pods = low.as_deref().unwrap_or("too many members");
+        let message = format!(
+            "the ensemble refuses writes except deletes, because disk space is low on {pods}: {REMEDY}"
+        );
+        return Some((Reason::WritesRefused, message));
+    }
+    if let Some(pods) = low {
+        return Some((
+            Reason::DiskLow,
+            format!("disk space is low on {pods}: {REMEDY}"),
+        ));
+    }
+    disks(observed, plan).find_map(|(pod, disk)| {
+        let damage = disk
+            .last_damage
+            .as_ref()
+            .filter(|damage| !damage.repaired)?;
+        let message = format!(
+            "{pod} has not repaired a damaged file: {}. Check its log and its volume",
+            damage.problem
+        );
+        Some((Reason::FileDamaged, message))
+    })
+}

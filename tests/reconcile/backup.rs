@@ -1,0 +1,271 @@
+//! `spec.backup` and ZooKeeperBackups. In an ensemble of three, server 3 leads.
+
+use crate::fake_api::STATEFUL_SET;
+use crate::test_cluster::{TestCluster, size};
+use k8s_openapi::jiff::SignedDuration;
+use serde_json::{Value, json};
+
+const BACKUP: &str =
+    "/apis/zookeeper.ensemble.dev/v1alpha1/namespaces/default/zookeeperbackups/now";
+
+fn backup() -> Value {
+    json!({"destination": {"url": "s3://bucket/demo", "credentialsSecret": "s3", "encryptionKeySecret": "key"}})
+}
+
+async fn archived(voters: i32, observers: i32) -> TestCluster {
+    TestCluster::ready(json!({"replicas": voters, "observers": observers, "backup": backup()}))
+        .await
+}
+
+fn active(cluster: &TestCluster) -> Vec<u8> {
+    let archivers = cluster.state().archivers.clone().into_iter();
+    archivers
+        .filter_map(|(id, report)| (report["active"] == true).then_some(id))
+        .collect()
+}
+
+fn report(cluster: &TestCluster, id: u8, field: &str, value: Value) {
+    cluster.state().archivers.entry(id).or_default()[field] = value;
+}
+
+fn failure(cluster: &TestCluster, reason: &str) -> Value {
+    json!({"reason": reason, "message": "it broke", "since": cluster.state().now.to_string()})
+}
+
+fn reason(cluster: &TestCluster) -> String {
+    cluster.condition("ContinuousArchiving").reason
+}
+
+fn at(zxid: &str, time: &str) -> Value {
+    json!({"zxid": zxid, "time": format!("2026-01-01T{time}Z")})
+}
+
+fn edit_backups(cluster: &TestCluster, id: u8, edit: impl FnOnce(&mut Value)) {
+    edit(&mut cluster.state().archivers.entry(id).or_default()["backups"]);
+}
+
+fn requested_backups(cluster: &TestCluster) -> usize {
+    let writes = cluster.state().writes.clone().into_iter();
+    writes
+        .filter(|write| write.starts_with("archive Backup"))
+        .count()
+}
+
+#[tokio::test]
+async fn an_observer_archives_before_a_follower_and_a_leader_only_if_it_is_alone() {
+    for (voters, observers, id) in [(3, 1, 4), (3, 0, 1), (1, 0, 1)] {
+        let cluster = archived(voters, observers).await;
+        assert_eq!(active(&cluster), [id]);
+        assert!(cluster.is_true("ContinuousArchiving"));
+        assert_eq!(
+            cluster.status().backup.unwrap().member,
+            Some(format!("demo-{}", id - 1))
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_lost_archiver_is_replaced_and_stopped_when_it_returns() {
+    let mut cluster = archived(3, 0).await;
+    cluster.state().unreachable = [1].into();
+    cluster.run(1).await;
+    assert_eq!(active(&cluster), [1, 2]);
+    cluster.state().unreachable.clear();
+    cluster.replace_operator();
+    cluster.settle_ready().await;
+    assert_eq!(active(&cluster), [2]);
+    // A person starts a second archiver in the idle cluster.
+    report(&cluster, 1, "active", json!(true));
+    cluster.run(1).await;
+    assert_eq!(active(&cluster), [2]);
+}
+
+#[tokio::test]
+async fn a_new_leader_stops_archiving_once_a_member_with_complete_logs_has_started() {
+    let cluster = archived(3, 0).await;
+    cluster.state().disks = [(2, json!({"undoFrom": at("0x200000000", "00:05:00")}))].into();
+    cluster.state().ensemble.leader = Some(1);
+    cluster.state().refuses_archive_commands = true;
+    cluster.run(2).await;
+    assert_eq!(active(&cluster), [1]);
+    cluster.state().refuses_archive_commands = false;
+    cluster.run(1).await;
+    assert_eq!(active(&cluster), [3]);
+}
+
+#[tokio::test]
+async fn a_failure_of_every_archiver_causes_few_changes_and_leaves_the_ensemble_ready() {
+    let healthy = archived(3, 0).await;
+    for (cause, expected) in [
+        ("MemberFailed", [2, 6, 14].as_slice()),
+        ("StorageFailed", &[6, 14]),
+        ("WrongKey", &[]),
+    ] {
+        let cluster = healthy.fork();
+        let (error, mut changes) = (failure(&cluster, cause), Vec::new());
+        for minute in (0..28).step_by(2) {
+            let before = active(&cluster);
+            report(&cluster, before[0], "error", error.clone());
+            cluster.reconcile().await.unwrap();
+            changes.extend((active(&cluster) != before).then_some(minute));
+            cluster.state().now += SignedDuration::from_mins(2);
+        }
+        assert_eq!(changes, expected, "{cause}");
+        assert!(
+            cluster
+                .condition("ContinuousArchiving")
+                .message
+                .ends_with("it broke")
+        );
+        cluster.assert_ready();
+    }
+}
+
+#[tokio::test]
+async fn archiving_begins_during_the_rollout_and_does_not_block_it() {
+    let mut cluster = TestCluster::ready(size(3, 0)).await;
+    let template = |cluster: &TestCluster| cluster.object(STATEFUL_SET)["spec"]["template"].clone();
+    let original = template(&cluster);
+    cluster.set("backup", backup());
+    let refusing = cluster.fork();
+    refusing.state().refuses_archive_commands = true;
+    refusing.run(12).await;
+    refusing.assert_restarts(3);
+    refusing.assert_ready();
+    assert_eq!(reason(&refusing), "ArchiverStarting");
+
+    cluster.run(3).await;
+    assert!(cluster.restarts().len() < 3 && active(&cluster).len() == 1);
+    cluster.settle_ready().await;
+    let secret = &template(&cluster)["spec"]["volumes"][3]["secret"];
+    assert_eq!(*secret, json!({"secretName": "s3", "optional": true}));
+    cluster.put_secret("s3", "AWS_ACCESS_KEY_ID", "new");
+    cluster.edit(|resource| resource["spec"]["backup"]["schedule"] = json!("0 4 * * *"));
+    cluster.settle_ready().await;
+    cluster.assert_restarts(3);
+
+    cluster.set_spec(size(3, 0));
+    cluster.settle_ready().await;
+    assert_eq!(template(&cluster), original);
+    assert!(!json!(cluster.status()).to_string().contains("Archiv"));
+}
+
+#[tokio::test]
+async fn a_paused_cluster_gets_no_other_archiver() {
+    let cluster = archived(3, 0).await;
+    cluster.set("paused", json!(true));
+    cluster.state().unreachable = [1].into();
+    cluster.run(2).await;
+    assert_eq!(
+        (active(&cluster), reason(&cluster).as_str()),
+        (vec![1], "NoArchiver")
+    );
+    assert!(cluster.status().backup.unwrap().restorable_from.is_some());
+}
+
+#[tokio::test]
+async fn a_growing_archive_causes_no_requests_but_its_problems_reach_the_status() {
+    let mut cluster = archived(3, 0).await;
+    let (reads, writes) = {
+        let state = cluster.state();
+        (state.reads, state.writes.len())
+    };
+    let span = json!({"from": at("0x100000001", "00:00:00.123"), "until": at("0x100000009", "00:10:00.5")});
+    report(&cluster, 1, "restorable", span.clone());
+    report(&cluster, 1, "lagSeconds", json!(4.5));
+    cluster.run(1).await;
+    assert_eq!(cluster.state().reads, reads);
+    cluster.replace_operator();
+    cluster.run(1).await;
+    assert_eq!(cluster.state().writes.len(), writes);
+
+    for (field, value, expected) in [
+        ("gaps", json!([span]), "Archiving"),
+        ("lagSeconds", json!(61), "ArchiveLagging"),
+        (
+            "verification",
+            json!({"time": "2026-01-01T00:09:00.5Z", "error": "checksum"}),
+            "VerificationFailed",
+        ),
+        ("error", failure(&cluster, "WrongKey"), "ArchivingFailed"),
+    ] {
+        report(&cluster, 1, field, value);
+        assert_eq!(cluster.settle().await, 1, "{field}");
+        assert_eq!(reason(&cluster), expected);
+    }
+    let gap = json!({"from": "2026-01-01T00:00:00Z", "to": "2026-01-01T00:10:01Z"});
+    assert_eq!(json!(cluster.status())["backup"]["gaps"], json!([gap]));
+}
+
+#[tokio::test]
+async fn an_idle_cluster_gets_one_scheduled_snapshot_and_another_if_it_fails() {
+    let mut cluster = archived(1, 0).await;
+    assert_eq!(requested_backups(&cluster), 0);
+    cluster.state().now += SignedDuration::from_hours(72);
+    for (index, state) in ["failed", "completed"].into_iter().enumerate() {
+        cluster.settle().await;
+        assert_eq!(requested_backups(&cluster), index + 1);
+        edit_backups(&cluster, 1, |all| all[index]["state"] = json!(state));
+    }
+    cluster.replace_operator();
+    cluster.settle().await;
+    assert_eq!(requested_backups(&cluster), 2);
+}
+
+/// Reconciles the ZooKeeperBackup and returns its status.
+async fn reconcile_backup(cluster: &TestCluster) -> Value {
+    let resource = serde_json::from_value(cluster.object(BACKUP)).expect("a ZooKeeperBackup");
+    cluster
+        .operator
+        .reconcile_backup(&resource)
+        .await
+        .expect("the pass succeeds");
+    cluster.object(BACKUP)["status"].clone()
+}
+
+fn create_backup(cluster: &TestCluster, of: &str) {
+    let resource = json!({"apiVersion": "zookeeper.ensemble.dev/v1alpha1", "kind": "ZooKeeperBackup",
+        "metadata": {"name": "now", "namespace": "default"}, "spec": {"cluster": of}});
+    cluster.state().insert(BACKUP, resource);
+}
+
+#[tokio::test]
+async fn a_backup_on_demand_survives_the_loss_of_the_archiver_and_is_final_once_completed() {
+    let cluster = archived(3, 0).await;
+    create_backup(&cluster, "demo");
+    for _ in 0..2 {
+        assert_eq!(
+            reconcile_backup(&cluster).await,
+            json!({"phase": "Running", "member": "demo-0"})
+        );
+    }
+    cluster.state().unreachable = [1].into();
+    assert_eq!(reconcile_backup(&cluster).await["phase"], "Pending");
+    cluster.run(1).await;
+    assert_eq!(reconcile_backup(&cluster).await["member"], "demo-1");
+    edit_backups(&cluster, 2, |all| {
+        all[0] = json!({"name": all[0]["name"], "state": "completed", "zxid": "0x9", "sizeBytes": 700,
+            "durationSeconds": 1.52, "range": {"from": at("0x1", "00:01:00"), "until": at("0x9", "00:02:00")}});
+    });
+    let completed = json!({"phase": "Completed", "member": "demo-1", "zxid": "0x9", "sizeBytes": 700,
+        "duration": "1.5s", "restorableFrom": "2026-01-01T00:01:00Z", "restorableTo": "2026-01-01T00:02:00Z"});
+    assert_eq!(reconcile_backup(&cluster).await, completed);
+    report(&cluster, 2, "backups", json!([]));
+    assert_eq!(reconcile_backup(&cluster).await, completed);
+    assert_eq!(requested_backups(&cluster), 2);
+}
+
+#[tokio::test]
+async fn a_pending_backup_says_what_is_missing() {
+    let cluster = TestCluster::new(size(1, 0));
+    for (name, message) in [
+        ("dmeo", "there is no ZooKeeperCluster default/dmeo"),
+        ("demo", "set spec.backup in the ZooKeeperCluster"),
+    ] {
+        create_backup(&cluster, name);
+        assert_eq!(
+            reconcile_backup(&cluster).await,
+            json!({"phase": "Pending", "message": message})
+        );
+    }
+}

@@ -1,0 +1,48 @@
+//! What the status says about the members' disks.
+
+use crate::test_cluster::{TestCluster, size};
+use serde_json::json;
+
+#[tokio::test]
+async fn the_undo_range_and_the_forecast_are_written_only_after_large_changes() {
+    let mut cluster = TestCluster::ready(size(1, 0)).await;
+    let time = |clock: &str| format!("2026-01-01T{clock}:00Z");
+    for ([undo, full], expected) in [
+        (["02:00", "20:00"], ["02:00", "20:00"]),
+        (["02:30", "17:00"], ["02:00", "20:00"]),
+        (["03:30", "17:00"], ["03:30", "17:00"]),
+        (["03:30", "06:00"], ["03:30", "06:00"]),
+    ] {
+        let disk = json!({"undoFrom": {"zxid": "0x1", "time": time(undo)}, "fullAt": time(full)});
+        cluster.state().disks.insert(1, disk);
+        cluster.replace_operator();
+        cluster.run(1).await;
+        let status = json!(cluster.status());
+        assert_eq!(
+            json!([status["undoFrom"], status["diskFullAt"]]),
+            json!(expected.map(time))
+        );
+    }
+    assert!(cluster.status().warnings.unwrap()[0].contains("demo-0 will run out within a day"));
+    cluster.assert_ready();
+}
+
+#[tokio::test]
+async fn refused_writes_a_low_disk_and_unrepaired_damage_need_a_person() {
+    let mut cluster = TestCluster::ready(size(1, 0)).await;
+    let damage = |repaired| json!({"lastDamage": {"problem": "checksum", "repaired": repaired}});
+    for (disk, reason) in [
+        (
+            json!({"low": true, "refusingWrites": true}),
+            "WritesRefused",
+        ),
+        (json!({"low": true}), "DiskLow"),
+        (damage(false), "FileDamaged"),
+    ] {
+        cluster.state().disks.insert(1, disk);
+        cluster.run(1).await;
+        assert!(cluster.assert_degraded(reason).contains("demo-0"));
+        cluster.state().disks.insert(1, damage(true));
+        cluster.settle_ready().await;
+    }
+}
