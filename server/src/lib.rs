@@ -10,6 +10,8 @@
 
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod admin;
+#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
+pub mod archive;
 mod audit;
 pub mod auth;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -2,6 +2,7 @@
 //! Source for the commands: `Commands.java`, `JettyAdminServer.java`.
 
 use super::VERSION;
+use super::archive;
 use super::audit::audit_request;
 use super::backup::{RateLimits, restore, snapshot};
 use super::commands::{self, CommandRequest};
@@ -247,6 +248,8 @@ fn member_page(service: &Service, certificates: &Certificates) -> Value {
         let database = service.database.read();
         (database.last_processed(), SessionPasswords::of(&database))
     };
+    let archive = service.archiver.get();
+    let archive = archive.map(|archiver| archiver.status.lock().page(last_zxid));
     let status = service.status.read();
     let learner = |learner: &LearnerStatus| {
         json!({
@@ -276,6 +279,7 @@ fn member_page(service: &Service, certificates: &Certificates) -> Value {
         "fault": status.fault,
         "disk": super::disk::page(&status),
         "sessionPasswords": passwords.mode(),
+        "archive": archive,
         "peerTls": members.mode(),
         "certificates": {
             "clients": clients.as_ref().map(|tls| tls.certificates()),
@@ -369,6 +373,9 @@ async fn post_command(
     body: Body,
 ) -> Response {
     match commands::full_name(&asked) {
+        None if archive::NAMES.contains(&asked.as_str()) => {
+            archive::run(&admin, &asked, &arguments, &request, from).await
+        }
         None if asked == "hand_over" => hand_over(&admin, &request, from).await,
         None => unknown_command(&asked),
         Some(log_level::NAME) => log_level::change(&admin, arguments.get("level"), &request, from),

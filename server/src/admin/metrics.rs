@@ -58,6 +58,12 @@ pub(super) fn report(service: &Service) -> Report {
     add_clients(&mut report, service);
     add_memory(&mut report, service);
     add_ensemble(&mut report, service);
+    if let Some(archiver) = service.archiver.get() {
+        archiver
+            .status
+            .lock()
+            .report(service.applied(), &mut report);
+    }
     let db = service.database.read();
     report.set(&METRICS.znode_count, java_node_count(&db));
     report.set(&METRICS.ephemerals_count, db.tree.ephemerals_count());

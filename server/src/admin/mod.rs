@@ -1,5 +1,6 @@
 //! Status and administration: four-letter words on the client port, HTTP on the admin port.
 
+mod archive;
 mod audit;
 mod backup;
 pub(crate) mod client;

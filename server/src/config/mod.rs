@@ -7,6 +7,7 @@
 //! the section.
 
 mod admin;
+mod archive;
 mod audit;
 mod auth;
 mod client;
@@ -28,6 +29,7 @@ mod variables;
 pub use crate::ensemble::{Ensemble, HostPort, Member, PeerAddress, Role};
 pub use crate::properties::{Property, parse as parse_properties};
 pub use admin::{AdminConfig, MetricsConfig};
+pub use archive::ArchiveConfig;
 pub use audit::AuditConfig;
 pub use auth::AuthConfig;
 pub use client::{ClientConfig, ConnectionThrottleConfig};

@@ -1,6 +1,7 @@
 //! The reference of zoo.cfg's keys, as Markdown.
 
 use super::admin::{self, AdminConfig};
+use super::archive::ArchiveConfig;
 use super::audit::AuditConfig;
 use super::client;
 use super::dynamic::DynamicKeys;
@@ -45,7 +46,7 @@ const PATTERNS: [(&str, &[(&str, &str)]); 3] = [
     ),
 ];
 
-fn sections() -> [(&'static str, Vec<KeyInfo>); 14] {
+fn sections() -> [(&'static str, Vec<KeyInfo>); 15] {
     [
         (
             "Server and ensemble",
@@ -63,6 +64,7 @@ fn sections() -> [(&'static str, Vec<KeyInfo>); 14] {
         ("TLS for clients", tls::keys()),
         ("TLS between members", tls::peer_keys()),
         ("Logins between members", PeerAuthConfig::keys()),
+        ("Archive", ArchiveConfig::keys()),
         ("Audit log", AuditConfig::keys()),
     ]
 }

@@ -1,6 +1,7 @@
 //! The whole configuration of one server.
 
 use super::admin::{AdminConfig, MetricsConfig};
+use super::archive::ArchiveConfig;
 use super::audit::AuditConfig;
 use super::auth::AuthConfig;
 use super::client::{self, ClientConfig};
@@ -51,6 +52,8 @@ section! {
         storage: StorageConfig = computed(StorageConfig::default());
         /// Deletion of old snapshots and logs.
         purge: PurgeConfig = computed(PurgeConfig::default());
+        /// The continuous archive.
+        archive: ArchiveConfig = computed(ArchiveConfig::default());
         /// Container and TTL nodes.
         container: ContainerConfig = computed(ContainerConfig::default());
         /// The HTTP AdminServer.
@@ -147,6 +150,7 @@ fn build(mut settings: Settings, need: IdNeed, file: Option<&Path>) -> Result<Se
     config.container = ContainerConfig::read(s)?;
     config.admin = admin::read(s)?;
     config.metrics = admin::read_metrics(s)?;
+    config.archive = ArchiveConfig::read(s)?;
     config.audit = AuditConfig::read(s)?;
     let secure_port = config.client.secure_address.is_some();
     config.tls = tls::read(s, secure_port)?;

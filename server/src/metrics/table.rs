@@ -333,6 +333,16 @@ metrics! {
         snapshot_size_bytes: Polled(Gauge) "All snapshots."
         last_snapshot_size_bytes: Polled(Gauge) "The newest snapshot."
         last_snapshot_age_seconds: Polled(Gauge) "Time since the newest snapshot was written."
+        archive_active: Polled(Gauge)
+            "1 if this member archives, 0 on a standby. A standby has no other `archive_` metric."
+        archive_lag_seconds: Polled(Gauge)
+            "Time since the archive was last known to be complete; 0 while it is."
+        archive_failing: Polled(Gauge) "1 while archiving fails. `/member` has the error."
+        archive_gaps: Polled(Gauge) "Periods in the archive that can't be restored."
+        archive_size_bytes: Polled(Gauge) "All archived snapshots and logs."
+        archive_snapshot_age_seconds: Polled(Gauge) "Age of the newest archived snapshot."
+        archive_verification_failed: Polled(Gauge) "1 if the archive's last verification failed."
+        archive_verification_age_seconds: Polled(Gauge) "Time since that verification."
         last_backup_age_seconds: Polled(Gauge)
             "Time since `/commands/snapshot` sent a whole snapshot. Absent if none since the start."
         disk_free_bytes: Polled(Gauge, "dir")

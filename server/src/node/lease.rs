@@ -48,6 +48,12 @@ impl Engine {
         Some(lease.last_contact_ms + lease.length_ms)
     }
 
+    /// For how long the ensemble may have committed transactions without this member.
+    pub(super) fn without_contact_ms(&self) -> i64 {
+        let last_contact_ms = self.sessions.lease.last_contact_ms;
+        self.zab().map_or(0, |_| self.now_ms() - last_contact_ms)
+    }
+
     /// When this leader sent the newest ping that a quorum has answered. Until then, that quorum
     /// did not follow another leader.
     fn last_quorum_contact_ms(&self, zab: &Zab) -> i64 {

@@ -5,9 +5,12 @@ use super::NodeEvent;
 use super::disk::run_with_heartbeat;
 use super::engine::{Engine, Mode};
 use super::error::NodeError;
-use crate::history::DataDir;
-use crate::ids::Zxid;
-use crate::service::{DirectorySizes, LearnerConnection, Maintenance, RestoreError, TakenSnapshot};
+use crate::archive::{Committed, Member};
+use crate::history::{DataDir, Position, now};
+use crate::ids::{WallMs, Zxid};
+use crate::service::{
+    DirectorySizes, LearnerConnection, Maintenance, RestoreError, Serving, TakenSnapshot,
+};
 use crate::storage::{SnapshotDir, StorageError, read_snapshot_stream};
 use crate::tree::{Database, FrozenDatabase};
 use std::collections::BTreeMap;
@@ -130,7 +133,40 @@ impl Maintenance for DiskMaintenance {
     }
 }
 
+/// The engine reads the tree for the archiver, whose threads are too slow to hold its lock.
+impl Member for DiskMaintenance {
+    fn committed(&self) -> Option<Committed> {
+        self.query(Engine::committed)?
+    }
+
+    fn freeze(&self) -> Option<(Committed, FrozenDatabase)> {
+        self.query(|engine| Some((engine.committed()?, engine.service.database.read().freeze())))?
+    }
+
+    fn save(&self, tree: &FrozenDatabase) -> Result<File, StorageError> {
+        self.take_snapshot(tree).map(|taken| taken.file)
+    }
+}
+
 impl Engine {
+    fn committed(&self) -> Option<Committed> {
+        self.service
+            .serving()
+            .filter(|serving| *serving != Serving::ReadOnly)?;
+        let serving_since = self.service.status.read().serving_since;
+        let database = self.service.database.read();
+        let zxid = database.last_processed();
+        let time = WallMs(now().0 - self.without_contact_ms());
+        Some(Committed {
+            position: Position { zxid, time },
+            digest: database.digest(),
+            durable: self
+                .zab()
+                .map_or(zxid, |zab| zab.history().durable().min(zxid)),
+            serving_since,
+        })
+    }
+
     /// Replaces the tree of a standalone server. The new tree gets a zxid after all logged ones. So
     /// neither clients nor a later start take earlier transactions for its history. Java restores
     /// only the tree in memory, and a restart reverts that.

@@ -22,6 +22,7 @@ use super::standalone::Standalone;
 use super::transfers::LogSource;
 use super::{disk_monitor, membership, settings};
 use crate::admin::{AdminServer, Certificates, serve_metrics};
+use crate::archive::Archiver;
 use crate::audit::AuditLog;
 use crate::config::{AuditConfig, HostPort, MetricsConfig, ServerConfig};
 use crate::ids::ServerId;
@@ -71,11 +72,19 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
     let prepared = prepare(&config, &events, peers).await?;
     let service = Arc::clone(&prepared.service);
     service.set_consensus(Arc::clone(&prepared.inbox) as Arc<dyn Consensus>);
-    service.set_maintenance(Arc::new(DiskMaintenance::new(
+    let maintenance = Arc::new(DiskMaintenance::new(
         prepared.snapshot_dir.clone(),
         config.container.extended_types_enabled,
         events.clone(),
-    )));
+    ));
+    service.set_maintenance(maintenance.clone());
+    let archiver = Archiver::start(&config, maintenance).map_err(|source| NodeError::System {
+        operation: "start the archiver's threads",
+        source,
+    })?;
+    if let Some(archiver) = archiver {
+        service.archiver.get_or_init(|| archiver);
+    }
 
     let certificates = Certificates {
         clients: tls.clone(),

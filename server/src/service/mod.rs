@@ -61,6 +61,7 @@ pub use status::{
     DamageStatus, DiskStatus, Lag, LearnerStatus, MemberState, NodeStatus, Role, Serving,
 };
 
+use crate::archive::Archiver;
 use crate::audit::AuditLog;
 use crate::ids::{ConnId, SessionId, Zxid};
 use crate::metrics::{Report, ReportCache};
@@ -138,6 +139,8 @@ pub struct Service {
     pub stats: Stats,
     /// Reads the metrics that only the node knows.
     pub(crate) node_metrics: OnceLock<Box<dyn Fn() -> Report + Send + Sync>>,
+    /// Set if this member has `archive.url`.
+    pub(crate) archiver: OnceLock<Arc<Archiver>>,
     pub(crate) slow_metrics: ReportCache,
     /// For four-letter words that run on a blocking thread.
     pub(crate) slow_word_permits: Arc<Semaphore>,
@@ -217,6 +220,7 @@ impl Service {
             status: RwLock::new(status),
             stats: Stats::default(),
             node_metrics: OnceLock::new(),
+            archiver: OnceLock::new(),
             slow_metrics: ReportCache::default(),
             slow_word_permits: Arc::new(Semaphore::new(SLOW_WORDS_MAX)),
             registry: Mutex::new(Registry::default()),

@@ -76,7 +76,7 @@ pub(super) fn sync_dir(dir: &Path) -> Result<(), StorageError> {
 }
 
 /// Deletes a file durably; false if there was none.
-pub(super) fn remove(path: &Path) -> Result<bool, StorageError> {
+pub(crate) fn remove(path: &Path) -> Result<bool, StorageError> {
     match fs::remove_file(path) {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -89,7 +89,7 @@ pub(super) fn remove(path: &Path) -> Result<bool, StorageError> {
 }
 
 /// Replaces a small file atomically; durable on return.
-pub(super) fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
+pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     let dir = path.parent().unwrap_or(Path::new("."));
     let mut temp = path.as_os_str().to_owned();
     // The suffix of `AtomicFileOutputStream.java`, so that Java cleans up or reads our leftovers.
@@ -109,7 +109,7 @@ pub(super) fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
 }
 
 /// The trimmed content of a small text file; `None` if there is no file.
-pub(super) fn read_text(path: &Path) -> Result<Option<String>, StorageError> {
+pub(crate) fn read_text(path: &Path) -> Result<Option<String>, StorageError> {
     const TEXT_BYTES_MAX: u64 = 4096;
     let file = match File::open(path) {
         Ok(file) => file,

@@ -9,7 +9,7 @@ mod directories;
 mod dynamic_config;
 mod epochs;
 mod error;
-mod files;
+pub(crate) mod files;
 mod free_space;
 mod identity;
 mod inventory;

@@ -10,6 +10,7 @@ mod four_letter_words;
 mod metrics;
 pub mod pki;
 mod ports;
+mod s3;
 mod server;
 pub mod wire;
 
@@ -20,6 +21,7 @@ pub use ensemble::Ensemble;
 pub use four_letter_words::{four_letter_word, mode};
 pub use metrics::{MetricsPort, Scrape};
 pub use ports::free_ports;
+pub use s3::S3;
 pub use server::{Memory, Program, Programs, Server, terminate};
 pub use wire::{Decoder, Encoder, Stat};
 

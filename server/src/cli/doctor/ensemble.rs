@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use std::collections::BTreeMap;
 
 const LAG_MS_MAX: u64 = 2000;
+const ARCHIVE_LAG_SECONDS_MAX: f64 = 60.0;
 const CLOCK_SKEW_MS_MAX: i64 = 1000;
 /// Less than the 30 days at which cert-manager and ACME clients usually renew.
 const CERTIFICATE_DAYS_MIN: i64 = 14;
@@ -361,7 +362,59 @@ fn placement(members: &[MemberFacts], voters: &[i64], report: &mut Report) {
 }
 
 /// Members remember downloads only while they run, so this needs an answer from each of them.
+fn archive(facts: &EnsembleFacts, report: &mut Report) {
+    let mut add =
+        |severity, text: String, advice| report.add(severity, Check::Backups, text, advice);
+    let mut has_archiver = false;
+    for MemberFacts { name, status, .. } in &facts.members {
+        let Some(archive) = status.archive.as_ref().filter(|it| it["active"] == true) else {
+            continue;
+        };
+        has_archiver = true;
+        let lag = archive["lagSeconds"].as_f64().unwrap_or_default();
+        if let Some(error) = archive["error"]["message"].as_str() {
+            add(
+                Error,
+                format!("{name} can't archive: {error}."),
+                "Remove the cause. The member then continues by itself.",
+            );
+        } else if lag > ARCHIVE_LAG_SECONDS_MAX {
+            add(
+                Warning,
+                format!("The archive is {lag:.0} s behind {name}."),
+                "Check the member's CPU limit and its network to the storage.",
+            );
+        }
+        if let Some(error) = archive["verification"]["error"].as_str() {
+            add(
+                Error,
+                format!("The archive's verification failed: {error}."),
+                "Check the storage. After damage, the member uploads a new snapshot by itself.",
+            );
+        }
+        for gap in archive["gaps"].as_array().into_iter().flatten() {
+            let [from, until] =
+                ["from", "until"].map(|end| gap[end]["time"].as_str().unwrap_or("?"));
+            add(
+                Warning,
+                format!("The archive has a gap between {from} and {until}."),
+                "Only moments outside the gap can be restored. The members' logs name its cause.",
+            );
+        }
+    }
+    if !has_archiver && facts.unreachable.is_empty() {
+        add(
+            Error,
+            "No member archives: all are standbys.".into(),
+            "Check that the operator runs, or POST /commands/archive?active=true to one member.",
+        );
+    }
+}
+
 fn backups(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut Report) {
+    if facts.members.iter().any(|it| it.status.archive.is_some()) {
+        return archive(facts, report);
+    }
     let hours = facts.members.iter().map(|member| {
         Some(
             report
@@ -378,7 +431,7 @@ fn backups(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut Report) 
             Warning,
             Check::Backups,
             format!("No backup was downloaded from these members in the last {hours} hours."),
-            "Download /commands/snapshot regularly. If you copy files or volumes instead, add \
+            "Set spec.backup or archive.url. If you copy files or volumes instead, add \
              --skip backups.",
         );
     }

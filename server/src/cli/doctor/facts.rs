@@ -42,6 +42,8 @@ pub(super) struct Status {
     pub(super) voters: Vec<i64>,
     pub(super) learners: Vec<Learner>,
     pub(super) connections: u32,
+    /// `None` without `archive.url`.
+    pub(super) archive: Option<Value>,
     /// For `clients` and for `members`.
     pub(super) certificates: BTreeMap<String, Option<Certificate>>,
 }

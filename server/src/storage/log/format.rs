@@ -11,7 +11,7 @@ use crate::ids::Zxid;
 /// `ZKLG`. Source: `FileTxnLog.java` TXNLOG_MAGIC.
 const MAGIC: [u8; 4] = *b"ZKLG";
 const VERSION: i32 = 2;
-pub(super) const FILE_HEADER_LEN: usize = 16;
+pub(crate) const FILE_HEADER_LEN: usize = 16;
 /// Bytes before the payload.
 pub(super) const RECORD_HEADER_LEN: usize = 12;
 /// Source: `Util.java` writeTxnBytes.
@@ -22,7 +22,7 @@ const TXN_HEADER_LEN: usize = 32;
 const ZXID_OFFSET: usize = 12;
 
 /// The header of a new file; its dbid is always 0 in Java.
-pub(super) fn file_header() -> [u8; FILE_HEADER_LEN] {
+pub(crate) fn file_header() -> [u8; FILE_HEADER_LEN] {
     let mut header = [0; FILE_HEADER_LEN];
     header[..4].copy_from_slice(&MAGIC);
     header[4..8].copy_from_slice(&VERSION.to_be_bytes());
@@ -30,7 +30,7 @@ pub(super) fn file_header() -> [u8; FILE_HEADER_LEN] {
 }
 
 /// Checks a file's header. The error is the reason as text.
-pub(super) fn check_file_header(header: &[u8]) -> Result<(), String> {
+pub(crate) fn check_file_header(header: &[u8]) -> Result<(), String> {
     let Some(header) = header.first_chunk::<FILE_HEADER_LEN>() else {
         return Err("it ends within its header".to_owned());
     };
@@ -45,7 +45,7 @@ pub(super) fn check_file_header(header: &[u8]) -> Result<(), String> {
     }
 }
 
-pub(super) fn write_record(out: &mut Vec<u8>, payload: &[u8], len: i32) {
+pub(crate) fn write_record(out: &mut Vec<u8>, payload: &[u8], len: i32) {
     out.reserve(RECORD_HEADER_LEN + payload.len() + 1);
     out.extend_from_slice(&u64::from(simd_adler32::adler32(&payload)).to_be_bytes());
     out.extend_from_slice(&len.to_be_bytes());
@@ -54,7 +54,7 @@ pub(super) fn write_record(out: &mut Vec<u8>, payload: &[u8], len: i32) {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Parsed<'a> {
+pub(crate) enum Parsed<'a> {
     /// An intact record; `len` includes its header and end mark.
     Record {
         zxid: Zxid,
@@ -70,7 +70,7 @@ pub(super) enum Parsed<'a> {
 
 /// Parses the record at the start of `bytes`. Pass the whole record if the file has all of it: a
 /// record that is longer than `bytes` is invalid.
-pub(super) fn parse_record(bytes: &[u8]) -> Parsed<'_> {
+pub(crate) fn parse_record(bytes: &[u8]) -> Parsed<'_> {
     if bytes.is_empty() {
         return Parsed::End;
     }

@@ -3,7 +3,7 @@
 
 mod cursor;
 mod file_system;
-mod format;
+pub(crate) mod format;
 mod read;
 mod tail;
 mod truncate;

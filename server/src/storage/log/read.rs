@@ -102,12 +102,12 @@ impl LogReader {
             .map(|file| (file.path.as_path(), file.window.position()))
     }
 
-    pub(super) fn last_skipped(&self) -> Option<Zxid> {
+    pub(crate) fn last_skipped(&self) -> Option<Zxid> {
         self.last_skipped
     }
 
     /// Continues in a log that is being written: rereads what was read ahead, and finds new files.
-    pub(super) fn refresh(&mut self, dir: &Path) -> Result<(), StorageError> {
+    pub(crate) fn refresh(&mut self, dir: &Path) -> Result<(), StorageError> {
         let Some(file) = &mut self.file else {
             return Ok(());
         };

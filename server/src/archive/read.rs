@@ -1,0 +1,228 @@
+//! Reads and verifies an archive.
+
+use super::catalog::{Catalog, Object, total_bytes};
+use super::objects::{Connection, Objects};
+use super::{ArchiveError, Location, Result};
+use crate::history::{HistoryError, Range, Snapshot, Source, Transaction, Transactions};
+use crate::ids::{WallMs, Zxid};
+use crate::storage::follows;
+use crate::storage::log::format::{FILE_HEADER_LEN, Parsed, check_file_header, parse_record};
+use crate::storage::snapshot::scan;
+use bytes::Bytes;
+use std::collections::VecDeque;
+use std::io::Read;
+use std::iter;
+
+/// Limits for segments that are downloaded ahead of the reader.
+const PREFETCH_SEGMENTS_MAX: usize = 32;
+const PREFETCH_BYTES_MAX: u64 = 12 << 20;
+
+/// An archive as it was when it was opened.
+pub struct Archive {
+    pub(super) objects: Objects,
+    pub(super) catalog: Catalog,
+}
+
+/// What a verification reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// The newest snapshot and the log after it.
+    Newest,
+    /// All snapshots and segments that are not marked as damaged.
+    All,
+}
+
+impl Archive {
+    /// Checks the manifest and the key, and lists the objects.
+    ///
+    /// # Errors
+    /// [`ArchiveError`], also if there is no archive.
+    pub fn open(location: &Location) -> Result<Self> {
+        let objects = Connection::new(location, None)?.open()?;
+        Self::list(objects.ok_or_else(|| {
+            let url = &location.url;
+            ArchiveError::InvalidSettings(format!(
+                "there is no archive at {url}: manifest.json is missing; check the URL"
+            ))
+        })?)
+    }
+
+    pub(super) fn list(objects: Objects) -> Result<Self> {
+        let catalog = objects.list(Catalog::default())?;
+        Ok(Archive { objects, catalog })
+    }
+
+    /// Its objects.
+    #[must_use]
+    pub fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    /// Downloads and decodes objects without building a tree. `progress` gets the bytes that are
+    /// done, and their total.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Damaged`] for the first damaged object. A gap is no error.
+    pub fn verify(&self, scope: Scope, progress: &mut dyn FnMut(u64, u64)) -> Result<()> {
+        let Archive { objects, catalog } = self;
+        let Some(newest) = catalog.snapshots.last() else {
+            return Err(ArchiveError::damaged(
+                &objects.path("snapshots"),
+                "it has no intact snapshot",
+            ));
+        };
+        let (snapshots, segments): (Vec<_>, Vec<_>) = match scope {
+            Scope::Newest => (vec![newest], catalog.chain(newest.last).collect()),
+            Scope::All => (
+                catalog.snapshots.iter().collect(),
+                catalog.segments.iter().collect(),
+            ),
+        };
+        let total = total_bytes(snapshots.iter().chain(&segments).copied());
+        let mut done = 0_u64;
+        let mut advance = |object: &Object| {
+            done = done.saturating_add(object.bytes);
+            progress(done, total);
+        };
+        for snapshot in snapshots {
+            objects.check_snapshot(snapshot)?;
+            advance(snapshot);
+        }
+        for (segment, transactions) in objects.prefetch(segments.into_iter()) {
+            for transaction in transactions? {
+                let damaged = |error| ArchiveError::damaged(&objects.path(&segment.name()), error);
+                transaction.decode().map_err(damaged)?;
+            }
+            advance(segment);
+        }
+        Ok(())
+    }
+
+    /// Visits the content of each session journal of each member.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Storage`].
+    pub fn read_sessions(&self, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        for (name, _) in self.objects.list_journals()? {
+            visit(&self.objects.get_optional(&name)?.unwrap_or_default());
+        }
+        Ok(())
+    }
+}
+
+impl Objects {
+    /// Returns the digest of the tree, if the snapshot has one for its zxid.
+    pub(super) fn check_snapshot(&self, snapshot: &Object) -> Result<Option<i64>> {
+        let mut download = self.get(snapshot)?;
+        let checked = scan(&mut download, snapshot.last, &mut |_, _| {});
+        let digest = checked.map_err(|problem| download.error(&problem))?.digest;
+        Ok(digest.and_then(|(zxid, digest)| (zxid == snapshot.last).then_some(digest)))
+    }
+
+    pub(super) fn read_segment(&self, segment: &Object) -> Result<Vec<Transaction>> {
+        let file = self.get(segment)?.into_vec()?.into();
+        let damaged = |problem| ArchiveError::damaged(&self.path(&segment.name()), problem);
+        parse_segment(segment, &file).map_err(damaged)
+    }
+
+    /// Reads segments concurrently, and returns them in order.
+    fn prefetch<'a>(
+        &self,
+        mut segments: impl Iterator<Item = &'a Object>,
+    ) -> impl Iterator<Item = (&'a Object, Result<Vec<Transaction>>)> {
+        let runtime = self.store.runtime;
+        let mut started: VecDeque<(&Object, _)> = VecDeque::new();
+        iter::from_fn(move || {
+            while started.len() < PREFETCH_SEGMENTS_MAX
+                && total_bytes(started.iter().map(|(segment, _)| *segment)) < PREFETCH_BYTES_MAX
+                && let Some(segment) = segments.next()
+            {
+                let (objects, owned) = (self.clone(), *segment);
+                started.push_back((
+                    segment,
+                    runtime.spawn_blocking(move || objects.read_segment(&owned)),
+                ));
+            }
+            let (segment, task) = started.pop_front()?;
+            let result = runtime.block_on(task);
+            Some((
+                segment,
+                result.unwrap_or_else(|error| Err(ArchiveError::local(error))),
+            ))
+        })
+    }
+}
+
+fn parse_segment(segment: &Object, file: &Bytes) -> std::result::Result<Vec<Transaction>, String> {
+    check_file_header(file)?;
+    let (mut rest, mut last, mut transactions) =
+        (&file[FILE_HEADER_LEN..], segment.after, Vec::new());
+    loop {
+        match parse_record(rest) {
+            Parsed::Record {
+                zxid, payload, len, ..
+            } if follows(last, zxid) => {
+                let transaction = Transaction::new(file.slice_ref(payload));
+                transactions.push(transaction.map_err(|error| error.to_string())?);
+                (rest, last) = (&rest[len..], zxid);
+            }
+            Parsed::End if last == segment.last => return Ok(transactions),
+            Parsed::Bad(problem) => return Err(problem.to_owned()),
+            _ => return Err(format!("transactions are missing after {last}")),
+        }
+    }
+}
+
+type HistoryResult<T> = std::result::Result<T, HistoryError>;
+
+impl Source for Archive {
+    fn snapshots(&self) -> HistoryResult<Vec<Snapshot>> {
+        let describe = |object: &Object| Snapshot {
+            zxid: object.last,
+            time: object.time,
+            bytes: object.bytes,
+            name: object.name(),
+        };
+        Ok(self.catalog.snapshots.iter().map(describe).collect())
+    }
+
+    fn open_snapshot(&self, snapshot: &Snapshot) -> HistoryResult<Box<dyn Read + '_>> {
+        let object = Object::parse(&snapshot.name, snapshot.bytes);
+        let object =
+            object.ok_or_else(|| ArchiveError::damaged(&snapshot.name, "its name is invalid"))?;
+        Ok(Box::new(self.objects.get(&object)?))
+    }
+
+    fn transactions(&self, mut after: Zxid) -> HistoryResult<Transactions<'_>> {
+        let mut segments = self.objects.prefetch(self.catalog.chain(after));
+        let (mut current, mut end) = (
+            Vec::<Transaction>::new().into_iter(),
+            self.catalog.highest_zxid(),
+        );
+        Ok(Box::new(iter::from_fn(move || {
+            while after < end {
+                if let Some(next) = current.find(|next| next.zxid > after) {
+                    after = next.zxid;
+                    return Some(Ok(next));
+                }
+                let next = segments.next().ok_or(HistoryError::Gap { after });
+                match next.and_then(|(_, transactions)| Ok(transactions?)) {
+                    Ok(transactions) => current = transactions.into_iter(),
+                    Err(error) => {
+                        end = after;
+                        return Some(Err(error));
+                    }
+                }
+            }
+            None
+        })))
+    }
+
+    fn ranges(&self) -> HistoryResult<Vec<Range>> {
+        Ok(self.catalog.ranges())
+    }
+
+    fn complete_until(&self) -> Option<WallMs> {
+        self.catalog.ranges().last().map(|range| range.to.time)
+    }
+}
