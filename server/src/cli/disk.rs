@@ -2,7 +2,7 @@
 
 use super::{FAILED, USAGE, fail};
 use crate::config::{ConfigError, IdNeed, read_config};
-use crate::ids::Zxid;
+use crate::ids::{WallMs, Zxid};
 use crate::storage::{SnapshotFile, VERSION_DIR};
 use clap::{Args, ValueEnum};
 use std::io::{self, Write};
@@ -112,6 +112,12 @@ pub(super) fn run_listing(
 pub(super) enum PrintError {
     #[error(transparent)]
     Storage(#[from] crate::storage::StorageError),
+    #[error(transparent)]
+    Archive(#[from] crate::archive::ArchiveError),
+    #[error(transparent)]
+    History(#[from] crate::history::HistoryError),
+    #[error(transparent)]
+    Restore(#[from] crate::history::RestoreError),
     #[error("can't write to standard output: {0}")]
     Output(#[from] io::Error),
     #[error("{0}")]
@@ -120,26 +126,7 @@ pub(super) enum PrintError {
 
 /// Formats milliseconds since 1970 as `2026-02-11T20:18:00.123Z`.
 pub(super) fn format_time(ms: i64) -> String {
-    const DAY_MS: i64 = 86_400_000;
-    let (days, ms) = (ms.div_euclid(DAY_MS), ms.rem_euclid(DAY_MS));
-    // Converts days to a date, in eras of 400 years that begin on 1 March.
-    let shifted = days + 719_468;
-    let era = shifted.div_euclid(146_097);
-    let day_of_era = shifted.rem_euclid(146_097);
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 {
-        shifted_month + 3
-    } else {
-        shifted_month - 9
-    };
-    let year = year_of_era + era * 400 + i64::from(month <= 2);
-    let (hours, minutes, seconds) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1_000 % 60);
-    let millis = ms % 1_000;
-    format!("{year:04}-{month:02}-{day:02}T{hours:02}:{minutes:02}:{seconds:02}.{millis:03}Z")
+    crate::history::format_time(WallMs(ms))
 }
 
 #[cfg(test)]

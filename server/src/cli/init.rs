@@ -1,7 +1,10 @@
 //! `zookeeper-server init`: prepares a member's data directories. Pods run it as an init container.
 
+use super::archive::warn;
 use super::{FAILED, USAGE, fail};
-use crate::config::{IdNeed, read_config};
+use crate::archive::{Archive, ArchiveError, Location};
+use crate::config::{IdNeed, ServerConfig, read_config};
+use crate::history::{Moment, RestoreError, Restored, restore};
 use crate::ids::ServerId;
 use crate::storage::{
     Directories, StorageError, accept_any_loss, is_empty_disk, remove_initialize_marker,
@@ -46,12 +49,41 @@ pub(super) struct Init {
     /// with what their disks still have, even if empty or damaged.
     #[arg(long, value_name = "FILE", conflicts_with = "bootstrap")]
     bootstrap_file: Option<PathBuf>,
+    /// Fill an empty disk from this archive while --bootstrap is true. The member must be the only
+    /// one in zoo.cfg; add the others afterwards.
+    #[arg(long, value_name = "URL", requires = "restore_at")]
+    restore_from: Option<String>,
+    /// The moment to restore: a time, a zxid or `latest`.
+    #[arg(long, value_name = "MOMENT", requires = "restore_from")]
+    restore_at: Option<String>,
+    /// As --endpoint of `archive restore`.
+    #[arg(long, value_name = "URL", requires = "restore_from")]
+    restore_endpoint: Option<String>,
+    /// As --region of `archive restore`.
+    #[arg(long, value_name = "REGION", requires = "restore_from")]
+    restore_region: Option<String>,
+    /// As --credentials-dir of `archive restore`.
+    #[arg(long, value_name = "DIR", requires = "restore_from")]
+    restore_credentials_dir: Option<PathBuf>,
+    /// As --encryption-key-file of `archive restore`.
+    #[arg(long, value_name = "FILE", requires = "restore_from")]
+    restore_encryption_key_file: Option<PathBuf>,
 }
 
 #[derive(Debug, thiserror::Error)]
 enum InitError {
     #[error(transparent)]
     Storage(#[from] StorageError),
+    #[error("can't restore: {0}")]
+    Archive(#[from] ArchiveError),
+    #[error("can't restore: {0}")]
+    Restore(#[from] RestoreError),
+    #[error("can't restore: the moment is invalid: {0}")]
+    Moment(String),
+    #[error(
+        "can't restore: zoo.cfg lists other members than server.{0}; restore one member, then add the others"
+    )]
+    NotAlone(ServerId),
     #[error(
         "the host name `{0}` does not end in a hyphen and a number, such as demo-2; set the server id with --id"
     )]
@@ -86,6 +118,13 @@ impl Init {
             }
             write_myid(data, id)?;
             let empty = is_empty_disk(data, log)?;
+            if let (true, Bootstrap::Yes, Some(url)) = (empty, may, &self.restore_from) {
+                // If the restore fails, the member must not start an empty ensemble.
+                remove_initialize_marker(data, log)?;
+                let restored = self.restore(url, id, &config, &directories)?;
+                println!("server.{id} in {}: {restored}", data.display());
+                return Ok(());
+            }
             let may_vote = match (empty, may) {
                 (true, Bootstrap::Yes | Bootstrap::Recovery) => {
                     write_initialize_marker(data, log)?;
@@ -113,6 +152,30 @@ impl Init {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => fail(FAILED, error),
         }
+    }
+
+    fn restore(
+        &self,
+        url: &str,
+        id: ServerId,
+        config: &ServerConfig,
+        target: &Directories,
+    ) -> Result<Restored, InitError> {
+        // Members that each restore from a growing archive would have different trees at one zxid.
+        if config.ensemble.members.keys().any(|member| *member != id) {
+            return Err(InitError::NotAlone(id));
+        }
+        // Parsed only here, so that an invalid moment never stops a member that has data.
+        let moment = self.restore_at.as_deref().unwrap_or_default();
+        let moment: Moment = moment.parse().map_err(InitError::Moment)?;
+        let archive = Archive::open(&Location {
+            url: url.to_owned(),
+            endpoint: self.restore_endpoint.clone(),
+            region: self.restore_region.clone(),
+            credentials_dir: self.restore_credentials_dir.clone(),
+            encryption_key_file: self.restore_encryption_key_file.clone(),
+        })?;
+        Ok(restore(&archive, moment, target, &warn)?)
     }
 
     fn server_id(&self) -> Result<ServerId, InitError> {

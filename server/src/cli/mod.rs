@@ -1,6 +1,7 @@
 //! The command line: one file for each command.
 
 mod accept_loss;
+mod archive;
 mod compare;
 mod compare_logs;
 mod container;
@@ -121,6 +122,9 @@ enum Command {
     Leave(leave::Leave),
     /// Accept the loss of damaged transactions, so that a server can use the rest of its data.
     AcceptLoss(accept_loss::AcceptLoss),
+    /// List, verify, restore or create an archive of snapshots and transactions.
+    #[command(subcommand)]
+    Archive(archive::ArchiveCommand),
     /// Print all keys of zoo.cfg with their values, defaults and meaning, as Markdown.
     Keys,
     /// Print all metrics with their types and meaning, as Markdown.
@@ -155,6 +159,7 @@ pub fn main() -> ExitCode {
         Command::Init(init) => init.execute(),
         Command::Leave(leave) => leave.execute(),
         Command::AcceptLoss(accept) => accept.execute(),
+        Command::Archive(archive) => archive.execute(),
         Command::Keys => {
             print!("{}", crate::config::reference());
             ExitCode::SUCCESS

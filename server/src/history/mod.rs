@@ -5,11 +5,13 @@ mod data_dir;
 pub(crate) mod items;
 mod moment;
 mod progress;
+mod restore;
 pub(crate) mod subtree;
 
 pub use data_dir::DataDir;
 pub use moment::{Moment, Position, Range, format_time, now};
 pub use progress::Progress;
+pub use restore::{RestoreError, Restored, restore};
 
 use crate::ids::{WallMs, Zxid};
 use crate::jute::{Reader, Record};

@@ -116,6 +116,16 @@ pub struct Range {
     pub to: Position,
 }
 
+impl Range {
+    pub(super) fn contains(&self, moment: Moment) -> bool {
+        match moment {
+            Moment::Latest => false,
+            Moment::Zxid(zxid) => (self.from.zxid..=self.to.zxid).contains(&zxid),
+            Moment::Time(time) => (self.from.time..=self.to.time).contains(&time),
+        }
+    }
+}
+
 impl fmt::Display for Range {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} to {}", self.from, self.to)

@@ -172,6 +172,29 @@ impl Database {
             .set_data(CONFIG_NODE, Some(config), -1, version, now);
     }
 
+    /// Makes `counter` the lowest number of the node's next sequential child, if the node exists.
+    pub(crate) fn raise_sequence_counter(&mut self, path: &str, counter: i32) {
+        if let Some(pzxid) = self.tree.get(path).map(|node| node.stat_persisted().pzxid) {
+            let _ = self.tree.set_cversion_pzxid(path, counter, pzxid);
+        }
+    }
+
+    /// Makes this the state of a new ensemble at `zxid`: without sessions, ephemeral nodes and members.
+    pub(crate) fn start_new_ensemble(&mut self, zxid: Zxid) {
+        let sessions = std::mem::take(&mut self.sessions);
+        let owners: Vec<_> = self.tree.ephemerals.keys().copied().collect();
+        for owner in owners {
+            // Without extended types, the owners include the markers of TTL nodes.
+            if sessions.contains_key(&owner) || EphemeralKind::of(owner, true).is_session() {
+                for path in self.tree.ephemerals(owner) {
+                    let _ = self.tree.delete(&path, zxid);
+                }
+            }
+        }
+        self.set_config(b"", Zxid::ZERO, WallMs(0));
+        self.last_processed = zxid;
+    }
+
     /// A view of the current state that later writes do not change. Takes constant time.
     #[must_use]
     pub fn freeze(&self) -> FrozenDatabase {

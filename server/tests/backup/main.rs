@@ -2,3 +2,9 @@
 //! `ZOOKEEPER_CLASSPATH` has Apache's server.
 
 #![allow(clippy::unwrap_used)]
+
+mod data_dirs;
+mod model;
+#[path = "../simulation/random.rs"]
+mod random;
+mod restore;
