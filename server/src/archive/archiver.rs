@@ -131,10 +131,12 @@ impl Archiver {
         &self.location
     }
 
-    /// The last archived transaction, while this member archives and knows it.
+    /// The last archived transaction, while this member archives; `ZERO` until it has read the archive.
     pub(crate) fn archived(&self) -> Option<Zxid> {
         let status = self.status.lock();
-        status.archived.filter(|_| status.is_active)
+        status
+            .is_active
+            .then(|| status.archived.unwrap_or(Zxid::ZERO))
     }
 
     /// Starts or stops shipping; durable on return.

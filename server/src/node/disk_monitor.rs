@@ -26,6 +26,13 @@ use tracing::{error, info, warn};
 /// The pause after a failed deletion, and between two snapshots for repairs.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 
+/// The files that the engine should begin.
+#[derive(Default)]
+pub(crate) struct Wanted {
+    pub(super) new_log: bool,
+    pub(super) snapshot: bool,
+}
+
 struct DiskMonitor {
     config: ServerConfig,
     directories: Arc<Directories>,
@@ -98,7 +105,7 @@ impl DiskMonitor {
             was_failing = result.is_err();
             let event = NodeEvent::DiskMeasured {
                 is_low: self.status.is_low,
-                wants_snapshot: result.unwrap_or(false),
+                wanted: result.unwrap_or_default(),
             };
             if events.send(event).is_err() {
                 return;
@@ -114,8 +121,7 @@ impl DiskMonitor {
         Some(self.service.status.read().serving_since)
     }
 
-    /// Returns whether the engine should take a snapshot.
-    fn tick(&mut self) -> Result<bool, StorageError> {
+    fn tick(&mut self) -> Result<Wanted, StorageError> {
         let (now, since) = (Instant::now(), self.serving_since());
         // Before the inventory, which must be newer than the findings.
         let checks: Vec<_> = self.checks.try_iter().collect();
@@ -141,7 +147,7 @@ impl DiskMonitor {
             match self.change_files(&files, &plan, &policy, since) {
                 Ok(true) => files = plan.remaining,
                 // The inventory is out of date.
-                Ok(false) => return Ok(false),
+                Ok(false) => return Ok(Wanted::default()),
                 Err(error) => {
                     error!(%error, "can't remove old or damaged files; retrying");
                     self.next_change = now + RETRY_AFTER;
@@ -154,7 +160,10 @@ impl DiskMonitor {
         if repairs {
             self.next_repair_snapshot = now + RETRY_AFTER;
         }
-        Ok(repairs || policy.wants_snapshot(&files, self.tree.zxid))
+        Ok(Wanted {
+            new_log: policy.wants_new_log(&files),
+            snapshot: repairs || policy.wants_snapshot(&files, self.tree.zxid),
+        })
     }
 
     fn measure_tree(&mut self, files: &Inventory) {
@@ -181,7 +190,7 @@ impl DiskMonitor {
             step_bytes: storage.pre_alloc_bytes,
             snapshot_bytes: self.tree.bytes,
             shrunk_bytes: self.tree.peak_bytes - self.tree.bytes,
-            archived: None,
+            archived: self.service.archiver.get().and_then(|it| it.archived()),
             now: wall_now(),
         }
     }

@@ -567,13 +567,13 @@ impl Engine {
                 self.storage.snapshots.finish(result);
                 Ok(())
             }
-            NodeEvent::DiskMeasured {
-                is_low,
-                wants_snapshot,
-            } => {
+            NodeEvent::DiskMeasured { is_low, wanted } => {
                 self.storage.low_disks.includes_own = is_low;
                 self.update_write_refusal();
-                if wants_snapshot && self.serving {
+                if wanted.new_log && self.serving {
+                    self.storage.log.roll()?;
+                }
+                if wanted.snapshot && self.serving {
                     self.storage.snapshots.request();
                 }
                 Ok(())

@@ -87,7 +87,10 @@ pub(crate) enum NodeEvent {
     /// A snapshot was written, or writing it failed.
     SnapshotDone(Result<Zxid, StorageError>),
     /// Sent once a tick by [`disk_monitor`].
-    DiskMeasured { is_low: bool, wants_snapshot: bool },
+    DiskMeasured {
+        is_low: bool,
+        wanted: disk_monitor::Wanted,
+    },
     /// An administrator sent a snapshot that is to replace the tree.
     Restore(maintenance::RestoreRequest),
     /// An admin command reads the engine's state.

@@ -152,6 +152,14 @@ impl Policy {
         logs.max(self.shortage(files, DATA))
     }
 
+    /// Whether the newest log should end. Under load, a log ends with a few transactions that the
+    /// next snapshot lacks. These must not keep a large file from being deleted.
+    pub(crate) fn wants_new_log(&self, files: &Inventory) -> bool {
+        let reserve = self.base_reserve(&files.volumes[files.log_volume()]);
+        let is_large = |log: &StoredFile| log.bytes > self.step_bytes + reserve / 4;
+        self.may_delete && reserve > 0 && files.logs.last().is_some_and(is_large)
+    }
+
     /// Whether a snapshot should be taken early, so that files can be deleted.
     pub(crate) fn wants_snapshot(&self, files: &Inventory, last_applied: Zxid) -> bool {
         let newest = files.snapshots.last().map_or(Zxid::ZERO, |file| file.zxid);

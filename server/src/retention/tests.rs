@@ -155,3 +155,11 @@ fn steady_growth_is_forecast_and_a_burst_is_not() {
     let burst = |minute: u64| 3000 - (minute.clamp(400, 410) - 400) * 290;
     assert_eq!(forecasts(burst).flatten().next(), None);
 }
+
+#[test]
+fn a_log_ends_before_it_is_as_large_as_the_reserve() {
+    let mut files = hourly(1, 10, 5000);
+    assert!(POLICY.wants_new_log(&files));
+    files.logs[0].bytes = POLICY.step_bytes;
+    assert!(!POLICY.wants_new_log(&files));
+}
