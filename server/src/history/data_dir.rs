@@ -2,13 +2,13 @@
 //!
 //! The logs alone are not a history. A member that receives a leader's snapshot keeps its old logs.
 //! They can end in proposals that were never committed. If a new epoch follows the snapshot, the
-//! zxids show no gap either. The only evidence is a snapshot that the logs do not lead to.
+//! zxids show no gap either. The evidence is a snapshot that the logs do not lead to.
 
 use super::{HistoryError, Range, Snapshot, Source, Transaction, Transactions, now, until_error};
 use crate::ids::{Epoch, WallMs, Zxid};
 use crate::storage::{
-    SnapshotFile, StorageError, follows, list_logs, list_snapshots, read_log, read_log_file,
-    snapshot,
+    SnapshotFile, StorageError, follows, list_gaps, list_logs, list_snapshots, read_log,
+    read_log_file, snapshot,
 };
 use std::fs::File;
 use std::io::Read;
@@ -65,7 +65,9 @@ impl DataDir {
         // A transaction that left its zxid in a later snapshot was committed, as were all before it.
         let known = earlier.last().map_or(Zxid::ZERO, |file| file.zxid);
         let mut proven = known;
-        let input = File::open(&witness.path).map_err(StorageError::io("read", &witness.path))?;
+        let Ok(input) = File::open(&witness.path) else {
+            return Ok(Some(known));
+        };
         let scanned = snapshot::scan(input, witness.zxid, &mut |_, stat| {
             let zxids = [stat.czxid, stat.mzxid, stat.pzxid].into_iter();
             proven = zxids
@@ -151,7 +153,14 @@ impl Source for DataDir {
     }
 
     fn transactions(&self, after: Zxid) -> Result<Transactions<'_>, HistoryError> {
-        let files = self.snapshot_files()?;
+        let mut files = self.snapshot_files()?;
+        // A leader's snapshot counts even if it was damaged and removed since.
+        let received = list_gaps(&self.snapshots)?.into_iter();
+        let received = received.filter(|zxid| *zxid <= self.end());
+        let path = |zxid: Zxid| self.snapshots.join(format!("snapshot.{:x}", zxid.0));
+        files.extend(received.filter_map(|zxid| SnapshotFile::at(&path(zxid))));
+        files.sort_by_key(|file| file.zxid);
+        files.dedup_by_key(|file| file.zxid);
         let mut gap_after = self.end_before_gap(after, &files)?;
         let mut reader = read_log(&self.logs, after.next())?;
         let mut last = after;

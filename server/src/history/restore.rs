@@ -7,6 +7,7 @@ use super::{
 };
 use crate::ids::{Epoch, WallMs, Zxid};
 use crate::proto::OpCode;
+use crate::sessions::SessionPasswords;
 use crate::storage::snapshot::{self, LoadedSnapshot};
 use crate::storage::{Directories, EpochFiles, SnapshotOptions, SnapshotWriter, StorageError};
 use crate::tree::{Database, DigestCheck, Watches, paths};
@@ -96,7 +97,8 @@ pub fn restore(
         .map_err(|_| RestoreError::NoEpochLeft(end))?;
     let start = Epoch(epoch.into()).start();
     let closed_sessions = database.sessions().len();
-    database.start_new_ensemble(start);
+    // Readers of the archive know the old key of session passwords. The first leader creates a new one.
+    database.start_new_ensemble(start, SessionPasswords::waiting().encode());
 
     let frozen = database.freeze();
     let progress = Progress::new("writing the snapshot", frozen.snapshot_bytes());

@@ -129,6 +129,14 @@ impl SessionPasswords {
         secret.map_or_else(Self::default, |(data, _)| Self::decode(data))
     }
 
+    /// Without keys. A leader creates one after the delay.
+    pub(crate) fn waiting() -> Self {
+        SessionPasswords {
+            mode: Mode::Waiting,
+            generations: Vec::new(),
+        }
+    }
+
     /// Decodes the node's data. Data of an unknown format counts as none.
     #[must_use]
     pub fn decode(data: &[u8]) -> Self {

@@ -180,7 +180,11 @@ impl Database {
     }
 
     /// Makes this the state of a new ensemble at `zxid`: without sessions, ephemeral nodes and members.
-    pub(crate) fn start_new_ensemble(&mut self, zxid: Zxid) {
+    /// If it has a secret, `secret` replaces the data, and counts as unchanged since 1970.
+    pub(crate) fn start_new_ensemble(&mut self, zxid: Zxid, secret: Vec<u8>) {
+        if let Some(old) = &mut self.tree.secret {
+            (old.data, old.stat.mtime) = (secret.into(), WallMs(0));
+        }
         let sessions = std::mem::take(&mut self.sessions);
         let owners: Vec<_> = self.tree.ephemerals.keys().copied().collect();
         for owner in owners {

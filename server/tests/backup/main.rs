@@ -4,6 +4,9 @@
 #![allow(clippy::unwrap_used)]
 
 mod data_dirs;
+#[allow(dead_code)]
+#[path = "../ensemble/http.rs"]
+mod http;
 mod model;
 #[path = "../simulation/random.rs"]
 mod random;

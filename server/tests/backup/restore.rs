@@ -1,5 +1,6 @@
 //! Restores of what real servers have archived, compared with a model.
 
+use crate::http::{SUPER_DIGEST, SUPERUSER, request};
 use crate::model::{ROOT, Tree, Workload, connect, read_tree};
 use harness::wire::{code, op};
 use harness::{Connect, Decoder, Encoder, Ensemble, PATIENCE, Programs, S3, Server, wait_until};
@@ -12,10 +13,8 @@ use zookeeper_server::history::Source;
 
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
 
-/// No timeout ends a session or a leadership, members catch up from logs, and `super:test` is the
-/// superuser.
-const CONFIG: &str = "initLimit=240\nsyncLimit=240\nmaxSessionTimeout=600000\nsnapCount=40\npreAllocSize=16\nsnapshotSizeFactor=0\n\
-    DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=\n";
+/// No timeout ends a session or a leadership, and members catch up from logs.
+const CONFIG: &str = "initLimit=240\nsyncLimit=240\nmaxSessionTimeout=600000\nsnapCount=40\npreAllocSize=16\nsnapshotSizeFactor=0\n";
 
 fn run(dir: &Path, line: &str) -> Output {
     let mut command = Command::new(PROGRAM);
@@ -47,7 +46,12 @@ fn configure(layout: &str, config: &str) -> Ensemble {
         server: PROGRAM.into(),
         classpath: std::env::var("ZOOKEEPER_CLASSPATH").ok(),
     };
-    Ensemble::configure(&programs, layout, &format!("{CONFIG}{config}")).unwrap()
+    Ensemble::configure(
+        &programs,
+        layout,
+        &format!("{CONFIG}{SUPER_DIGEST}{config}"),
+    )
+    .unwrap()
 }
 
 /// Adds an archive to a server's zoo.cfg.
@@ -142,8 +146,30 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
     let s3 = S3::start().unwrap();
     let (mut old, archive, mut workload) = start_archived("SSS", &s3);
     let mut indexes = Vec::new();
-    for _ in 0..2 {
+    for round in 0..2 {
         workload.run(40);
+        let backup = format!("/commands/backup?name={round}");
+        assert_eq!(
+            request(&old.members[0], "POST", &backup, SUPERUSER, b"")
+                .unwrap()
+                .status,
+            200
+        );
+        let newest = || {
+            Some(
+                Archive::open(&archive)
+                    .ok()?
+                    .snapshots()
+                    .ok()?
+                    .last()?
+                    .zxid
+                    .0,
+            )
+        };
+        wait_until("the backup", PATIENCE, || {
+            newest() >= Some(workload.last_zxid())
+        })
+        .unwrap();
         let leader = old.leader().unwrap();
         old.members[leader].stop().unwrap();
         old.start_all().unwrap();
@@ -195,7 +221,12 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
 #[test]
 fn a_restored_member_has_no_old_sessions_and_grows_to_three_new_members() {
     let s3 = S3::start().unwrap();
-    let (_old, archive, mut workload) = start_archived("SS", &s3);
+    let (old, archive, mut workload) = start_archived("SS", &s3);
+    let new_key = ["new sessions get keyed passwords"];
+    wait_until("a key", PATIENCE, || {
+        old.members.iter().any(|it| it.log().contains(new_key[0]))
+    })
+    .unwrap();
     workload.run(30);
     wait_until_archived(&archive, workload.last_zxid());
     let mut new = configure(
@@ -236,6 +267,7 @@ fn a_restored_member_has_no_old_sessions_and_grows_to_three_new_members() {
     assert_eq!(members.rsplit_once('\n').unwrap().0, lines.join("\n"));
     let resumed = connect(&new.members[0], Connect::resume(&workload.client.session));
     assert_eq!(resumed.session.id, 0);
+    new.members[0].wait_for_line(&new_key).unwrap();
 }
 
 #[test]
