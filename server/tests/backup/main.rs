@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod archiver;
 mod data_dirs;
 #[allow(dead_code)]
 #[path = "../ensemble/http.rs"]

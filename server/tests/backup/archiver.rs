@@ -1,0 +1,357 @@
+//! The archive has no gap, or one that the status names, whatever fails.
+
+use crate::http::{self, SUPER_DIGEST, SUPERUSER};
+use harness::wire::{code, op};
+use harness::{Client, Connect, Ensemble, PATIENCE, Programs, S3, Server, wait_for, wait_until};
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{env, fs, thread};
+use zookeeper_server::archive::{Archive, Location, Scope};
+use zookeeper_server::history::{self, HistoryError, Source};
+use zookeeper_server::ids::Zxid;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
+const STANDBY: &str = "archive.standby=true\n";
+
+fn configure(s3: &S3, layout: &str, config: &str) -> Ensemble {
+    let archive = s3.config("demo");
+    let config = format!(
+        "{archive}archive.intervalMs=200\nsyncLimit=120\nminSessionTimeout=60000\n\
+         maxSessionTimeout=60000\n{SUPER_DIGEST}{config}"
+    );
+    Ensemble::configure(&Programs::ours(PROGRAM), layout, &config).unwrap()
+}
+
+fn start(s3: &S3, layout: &str, config: &str) -> Ensemble {
+    let mut ensemble = configure(s3, layout, config);
+    ensemble.start_all().unwrap();
+    ensemble
+}
+
+fn open(s3: &S3) -> Archive {
+    let [url, endpoint, dir] = s3.location("demo");
+    let location = Location {
+        url,
+        endpoint: Some(endpoint),
+        credentials_dir: Some(dir.into()),
+        ..Location::default()
+    };
+    Archive::open(&location).unwrap()
+}
+
+/// The files of a directory of the archive, oldest first.
+fn files(s3: &S3, dir: &str) -> Vec<PathBuf> {
+    let manifest = fs::read(s3.objects("demo/manifest.json")).unwrap();
+    let manifest: Value = serde_json::from_slice(&manifest).unwrap();
+    let history = s3
+        .objects("demo")
+        .join(manifest["history"].as_str().unwrap());
+    let entries = fs::read_dir(history.join(dir)).into_iter().flatten();
+    let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    files.sort();
+    files
+}
+
+fn post(member: &Server, command: &str) -> u16 {
+    let path = format!("/commands/{command}");
+    http::request(member, "POST", &path, SUPERUSER, b"")
+        .unwrap()
+        .status
+}
+
+/// Creates a node in a session of its own, and returns the session's last zxid.
+fn create(member: &Server, path: &str) -> Zxid {
+    let mut client = Client::connect(member.client, &Connect::default()).unwrap();
+    assert_eq!(client.create(path, b"", 0).unwrap(), code::OK);
+    Zxid(client.ask(op::CLOSE_SESSION, b"").unwrap().zxid)
+}
+
+fn zxid_of(position: &Value) -> Option<Zxid> {
+    let digits = position["zxid"].as_str()?.strip_prefix("0x")?;
+    i64::from_str_radix(digits, 16).ok().map(Zxid)
+}
+
+#[track_caller]
+fn wait_for_status(member: &Server, holds: impl Fn(&Value) -> bool) -> Value {
+    let mut status = Value::Null;
+    let found = wait_for("the status", PATIENCE, || {
+        status = http::get(member, "/member")?.json()["archive"].take();
+        holds(&status).then_some(())
+    });
+    assert!(found.is_ok(), "{status:#}\n{}", member.log_tail(20));
+    status
+}
+
+#[track_caller]
+fn wait_until_archived(member: &Server, zxid: Zxid) -> Value {
+    wait_for_status(member, |it| {
+        zxid_of(&it["restorable"]["until"]) >= Some(zxid)
+            && it["error"].is_null()
+            && it["lagSeconds"] == 0.0
+    })
+}
+
+#[track_caller]
+fn create_archived(member: &Server, path: &str) -> Zxid {
+    let zxid = create(member, path);
+    wait_until_archived(member, zxid);
+    zxid
+}
+
+#[track_caller]
+fn wait_for_error(member: &Server, reason: &str, text: &str) -> Value {
+    wait_for_status(member, |it| {
+        it["error"]["reason"] == reason && it["error"]["message"].to_string().contains(text)
+    })
+}
+
+/// The clients' nodes in the archived log after a zxid. Fails at a gap or a damaged object.
+fn archived_paths(s3: &S3, after: Zxid) -> Vec<String> {
+    let archive = open(s3);
+    archive.verify(Scope::All, &mut |_, _| {}).unwrap();
+    let entries = archive
+        .transactions(after)
+        .unwrap()
+        .map(|next| next.unwrap().decode().unwrap());
+    let paths = entries.filter_map(|entry| entry.txn.path().map(str::to_owned));
+    paths
+        .filter(|path| !path.starts_with("/zookeeper"))
+        .collect()
+}
+
+#[track_caller]
+fn assert_doctor_finds(member: &Server, text: &str) {
+    let mut doctor = Command::new(PROGRAM);
+    doctor.args([
+        "doctor",
+        "--timeout=60",
+        "--output=json",
+        &format!("--server={}", member.client),
+    ]);
+    let output = doctor
+        .arg(format!("--admin=127.0.0.1:{}", member.admin_port))
+        .output()
+        .unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stdout).contains(text),
+        "{output:?}"
+    );
+}
+
+#[test]
+fn a_standby_continues_for_a_killed_archiver_in_a_new_epoch_without_a_gap() {
+    let s3 = S3::start().unwrap();
+    let mut ensemble = start(&s3, "SSS", STANDBY);
+    let first = ensemble.leader().unwrap();
+    assert_eq!(post(&ensemble.members[first], "archive?active=true"), 200);
+    let start = create_archived(&ensemble.members[first], "/start");
+    create(&ensemble.members[first], "/a");
+    ensemble.members[first].kill();
+    let second = ensemble.leader().unwrap();
+    create(&ensemble.members[second], "/b");
+    wait_until("the standby's session journal", PATIENCE, || {
+        let suffix = format!("-{}.jsonl", ensemble.members[second].id);
+        files(&s3, "sessions")
+            .iter()
+            .any(|file| file.to_string_lossy().ends_with(&suffix))
+    })
+    .unwrap();
+    assert_eq!(post(&ensemble.members[second], "archive?active=true"), 200);
+    let end = create_archived(&ensemble.members[second], "/c");
+    assert!(end.epoch() > start.epoch());
+    assert_eq!(archived_paths(&s3, start), ["/a", "/b", "/c"]);
+
+    // The first archiver is still active when it returns.
+    ensemble.start_all().unwrap();
+    create_archived(&ensemble.members[first], "/d");
+    assert_eq!(archived_paths(&s3, start), ["/a", "/b", "/c", "/d"]);
+}
+
+#[test]
+fn an_outage_of_the_storage_and_new_credentials_leave_no_gap() {
+    let mut s3 = S3::start().unwrap();
+    let ensemble = start(&s3, "S", "snapCount=20\n");
+    let member = &ensemble.members[0];
+    let start = create_archived(member, "/start");
+    s3.kill();
+    let seconds = env::var("BACKUP_OUTAGE_SECONDS").map_or(1, |text| text.parse().unwrap());
+    let end = Instant::now() + Duration::from_secs(seconds);
+    let (mut paths, mut last) = (Vec::new(), start);
+    while paths.len() < 10 || Instant::now() < end {
+        let path = format!("/{}", paths.len());
+        last = create(member, &path);
+        paths.push(path);
+        thread::sleep(Duration::from_millis(100));
+    }
+    let status = wait_for_error(member, "StorageFailed", "Connection refused");
+    assert_ne!(status["lagSeconds"], 0.0);
+    assert_eq!(member.metric("zk_archive_failing"), Ok(1));
+    assert_doctor_finds(member, "can't archive");
+
+    s3.secret = "the-second-secret".into();
+    s3.restart().unwrap();
+    wait_for_error(member, "StorageFailed", "SignatureDoesNotMatch");
+    s3.write_credentials().unwrap();
+    assert_eq!(wait_until_archived(member, last)["gaps"], json!([]));
+    assert_eq!(archived_paths(&s3, start), paths);
+    assert_eq!(files(&s3, "snapshots").len(), 1);
+}
+
+#[test]
+fn two_archivers_write_one_history_that_the_documented_script_restores_into_java() {
+    let s3 = S3::start().unwrap();
+    let ensemble = start(&s3, "SS", "");
+    let wait_for_both = |zxid| {
+        for member in &ensemble.members {
+            wait_until_archived(member, zxid);
+        }
+    };
+    let start = create(&ensemble.members[0], "/start");
+    wait_for_both(start);
+    let mut paths: Vec<_> = (0..40).map(|number| format!("/{number}")).collect();
+    for (path, member) in paths.iter().zip(ensemble.members.iter().cycle()) {
+        create(member, path);
+    }
+    wait_for_both(create(&ensemble.members[0], "/end"));
+    paths.push("/end".into());
+    drop(ensemble);
+    assert_eq!(archived_paths(&s3, start), paths);
+
+    let programs = Programs {
+        classpath: env::var("ZOOKEEPER_CLASSPATH").ok(),
+        ..Programs::ours(PROGRAM)
+    };
+    let mut java = Ensemble::configure(&programs, "J", "tickTime=30000\n").unwrap();
+    let page = include_str!("../../../docs/inside/archive.md");
+    let script = page
+        .split("```")
+        .find_map(|block| block.strip_prefix("bash"))
+        .unwrap();
+    let mut bash = Command::new("bash");
+    bash.args(["-c", script, "to-data-dir"])
+        .arg(s3.objects("demo"))
+        .arg(java.members[0].dir.join("data"));
+    assert!(bash.status().unwrap().success());
+    java.start_all().unwrap();
+    let mut client = Client::connect(java.members[0].client, &Connect::default()).unwrap();
+    for path in paths {
+        assert_eq!(
+            client.create(&path, b"", 0).unwrap(),
+            code::NODE_EXISTS,
+            "{path}"
+        );
+    }
+}
+
+#[test]
+fn logs_that_were_purged_before_their_upload_are_a_gap_in_the_status() {
+    let mut s3 = S3::start().unwrap();
+    let mut ensemble = start(&s3, "S", "");
+    let member = &mut ensemble.members[0];
+    let before = create_archived(member, "/before");
+    s3.kill();
+    let lost = create(member, "/lost");
+    let snapshot = http::request(member, "GET", "/commands/snapshot", SUPERUSER, b"");
+    assert_eq!(snapshot.unwrap().status, 200);
+    member.stop().unwrap();
+    fs::remove_file(member.dir.join("data/version-2/log.1")).unwrap();
+    s3.restart().unwrap();
+    ensemble.start_all().unwrap();
+    let member = &ensemble.members[0];
+    let status = wait_until_archived(member, lost);
+    assert_eq!(zxid_of(&status["gaps"][0]["from"]), Some(before));
+    assert_eq!(zxid_of(&status["gaps"][0]["until"]), Some(lost));
+    assert_doctor_finds(member, "The archive has a gap between");
+    create_archived(member, "/after");
+    assert_eq!(archived_paths(&s3, lost), ["/after"]);
+    let next = open(&s3).transactions(before).unwrap().next();
+    assert!(matches!(next, Some(Err(HistoryError::Gap { .. }))));
+}
+
+#[test]
+fn another_ensemble_neither_writes_to_an_archive_nor_expires_it() {
+    let s3 = S3::start().unwrap();
+    let owner = start(&s3, "S", "");
+    let start_zxid = create_archived(&owner.members[0], "/start");
+    create_archived(&owner.members[0], "/own");
+    let snapshots = files(&s3, "snapshots");
+
+    let expiry = "archive.retainDays=0\narchive.retainCount=1\n";
+    let same_zxids = start(&s3, "S", expiry);
+    let later_epoch = start(&s3, "S", &format!("{expiry}standaloneEnabled=false\n"));
+    wait_for_error(
+        &same_zxids.members[0],
+        "ForeignArchive",
+        "has later transactions",
+    );
+    for (other, text) in [
+        (same_zxids, "not in this ensemble's history"),
+        (later_epoch, "has never had"),
+    ] {
+        for path in ["/a", "/b", "/c"] {
+            create(&other.members[0], path);
+        }
+        assert_eq!(post(&other.members[0], "backup?name=b"), 200);
+        wait_for_error(&other.members[0], "ForeignArchive", text);
+    }
+    assert_eq!(archived_paths(&s3, start_zxid), ["/own"]);
+    assert_eq!(files(&s3, "snapshots"), snapshots);
+}
+
+#[test]
+fn a_damaged_segment_is_found_named_as_a_gap_and_followed_by_a_snapshot() {
+    let s3 = S3::start().unwrap();
+    let mut ensemble = start(&s3, "S", "");
+    create_archived(&ensemble.members[0], "/start");
+    let last = create_archived(&ensemble.members[0], "/a");
+    ensemble.members[0].kill();
+    fs::write(files(&s3, "logs").pop().unwrap(), "damage").unwrap();
+    ensemble.start_all().unwrap();
+    let status = wait_for_status(&ensemble.members[0], |it| {
+        zxid_of(&it["newestSnapshot"]) == Some(last)
+    });
+    assert_eq!(zxid_of(&status["gaps"][0]["until"]), Some(last));
+    wait_for_status(&ensemble.members[0], |it| {
+        it["verification"].get("error") == Some(&Value::Null)
+    });
+    assert_eq!(open(&s3).catalog().damaged.len(), 1);
+}
+
+#[test]
+fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
+    let s3 = S3::start().unwrap();
+    let ensemble = start(
+        &s3,
+        "S",
+        &format!("{STANDBY}archive.retainDays=0\narchive.retainCount=1\n"),
+    );
+    let member = &ensemble.members[0];
+    let anonymous = http::request(member, "POST", "/commands/archive?active=true", "", b"");
+    assert_eq!(anonymous.unwrap().status, 401);
+    assert_eq!(post(member, "archive?active=yes"), 400);
+    assert_eq!(post(member, "backup?name=a/b"), 400);
+    assert_eq!(post(member, "backup?name=nightly"), 409);
+    assert_doctor_finds(member, "No member archives");
+    assert_eq!(post(member, "archive?active=true"), 200);
+    create_archived(member, "/start");
+    create_archived(member, "/a");
+    let last = create(member, "/b");
+    assert_eq!(post(member, "backup?name=nightly"), 200);
+    let status = wait_for_status(member, |it| it["backups"][0]["state"] == "completed");
+    assert_eq!(zxid_of(&status["backups"][0]), Some(last));
+    assert_eq!(post(member, "backup?name=nightly"), 200);
+    let later = wait_for_status(member, |it| {
+        zxid_of(&it["restorable"]["from"]) == Some(last)
+    });
+    assert_eq!(later["backups"], status["backups"]);
+    assert_eq!(
+        ["snapshots", "logs"].map(|dir| files(&s3, dir).len()),
+        [1, 1]
+    );
+
+    let now = Some(history::now());
+    let is_later = || open(&s3).complete_until() > now;
+    wait_until("an idle ensemble's heartbeat", PATIENCE, is_later).unwrap();
+}
