@@ -3,7 +3,7 @@
 //! A member writes to an archive only after it has proved that the archive has its own history.
 //! It repeats the proof after each election and each failure.
 
-use super::archiver::{Archiver, Committed, LocalSnapshot, Shipped};
+use super::archiver::{Archiver, Committed, LocalSnapshot, Shipped, seconds_since};
 use super::catalog::{Catalog, Kind, Object};
 use super::local_log::{Overlap, Tail, find_overlap};
 use super::objects::{Connection, Objects};
@@ -200,7 +200,8 @@ impl Shipper<'_> {
             self.snapshot
                 .take_if(|snapshot| continues || snapshot.at.zxid <= head.last);
             if continues {
-                return Ok(Some((objects, head.last)));
+                let start = self.find_fillable_gap()?.unwrap_or(head.last);
+                return Ok(Some((objects, start)));
             }
         }
         let snapshot = self.upload_snapshot(&objects)?;
@@ -208,6 +209,32 @@ impl Shipper<'_> {
         self.archiver
             .update_catalog(&objects, |catalog| catalog.insert(snapshot));
         Ok(Some((objects, snapshot.last)))
+    }
+
+    /// The start of a recent gap that this member's log covers. An archiver leaves such a gap if it
+    /// restarts and gets its leader's snapshot before another member has taken over.
+    fn find_fillable_gap(&self) -> Result<Option<Zxid>> {
+        /// All later transactions are uploaded again, which delays the new ones.
+        const AGE_SECONDS_MAX: f64 = 600.0;
+        let Archiver {
+            catalog,
+            snapshots,
+            logs,
+            ..
+        } = self.archiver;
+        let gap = {
+            let (_, catalog) = &*catalog.lock();
+            // The same segment would get the same name, which is marked.
+            let is_damage = |start| catalog.damaged.iter().any(|it| it.after == start);
+            catalog.gaps().pop().filter(|gap| !is_damage(gap.from.zxid))
+        };
+        let Some(gap) = gap.filter(|gap| seconds_since(gap.to.time) < AGE_SECONDS_MAX) else {
+            return Ok(None);
+        };
+        let (start, durable) = (gap.from.zxid, self.archiver.committed()?.durable);
+        Ok(find_overlap(snapshots, logs, start, durable)?
+            .continues
+            .then_some(start))
     }
 
     fn create_history(&mut self, connection: &Connection) -> Result<Option<(Objects, Zxid)>> {

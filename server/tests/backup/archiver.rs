@@ -271,6 +271,26 @@ fn logs_that_were_purged_before_their_upload_are_a_gap_in_the_status() {
 }
 
 #[test]
+fn the_next_archiver_fills_the_gap_of_one_that_was_synced_with_a_snapshot() {
+    let s3 = S3::start().unwrap();
+    let config = "standaloneEnabled=false\ncommitLogCount=0\nsnapshotSizeFactor=-1\n";
+    let mut ensemble = start(&s3, "Ss", &format!("{STANDBY}{config}"));
+    assert_eq!(post(&ensemble.members[1], "archive?active=true"), 200);
+    let start = create_archived(&ensemble.members[1], "/start");
+    ensemble.members[1].kill();
+    let missed = create(&ensemble.members[0], "/missed");
+    ensemble.start_all().unwrap();
+    let status = wait_until_archived(&ensemble.members[1], missed);
+    assert_eq!(zxid_of(&status["gaps"][0]["from"]), Some(start));
+    assert_eq!(post(&ensemble.members[0], "archive?active=true"), 200);
+    assert_eq!(
+        wait_until_archived(&ensemble.members[0], missed)["gaps"],
+        json!([])
+    );
+    assert_eq!(archived_paths(&s3, start), ["/missed"]);
+}
+
+#[test]
 fn another_ensemble_neither_writes_to_an_archive_nor_expires_it() {
     let s3 = S3::start().unwrap();
     let owner = start(&s3, "S", "");
