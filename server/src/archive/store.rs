@@ -4,7 +4,7 @@ use super::{ArchiveError, Result};
 use crate::config::ArchiveConfig;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use object_store::aws::AmazonS3Builder;
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
@@ -15,6 +15,7 @@ use object_store::{
 };
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -78,7 +79,6 @@ impl Location {
                 let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
                 if is_setting(&name) || name == "ca.crt" {
                     let value = fs::read_to_string(entry.path())?.trim().to_owned();
-                    // `object_store` panics on a value that no HTTP header can have.
                     if name.starts_with("aws_") && value.contains(char::is_control) {
                         return Err(io::Error::other(format!("{name} must have one line")));
                     }
@@ -147,7 +147,11 @@ impl Store {
         doing: &'static str,
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T> {
-        let result = self.runtime.block_on(request);
+        // `object_store` panics if a setting does not fit into a URI or a header.
+        let result = self
+            .runtime
+            .block_on(AssertUnwindSafe(request).catch_unwind());
+        let result = result.map_err(|_| self.error(doing, "a setting is invalid".into()))?;
         result.map_err(|error| self.error(doing, summarize(&error)))
     }
 
@@ -260,6 +264,14 @@ fn build_client(
         return Ok((Arc::new(LocalFileSystem::new().with_fsync(true)), root));
     }
 
+    let mut names = url
+        .host_str()
+        .into_iter()
+        .chain(location.region.as_deref())
+        .flat_map(str::chars);
+    if !names.all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter)) {
+        return Err("bucket and region may have only letters, digits and ._-".into());
+    }
     let variables = std::env::vars_os().filter_map(|(name, value)| {
         Some((
             name.to_str()?.to_ascii_lowercase(),
@@ -356,6 +368,25 @@ mod tests {
     }
 
     #[test]
+    fn a_setting_that_no_request_can_have_is_an_error() {
+        let names = [
+            "aws_access_key_id",
+            "aws_secret_access_key",
+            "aws_endpoint_url_s3",
+        ];
+        let credentials = names.map(|name| (name.into(), "a b".into())).into();
+        let location = Location {
+            url: "s3://b".into(),
+            ..Location::default()
+        };
+        assert!(
+            Store::new(&location, &credentials)
+                .and_then(|store| store.get("a"))
+                .is_err()
+        );
+    }
+
+    #[test]
     fn only_the_four_kinds_of_urls_are_accepted_and_none_with_a_password() {
         let credentials = [("azure_storage_account_name".into(), "account".into())].into();
         let error = |url: &str| {
@@ -371,6 +402,7 @@ mod tests {
         for url in [
             "/p",
             "file://p/q",
+            "s3://{b}/p",
             "http://b/p",
             "s3://a:secret@b/p",
             "az://b?sig=secret",
