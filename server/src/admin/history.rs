@@ -3,6 +3,7 @@
 
 use super::backup::{refuse, require_superuser};
 use super::http::AdminState;
+use crate::archive::Archive;
 use crate::background;
 use crate::history::Source;
 use crate::history::items::{ITEMS_TYPE, Item};
@@ -142,7 +143,7 @@ pub(super) fn read_history(service: &Service, uri: &Uri, sink: &dyn Sink) -> Out
     require_quorum(service)?;
     let end = service.applied();
     let maintenance = service.maintenance().ok_or("the server has no disk")?;
-    let archive: Option<crate::history::DataDir> = query.archive.then_some(None).flatten(); //A1
+    let archive = query.archive.then(|| open_archive(service)).transpose()?;
     let extended_types = service.database.read().tree.extended_types();
     let reader = SubtreeReader {
         disk: &maintenance.history(end),
@@ -166,6 +167,11 @@ pub(super) fn read_history(service: &Service, uri: &Uri, sink: &dyn Sink) -> Out
     Ok(())
 }
 
+fn open_archive(service: &Service) -> Outcome<Archive> {
+    let archiver = service.archiver.get().ok_or("archive.url is not set")?;
+    Ok(Archive::open(archiver.location())?)
+}
+
 /// Without a quorum, a member does not know which of its transactions are committed.
 fn require_quorum(service: &Service) -> Outcome {
     match service.serving() {
@@ -184,7 +190,7 @@ struct JournalQuery {
 pub(super) fn read_journal(service: &Service, uri: &Uri, sink: &dyn Sink) -> Outcome {
     let Query(query) = Query::<JournalQuery>::try_from_uri(uri)?;
     let sessions: HashSet<_> = query.sessions.split(',').collect();
-    let send_lines = |file: &[u8]| {
+    let mut send_lines = |file: &[u8]| {
         for line in String::from_utf8_lossy(file).lines() {
             // A crash may have left half a line.
             let entry = serde_json::from_str::<JournalEntry>(line);
@@ -194,7 +200,7 @@ pub(super) fn read_journal(service: &Service, uri: &Uri, sink: &dyn Sink) -> Out
         }
     };
     if query.archive {
-        return Ok(()); //A2
+        return Ok(open_archive(service)?.read_sessions(&mut send_lines)?);
     }
     let journal = service.journal.get().ok_or("the server has no disk")?;
     for path in journal.files()? {

@@ -10,13 +10,12 @@ use std::fs;
 use std::io::{Read, Seek, Write};
 use std::path::PathBuf;
 use std::process::Command;
+use zookeeper_server::archive::{Archive, Location};
 use zookeeper_server::history::{format_time, now};
 
 fn start_with(layout: &str, config: &str) -> Ensemble {
-    start(
-        layout,
-        &format!("{SUPERUSER_CONFIG}\nextendedTypesEnabled=true\n{config}"),
-    )
+    let common = "extendedTypesEnabled=true\nznode.container.checkIntervalMs=3600000\ndiskCheckIntervalSeconds=0";
+    start(layout, &format!("{SUPERUSER_CONFIG}\n{common}\n{config}"))
 }
 
 /// A tool and its arguments, as the superuser.
@@ -362,6 +361,48 @@ fn history_names_the_clients_of_all_members_and_any_disk_can_restore() {
         script(&ensemble, "get /a; create -s /a/"),
         "one\nCreated /a/0000000001\n"
     );
+}
+
+#[test]
+fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
+    let dir = harness::scratch().unwrap();
+    let url = format!("file://{}", dir.path().display());
+    let ensemble = start_with("S", &format!("archive.url={url}\narchive.intervalMs=100"));
+    let (member, location) = (
+        &ensemble.members[0],
+        Location {
+            url,
+            ..Location::default()
+        },
+    );
+    let mut client = connect(member);
+    let has_begun = || {
+        let page = get(member, "/member", "");
+        page.contains(r#""restorable":{"#) && page.contains(r#""canContinue":true"#)
+    };
+    wait_until("the first snapshot", PATIENCE, has_begun).unwrap();
+    client
+        .create("/a", b"old", create_mode::PERSISTENT)
+        .unwrap();
+    let moment = last_change(&ensemble);
+    let deleted = client
+        .ask(op::DELETE, &Encoder::default().string("/a").int(-1).0)
+        .unwrap();
+    let is_archived = || {
+        let (archive, mut has_client) = (Archive::open(&location).unwrap(), false);
+        archive
+            .read_sessions(&mut |file| has_client |= file.ends_with(b"\n"))
+            .unwrap();
+        has_client && archive.catalog().highest_zxid().0 >= deleted.zxid
+    };
+    wait_until("the uploads", PATIENCE, is_archived).unwrap();
+    delete_history(member);
+    fs::remove_dir_all(member.dir.join("data/sessions")).unwrap();
+    assert_has(&zk(&ensemble, "history /a"), "has not existed");
+    let history = zk(&ensemble, &format!("history /a -R --since {moment}"));
+    assert_has(&history, "anonymous@127.0.0.1");
+    zk(&ensemble, &advised(&history, "To undo it"));
+    assert_eq!(script(&ensemble, "get /a"), "old\n");
 }
 
 #[test]

@@ -133,14 +133,10 @@ impl Members {
     /// All disks, and then the archive. True stands for the member's archive.
     fn sources(&self) -> impl Iterator<Item = (&Member, bool)> {
         let disks = self.members.iter().map(|(member, _)| (member, false));
-        let mut errors = self
-            .members
-            .iter()
-            .map(|(_, page)| &page["archive"]["error"]);
-        let is_foreign = errors.any(|error| error["reason"] == "ForeignArchive");
-        let mut members = self.members.iter().filter(|_| !is_foreign);
-        let archive =
-            members.find(|(_, page)| page["serving"] == true && page["archive"].is_object());
+        // Without `canContinue`, the archive may be another ensemble's.
+        let mut members = self.members.iter();
+        let archive = members
+            .find(|(_, page)| page["serving"] == true && page["archive"]["canContinue"] == true);
         disks.chain(archive.map(|(member, _)| (member, true)))
     }
 
@@ -170,11 +166,15 @@ impl Members {
             match read.await {
                 Ok(()) => return Ok(()),
                 Err(error @ (TargetError::Stream(..) | TargetError::Unreachable { .. })) => {
-                    errors.push(error.to_string());
+                    let source = if archive { "the archive, through " } else { "" };
+                    errors.push(format!("{source}{error}"));
                 }
                 Err(error) => return Err(error.into()),
             }
         }
+        let mut pages = self.members.iter().map(|(_, page)| page);
+        let failure = pages.find_map(|page| page["archive"]["error"]["message"].as_str());
+        errors.extend(failure.map(|text| format!("the archive: {}", printable(text))));
         Err(UndoError::Unavailable(errors))
     }
 }
