@@ -88,6 +88,7 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         keys.sort_unstable();
         let expected = [
             "acceptedEpoch",
+            "archive",
             "certificates",
             "clusterId",
             "config",
