@@ -3,7 +3,7 @@
 use super::{ArchiveError, Result};
 use crate::history::Transaction;
 use crate::ids::Zxid;
-use crate::storage::{LogReader, StorageError, follows, list_snapshots, read_log};
+use crate::storage::{LogReader, StorageError, follows, list_gaps, list_snapshots, read_log};
 use bytes::Bytes;
 use std::iter;
 use std::path::Path;
@@ -27,14 +27,19 @@ pub(super) fn find_overlap(
     head: Zxid,
     committed: Zxid,
 ) -> Result<Overlap> {
+    let gaps = list_gaps(snapshots)?;
     let snapshots: Vec<Zxid> = list_snapshots(snapshots)?
         .iter()
         .map(|file| file.zxid)
         .collect();
-    // Where a new epoch starts, the leader's snapshot is the only sign of a hole.
+    // Where a new epoch starts, only the leader's snapshot or its gap file shows a hole.
     let is_next = |last: Zxid, next: Zxid| {
         next == last.next()
-            || (follows(last, next) && !snapshots.iter().any(|at| last < *at && *at < next))
+            || (follows(last, next)
+                && !snapshots
+                    .iter()
+                    .chain(&gaps)
+                    .any(|at| last < *at && *at < next))
     };
     let read = |reader: &mut LogReader| match reader.next().transpose() {
         Err(error @ StorageError::Io { .. }) => Err(error),
