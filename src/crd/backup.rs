@@ -3,6 +3,8 @@
 
 // The derive macros generate private copies of these public types.
 #![allow(unreachable_pub)]
+// Clippy mistakes columns of the same type for a repeated attribute.
+#![allow(clippy::duplicated_attributes)]
 
 use super::rules;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -110,14 +110,23 @@ fn choose<'a>(
         return candidates.min_by_key(|(member, report)| {
             (
                 gap(member),
+                !report.can_continue,
                 leads(member),
                 report.error.is_some(),
                 votes(member),
             )
         });
     };
-    let successors = candidates.filter(|(other, report)| {
-        other != member && report.error.is_none() && gap(other).is_none()
+    // A member with a new disk may be unable to recognise the archive. A gap is better than no archive.
+    let is_foreign =
+        { report.error.as_ref() }.is_some_and(|error| error.reason == "ForeignArchive");
+    let successors = candidates.filter(|(other, standby)| {
+        let continues = if is_foreign {
+            standby.can_continue
+        } else {
+            gap(other).is_none() && (standby.can_continue || !report.can_continue)
+        };
+        other != member && standby.error.is_none() && continues
     });
     let successor = if leads(member) {
         successors.min_by_key(|(other, _)| votes(other))
@@ -141,7 +150,9 @@ fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
     };
     let (timeout, since) = match &report.error {
         _ if !report.active => (MEMBER_TIMEOUT, outage),
-        Some(error) if error.reason == "MemberFailed" => (MEMBER_TIMEOUT, error.since.0),
+        Some(error) if matches!(&*error.reason, "MemberFailed" | "ForeignArchive") => {
+            (MEMBER_TIMEOUT, error.since.0)
+        }
         Some(error) if error.reason == "StorageFailed" => (STORAGE_TIMEOUT, error.since.0),
         // Another member would have the same settings, key and archive.
         _ => return false,

@@ -7,12 +7,14 @@ use serde::Deserialize;
 /// The lag above which an archive is not up to date.
 pub const LAG_SECONDS_MAX: f64 = 60.0;
 
-/// A member's archiver. A standby reports only `active` and `error`.
+/// A member's archiver. A standby reports only `active`, `can_continue` and `error`.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ArchiveReport {
     /// Whether this member writes the archive.
     pub active: bool,
+    /// Whether this member has proved that the archive has its ensemble's history.
+    pub can_continue: bool,
     /// The age of the oldest write that is not archived.
     pub lag_seconds: Option<f64>,
     /// Why the member cannot write to the archive.

@@ -100,6 +100,7 @@ async fn a_failure_of_every_archiver_causes_few_changes_and_leaves_the_ensemble_
         ("MemberFailed", [2, 6, 14].as_slice()),
         ("StorageFailed", &[6, 14]),
         ("WrongKey", &[]),
+        ("ForeignArchive", &[]),
     ] {
         let cluster = healthy.fork();
         let (error, mut changes) = (failure(&cluster, cause), Vec::new());
@@ -118,6 +119,27 @@ async fn a_failure_of_every_archiver_causes_few_changes_and_leaves_the_ensemble_
                 .ends_with("it broke")
         );
         cluster.assert_ready();
+    }
+}
+
+#[tokio::test]
+async fn the_archiver_stays_until_another_member_can_reach_and_continue_the_archive() {
+    let healthy = archived(3, 0).await;
+    for cause in ["StorageFailed", "ForeignArchive"] {
+        let cluster = healthy.fork();
+        for id in 1..=3 {
+            report(&cluster, id, "error", failure(&cluster, cause));
+        }
+        cluster.run(1).await;
+        cluster.state().now += SignedDuration::from_hours(2);
+        cluster.run(1).await;
+        assert_eq!(active(&cluster), [1], "{cause}");
+        cluster
+            .state()
+            .archivers
+            .insert(2, json!({"canContinue": true}));
+        cluster.run(1).await;
+        assert_eq!(active(&cluster), [2], "{cause}");
     }
 }
 

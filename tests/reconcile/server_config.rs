@@ -78,6 +78,13 @@ async fn the_server_accepts_every_configuration_that_the_operator_writes_without
         json!({"replicas": 3, "storage": {"log": {"size": "1Gi"}}}),
         json!({"replicas": 3, "storage": {"ephemeral": true}, "services": {"members": {"type": "NodePort"}}}),
         json!({"replicas": 3, "config": config_with_all_known_keys()}),
+        json!({"replicas": 1, "backup": {"destination": {"volumeClaim": "archive"}}, "config": {
+            "autopurge.retainHours": 72, "diskReserveMaxBytes": 1000, "diskCheckIntervalSeconds": 60,
+        }}),
+        json!({"replicas": 1, "backup": {"retention": {"days": 36500, "count": 36500}, "destination": {
+            "url": "s3://bucket/demo/", "endpoint": "http://[::1]:9000", "region": "eu-1",
+            "credentialsSecret": "s3", "encryptionKeySecret": "key",
+        }}}),
         json!({"replicas": 1, "config": {
             "limit.jobs.user": "x509:CN=batch",
             "limit.jobs.path": "/jobs",

@@ -476,6 +476,7 @@ impl Session<'_> {
         let mut client = self.cargo(&["test", "--package", "zookeeper-operator", "--locked"]);
         client
             .args(["--test", "java_client", "--test", "shared_nodes"])
+            .args(["--test", "member_report"])
             .args(["--", "--ignored"])
             .env("ZOOKEEPER_CLASSPATH", &classpath)
             .env("ZOOKEEPER_SERVER", &server);
