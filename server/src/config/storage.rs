@@ -21,7 +21,8 @@ pub enum Compression {
 section! {
     /// Transaction log and snapshots.
     pub struct StorageConfig {
-        /// Step in KiB by which a log file grows. 0: only by what is written.
+        /// Step in KiB by which a log file grows, at most a quarter of the disk's reserve.
+        /// 0: only by what is written.
         pre_alloc_bytes: u64 = kibibytes("preAllocSize", 0, 16 << 20, 65_536);
         /// Transactions between two snapshots, at least 2.
         snap_count: u32 = number("snapCount", 0, COUNT_MAX, 100_000);

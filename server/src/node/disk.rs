@@ -8,7 +8,7 @@ use crate::metrics::METRICS;
 use crate::service::Service;
 use crate::storage::{
     Directories, EpochFiles, LogOptions, Recovered, SnapshotDir, StorageError, TxnLog,
-    delete_quarantined, recover, recover_epochs, sync_and_evict_log,
+    delete_quarantined, log_step_bytes, recover, recover_epochs, sync_and_evict_log,
 };
 use crate::zab::{DurableState, Entry};
 use std::sync::{Arc, mpsc};
@@ -60,7 +60,10 @@ impl Disk {
 
     /// Reads the database and opens the log at its end. Leaves damaged files unchanged.
     pub(super) fn open(&self) -> Result<OpenDisk, StorageError> {
-        let options = LogOptions::of(&self.config.storage);
+        let options = LogOptions {
+            pre_alloc_bytes: log_step_bytes(&self.directories, &self.config.storage),
+            ..LogOptions::of(&self.config.storage)
+        };
         if options.force_sync {
             // The member will vote with and acknowledge everything that it reads here.
             sync_and_evict_log(&self.directories.logs())?;

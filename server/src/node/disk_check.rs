@@ -31,7 +31,7 @@ pub(super) fn run(directories: &Directories, interval: Duration, events: &Sender
 }
 
 fn check_all(directories: &Directories, events: &Sender<CheckEvent>) -> Result<(), StorageError> {
-    let files = take_inventory(directories)?;
+    let files = take_inventory(directories, 0)?;
     let snapshots = files.snapshots.iter().map(|file| (file, None));
     // The newest log is still being written.
     let logs = files

@@ -13,14 +13,14 @@ use crate::ids::{WallMs, Zxid};
 use crate::metrics::METRICS;
 use crate::retention::{Forecast, Inventory, Plan, Policy, StoredFile};
 use crate::service::{DamageStatus, DiskStatus, Service, Serving};
-use crate::storage::scrub::{Finding, check_file};
+use crate::storage::scrub::{Finding, Verified};
 use crate::storage::{
-    Directories, SnapshotDir, StorageError, add_to_quarantine, delete_planned, mark_gap,
-    take_inventory,
+    Directories, SnapshotDir, StorageError, add_to_quarantine, delete_planned, log_step_bytes,
+    mark_gap, take_inventory,
 };
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
-use std::{io, thread};
+use std::{io, mem, thread};
 use tracing::{error, info, warn};
 
 /// The pause after a failed deletion, and between two snapshots for repairs.
@@ -37,7 +37,11 @@ struct DiskMonitor {
     config: ServerConfig,
     directories: Arc<Directories>,
     service: Arc<Service>,
+    events: mpsc::Sender<NodeEvent>,
     checks: mpsc::Receiver<CheckEvent>,
+    /// A check leaves out the newest log, which therefore ends before the next check.
+    has_unchecked_log: bool,
+    verified: Verified,
     /// Damaged files that are not replaced yet.
     damaged: Vec<Finding>,
     tree: TreeSize,
@@ -54,10 +58,30 @@ struct DiskMonitor {
 #[derive(Default)]
 struct TreeSize {
     zxid: Zxid,
+    uncompressed_bytes: u64,
+    /// With the usual compression ratio.
+    usual_bytes: u64,
+    /// The newest snapshot's size in percent of `uncompressed_bytes` at that time.
+    percent: u64,
     bytes: u64,
     /// The largest estimate since the snapshot `peak_since`.
     peak_bytes: u64,
     peak_since: Option<Zxid>,
+}
+
+impl TreeSize {
+    fn estimate(&mut self, newest: Option<&StoredFile>) {
+        if let Some(file) = newest.filter(|file| Some(file.zxid) != self.peak_since) {
+            self.percent = (file.bytes * 100)
+                .div_ceil(self.uncompressed_bytes.max(1))
+                .min(100);
+            (self.peak_since, self.peak_bytes) = (Some(file.zxid), 0);
+        }
+        self.bytes = self
+            .usual_bytes
+            .max(self.uncompressed_bytes * self.percent / 100);
+        self.peak_bytes = self.peak_bytes.max(self.bytes);
+    }
 }
 
 pub(super) fn start(
@@ -79,7 +103,10 @@ pub(super) fn start(
         config: config.clone(),
         directories,
         service,
+        events,
         checks,
+        has_unchecked_log: false,
+        verified: Verified::default(),
         damaged: Vec::new(),
         tree: TreeSize::default(),
         forecasts: Default::default(),
@@ -90,12 +117,27 @@ pub(super) fn start(
         next_repair_snapshot: now,
     };
     let thread = thread::Builder::new().name("disk-monitor".into());
-    thread.spawn(move || monitor.run(&events)).map(drop)
+    thread.spawn(move || monitor.run()).map(drop)
 }
 
 impl DiskMonitor {
-    fn run(mut self, events: &mpsc::Sender<NodeEvent>) {
+    fn interval(&self) -> Duration {
         let tick_ms = self.config.tick_time_ms.unsigned_abs().clamp(500, 5_000);
+        Duration::from_millis(tick_ms.into())
+    }
+
+    /// Returns false if the engine has ended.
+    fn report(&self, wanted: Wanted) -> bool {
+        let is_low = self.status.is_low;
+        let event = NodeEvent::DiskMeasured { is_low, wanted };
+        self.events.send(event).is_ok()
+    }
+
+    fn inventory(&self) -> Result<Inventory, StorageError> {
+        take_inventory(&self.directories, self.tree.bytes)
+    }
+
+    fn run(mut self) {
         let mut was_failing = false;
         loop {
             let result = self.tick();
@@ -103,14 +145,10 @@ impl DiskMonitor {
                 error!(%error, "can't measure the disk, so no old files are deleted; retrying");
             }
             was_failing = result.is_err();
-            let event = NodeEvent::DiskMeasured {
-                is_low: self.status.is_low,
-                wanted: result.unwrap_or_default(),
-            };
-            if events.send(event).is_err() {
+            if !self.report(result.unwrap_or_default()) {
                 return;
             }
-            thread::sleep(Duration::from_millis(tick_ms.into()));
+            thread::sleep(self.interval());
         }
     }
 
@@ -125,11 +163,14 @@ impl DiskMonitor {
         let (now, since) = (Instant::now(), self.serving_since());
         // Before the inventory, which must be newer than the findings.
         let checks: Vec<_> = self.checks.try_iter().collect();
-        let mut files = take_inventory(&self.directories)?;
+        let mut files = self.inventory()?;
         for event in checks {
             match event {
                 CheckEvent::Found(finding) => self.note_finding(finding, &files)?,
-                CheckEvent::Completed => self.status.last_check = Some(wall_now()),
+                CheckEvent::Completed => {
+                    self.status.last_check = Some(wall_now());
+                    self.has_unchecked_log = true;
+                }
             }
         }
         self.damaged.retain(|finding| finding.applies_to(&files));
@@ -161,7 +202,7 @@ impl DiskMonitor {
             self.next_repair_snapshot = now + RETRY_AFTER;
         }
         Ok(Wanted {
-            new_log: policy.wants_new_log(&files),
+            new_log: mem::take(&mut self.has_unchecked_log) || policy.wants_new_log(&files),
             snapshot: repairs || policy.wants_snapshot(&files, self.tree.zxid),
         })
     }
@@ -171,12 +212,11 @@ impl DiskMonitor {
         if self.service.database.read().last_processed() != tree.zxid {
             let frozen = self.service.database.read().freeze();
             tree.zxid = frozen.last_processed();
-            tree.bytes = SnapshotDir::of(&self.directories, &self.config).estimate_bytes(&frozen);
+            tree.uncompressed_bytes = frozen.snapshot_bytes();
+            tree.usual_bytes =
+                SnapshotDir::of(&self.directories, &self.config).estimate_bytes(&frozen);
         }
-        let newest = files.snapshots.last().map(|file| file.zxid);
-        if newest != tree.peak_since || tree.bytes > tree.peak_bytes {
-            (tree.peak_since, tree.peak_bytes) = (newest, tree.bytes);
-        }
+        tree.estimate(files.snapshots.last());
     }
 
     fn policy(&self, now: Instant) -> Policy {
@@ -187,10 +227,11 @@ impl DiskMonitor {
             retain_count: purge.snap_retain_count,
             retain_ms: i64::from(purge.retain_hours) * 3_600_000,
             reserve_bytes_max: storage.reserve_bytes_max,
-            step_bytes: storage.pre_alloc_bytes,
+            step_bytes: log_step_bytes(&self.directories, storage),
             snapshot_bytes: self.tree.bytes,
             shrunk_bytes: self.tree.peak_bytes - self.tree.bytes,
             archived: self.service.archiver.get().and_then(|it| it.archived()),
+            syncing_from: self.service.status.read().syncing_from,
             now: wall_now(),
         }
     }
@@ -203,11 +244,11 @@ impl DiskMonitor {
         if is_known || !finding.applies_to(files) {
             return Ok(());
         }
-        // A leader's snapshot leaves such a gap, and Apache's server does not mark it.
-        let end = finding.obsolete_at();
-        if matches!(finding.problem, StorageError::LogGap { .. })
-            && files.snapshots.iter().any(|file| file.zxid >= end)
-        {
+        if finding.is_expected_gap(files, self.status.last_check.is_none()) {
+            let end = finding.obsolete_at();
+            if !files.gaps.contains(&end) {
+                warn!(gap = %finding.problem, "undo can't reach before a gap in the logs, which is normal after a leader's snapshot");
+            }
             return mark_gap(&self.directories.snapshots(), end);
         }
         error!(problem = %finding.problem, "a file is damaged: a newer snapshot will replace it; check the disk's hardware");
@@ -228,9 +269,22 @@ impl DiskMonitor {
         snapshots: impl IntoIterator<Item = &'a StoredFile>,
         since: Instant,
     ) -> Result<bool, StorageError> {
+        let mut measured = Instant::now();
         for file in snapshots {
-            if let Some(finding) = check_file(file, None, &mut |_| {})? {
-                self.note_finding(finding, &take_inventory(&self.directories)?)?;
+            let mut verified = mem::take(&mut self.verified);
+            // A refusal of writes must begin and end while a large snapshot is read.
+            let checked = verified.check(file, &mut |_| {
+                if measured.elapsed() >= self.interval() {
+                    measured = Instant::now();
+                    if let Ok(files) = self.inventory() {
+                        self.measure_space(&files, &self.policy(measured));
+                    }
+                    self.report(Wanted::default());
+                }
+            });
+            self.verified = verified;
+            if let Some(finding) = checked? {
+                self.note_finding(finding, &self.inventory()?)?;
                 return Ok(false);
             }
         }
@@ -273,6 +327,10 @@ impl DiskMonitor {
             if !self.can_rely_on(newer.iter().chain(new_base), since)? {
                 return Ok(false);
             }
+            let syncing_from = self.service.status.read().syncing_from;
+            if syncing_from.is_some_and(|now| policy.syncing_from.is_none_or(|then| now < then)) {
+                return Ok(false);
+            }
             delete_planned(&self.directories, plan)?;
             let reason = if policy.is_purge_due {
                 "autopurge.purgeInterval"
@@ -291,12 +349,13 @@ impl DiskMonitor {
         Ok(true)
     }
 
-    fn publish(&mut self, files: &Inventory, policy: &Policy, now: Instant) {
+    fn measure_space(&mut self, files: &Inventory, policy: &Policy) {
         let status = &mut self.status;
         let volumes = files
             .volumes
             .iter()
-            .map(|it| (it, policy.reserve(files, it)));
+            .enumerate()
+            .map(|(index, it)| (it, policy.reserve(files, index)));
         let fullest = volumes.min_by_key(|(it, reserve)| it.free_bytes.saturating_sub(*reserve));
         if let Some((volume, reserve_bytes)) = fullest {
             let free_bytes = volume.free_bytes;
@@ -314,6 +373,11 @@ impl DiskMonitor {
             (status.free_bytes, status.size_bytes) = (free_bytes, volume.size_bytes);
             (status.reserve_bytes, status.is_low) = (reserve_bytes, is_low);
         }
+    }
+
+    fn publish(&mut self, files: &Inventory, policy: &Policy, now: Instant) {
+        self.measure_space(files, policy);
+        let status = &mut self.status;
         if now >= self.next_sample {
             self.next_sample += Forecast::INTERVAL;
             let forecasts = self.forecasts.iter_mut().zip(policy.headroom(files));
@@ -334,5 +398,26 @@ impl DiskMonitor {
             damage.is_repaired = self.damaged.is_empty();
         }
         self.service.status.write().disk = Some(status.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_snapshot_is_expected_to_compress_no_better_than_the_newest() {
+        let newest = StoredFile {
+            path: "snapshot.1.gz".into(),
+            zxid: Zxid(1),
+            bytes: 810,
+            modified: WallMs(0),
+        };
+        let mut tree = TreeSize::default();
+        for (bytes, expected) in [(900, 810), (1800, 1620), (300, 270)] {
+            (tree.uncompressed_bytes, tree.usual_bytes) = (bytes, bytes / 3);
+            tree.estimate(Some(&newest));
+            assert_eq!(tree.bytes, expected);
+        }
     }
 }

@@ -569,6 +569,7 @@ impl Engine {
             }
             NodeEvent::DiskMeasured { is_low, wanted } => {
                 self.storage.low_disks.includes_own = is_low;
+                self.publish_syncing_from();
                 self.update_write_refusal();
                 if wanted.new_log && self.serving {
                     self.storage.log.roll()?;

@@ -99,7 +99,13 @@ impl Engine {
         );
     }
 
+    /// Keeps autopurge from deleting the logs that learners need next.
+    pub(super) fn publish_syncing_from(&self) {
+        self.service.status.write().syncing_from = self.zab().and_then(|zab| zab.syncing_from());
+    }
+
     fn transfer(&self, conn: LearnerConn, transfer: Transfer) {
+        self.publish_syncing_from();
         if let Some(peers) = self.peers() {
             peers.learners.queue(conn, ToLearner::Transfer(transfer));
         }

@@ -6,6 +6,7 @@ mod tests;
 
 pub(crate) use forecast::Forecast;
 
+use crate::config::StorageConfig;
 use crate::ids::{WallMs, Zxid};
 use std::path::PathBuf;
 
@@ -97,19 +98,34 @@ pub(crate) struct Policy {
     pub(crate) shrunk_bytes: u64,
     /// The last archived transaction, if this member archives.
     pub(crate) archived: Option<Zxid>,
+    /// The oldest position of a learner that is being synchronised.
+    pub(crate) syncing_from: Option<Zxid>,
     pub(crate) now: WallMs,
+}
+
+fn base_reserve(reserve_bytes_max: u64, volume_bytes: u64) -> u64 {
+    reserve_bytes_max.min(volume_bytes / 10)
+}
+
+/// The step by which a log grows. A step that takes most of the reserve at once would leave no
+/// space for the snapshot that allows deletions.
+pub(crate) fn step_bytes(config: &StorageConfig, volume_bytes: u64) -> u64 {
+    match base_reserve(config.reserve_bytes_max, volume_bytes) {
+        0 => config.pre_alloc_bytes,
+        reserve => config.pre_alloc_bytes.min(reserve / 4),
+    }
 }
 
 impl Policy {
     pub(crate) fn base_reserve(&self, volume: &Volume) -> u64 {
-        self.reserve_bytes_max.min(volume.size_bytes / 10)
+        base_reserve(self.reserve_bytes_max, volume.size_bytes)
     }
 
-    /// The free space below which a volume is low. Deleting logs needs a new snapshot first, so a
-    /// volume with both must keep space for one.
-    pub(crate) fn reserve(&self, files: &Inventory, volume: &Volume) -> u64 {
-        match self.base_reserve(volume) {
-            base @ 1.. if self.may_delete && files.volumes.len() == 1 => base + self.snapshot_bytes,
+    /// The free space below which a volume is low. Deleting logs needs a new snapshot first, so
+    /// the snapshots' volume must keep space for one.
+    pub(crate) fn reserve(&self, files: &Inventory, index: usize) -> u64 {
+        match self.base_reserve(&files.volumes[index]) {
+            base @ 1.. if self.may_delete && index == DATA => base + self.snapshot_bytes,
             base => base,
         }
     }
@@ -117,12 +133,16 @@ impl Policy {
     /// For each volume, the free space above the reserve after all possible deletions.
     pub(crate) fn headroom(&self, files: &Inventory) -> Vec<u64> {
         let headroom = |(index, volume): (usize, &Volume)| {
-            let (deletable, needed) = match (self.may_delete, index) {
+            let (deletable, mut needed) = match (self.may_delete, index) {
                 (false, _) => (0, 0),
                 // The newest snapshot and the next one.
                 (true, DATA) => (volume.own_bytes, 2 * self.snapshot_bytes),
                 (true, _) => (volume.own_bytes, 0),
             };
+            if self.may_delete && index == files.log_volume() {
+                // So much log is not worth a snapshot, and remains.
+                needed += 2 * self.step_bytes + self.base_reserve(volume) / 4;
+            }
             let usable = volume.free_bytes.saturating_add(deletable);
             usable.saturating_sub(needed + self.base_reserve(volume))
         };
@@ -145,6 +165,14 @@ impl Policy {
         } else {
             Shortage::Severe
         }
+    }
+
+    /// The transaction whose log a learner needs, unless keeping it would soon make the volume low.
+    fn kept_for_learners(&self, files: &Inventory) -> Option<Zxid> {
+        let index = files.log_volume();
+        let volume = &files.volumes[index];
+        let needed = self.reserve(files, index) + self.base_reserve(volume) / 2;
+        self.syncing_from.filter(|_| volume.free_bytes >= needed)
     }
 
     fn worst_shortage(&self, files: &Inventory) -> Shortage {
@@ -173,7 +201,13 @@ impl Policy {
         };
         let volume = &files.volumes[files.log_volume()];
         if self.shortage(files, files.log_volume()) == Shortage::Severe {
-            return bytes_from(0) + self.shrunk_bytes > self.base_reserve(volume) / 4;
+            return self.kept_for_learners(files).is_none()
+                && bytes_from(0) + self.shrunk_bytes > self.base_reserve(volume) / 4;
+        }
+        if self.shortage(files, DATA) == Shortage::Severe
+            && self.shrunk_bytes > self.base_reserve(&files.volumes[DATA]) / 4
+        {
+            return true;
         }
         // The history is deleted from one snapshot to the next, which should be a small part of it.
         let current = files.logs.len().saturating_sub(1);
@@ -227,6 +261,9 @@ impl Plan {
         let is_archived = |zxid| policy.archived.is_none_or(|archived| zxid <= archived);
         if let Some(second) = files.logs.get(1)
             && second.zxid <= base.zxid.next()
+            && policy
+                .kept_for_learners(files)
+                .is_none_or(|kept| second.zxid <= kept)
             && (log_shortage == Shortage::Severe || is_archived(Zxid(second.zxid.0 - 1)))
         {
             let log = files.logs.remove(0);

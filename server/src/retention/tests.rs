@@ -12,6 +12,7 @@ const POLICY: Policy = Policy {
     snapshot_bytes: 10,
     shrunk_bytes: 0,
     archived: None,
+    syncing_from: None,
     now: WallMs(30 * HOUR_MS),
 };
 const DUE: Policy = Policy {
@@ -162,4 +163,33 @@ fn a_log_ends_before_it_is_as_large_as_the_reserve() {
     assert!(POLICY.wants_new_log(&files));
     files.logs[0].bytes = POLICY.step_bytes;
     assert!(!POLICY.wants_new_log(&files));
+}
+
+#[test]
+fn the_log_with_a_learners_position_remains_until_the_volume_is_almost_low() {
+    let mut policy = POLICY;
+    policy.syncing_from = Some(Zxid(1200));
+    assert_eq!(oldest(hourly(20, 10, 170), &policy).1, 1101);
+    assert!(!policy.wants_snapshot(&hourly(20, 10, 170), Zxid(3050)));
+    assert_eq!(oldest(hourly(20, 10, 100), &policy).1, 1201);
+}
+
+#[test]
+fn a_low_volume_with_nothing_to_delete_has_no_headroom() {
+    let mut files = hourly(1, 10, 109);
+    files.logs[0].bytes = 30;
+    (files.volumes[0].own_bytes, files.volumes[0].size_bytes) = (40, 1000);
+    assert_eq!(POLICY.reserve(&files, DATA), 110);
+    assert!(!POLICY.wants_snapshot(&files, Zxid(3050)));
+    assert_eq!(POLICY.headroom(&files), [0]);
+}
+
+#[test]
+fn a_volume_with_only_snapshots_reserves_space_for_one_and_gets_one_after_deletes() {
+    let mut files = hourly(1, 900, 0);
+    files.volumes = vec![volume(900, 100), volume(100, 5000)];
+    assert_eq!([0, 1].map(|it| POLICY.reserve(&files, it)), [110, 100]);
+    let mut policy = POLICY;
+    policy.shrunk_bytes = 890;
+    assert!(policy.wants_snapshot(&files, Zxid(3050)));
 }

@@ -182,6 +182,8 @@ pub struct NodeStatus {
     pub disk: Option<DiskStatus>,
     /// On the leader: whether it refuses writes that add data, because disks are almost full.
     pub refuses_writes: bool,
+    /// The oldest position from which a learner may still be sent the log on disk.
+    pub syncing_from: Option<Zxid>,
     /// When the engine loop last ran. `/live` fails if that is too long ago.
     pub heartbeat: Instant,
     /// When it last began to serve.
@@ -217,6 +219,7 @@ impl Default for NodeStatus {
             fault: None,
             disk: None,
             refuses_writes: false,
+            syncing_from: None,
             heartbeat: Instant::now(),
             serving_since: Instant::now(),
             pending_syncs: 0,

@@ -5,8 +5,9 @@ use super::error::StorageError;
 use super::files;
 use super::quarantine::{QUARANTINE_DIR, delete_quarantined};
 use super::snapshot::list_snapshots;
+use crate::config::StorageConfig;
 use crate::ids::{WallMs, Zxid};
-use crate::retention::{Inventory, Plan, StoredFile, Volume};
+use crate::retention::{Inventory, Plan, StoredFile, Volume, step_bytes};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -79,12 +80,24 @@ fn volume(dir: &Path, files: &[StoredFile]) -> Result<(Volume, u64), StorageErro
     Ok((volume, meta.dev()))
 }
 
-/// Reads only directories and metadata.
-pub(crate) fn take_inventory(directories: &Directories) -> Result<Inventory, StorageError> {
+/// [`step_bytes`] on the volume of the logs.
+pub(crate) fn log_step_bytes(directories: &Directories, config: &StorageConfig) -> u64 {
+    let stat = rustix::fs::statvfs(directories.logs());
+    step_bytes(
+        config,
+        stat.map_or(0, |it| it.f_blocks.saturating_mul(it.f_frsize)),
+    )
+}
+
+/// Reads only directories and metadata. `snapshot_bytes` are kept free for the next snapshot.
+pub(crate) fn take_inventory(
+    directories: &Directories,
+    snapshot_bytes: u64,
+) -> Result<Inventory, StorageError> {
     let (snap_dir, log_dir) = (directories.snapshots(), directories.logs());
     // A leader's snapshot is written before the log that follows it, so logs are listed first.
     let logs = measure(files::list_logs(&log_dir)?)?;
-    let unfinished_bytes = bytes_with_prefix(&snap_dir, "tmp.snapshot.")?;
+    let unfinished_bytes = bytes_with_prefix(&snap_dir, "tmp.snapshot.")?.min(snapshot_bytes);
     let snapshots = list_snapshots(&snap_dir)?.into_iter().rev();
     let snapshots = measure(snapshots.map(|file| (file.zxid, file.path)))?;
     let (mut data, data_device) = volume(&snap_dir, &snapshots)?;

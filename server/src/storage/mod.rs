@@ -33,7 +33,7 @@ pub use identity::{
     read_cluster_id, remove_initialize_marker, write_cluster_id, write_initialize_marker,
     write_myid,
 };
-pub(crate) use inventory::{delete_planned, list_gaps, mark_gap, take_inventory};
+pub(crate) use inventory::{delete_planned, list_gaps, log_step_bytes, mark_gap, take_inventory};
 pub use log::{
     LogCursor, LogOptions, LogReader, TornTail, TxnLog, copy_log_start, read_log, read_log_file,
     search_log, sync_and_evict_log, truncate_log_file,

@@ -9,6 +9,7 @@ use crate::retention::{Inventory, StoredFile};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 /// A file that failed its check.
 #[derive(Debug)]
@@ -30,6 +31,18 @@ impl Finding {
                 { files.logs.windows(2) }.any(|two| is_same(&two[0]) && two[1].zxid == next)
             }
         }
+    }
+
+    /// Whether this is a gap that a leader's snapshot has left. Apache's server marks no gaps, and
+    /// autopurge may delete that snapshot before the first check.
+    pub(crate) fn is_expected_gap(&self, files: &Inventory, is_first_check: bool) -> bool {
+        let StorageError::LogGap { from, to, .. } = self.problem else {
+            return false;
+        };
+        let snapshots = || files.snapshots.iter().map(|file| &file.zxid);
+        let is_inside = |zxid: &Zxid| from < *zxid && *zxid < to;
+        snapshots().any(|zxid| *zxid >= self.obsolete_at())
+            && (is_first_check || snapshots().chain(&files.gaps).any(is_inside))
     }
 
     /// The file itself, and for a log all earlier files, in the order of a purge. A log that is
@@ -63,11 +76,39 @@ pub(crate) fn evict(path: &Path) {
     }
 }
 
-struct Throttled<'a>(File, &'a mut dyn FnMut(usize));
+/// The snapshots that were recently read from the disk and found intact.
+#[derive(Default)]
+pub(crate) struct Verified(Vec<(StoredFile, Instant)>);
+
+impl Verified {
+    /// Like [`check_file`], unless the snapshot is one of these.
+    pub(crate) fn check(
+        &mut self,
+        file: &StoredFile,
+        on_read: &mut dyn FnMut(usize),
+    ) -> Result<Option<Finding>, StorageError> {
+        const VALID_FOR: Duration = Duration::from_secs(300);
+        self.0.retain(|(_, at)| at.elapsed() < VALID_FOR);
+        if self.0.iter().any(|(known, _)| known == file) {
+            return Ok(None);
+        }
+        evict(&file.path);
+        let finding = check_file(file, None, on_read)?;
+        if finding.is_none() {
+            self.0.push((file.clone(), Instant::now()));
+        }
+        Ok(finding)
+    }
+}
+
+type Throttle<'a> = &'a mut dyn FnMut(usize) -> io::Result<()>;
+
+struct Throttled<'a>(File, Throttle<'a>);
 
 impl Read for Throttled<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read(buffer).inspect(|bytes| self.1(*bytes))
+        let bytes = self.0.read(buffer)?;
+        self.1(bytes).map(|()| bytes)
     }
 }
 
@@ -77,6 +118,20 @@ pub(crate) fn check_file(
     next_log: Option<Zxid>,
     throttle: &mut dyn FnMut(usize),
 ) -> Result<Option<Finding>, StorageError> {
+    const BURST_BYTES: usize = 1 << 20;
+    let mut burst = 0;
+    let throttle = &mut |bytes| {
+        throttle(bytes);
+        burst += bytes;
+        if burst >= BURST_BYTES {
+            burst = 0;
+            // A deleted file keeps its space while it is open.
+            if matches!(file.path.try_exists(), Ok(false)) {
+                return Err(io::ErrorKind::NotFound.into());
+            }
+        }
+        Ok(())
+    };
     let checked = match next_log {
         None => check_snapshot(file, throttle),
         Some(next) => check_log(file, next, throttle),
@@ -91,7 +146,7 @@ pub(crate) fn check_file(
     }
 }
 
-fn check_snapshot(file: &StoredFile, throttle: &mut dyn FnMut(usize)) -> Result<(), StorageError> {
+fn check_snapshot(file: &StoredFile, throttle: Throttle<'_>) -> Result<(), StorageError> {
     let open = File::open(&file.path).map_err(StorageError::io("read", &file.path))?;
     decompress(Throttled(open, throttle))
         .map_err(|error| error.to_string())
@@ -104,16 +159,12 @@ fn check_snapshot(file: &StoredFile, throttle: &mut dyn FnMut(usize)) -> Result<
         })
 }
 
-fn check_log(
-    file: &StoredFile,
-    next: Zxid,
-    throttle: &mut dyn FnMut(usize),
-) -> Result<(), StorageError> {
+fn check_log(file: &StoredFile, next: Zxid, throttle: Throttle<'_>) -> Result<(), StorageError> {
     let mut reader = read_log_file(&file.path);
     let mut last = Zxid(file.zxid.0 - 1);
     for entry in reader.by_ref() {
         let (zxid, payload) = entry?;
-        throttle(payload.len());
+        throttle(payload.len()).map_err(StorageError::io("read", &file.path))?;
         last = zxid;
         // Java can leave a torn record here, or repeat transactions in the next file.
         if last >= Zxid(next.0 - 1) {

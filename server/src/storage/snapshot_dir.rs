@@ -36,7 +36,7 @@ impl SnapshotDir {
     #[must_use]
     pub fn of(directories: &Directories, config: &ServerConfig) -> Self {
         SnapshotDir {
-            log_reserve_bytes: config.storage.pre_alloc_bytes,
+            log_reserve_bytes: super::log_step_bytes(directories, &config.storage),
             ..Self::new(directories, SnapshotOptions::of(&config.storage))
         }
     }

@@ -539,3 +539,58 @@ fn a_log_that_spans_several_snapshots_is_kept_for_the_oldest() {
         ["log.1", "snapshot.7", "snapshot.8", "snapshot.9"]
     );
 }
+
+#[test]
+fn a_check_stops_reading_a_deleted_file() {
+    let mut member = Member::new();
+    for zxid in 1..=8 {
+        let mut entry = create(Zxid(zxid));
+        if let Txn::Create { data, .. } = &mut entry.txn {
+            *data = Some(vec![1; 512 << 10].into());
+        }
+        member
+            .database
+            .apply(&entry, &mut Vec::new(), &mut Watches::new());
+        member.log.append(Zxid(zxid), &entry.to_vec()).unwrap();
+    }
+    member.snapshot();
+    let files = take_inventory(&member.directories, 0).unwrap();
+    for (file, next) in [(&files.snapshots[1], None), (&files.logs[0], Some(Zxid(9)))] {
+        let mut read = 0;
+        let checked = scrub::check_file(file, next, &mut |bytes| {
+            let _ = fs::remove_file(&file.path);
+            read += bytes;
+        });
+        assert!(read < 3 << 20 && !matches!(checked, Ok(None)), "{read}");
+    }
+}
+
+#[test]
+fn a_verified_snapshot_is_read_again_only_if_it_has_changed() {
+    let member = Member::new();
+    let mut files = take_inventory(&member.directories, 0).unwrap();
+    let (file, mut verified) = (&mut files.snapshots[0], scrub::Verified::default());
+    assert!(verified.check(file, &mut |_| {}).unwrap().is_none());
+    verified.check(file, &mut |_| panic!("read again")).unwrap();
+    damage(&file.path);
+    file.modified.0 += 1;
+    assert!(verified.check(file, &mut |_| {}).unwrap().is_some());
+}
+
+#[test]
+fn a_later_snapshot_explains_a_missing_log_only_in_the_first_check() {
+    let mut member = Member::new();
+    for zxid in 1..=3 {
+        member.write([zxid]);
+        member.log.roll().unwrap();
+    }
+    member.snapshot();
+    fs::remove_file(member.path("log.2")).unwrap();
+    let mut files = take_inventory(&member.directories, 0).unwrap();
+    let finding = scrub::check_file(&files.logs[0], Some(Zxid(3)), &mut |_| {});
+    let finding = finding.unwrap().unwrap();
+    assert!(finding.is_expected_gap(&files, true));
+    assert!(!finding.is_expected_gap(&files, false));
+    files.gaps.push(Zxid(2));
+    assert!(finding.is_expected_gap(&files, false));
+}

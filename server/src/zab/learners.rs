@@ -68,7 +68,7 @@ pub(super) struct LearnerState {
     pub(super) stage: Stage,
     /// The kind of transfer that synchronises it; `None` before and after.
     pub(super) transfer: Option<Transfer>,
-    /// It was sent everything committed up to here.
+    /// It was sent everything committed up to here, or is being sent the snapshot of it.
     pub(super) sent: Zxid,
     pub(super) has_acked_new_leader: bool,
     pub(super) new_leader_config_version: Zxid,
@@ -170,6 +170,14 @@ impl Learners {
 
     pub(super) fn get_mut(&mut self, conn: LearnerConn) -> Option<&mut LearnerState> {
         self.by_conn.get_mut(&conn)
+    }
+
+    pub(super) fn syncing_from(&self) -> Option<Zxid> {
+        let position = |learner: &LearnerState| match learner.stage {
+            Stage::Searching { end } => Some(end),
+            stage => stage.is_synchronising().then_some(learner.sent),
+        };
+        self.values().filter_map(position).min()
     }
 
     pub(super) fn values(&self) -> impl Iterator<Item = &LearnerState> + Clone {

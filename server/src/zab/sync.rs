@@ -151,6 +151,7 @@ impl LearnerSync<'_> {
             }
             Plan::Snap => {
                 self.learner.stage = Stage::Sending;
+                self.learner.sent = committed;
                 let zxid = committed;
                 out.push(Output::SnapshotToLearner { conn, zxid });
                 Ok(())

@@ -712,3 +712,11 @@ fn nothing_is_queued_for_a_learner_that_is_being_synchronised() {
     assert_eq!(sent(out), [inform(2, 2), LeaderMessage::UpToDate]);
     assert_eq!(commit(&mut member, 3).len(), 1);
 }
+
+#[test]
+fn a_learner_needs_the_log_from_the_snapshot_that_it_is_sent() {
+    let mut member = Member::serving();
+    assert_eq!(member.zab.syncing_from(), None);
+    member.add_observer(LearnerConn(9), None);
+    assert_eq!(member.zab.syncing_from(), Some(zxid(1, 2)));
+}

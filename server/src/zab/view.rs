@@ -49,6 +49,11 @@ impl Zab {
         self.known_learners()?.synced_conn(id)
     }
 
+    /// The oldest position from which a learner may still be sent the log on disk.
+    pub(crate) fn syncing_from(&self) -> Option<Zxid> {
+        self.known_learners()?.syncing_from()
+    }
+
     pub(crate) fn transfer_counts(&self) -> super::learners::TransferCounts {
         self.known_learners()
             .map(Learners::transfer_counts)

@@ -277,6 +277,9 @@ async fn writes_that_add_data_are_refused_only_while_the_quorum_needs_a_low_disk
         Error::from(multi.commit().await.unwrap_err()),
         Error::NotReadOnly
     );
+    multi.add_create("/new", &[0; 5000], &PERSISTENT).unwrap();
+    let error = Error::from(multi.commit().await.unwrap_err());
+    assert_eq!(error, Error::NotReadOnly);
     client.set_data("/old", b"", None).await.unwrap();
     client.delete("/old", None).await.unwrap();
 
@@ -288,7 +291,10 @@ async fn writes_that_add_data_are_refused_only_while_the_quorum_needs_a_low_disk
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_with_autopurge_logs_more_than_its_disk_holds() {
-    let (mut ensemble, disks) = start_on_small_disks("S", "autopurge.purgeInterval=24\n");
+    // The default preAllocSize is larger than this disk.
+    let mut ensemble = configure("S", "preAllocSize=65536\nautopurge.purgeInterval=24\n");
+    let disk = SmallDisk::mount(&mut ensemble.members[0]);
+    ensemble.start_all().unwrap();
     let server = &mut ensemble.members[0];
     let client = connect(server.client).await;
     create(&client, "/n", b"").await;
@@ -301,7 +307,7 @@ async fn a_server_with_autopurge_logs_more_than_its_disk_holds() {
         }
         // The writer must not outrun the deletions on a busy machine.
         let has_space = || {
-            let stat = rustix::fs::statvfs(disks[0].path()).unwrap();
+            let stat = rustix::fs::statvfs(disk.path()).unwrap();
             stat.f_bavail * stat.f_frsize > DISK_BYTES / 5
         };
         let deadline = Instant::now() + PATIENCE;
@@ -317,4 +323,12 @@ async fn a_server_with_autopurge_logs_more_than_its_disk_holds() {
     server.start().unwrap();
     let (_, stat) = connect(server.client).await.get_data("/n").await.unwrap();
     assert_eq!(stat.version, 144);
+}
+
+#[test]
+fn an_unfinished_snapshot_that_exceeds_its_estimate_makes_the_disk_low() {
+    let (ensemble, disks) = start_on_small_disks("S", "");
+    let path = disks[0].path().join("version-2/tmp.snapshot.1");
+    fs::write(path, vec![0; 15 << 20]).unwrap();
+    wait_for_disk(&ensemble.members[0], |disk| disk["low"] == true);
 }

@@ -151,3 +151,23 @@ async fn a_log_that_is_damaged_on_a_whole_quorum_is_replaced_and_a_lagging_membe
     restart_quorum(&mut ensemble);
     assert!(has_node(&ensemble.members[1], "/second").await);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_only_log_of_a_quiet_server_ends_and_is_checked() {
+    let ensemble = start("S", CHECKS);
+    let server = &ensemble.members[0];
+    write(server, "/first").await;
+    let log = find_log_with(server, b"/first").unwrap();
+    for number in 0.. {
+        assert!(number < 10, "the log does not end");
+        let before = wait_for_disk(server, Value::is_object);
+        wait_for_disk(server, |now| now["lastCheck"] != before["lastCheck"]);
+        let path = format!("/later{number}");
+        write(server, &path).await;
+        if find_log_with(server, path.as_bytes()).unwrap() != log {
+            break;
+        }
+    }
+    damage(&log, "/first");
+    wait_for_disk(server, |disk| disk["lastDamage"]["repaired"] == true);
+}

@@ -620,7 +620,7 @@ fn the_background_check_ignores_a_torn_record_and_a_concurrent_truncation() {
     let end = usize::try_from(log.file_bytes()).unwrap();
     log.roll().unwrap();
     append(&mut log, 11..=20);
-    let before = take_inventory(&directories).unwrap();
+    let before = take_inventory(&directories, 0).unwrap();
     let first = &before.logs[0];
     let mut bytes = fs::read(&first.path).unwrap();
     bytes.copy_within(FILE_HEADER_LEN..FILE_HEADER_LEN + 20, end);
@@ -631,5 +631,5 @@ fn the_background_check_ignores_a_torn_record_and_a_concurrent_truncation() {
     log.truncate(Zxid(5)).unwrap();
     let finding = check().unwrap();
     assert!(finding.applies_to(&before));
-    assert!(!finding.applies_to(&take_inventory(&directories).unwrap()));
+    assert!(!finding.applies_to(&take_inventory(&directories, 0).unwrap()));
 }

@@ -1,5 +1,6 @@
 //! Prepares setData, setACL, delete and check. Source: `PrepRequestProcessor.java` pRequest2Txn.
 
+use super::refusal::REFUSED;
 use super::{PrepareContext, Prepared, marshalling_error, to_i64};
 use crate::ids::SessionId;
 use crate::jute::{Reader, Record};
@@ -103,8 +104,8 @@ impl PrepareContext<'_> {
         let node = self.state(&path)?;
         self.check_acl(&node, Perms::WRITE)?;
         let length = data.as_ref().map_or(0, |data| data.len());
-        if length >= node.data_length {
-            self.check_disk_space()?;
+        if self.refusal.is_some() && length >= node.data_length {
+            return Err(REFUSED);
         }
         self.check_quota(&path, 0, to_i64(length) - to_i64(node.data_length))?;
         let version = next_version(node.stat.version, version)?;
@@ -135,6 +136,9 @@ impl PrepareContext<'_> {
         self.check_expected(&path, self.restore_options(input.rest())?.first())?;
         let acl = self.fix_up(&acl.to_vec())?;
         let version = next_version(node.stat.aversion, version)?;
+        if let Some(refusal) = self.refusal {
+            refusal.spend(&path, 0, &acl)?;
+        }
         let mut after = node.clone();
         after.stat.aversion = version;
         // Later requests are checked against the new list, as the order of transactions demands.

@@ -1,6 +1,7 @@
 //! Prepares creates. Source: `PrepRequestProcessor.java` pRequest2TxnCreate.
 
 use super::changes::NodeState;
+use super::refusal::REFUSED;
 use super::{PrepareContext, Prepared, marshalling_error, to_i64};
 use crate::ids::SessionId;
 use crate::jute::{JuteError, Reader};
@@ -146,7 +147,13 @@ impl PrepareContext<'_> {
             return Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS);
         }
         let length = data.as_ref().map_or(0, |data| data.len());
-        self.check_disk_space()?;
+        if let Some(refusal) = self.refusal {
+            // Curator's LeaderLatch does not retry a refused create of its node or the parents.
+            if !mode.is_ephemeral() && op != OpCode::CREATE_CONTAINER {
+                return Err(REFUSED);
+            }
+            refusal.spend(&path, length, &list)?;
+        }
         self.check_quota(&path, 1, to_i64(length))?;
         self.check_children(&parent_path, parent.num_children)?;
 

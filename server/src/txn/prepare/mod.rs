@@ -9,6 +9,7 @@ mod changes;
 mod create;
 mod multi;
 mod reconfig;
+mod refusal;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ use crate::tree::{DIGEST_VERSION, Database, SECRET_NODE, paths, secret_access_li
 use crate::usage::Limit;
 use bytes::Bytes;
 use changes::{Changes, NodeState};
+use refusal::Refusal;
 
 /// The settings in `zoo.cfg` that affect the preparation of requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,7 +70,7 @@ pub struct Preparer {
     settings: PrepareSettings,
     ensemble: Option<EnsembleView>,
     changes: Changes,
-    refuses_data: bool,
+    refusal: Option<Refusal>,
 }
 
 impl Preparer {
@@ -79,7 +81,7 @@ impl Preparer {
             settings,
             ensemble: None,
             changes: Changes::default(),
-            refuses_data: false,
+            refusal: None,
         }
     }
 
@@ -98,7 +100,7 @@ impl Preparer {
             settings: &self.settings,
             ensemble: self.ensemble.as_ref(),
             changes: &mut self.changes,
-            refuses_data: self.refuses_data,
+            refusal: &mut self.refusal,
             db,
             request,
             session,
@@ -206,9 +208,9 @@ impl Preparer {
         self.ensemble = Some(view);
     }
 
-    /// Sets whether creates are refused, and each setData that does not make its node smaller.
+    /// Sets whether writes that add data are refused.
     pub fn set_refuses_data(&mut self, refuses: bool) {
-        self.refuses_data = refuses;
+        self.refusal = refuses.then(|| self.refusal.take().unwrap_or_default());
     }
 
     /// Removes the changes up to `zxid`, which the database has applied.
@@ -241,7 +243,7 @@ struct PrepareContext<'a> {
     settings: &'a PrepareSettings,
     ensemble: Option<&'a EnsembleView>,
     changes: &'a mut Changes,
-    refuses_data: bool,
+    refusal: &'a mut Option<Refusal>,
     db: &'a Database,
     request: &'a Request,
     session: SessionCheck,
@@ -348,14 +350,6 @@ impl PrepareContext<'_> {
     fn push(&mut self, path: &str, before: Option<&NodeState>, after: Option<NodeState>) {
         let tree = &self.db.tree;
         self.changes.push(tree, self.zxid, path, before, after);
-    }
-
-    /// Clients before 3.7 don't know QuotaExceeded, and some fail on an unknown error code.
-    fn check_disk_space(&self) -> Result<(), ErrorCode> {
-        if self.refuses_data {
-            return Err(ErrorCode::NOT_READ_ONLY);
-        }
-        Ok(())
     }
 
     /// Checks only applied counts, as in Java. Source: `ZooKeeperServer.java` checkQuota.

@@ -1,5 +1,6 @@
 //! Prepares multis. Source: `PrepRequestProcessor.java` pRequestHelper, case multi.
 
+use super::refusal::SMALL_BYTES_MAX;
 use super::{PrepareContext, Prepared, marshalling_error};
 use crate::jute::{Reader, Record};
 use crate::proto::multi::{MultiRequest, WriteOp};
@@ -34,6 +35,10 @@ impl PrepareContext<'_> {
                 Err(err) => {
                     failed = true;
                     self.changes.roll_back(self.zxid);
+                    // Logging the parts would use up the disks' reserve.
+                    if self.refusal.is_some() && self.request.body.len() > SMALL_BYTES_MAX {
+                        return Err(err);
+                    }
                     txns.push(error(err));
                 }
             }

@@ -531,3 +531,53 @@ fn an_invalid_access_list_is_reported_first_and_a_valid_one_is_expanded_only_wit
         assert_eq!(txns[0].1, error(err), "{path}");
     }
 }
+
+#[test]
+fn a_refusal_allows_small_ephemeral_nodes_and_containers_within_a_budget() {
+    let mut leader = Leader::new();
+    leader.preparer.set_refuses_data(true);
+    assert_eq!(leader.create("/a", 0), error(ErrorCode::NOT_READ_ONLY));
+    let parent = leader.ask(OpCode::CREATE_CONTAINER, &creation("/a", 4));
+    assert!(matches!(parent, Txn::CreateContainer { .. }));
+    let creates = |leader: &mut Leader, bytes| {
+        leader.preparer.set_refuses_data(true);
+        let mut request = creation("/a/n", 3);
+        request.data = Some(vec![0; bytes].into());
+        matches!(leader.ask(OpCode::CREATE, &request), Txn::Create { .. })
+    };
+    assert!(!creates(&mut leader, 5000));
+    let created = (0..1100).filter(|_| creates(&mut leader, 3900)).count();
+    assert!((1000..1100).contains(&created), "{created}");
+    leader.preparer.set_refuses_data(false);
+    assert!(creates(&mut leader, 3900));
+}
+
+#[test]
+fn a_refusal_allows_only_small_access_lists() {
+    let mut leader = Leader::new();
+    leader.preparer.set_refuses_data(true);
+    let mut set = |bytes| {
+        let id = Id::new("digest", format!("user:{}", "x".repeat(bytes)));
+        let acl = vec![Acl {
+            perms: Perms::READ,
+            id,
+        }];
+        let (path, version) = ("/".to_owned(), -1);
+        leader.ask(OpCode::SET_ACL, &SetAclRequest { path, acl, version })
+    };
+    assert_eq!(set(5000), error(ErrorCode::NOT_READ_ONLY));
+    assert!(matches!(set(28), Txn::SetAcl { .. }));
+}
+
+#[test]
+fn a_refusal_logs_no_parts_of_a_large_failed_multi() {
+    let mut leader = Leader::new();
+    leader.create("/a", 0);
+    leader.preparer.set_refuses_data(true);
+    let ops = (0..500)
+        .map(|_| WriteOp::Delete(version("/a", -1)))
+        .collect();
+    let failed = leader.ask(OpCode::MULTI, &MultiRequest { ops });
+    assert_eq!(failed, error(ErrorCode::NO_NODE));
+    assert_eq!(leader.create("/a", 0), error(ErrorCode::NODE_EXISTS));
+}
