@@ -47,6 +47,11 @@ pub enum ApplyError {
         /// The API server's error.
         source: Box<kube::Error>,
     },
+    /// The API server does not know a field of the status.
+    #[error(
+        "cannot write the status, because the CRD lacks a field: apply the CRDs of the operator's release"
+    )]
+    OutdatedCrd,
     /// The ensemble refused a request.
     #[error("cannot {what}: {source}")]
     Ensemble {
@@ -524,6 +529,9 @@ impl Writer {
             .await;
         match written {
             Ok(written) => Ok(Some(written)),
+            Err(kube::Error::Api(status)) if status.message.contains("not declared in schema") => {
+                Err(ApplyError::OutdatedCrd)
+            }
             Err(error) => write_outcome(Err(error))
                 .map(|_| None)
                 .map_err(write_error(format!(

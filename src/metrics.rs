@@ -30,6 +30,8 @@ pub struct Metrics {
     quorum: Family<ClusterLabels, Gauge>,
     serving: Family<ClusterLabels, Gauge>,
     wanted: Family<ClusterLabels, Gauge>,
+    restoring: Family<ClusterLabels, Gauge>,
+    archiver_missing: Family<ClusterLabels, Gauge>,
     left_alone: Family<ClusterLabels, Gauge>,
 }
 
@@ -41,6 +43,7 @@ impl Default for Metrics {
         let (restarts, changes) = (Family::default(), Family::default());
         let (degraded, quorum) = (Family::default(), Family::default());
         let (serving, wanted) = (Family::default(), Family::default());
+        let (restoring, archiver_missing) = (Family::default(), Family::default());
         let left_alone = Family::default();
         registry.register(
             "reconciles",
@@ -88,6 +91,16 @@ impl Default for Metrics {
             "1 while the operator of another namespace is responsible for the cluster",
             Clone::clone(&left_alone),
         );
+        registry.register(
+            "cluster_restoring",
+            "1 until the data of spec.restoreFrom is served",
+            restoring.clone(),
+        );
+        registry.register(
+            "cluster_archiver_missing",
+            "1 while spec.backup is set and no serving member can archive",
+            archiver_missing.clone(),
+        );
         Self {
             registry,
             reconciles,
@@ -98,6 +111,8 @@ impl Default for Metrics {
             quorum,
             serving,
             wanted,
+            restoring,
+            archiver_missing,
             left_alone,
         }
     }
@@ -147,6 +162,23 @@ impl Metrics {
         self.changes.get_or_create(&cluster).inc_by(0);
     }
 
+    /// Records whether a cluster is being restored, and whether it lacks a member that can archive.
+    pub fn set_archive_state(
+        &self,
+        namespace: &str,
+        name: &str,
+        is_restoring: bool,
+        lacks_archiver: bool,
+    ) {
+        let cluster = cluster(namespace, name);
+        self.restoring
+            .get_or_create(&cluster)
+            .set(is_restoring.into());
+        self.archiver_missing
+            .get_or_create(&cluster)
+            .set(lacks_archiver.into());
+    }
+
     /// Records that the operator of another namespace is responsible for a cluster.
     pub fn set_left_alone(&self, namespace: &str, name: &str) {
         self.left_alone
@@ -168,6 +200,8 @@ impl Metrics {
         self.quorum.remove(&cluster);
         self.serving.remove(&cluster);
         self.wanted.remove(&cluster);
+        self.restoring.remove(&cluster);
+        self.archiver_missing.remove(&cluster);
         self.left_alone.remove(&cluster);
     }
 

@@ -169,6 +169,8 @@ named_enum! {
         MembershipChanged,
         /// A member began to write the archive.
         ArchiverChosen,
+        /// The ensemble serves the data of `spec.restoreFrom`.
+        Restored,
         /// The size of a volume claim was increased.
         ExpandingVolume,
         /// The volume of a removed member was deleted.

@@ -268,6 +268,32 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="ZooKeeperNoArchiver", name="bad", severity="warning"}', value: 1}
+  - name: NoArchiver with servers of an older release
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'zookeeper_operator_cluster_archiver_missing{name="good"}', values: '0x60'}
+      - {series: 'zookeeper_operator_cluster_archiver_missing{name="bad"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperNoArchiver", name="bad", severity="warning"}', value: 1}
+  - name: a restore does not page, and a failed one warns
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'zookeeper_operator_cluster_quorum_available{name="good"}', values: '0x60'}
+      - {series: 'zookeeper_operator_cluster_restoring{name="good"}', values: '1x60'}
+      - {series: 'zookeeper_operator_cluster_degraded{name="good"}', values: '0x60'}
+      - {series: 'zookeeper_operator_cluster_quorum_available{name="bad"}', values: '0x60'}
+      - {series: 'zookeeper_operator_cluster_restoring{name="bad"}', values: '1x60'}
+      - {series: 'zookeeper_operator_cluster_degraded{name="bad"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperClusterDegraded", name="bad", severity="warning"}', value: 1}
   - name: ArchiveFailing
     interval: 1m
     input_series:

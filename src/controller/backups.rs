@@ -71,6 +71,7 @@ impl Operator {
         let archiver = observed
             .archive_status()
             .and_then(|status| cluster.member_of_pod(status.member.as_ref()?))
+            .filter(|member| observed.has_destination(&cluster, &member.pod))
             .filter(|member| {
                 observed
                     .archive(member.id)
@@ -81,6 +82,7 @@ impl Operator {
                 .archive(member.id)
                 .and_then(|report| report.backup(&name));
             if let Some(report) = report
+                && observed.has_destination(&cluster, &member.pod)
                 && (report.state == BackupState::Completed || archiver.as_ref() == Some(member))
             {
                 return Ok(backup_status(&member.pod, report));

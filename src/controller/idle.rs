@@ -71,7 +71,10 @@ fn without_volatile_fields(mut report: MemberReport) -> MemberReport {
     report.plaintext_clients = None;
     report.learners.sort_by_key(|learner| learner.id);
     if let Some(disk) = &mut report.disk {
-        (disk.undo_from, disk.full_at) = (None, None);
+        disk.full_at = None;
+        if let Some(oldest) = &mut disk.undo_from {
+            (oldest.zxid, oldest.time.0) = Default::default();
+        }
     }
     report.disk.take_if(|disk| *disk == DiskReport::default());
     if let Some(archive) = &mut report.archive {
@@ -145,7 +148,7 @@ impl Operator {
             .and_then(|member| observed.archive(member.id));
         // A failing archiver is replaced after some time, without any change of its report.
         let is_archive_unsettled = !plan.archiving.commands.is_empty()
-            || archiver.is_some_and(|report| report.error.is_some());
+            || archiver.is_some_and(|report| report.error.is_some() || report.lags());
         if degraded
             || is_archive_unsettled
             || !matches!(plan.action, Action::Nothing | Action::Paused)

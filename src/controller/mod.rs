@@ -17,6 +17,7 @@ use crate::metrics::Metrics;
 use crate::observe::{Clock, MemberReader, ObserveError, observe, read_shared_users};
 use crate::other_operators::OtherOperators;
 use crate::plan::addresses::domain;
+use crate::plan::bootstrap::is_restoring;
 use crate::plan::update::update_state;
 use crate::plan::{Action, Observed, Plan, Stage, Waiting, plan};
 use crate::reasons::{EventReason, Reason};
@@ -212,11 +213,13 @@ impl Operator {
                 Ok(CHECK_INTERVAL)
             }
             Err(error) => {
+                let message = error.to_string();
+                let outcome = match error {
+                    ReconcileError::Observe(_) => Outcome::Unobserved(&message),
+                    ReconcileError::Apply(_) => Outcome::Failed(&message),
+                };
                 // The first error is the one that matters.
-                if let Err(second) = self
-                    .report_status(resource, &mut told, &Outcome::Failed(&error.to_string()))
-                    .await
-                {
+                if let Err(second) = self.report_status(resource, &mut told, &outcome).await {
                     tracing::debug!(%second, "cannot write the failure into status");
                 }
                 Err(error)
@@ -363,6 +366,12 @@ impl Operator {
             count(plan.ensemble.serving.len()),
             count(cluster.members.len()),
         );
+        self.metrics.set_archive_state(
+            &cluster.namespace,
+            &cluster.name,
+            is_restoring(cluster, &observed),
+            cluster.backup.is_some() && plan.archiving.member.is_none(),
+        );
         let version = told.resource_version.clone();
         let decision = (cluster, &observed, &plan);
         self.record_if_idle(resource, version, decision, operator_tls.clone(), degraded);
@@ -456,6 +465,18 @@ impl Operator {
                     message.clone(),
                     None,
                 )
+                .await;
+        }
+        if let Some(restored) = &new.restored_from
+            && old.is_none_or(|old| old.restored_from != new.restored_from)
+        {
+            let type_ = match restored.warnings {
+                Some(_) => EventType::Warning,
+                None => EventType::Normal,
+            };
+            let (reason, note) = (EventReason::Restored.name(), restored.to_string());
+            self.writer
+                .record_event(resource, type_, reason, "Reconcile", note, None)
                 .await;
         }
         let known = old.and_then(|status| status.warnings.clone());

@@ -11,6 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// Continuous archive of snapshots and transactions.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
@@ -92,10 +93,41 @@ pub struct RestoreFrom {
     pub at: Option<String>,
 }
 
+/// Data that an ensemble was restored with.
+#[derive(Clone, Debug, Deserialize, JsonSchema, PartialEq, Serialize)]
+pub struct RestoredFrom {
+    /// URL of the archive. `file:///restore` stands for a volume claim.
+    pub url: String,
+    /// The requested moment.
+    pub at: String,
+    /// Last restored transaction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zxid: Option<String>,
+    /// Time of that transaction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<Time>,
+    /// The first problems that did not prevent the restore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warnings: Option<Vec<String>>,
+}
+
+impl fmt::Display for RestoredFrom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "restored {} at {}", self.url, self.at)?;
+        if let (Some(zxid), Some(time)) = (&self.zxid, &self.time) {
+            write!(f, ", up to {zxid} of {}", time.0)?;
+        }
+        { self.warnings.iter().flatten() }.try_for_each(|warning| write!(f, "; {warning}"))
+    }
+}
+
 /// Observed state of the archive.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ArchiveStatus {
+    /// The archive that the other fields describe.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
     /// Pod of the member that writes the archive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,

@@ -14,6 +14,8 @@ pub const CREATION_MANAGER: &str = "zookeeper-operator-create";
 /// `app.kubernetes.io` labels.
 pub const LABEL_CLUSTER: &str = "zookeeper.ensemble.dev/cluster";
 
+/// On a pod template: the archive that the server writes.
+pub const ANNOTATION_DESTINATION: &str = "zookeeper.ensemble.dev/backup-destination";
 /// On a pod template: the hash of the server's zoo.cfg.
 pub const ANNOTATION_CONFIG_HASH: &str = "zookeeper.ensemble.dev/config-hash";
 /// On a pod template: the hash of the template without this annotation.

@@ -1,6 +1,6 @@
 //! The `status` of a ZooKeeperCluster. The doc comments are what `kubectl explain` prints.
 
-use super::backup::ArchiveStatus;
+use super::backup::{ArchiveStatus, RestoredFrom};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use schemars::JsonSchema;
@@ -71,6 +71,9 @@ pub struct ZooKeeperClusterStatus {
     /// State of the archive of `spec.backup`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<ArchiveStatus>,
+    /// Result of `spec.restoreFrom`. It stays if that field is removed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored_from: Option<RestoredFrom>,
     /// Update of the members' pods that an upgrade of the operator brings. Unset if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdateStatus>,

@@ -61,6 +61,7 @@ pub(super) fn attach(
             "--restore-at={}",
             at.as_deref().unwrap_or("latest")
         ));
+        command.push("--restore-report=/dev/termination-log".to_owned());
         volumes.extend(mount(SOURCE, archive, init));
     }
     if let Some(backup) = &cluster.backup {

@@ -4,8 +4,8 @@ use super::merge::strategic_merge;
 use super::stateful_set::{DATA_VOLUME, LOG_VOLUME};
 use super::{archive, labels, selector, to_json};
 use crate::crd::names::{
-    ANNOTATION_BOOTSTRAP, ANNOTATION_RESTART, PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS,
-    PORT_QUORUM, PORT_SECURE_CLIENT, SERVER_CONTAINER,
+    ANNOTATION_BOOTSTRAP, ANNOTATION_DESTINATION, ANNOTATION_RESTART, PORT_ADMIN, PORT_CLIENT,
+    PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT, SERVER_CONTAINER,
 };
 use crate::crd::spec::ImagePullPolicy;
 use crate::valid::ValidCluster;
@@ -49,6 +49,9 @@ pub(super) fn template(cluster: &ValidCluster) -> Value {
     let mut annotations = cluster.pod.annotations.clone().unwrap_or_default();
     if let Some(restart) = &cluster.restart_annotation {
         annotations.insert(ANNOTATION_RESTART.to_owned(), restart.clone());
+    }
+    if let Some(destination) = cluster.destination() {
+        annotations.insert(ANNOTATION_DESTINATION.to_owned(), destination);
     }
     if cluster.bootstrap_allowed {
         // `init` reads the flag only when a pod starts, so the pods have to restart.

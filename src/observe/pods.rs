@@ -1,11 +1,11 @@
 //! Converts pods to [`PodView`]s.
 
 use crate::crd::names::{
-    ANNOTATION_CONFIG_HASH, ANNOTATION_RESTART_POD, ANNOTATION_TEMPLATE_HASH, LABEL_REVISION,
-    SERVER_CONTAINER,
+    ANNOTATION_CONFIG_HASH, ANNOTATION_DESTINATION, ANNOTATION_RESTART_POD,
+    ANNOTATION_TEMPLATE_HASH, LABEL_REVISION, SERVER_CONTAINER,
 };
 use crate::objects::{CERTIFICATE_VOLUME, INIT_CONTAINER};
-use crate::plan::observed::{ContainerView, PodView};
+use crate::plan::observed::{ContainerView, PodView, RestoreView};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -65,6 +65,8 @@ pub(crate) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
         deletion_deadline: { pod.metadata.deletion_timestamp.as_ref() }.map(|time| time.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         container,
+        restore: restore_state(pod),
+        destination: annotation(ANNOTATION_DESTINATION),
         ready: partly_unready_since.is_none(),
         failing_sidecar: unready_sidecars
             .into_iter()
@@ -143,6 +145,38 @@ fn server_state(pod: &Pod, status: &PodStatus) -> ContainerView {
         };
     }
     ContainerView::Starting
+}
+
+fn restore_state(pod: &Pod) -> Option<RestoreView> {
+    let containers = pod.spec.as_ref()?.init_containers.as_ref()?;
+    let mut arguments = containers.iter().flat_map(|c| c.command.iter().flatten());
+    arguments.find(|argument| argument.starts_with("--restore-from="))?;
+    let init = { pod.status.iter() }
+        .flat_map(|status| status.init_container_statuses.iter().flatten())
+        .find(|container| container.name == INIT_CONTAINER);
+    let mut states = init
+        .iter()
+        .flat_map(|c| c.state.iter().chain(&c.last_state));
+    let Some(end) = states.clone().find_map(|state| state.terminated.as_ref()) else {
+        let runs = states.any(|state| state.running.is_some());
+        return Some(if runs {
+            RestoreView::Running
+        } else {
+            RestoreView::Waiting
+        });
+    };
+    let message = end.message.as_deref().unwrap_or_default().trim_end();
+    Some(match (end.exit_code, message.lines().last()) {
+        (0, _) => RestoreView::Finished(
+            end.finished_at.as_ref().map(|time| time.0),
+            serde_json::from_str(message).ok(),
+        ),
+        _ if end.reason.as_deref() == Some("OOMKilled") => RestoreView::OutOfMemory,
+        (1, Some(error)) => RestoreView::Failed(error.to_owned()),
+        (code, _) => RestoreView::Failed(format!(
+            "the container {INIT_CONTAINER} ended with exit code {code}; read its log"
+        )),
+    })
 }
 
 /// The containers other than the server that are not ready. A completed init container is ready.

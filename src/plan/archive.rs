@@ -16,6 +16,8 @@ const MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// The same if it cannot reach the storage, which most likely no member can.
 const STORAGE_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 const TIMEOUT_MAX: SignedDuration = SignedDuration::from_hours(1);
+/// A member that begins to archive fills a gap up to this age.
+const GAP_AGE_MAX: SignedDuration = SignedDuration::from_mins(10);
 /// How often a scheduled snapshot is attempted.
 const ATTEMPTS: u8 = 3;
 
@@ -134,9 +136,27 @@ fn choose<'a>(
         // In turn, so that two failing members do not alternate.
         successors.min_by_key(|(other, _)| (leads(other), other.id < member.id))
     } else {
-        None
+        { successors }.find(|(other, _)| {
+            was_chosen(member) && !leads(other) && covers_new_gap(observed, report, other)
+        })
     };
     successor.or(current)
+}
+
+/// Whether a member's logs cover a gap that the archiver has left since it was chosen. The gap is older
+/// than the next choice, so it causes only one.
+fn covers_new_gap(observed: &Observed, report: &ArchiveReport, member: &Member) -> bool {
+    let covers = || {
+        let gap = report.gaps.last()?;
+        let chosen = observed.archive_status()?.member_since.as_ref()?;
+        let oldest = observed.disk(member.id)?.undo_from.as_ref()?;
+        Some(
+            chosen.0.as_second() < gap.until.time.0.as_second()
+                && observed.now.duration_since(gap.until.time.0) < GAP_AGE_MAX
+                && parse_zxid(&oldest.zxid)? <= parse_zxid(&gap.from.zxid)?,
+        )
+    };
+    covers() == Some(true)
 }
 
 /// Whether the chosen member has failed for too long. Each member gets as much time as the outage had
@@ -154,6 +174,14 @@ fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
             (MEMBER_TIMEOUT, error.since.0)
         }
         Some(error) if error.reason == "StorageFailed" => (STORAGE_TIMEOUT, error.since.0),
+        // A hung mount causes no error. A slow first snapshot is not interrupted.
+        None if report.lags()
+            && observed
+                .archive_status()
+                .is_some_and(|it| it.last_zxid.is_some()) =>
+        {
+            (STORAGE_TIMEOUT, outage)
+        }
         // Another member would have the same settings, key and archive.
         _ => return false,
     };

@@ -66,7 +66,7 @@ pub fn is_restoring(cluster: &ValidCluster, observed: &Observed) -> bool {
 pub(super) fn release_restore_volume(cluster: &mut ValidCluster, observed: &Observed) {
     let restore = cluster.restore_from.as_ref();
     let has_volume = restore.is_some_and(|restore| restore.archive.volume_claim.is_some());
-    if has_volume && !is_restoring(cluster, observed) && !cluster.ephemeral {
+    if has_volume && observed.cluster_id.is_some() && !cluster.ephemeral {
         (cluster.restore_from, cluster.spec.restore_from) = (None, None);
     }
 }
@@ -124,7 +124,9 @@ pub fn rebootstrap(
     let able: Vec<&ServerId> = voters.iter().filter(may_run).collect();
     // With 0 replicas no pod is created again, so terminating pods cannot form a quorum later.
     let is_stopping = set["spec"]["replicas"] == 0;
-    if (!is_stopping && able.len() >= majority(voters.len())) || able.into_iter().any(has_data) {
+    // With an archive to restore, `init` gives no empty disk a vote.
+    let may_elect = !is_stopping && !is_restoring(cluster, observed);
+    if (may_elect && able.len() >= majority(voters.len())) || able.into_iter().any(has_data) {
         return None;
     }
     let has_stopped = is_stopping && stateful_set_is_observed(observed) && observed.pods.is_empty();

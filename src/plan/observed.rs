@@ -5,7 +5,7 @@
 use super::ownership::ForeignOwner;
 use super::reports::{ArchiveReport, DiskReport};
 use crate::crd::ZooKeeperClusterStatus;
-use crate::crd::backup::ArchiveStatus;
+use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
 use crate::objects::{Kind, Password};
 use crate::valid::{PeerTls, ServerId, ValidCluster};
@@ -86,6 +86,13 @@ impl Observed {
     /// A member's report about its archiver.
     pub fn archive(&self, id: ServerId) -> Option<&ArchiveReport> {
         self.reports.get(&id)?.as_ref().ok()?.archive.as_ref()
+    }
+
+    /// Whether a pod has the spec's destination. After a change, it keeps the old one until it restarts.
+    pub fn has_destination(&self, cluster: &ValidCluster, pod: &str) -> bool {
+        self.pods
+            .get(pod)
+            .is_some_and(|pod| pod.destination == cluster.destination())
     }
 
     /// A member's report about its disk.
@@ -235,6 +242,10 @@ pub struct PodView {
     pub node: Option<String>,
     /// The state of the server's container.
     pub container: ContainerView,
+    /// The state of `init`, if its arguments name an archive.
+    pub restore: Option<RestoreView>,
+    /// The archive that the pod is configured to write.
+    pub destination: Option<String>,
     /// Whether every container is ready, so that the client Service includes the pod.
     pub ready: bool,
     /// The name and the error of a failing sidecar.
@@ -243,6 +254,21 @@ pub struct PodView {
     pub unready_since: Option<Timestamp>,
     /// Since when some container has not been ready; None while all are ready.
     pub partly_unready_since: Option<Timestamp>,
+}
+
+/// The state of an init container that may restore an archive.
+#[derive(Clone, Debug, PartialEq)]
+pub enum RestoreView {
+    /// It has not started.
+    Waiting,
+    /// Its first attempt runs.
+    Running,
+    /// Its last attempt failed with this error. Another one may run.
+    Failed(String),
+    /// Its last attempt exceeded the memory limit.
+    OutOfMemory,
+    /// It succeeded at this time, with a result if it has ever restored this disk.
+    Finished(Option<Timestamp>, Option<RestoredFrom>),
 }
 
 /// The state of a server's container, as last reported by the kubelet.

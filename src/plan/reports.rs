@@ -19,6 +19,8 @@ pub struct ArchiveReport {
     pub lag_seconds: Option<f64>,
     /// Why the member cannot write to the archive.
     pub error: Option<ArchiveFailure>,
+    /// Why the member cannot delete expired data.
+    pub expiry_error: Option<String>,
     /// The first and the last moment that can be restored.
     pub restorable: Option<Span>,
     /// The periods in between that cannot be restored.

@@ -166,6 +166,10 @@ impl RestartContext<'_> {
             }
             _ => {}
         }
+        let has_not_started = idle.pod.container == ContainerView::Starting;
+        if has_not_started && idle.pod.restore.is_some() && observed.cluster_id.is_none() {
+            return Ok("it would restore the archive with outdated settings");
+        }
         // There is no leader. Members that run with the old template may still elect one. If the
         // newest template cannot run, restarting them would prevent that.
         self.check_every_pod_is_there()?;

@@ -1,13 +1,16 @@
-//! `status.backup`, the condition `ContinuousArchiving`, and the status of a ZooKeeperBackup.
+//! `status.backup`, `status.restoredFrom`, the condition `ContinuousArchiving`, and the status of a
+//! ZooKeeperBackup.
 
 use super::{ConditionState, condition_state, earliest_time, stored_time};
 use crate::crd::backup::{
-    ArchiveGap, ArchiveStatus, BackupPhase, Verification, ZooKeeperBackupStatus,
+    ArchiveGap, ArchiveStatus, BackupPhase, RestoredFrom, Verification, ZooKeeperBackupStatus,
 };
 use crate::plan::archive::CONDITION;
+use crate::plan::observed::RestoreView;
 use crate::plan::reports::{ArchiveReport, BackupReport, BackupState, LAG_SECONDS_MAX};
 use crate::plan::{Observed, Plan};
 use crate::reasons::Reason;
+use crate::valid::ValidCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// The chosen member's pod and report.
@@ -17,8 +20,19 @@ fn archiver<'a>(observed: &'a Observed, plan: &'a Plan) -> Option<(&'a String, &
 }
 
 /// While no member can read the archive, the last known range stays: it is needed most then.
-pub(super) fn archive_status(observed: &Observed, plan: &Plan) -> ArchiveStatus {
-    let mut status = observed.archive_status().cloned().unwrap_or_default();
+pub(super) fn archive_status(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> ArchiveStatus {
+    let destination = cluster.destination();
+    let known = observed
+        .archive_status()
+        .filter(|known| known.destination == destination);
+    let mut status = ArchiveStatus {
+        destination,
+        ..known.cloned().unwrap_or_default()
+    };
     let Some((pod, report)) = archiver(observed, plan) else {
         (status.member, status.member_since) = (None, None);
         return status;
@@ -27,7 +41,8 @@ pub(super) fn archive_status(observed: &Observed, plan: &Plan) -> ArchiveStatus 
         status.member = Some(pod.clone());
         status.member_since = Some(stored_time(&Time(observed.now)));
     }
-    let Some(range) = report.restorable.as_ref().filter(|_| report.active) else {
+    let writes_destination = report.active && observed.has_destination(cluster, pod);
+    let Some(range) = report.restorable.as_ref().filter(|_| writes_destination) else {
         return status;
     };
     let gaps = report.gaps.iter().map(|gap| ArchiveGap {
@@ -49,7 +64,31 @@ pub(super) fn archive_status(observed: &Observed, plan: &Plan) -> ArchiveStatus 
     }
 }
 
-pub(super) fn condition(observed: &Observed, plan: &Plan) -> ConditionState {
+pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
+    let error = archiver(observed, plan)?.1.expiry_error.as_ref()?;
+    Some(format!(
+        "the archive keeps growing, because expired data cannot be deleted: {error}"
+    ))
+}
+
+/// The last known result stays, because later pods may not report it.
+pub(super) fn restored_from(cluster: &ValidCluster, observed: &Observed) -> Option<RestoredFrom> {
+    observed.cluster_id.as_ref()?;
+    let pod = observed.pods.get(&cluster.members.first()?.pod);
+    match pod.and_then(|pod| pod.restore.as_ref()) {
+        Some(RestoreView::Finished(_, Some(result))) => Some(RestoredFrom {
+            time: result.time.as_ref().map(stored_time),
+            ..result.clone()
+        }),
+        _ => observed.status.as_ref()?.restored_from.clone(),
+    }
+}
+
+pub(super) fn condition(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> ConditionState {
     let Some((pod, report)) = archiver(observed, plan) else {
         let message = "no serving member archives. Members can do so after their restart with \
                        spec.backup, unless their image is of an older release or spec.paused is set";
@@ -59,7 +98,12 @@ pub(super) fn condition(observed: &Observed, plan: &Plan) -> ConditionState {
         .verification
         .as_ref()
         .and_then(|check| check.error.as_ref());
-    let (reason, message) = if let Some(error) = &report.error {
+    let (reason, message) = if !observed.has_destination(cluster, pod) {
+        (
+            Reason::ArchiverStarting,
+            format!("{pod} keeps the previous destination until it restarts"),
+        )
+    } else if let Some(error) = &report.error {
         (
             Reason::ArchivingFailed,
             format!("{pod} cannot write the archive: {}", error.message),

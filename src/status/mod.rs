@@ -36,7 +36,9 @@ use progress::progress;
 pub enum Outcome<'a> {
     /// The spec is invalid.
     Invalid(&'a InvalidSpec),
-    /// A read or write failed, with this message.
+    /// A read failed, with this message.
+    Unobserved(&'a str),
+    /// A write failed, with this message.
     Failed(&'a str),
     /// The next step was decided.
     Planned(&'a ValidCluster, &'a Observed, &'a Plan),
@@ -56,13 +58,15 @@ pub fn status(
         Outcome::Planned(cluster, observed, plan) | Outcome::Retried(cluster, observed, plan) => {
             observed_fields(cluster, observed, plan)
         }
-        Outcome::Invalid(_) | Outcome::Failed(_) => previous.cloned().unwrap_or_default(),
+        Outcome::Invalid(_) | Outcome::Unobserved(_) | Outcome::Failed(_) => {
+            previous.cloned().unwrap_or_default()
+        }
     };
     // The cluster id is never removed.
     status.cluster_id = previous
         .and_then(|status| status.cluster_id.clone())
         .or(status.cluster_id);
-    let judged = match outcome {
+    let mut judged = match outcome {
         Outcome::Planned(cluster, observed, plan) => evaluate_conditions(cluster, observed, plan),
         Outcome::Retried(cluster, observed, plan) => {
             let mut judged = evaluate_conditions(cluster, observed, plan);
@@ -82,7 +86,7 @@ pub fn status(
                 condition_state("Degraded", true, Reason::InvalidSpec, &sentence),
             ]
         }
-        Outcome::Failed(sentence) => {
+        Outcome::Unobserved(sentence) | Outcome::Failed(sentence) => {
             vec![
                 // The members may serve all the same.
                 condition_state("Ready", None, Reason::ReconcileFailed, *sentence),
@@ -90,10 +94,20 @@ pub fn status(
             ]
         }
     };
+    let unknown = |reason| {
+        let message =
+            "the operator neither checks nor replaces the archiver: see the condition Degraded";
+        condition_state(ARCHIVING, None, reason, message)
+    };
+    match outcome {
+        Outcome::Invalid(_) => judged.push(unknown(Reason::InvalidSpec)),
+        Outcome::Unobserved(_) => judged.push(unknown(Reason::ReconcileFailed)),
+        Outcome::Failed(_) | Outcome::Planned(..) | Outcome::Retried(..) => {}
+    }
     // A failed reconciliation has not checked this generation, so the old one stays. Otherwise
     // `kubectl wait` would accept an outdated Ready.
     status.observed_generation = match outcome {
-        Outcome::Failed(_) | Outcome::Retried(..) => {
+        Outcome::Unobserved(_) | Outcome::Failed(_) | Outcome::Retried(..) => {
             previous.and_then(|status| status.observed_generation)
         }
         Outcome::Invalid(_) | Outcome::Planned(..) => generation,
@@ -157,6 +171,7 @@ fn has_outdated_times(
                 && change(&old.restorable_to, &new.restorable_to) > TOLERANCE
         });
     archive_grew
+        || (old.undo_from.is_none() && new.undo_from.is_some())
         || change(&old.undo_from, &new.undo_from) > TOLERANCE
         || change(&old.disk_full_at, &new.disk_full_at)
             > TOLERANCE.max(offset(&new.disk_full_at) / 2)
@@ -232,7 +247,8 @@ fn observed_fields(
         backup: cluster
             .backup
             .is_some()
-            .then(|| archive::archive_status(observed, plan)),
+            .then(|| archive::archive_status(cluster, observed, plan)),
+        restored_from: archive::restored_from(cluster, observed),
         update: plan
             .update
             .as_ref()
@@ -293,6 +309,7 @@ fn update_status(cluster: &ValidCluster, plan: &Plan, update: &Update) -> Update
 fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
     let mut warnings = certificates::warnings(cluster, observed, plan);
     warnings.extend(disks::warning(observed, plan));
+    warnings.extend(archive::warning(observed, plan));
     let voters = cluster.voter_count;
     if voters.is_multiple_of(2) {
         warnings.push(format!(
@@ -319,6 +336,13 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
     if cluster.ephemeral {
         warnings.push(
             "storage.ephemeral keeps data in the pods: the loss of a majority of them loses all data"
+                .to_owned(),
+        );
+    }
+    if cluster.ephemeral && cluster.members.len() == 1 && cluster.restore_from.is_some() {
+        warnings.push(
+            "each new pod of a single ephemeral member restores the archive again: keep the archive and \
+             the Secrets of spec.restoreFrom"
                 .to_owned(),
         );
     }
@@ -514,7 +538,7 @@ fn evaluate_conditions(
         },
     ];
     if cluster.backup.is_some() {
-        conditions.push(archive::condition(observed, plan));
+        conditions.push(archive::condition(cluster, observed, plan));
     }
     conditions
 }

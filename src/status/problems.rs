@@ -1,6 +1,6 @@
 //! Problems that need a person, and what to do about them.
 
-use super::{disks, last_known};
+use super::{archive, disks, last_known};
 use crate::crd::names::{
     ANNOTATION_ADOPT, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, LABEL_CLUSTER, PORT_ADMIN,
     PORT_SECURE_CLIENT,
@@ -9,7 +9,7 @@ use crate::objects::Kind;
 use crate::plan::addresses::{domain_of, renamed_members, reported_membership};
 use crate::plan::bootstrap::{is_restoring, may_bootstrap, older_claims};
 use crate::plan::client_certificate::UnavailableCertificate;
-use crate::plan::observed::{ContainerView, Observed, ReportError};
+use crate::plan::observed::{ContainerView, Observed, ReportError, RestoreView};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner};
 use crate::plan::quorum::is_ready_but_unreachable;
 use crate::plan::recovery::Loss;
@@ -227,18 +227,33 @@ fn is_undisturbed_and_unready(observed: &Observed) -> bool {
 
 fn restore_failed(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
     let pod = &cluster.members.first()?.pod;
-    let ContainerView::Stuck { reason, message } = &observed.pods.get(pod)?.container else {
-        return None;
+    let wanted = cluster
+        .restore_from
+        .as_ref()?
+        .at
+        .as_deref()
+        .unwrap_or("latest");
+    // `init` checks this, too, but not after the archive's volume is released.
+    if let Some(restored) = archive::restored_from(cluster, observed).filter(|it| it.at != wanted) {
+        let message = format!(
+            "spec.restoreFrom changed after {pod} had {restored}. To keep that data, remove \
+             spec.restoreFrom. Otherwise delete the cluster with its volumes, and create it again"
+        );
+        return Some((Reason::RestoreFailed, message));
+    }
+    let view = observed
+        .pods
+        .get(pod)
+        .filter(|view| !view.terminating && is_restoring(cluster, observed))?;
+    let error = match view.restore.as_ref()? {
+        RestoreView::Failed(error) => format!("{error}. Check spec.restoreFrom and its Secrets"),
+        RestoreView::OutOfMemory => "it ran out of memory. Increase its memory limit".to_owned(),
+        _ => return None,
     };
-    (reason == "CrashLoopBackOff" && is_restoring(cluster, observed)).then(|| {
-        let error = message.trim_end().lines().last().unwrap_or_default();
-        (
-            Reason::RestoreFailed,
-            format!(
-                "{pod} cannot restore the archive: {error}. Check spec.restoreFrom and its Secrets"
-            ),
-        )
-    })
+    Some((
+        Reason::RestoreFailed,
+        format!("{pod} cannot restore the archive: {error}"),
+    ))
 }
 
 /// The ensemble may serve, but not the data that the spec asks for.
@@ -407,15 +422,21 @@ fn member_does_not_serve(
 ) -> Option<Problem> {
     plan.roster.members.iter().find_map(|member| {
         let pod = observed.pods.get(&member.pod)?;
-        // A large archive takes long.
-        if pod.container == ContainerView::Starting && is_restoring(cluster, observed) {
-            return None;
-        }
         let since = pod.unready_since?;
         // If a sidecar is unready, too, Kubernetes does not report since when the server has been.
         // The best estimate is the time at which the cluster stopped being Ready.
         let since = { observed.false_since("Ready").zip(pod.partly_unready_since) }
             .map_or(since, |(cluster, pod)| since.min(cluster.max(pod)));
+        // A large archive takes long.
+        let since = match pod
+            .restore
+            .as_ref()
+            .filter(|_| is_restoring(cluster, observed))
+        {
+            Some(RestoreView::Running) => observed.now,
+            Some(RestoreView::Finished(Some(end), _)) => *end,
+            _ => since,
+        };
         if observed.now.duration_since(since) <= SERVE_TIMEOUT {
             return None;
         }
@@ -426,7 +447,10 @@ fn member_does_not_serve(
         };
         Some((
             Reason::MemberNotServing,
-            format!("{} does not serve: {said}. Check its log", member.pod),
+            format!(
+                "{} does not serve: {said}. Check its log and its Events",
+                member.pod
+            ),
         ))
     })
 }

@@ -1,6 +1,6 @@
 //! Checks `spec.backup` and `spec.restoreFrom`, whose values become part of zoo.cfg and of arguments.
 
-use super::{InvalidSpec, Schedule, invalid, is_object_name};
+use super::{InvalidSpec, Schedule, ValidCluster, invalid, is_object_name};
 use crate::crd::backup::{ArchiveLocation, RestoreFrom};
 use crate::crd::rules::{
     ARCHIVE_URL, BACKUP_NEEDS_TLS, DESTINATION_IS_SOURCE, MOMENT, URL_OR_VOLUME_CLAIM,
@@ -19,6 +19,25 @@ pub struct ValidBackup {
     pub retain_days: i32,
     /// Snapshots that are kept, however old they are.
     pub retain_count: i32,
+}
+
+impl ValidCluster {
+    /// Names the archive of `spec.backup` by all fields whose change begins another archive.
+    pub fn destination(&self) -> Option<String> {
+        let location = &self.backup.as_ref()?.destination;
+        let [url, endpoint, claim] = identity(location);
+        let key = location.encryption_key_secret.as_deref();
+        let parts = [
+            ("", url),
+            (" at ", endpoint),
+            ("volume claim ", claim),
+            (" with the key in Secret ", key),
+        ];
+        let parts = parts
+            .into_iter()
+            .filter_map(|(label, value)| Some([label, value?]));
+        Some(parts.flatten().collect())
+    }
 }
 
 pub(super) fn parse_backup(

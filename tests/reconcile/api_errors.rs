@@ -74,3 +74,15 @@ async fn a_request_that_keeps_failing_is_reported_once_and_the_operator_recovers
     cluster.settle_ready().await;
     assert!(!cluster.is_true("Degraded"));
 }
+
+#[tokio::test]
+async fn an_older_crd_is_reported_with_its_remedy() {
+    let mut cluster = TestCluster::new(size(1, 0));
+    cluster.state().has_older_crd = true;
+    cluster.run(3).await;
+    assert!(cluster.reconcile().await.is_err());
+    let message = cluster.assert_degraded("ReconcileFailed");
+    assert!(message.contains("apply the CRDs"), "{message}");
+    cluster.state().has_older_crd = false;
+    cluster.settle_ready().await;
+}

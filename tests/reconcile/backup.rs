@@ -291,3 +291,95 @@ async fn a_pending_backup_says_what_is_missing() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_gauge_shows_that_no_member_can_archive() {
+    let cluster = archived(1, 0).await;
+    assert!(!cluster.sets_gauge("archiver_missing").await);
+    // An older server ignores the key.
+    for config in cluster.state().ensemble.initial_config.values_mut() {
+        *config = config.replace("archive.url=", "#");
+    }
+    assert!(cluster.sets_gauge("archiver_missing").await);
+}
+
+#[tokio::test]
+async fn after_a_change_of_the_destination_nothing_is_reported_about_the_old_archive() {
+    let old = archived(1, 0).await;
+    for (field, value) in [("url", "s3://bucket/new"), ("encryptionKeySecret", "new")] {
+        let mut cluster = old.fork();
+        cluster.edit(|resource| resource["spec"]["backup"]["destination"][field] = json!(value));
+        create_backup(&cluster, "demo");
+        assert_eq!(reconcile_backup(&cluster).await["phase"], "Pending");
+        cluster.run(1).await;
+        assert_eq!(reason(&cluster), "ArchiverStarting");
+        assert_eq!(cluster.status().backup.unwrap().restorable_from, None);
+        cluster.settle_ready().await;
+        assert_eq!(reason(&cluster), "Archiving");
+        assert_eq!(reconcile_backup(&cluster).await["phase"], "Running");
+    }
+}
+
+#[tokio::test]
+async fn archiving_is_unknown_only_while_the_operator_does_not_query_the_members() {
+    let invalid = archived(1, 0).await;
+    let (unread, unwritten) = (invalid.fork(), invalid.fork());
+    invalid.edit(|resource| resource["spec"]["backup"]["schedule"] = json!("nightly"));
+    unread.state().hides_pods = true;
+    unwritten.state().creation_forbidden = true;
+    unwritten.state().remove_objects("/services/");
+    for (cluster, fails, status) in [
+        (invalid, false, "Unknown"),
+        (unread, true, "Unknown"),
+        (unwritten, true, "True"),
+    ] {
+        assert_eq!(cluster.reconcile().await.is_err(), fails);
+        assert_eq!(cluster.condition("ContinuousArchiving").status, status);
+    }
+}
+
+#[tokio::test]
+async fn a_failed_expiry_is_only_a_warning() {
+    let mut cluster = archived(3, 0).await;
+    report(&cluster, 1, "expiryError", json!("access denied"));
+    cluster.state().now += SignedDuration::from_hours(24);
+    cluster.settle_ready().await;
+    assert!(cluster.status().warnings.unwrap()[0].ends_with("access denied"));
+    assert_eq!(reason(&cluster), "Archiving");
+    assert_eq!(
+        (active(&cluster), requested_backups(&cluster)),
+        (vec![1], 1)
+    );
+}
+
+#[tokio::test]
+async fn an_archiver_that_keeps_lagging_is_replaced() {
+    let cluster = archived(3, 0).await;
+    report(&cluster, 2, "canContinue", json!(true));
+    report(&cluster, 1, "lagSeconds", json!(7200));
+    for id in [1, 1, 2] {
+        cluster.run(1).await;
+        assert_eq!(active(&cluster), [id]);
+        cluster.state().now += SignedDuration::from_mins(3);
+    }
+}
+
+#[tokio::test]
+async fn one_member_whose_logs_cover_a_new_gap_gets_the_chance_to_fill_it() {
+    let mut cluster = archived(3, 0).await;
+    cluster.state().now += SignedDuration::from_mins(5);
+    let until = json!({"zxid": "0x100000009", "time": cluster.state().now.to_string()});
+    for (from, expected) in [("0x1", 1), ("0x100000001", 2), ("0x100000001", 2)] {
+        for id in [1, 2] {
+            report(&cluster, id, "canContinue", json!(true));
+            report(
+                &cluster,
+                id,
+                "gaps",
+                json!([{"from": at(from, "00:01:00"), "until": until}]),
+            );
+        }
+        cluster.settle().await;
+        assert_eq!(active(&cluster), [expected]);
+    }
+}

@@ -1,6 +1,7 @@
 //! What the status says about the members' disks.
 
 use crate::test_cluster::{TestCluster, size};
+use k8s_openapi::jiff::SignedDuration;
 use serde_json::json;
 
 #[tokio::test]
@@ -45,4 +46,23 @@ async fn refused_writes_a_low_disk_and_unrepaired_damage_need_a_person() {
         cluster.state().disks.insert(1, damage(true));
         cluster.settle_ready().await;
     }
+}
+
+#[tokio::test]
+async fn a_new_cluster_has_its_undo_range_when_it_is_ready_and_does_not_write_it_again() {
+    let mut cluster = TestCluster::ready(size(3, 0)).await;
+    assert!(cluster.status().undo_from.is_some());
+    cluster.state().now += SignedDuration::from_hours(5);
+    cluster.replace_operator();
+    assert_eq!(cluster.settle().await, 0);
+}
+
+#[tokio::test]
+async fn an_undo_range_that_is_reported_late_is_written_at_the_next_check() {
+    let mut cluster = TestCluster::new(size(1, 0));
+    cluster.state().disks.insert(1, json!(null));
+    cluster.settle_ready().await;
+    cluster.state().disks.clear();
+    assert_eq!(cluster.settle().await, 1);
+    assert!(cluster.status().undo_from.is_some());
 }

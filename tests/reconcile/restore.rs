@@ -22,7 +22,8 @@ async fn one_member_restores_and_the_ensemble_is_ready_only_at_full_size() {
         [
             "--restore-from=s3://bucket/old",
             "--restore-credentials-dir=/restore-credentials",
-            "--restore-at=0x1a"
+            "--restore-at=0x1a",
+            "--restore-report=/dev/termination-log"
         ]
     );
     for _ in 0..12 {
@@ -42,23 +43,109 @@ async fn one_member_restores_and_the_ensemble_is_ready_only_at_full_size() {
     );
 }
 
-#[tokio::test]
-async fn a_failed_restore_shows_its_error_and_can_be_corrected() {
-    let mut cluster = restoring(source("s3://bucket/typo"));
+/// A cluster whose first pod is ten minutes old, and whose container `init` has these states.
+async fn with_init(state: Value, last_state: Value) -> TestCluster {
+    let cluster = restoring(source("s3://bucket/typo"));
     cluster.state().failing_pods = [0].into();
     cluster.run(3).await;
     cluster.edit_object(&pod_path(0), |pod| {
-        pod["status"]["containerStatuses"] = json!([])
+        pod["status"]["containerStatuses"] = json!([]);
+        pod["status"]["initContainerStatuses"] =
+            json!([{"name": "init", "state": state, "lastState": last_state}]);
     });
-    // The pod is ten minutes old.
-    cluster.run(1).await;
-    assert_eq!(cluster.condition("Ready").reason, "Restoring");
+    cluster.run(2).await;
+    cluster
+}
+
+#[tokio::test]
+async fn only_a_running_first_attempt_may_take_long() {
+    let running = with_init(json!({"running": {}}), json!({})).await;
+    assert_eq!(running.condition("Ready").reason, "Restoring");
+    let unmounted = with_init(json!({"waiting": {"reason": "PodInitializing"}}), json!({})).await;
+    unmounted.assert_degraded("MemberNotServing");
+    let killed = json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}});
+    let retrying = with_init(json!({"running": {}}), killed.clone()).await;
+    assert!(
+        retrying
+            .assert_degraded("RestoreFailed")
+            .contains("memory limit")
+    );
+    let finished = with_init(
+        json!({"terminated": {"exitCode": 0, "finishedAt": "2026-01-01T00:09:00Z"}}),
+        killed,
+    )
+    .await;
+    assert_eq!(finished.condition("Ready").reason, "Restoring");
+}
+
+#[tokio::test]
+async fn a_correction_interrupts_a_running_restore() {
+    let cluster = with_init(json!({"running": {}}), json!({})).await;
+    let now = json!(cluster.state().now.to_string());
     cluster.edit_object(&pod_path(0), |pod| {
-        pod["status"]["initContainerStatuses"] = json!([{"name": "init",
-            "state": {"waiting": {"reason": "CrashLoopBackOff"}},
-            "lastState": {"terminated": {"exitCode": 1, "message": "reading\nthere is no archive\n"}}}]);
+        pod["status"]["conditions"][0]["lastTransitionTime"] = now
     });
+    cluster.set("restoreFrom", source("s3://bucket/old"));
+    cluster.run(2).await;
+    cluster.assert_restarts(1);
+}
+
+#[tokio::test]
+async fn a_gauge_distinguishes_a_restore_from_a_lost_quorum() {
+    let mut cluster = restoring(source("s3://bucket/old"));
+    assert!(cluster.sets_gauge("restoring").await);
+    cluster.settle_ready().await;
+    cluster.state().lose_quorum(&[1, 2]);
+    assert!(!cluster.sets_gauge("restoring").await);
+}
+
+#[tokio::test]
+async fn the_result_of_a_restore_outlives_its_pod_and_has_to_match_the_spec() {
+    let mut cluster = restoring(json!({"archive": {"volumeClaim": "old-archive"}}));
     cluster.run(3).await;
+    let result = json!({"url": "file:///restore", "at": "latest", "zxid": "0x1a",
+        "time": "2025-12-24T10:00:00Z", "warnings": ["the digest differs"]});
+    cluster.edit_object(&pod_path(0), |pod| {
+        let message = result.to_string().replace("00Z", "00.123Z");
+        pod["status"]["initContainerStatuses"] = json!([{"name": "init", "ready": true,
+            "state": {"terminated": {"exitCode": 0, "message": message}}}]);
+    });
+    let mut corrected = cluster.fork();
+    cluster.settle_ready().await;
+    cluster.assert_restarts(1);
+    assert_eq!(json!(cluster.status())["restoredFrom"], result);
+    assert_eq!(
+        cluster.events("Restored"),
+        [
+            "restored file:///restore at latest, up to 0x1a of 2025-12-24T10:00:00Z; the digest differs"
+        ]
+    );
+
+    corrected.edit(|resource| resource["spec"]["restoreFrom"]["at"] = json!("0x10"));
+    corrected.run(14).await;
+    assert!(
+        corrected
+            .assert_degraded("RestoreFailed")
+            .contains("at latest")
+    );
+    corrected.set_spec(size(3, 1));
+    corrected.settle_ready().await;
+}
+
+#[tokio::test]
+async fn a_single_ephemeral_member_gets_a_warning_that_each_pod_restores_again() {
+    let spec = json!({"replicas": 1, "storage": {"ephemeral": true}, "restoreFrom": source("s3://bucket/old")});
+    let warnings = TestCluster::ready(spec).await.status().warnings.unwrap();
+    assert!(warnings.concat().contains("restores the archive again"));
+}
+
+#[tokio::test]
+async fn a_failed_restore_shows_its_error_and_can_be_corrected() {
+    let mut cluster = with_init(
+        json!({"waiting": {"reason": "CrashLoopBackOff"}}),
+        json!({"terminated": {"exitCode": 1, "message": "reading\nthere is no archive\n"}}),
+    )
+    .await;
     let message = cluster.assert_degraded("RestoreFailed");
     assert!(
         message.contains("the archive: there is no archive."),
@@ -90,25 +177,52 @@ async fn the_volume_of_a_restored_archive_is_released_before_other_members_start
     assert!(!mounts(0));
 }
 
+async fn with_older_claim(source: Value) -> TestCluster {
+    let cluster = restoring(source);
+    let claim = json!({"metadata": {"name": "data-demo-1", "creationTimestamp": "2025-01-01T00:00:00Z",
+        "labels": {"zookeeper.ensemble.dev/cluster": "demo"}}});
+    cluster.state().insert(&claim_path(1), claim);
+    cluster.state().ensemble.empty_disks = (1..=4).collect();
+    cluster.annotate("bootstrap", "true");
+    cluster.run(4).await;
+    cluster.assert_degraded("RestoreSkipped");
+    cluster
+}
+
 #[tokio::test]
 async fn a_restore_never_replaces_existing_data() {
     let mut formed = TestCluster::ready(size(3, 0)).await;
     formed.set("restoreFrom", source("s3://bucket/old"));
     formed.run(1).await;
+    assert_eq!(
+        (formed.pod_count(), formed.empty_disk_voters().as_str()),
+        (3, "false")
+    );
+    formed.settle_ready().await;
 
-    let recreated = restoring(source("s3://bucket/old"));
-    let claim = json!({"metadata": {"name": "data-demo-1", "creationTimestamp": "2025-01-01T00:00:00Z",
-        "labels": {"zookeeper.ensemble.dev/cluster": "demo"}}});
-    recreated.state().insert(&claim_path(1), claim);
-    recreated.annotate("bootstrap", "true");
-    recreated.run(4).await;
-    recreated.assert_degraded("RestoreSkipped");
-
-    for (cluster, pods) in [(&formed, 3), (&recreated, 4)] {
+    for source in [
+        source("s3://bucket/old"),
+        json!({"archive": {"volumeClaim": "old"}}),
+    ] {
+        let cluster = with_older_claim(source).await;
+        assert_eq!(cluster.status().cluster_id, None);
         assert_eq!(
             (cluster.pod_count(), cluster.empty_disk_voters().as_str()),
-            (pods, "false")
+            (4, "false")
+        );
+        assert!(
+            cluster
+                .object(&pod_path(0))
+                .to_string()
+                .contains("--restore-from")
         );
     }
-    formed.settle_ready().await;
+}
+
+#[tokio::test]
+async fn a_skipped_restore_begins_when_the_older_claim_is_deleted() {
+    let mut cluster = with_older_claim(source("s3://bucket/old")).await;
+    cluster.state().objects.remove(&claim_path(1));
+    cluster.settle_ready().await;
+    assert_eq!(cluster.state().ensemble.history[0].len(), 1);
 }

@@ -83,6 +83,18 @@ impl TestCluster {
         self.operator = new_operator(&self.api, self.settings.clone(), Arc::default());
     }
 
+    /// Whether a new operator sets this gauge of the cluster to 1.
+    pub(crate) async fn sets_gauge(&self, name: &str) -> bool {
+        let metrics = Arc::new(Metrics::default());
+        let operator = new_operator(&self.api, self.settings.clone(), metrics.clone());
+        operator
+            .reconcile(&self.resource())
+            .await
+            .expect("the pass succeeds");
+        let line = format!("cluster_{name}{{namespace=\"default\",name=\"demo\"}} 1");
+        metrics.encode().contains(&line)
+    }
+
     /// An independent copy of the cluster, with a new operator.
     pub(crate) fn fork(&self) -> Self {
         Self::with_new_operator(self.api.fork(), self.settings.clone())

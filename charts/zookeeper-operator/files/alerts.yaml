@@ -10,6 +10,7 @@ groups:
             or max by (namespace, name) (member_state{job="zookeeper-members", state!~"not-serving|read-only"})
             or 0 * max by (namespace, name) (up{job="zookeeper-members"})
           ) == 0
+          unless on (namespace, name) zookeeper_operator_cluster_restoring == 1
         for: 1m
         labels:
           severity: critical
@@ -29,7 +30,7 @@ groups:
       - alert: ZooKeeperClusterDegraded
         expr: |-
           zookeeper_operator_cluster_degraded == 1
-          unless zookeeper_operator_cluster_quorum_available == 0
+          unless (zookeeper_operator_cluster_quorum_available == 0 unless zookeeper_operator_cluster_restoring == 1)
         for: 5m
         labels:
           severity: warning
@@ -90,14 +91,17 @@ groups:
           description: "Its log names the file. If this happens again, replace the volume."
       - alert: ZooKeeperNoArchiver
         expr: |-
-          max by (namespace, name) (archive_active{job="zookeeper-members"}) == 0
+          (
+            max by (namespace, name) (archive_active{job="zookeeper-members"}) == 0
+            or max by (namespace, name) (zookeeper_operator_cluster_archiver_missing) == 1
+          )
           unless on (namespace, name) zookeeper_operator_cluster_quorum_available == 0
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "No member of {{ $labels.namespace }}/{{ $labels.name }} writes the archive"
-          description: "Check that the operator runs and that the ensemble is not paused."
+          description: "Check that the operator runs, that the ensemble is not paused, and that its image is not of an older release."
       - alert: ZooKeeperArchiveFailing
         expr: |-
           max by (namespace, name) (archive_failing{job="zookeeper-members"}) == 1

@@ -4,16 +4,23 @@ use super::archive::warn;
 use super::{FAILED, USAGE, fail};
 use crate::archive::{Archive, ArchiveError, Location};
 use crate::config::{IdNeed, ServerConfig, read_config};
-use crate::history::{Moment, RestoreError, Restored, restore};
+use crate::history::{Moment, RestoreError, Restored, format_time, restore};
 use crate::ids::ServerId;
 use crate::storage::{
-    Directories, StorageError, accept_any_loss, is_empty_disk, remove_initialize_marker,
-    write_cluster_id, write_initialize_marker, write_myid,
+    Directories, StorageError, accept_any_loss, is_empty_disk, read_restore_record,
+    remove_initialize_marker, remove_restore_record, write_cluster_id, write_initialize_marker,
+    write_myid, write_restore_record,
 };
 use clap::Args;
+use serde_json::{Value, json};
+use std::cell::RefCell;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+
+/// Kubernetes truncates a termination message after 4096 bytes.
+const WARNINGS_MAX: usize = 5;
+const WARNING_CHARS_MAX: usize = 400;
 
 #[derive(Args)]
 pub(super) struct Init {
@@ -68,6 +75,9 @@ pub(super) struct Init {
     /// As --encryption-key-file of `archive restore`.
     #[arg(long, value_name = "FILE", requires = "restore_from")]
     restore_encryption_key_file: Option<PathBuf>,
+    /// If this disk was restored, write the result and its first warnings to this file, as JSON.
+    #[arg(long, value_name = "FILE", requires = "restore_from")]
+    restore_report: Option<PathBuf>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -84,6 +94,10 @@ enum InitError {
         "can't restore: zoo.cfg lists other members than server.{0}; restore one member, then add the others"
     )]
     NotAlone(ServerId),
+    #[error(
+        "this disk was already restored with other settings ({0}); to keep its data, set them back or remove them; to restore again, delete the ensemble with its disks"
+    )]
+    AlreadyRestored(String),
     #[error(
         "the host name `{0}` does not end in a hyphen and a number, such as demo-2; set the server id with --id"
     )]
@@ -118,6 +132,11 @@ impl Init {
             }
             write_myid(data, id)?;
             let empty = is_empty_disk(data, log)?;
+            if empty {
+                remove_restore_record(data)?;
+            } else if self.restore_from.is_some() {
+                self.check_earlier_restore(data)?;
+            }
             if let (true, Bootstrap::Yes, Some(url)) = (empty, may, &self.restore_from) {
                 // If the restore fails, the member must not start an empty ensemble.
                 remove_initialize_marker(data, log)?;
@@ -175,7 +194,58 @@ impl Init {
             credentials_dir: self.restore_credentials_dir.clone(),
             encryption_key_file: self.restore_encryption_key_file.clone(),
         })?;
-        Ok(restore(&archive, moment, target, &warn)?)
+        // First, so that no crash leaves restored data without a record.
+        let mut record = Value::from_iter(self.restore_request());
+        write_restore_record(target.data_dir(), &record.to_string())?;
+        let warnings = RefCell::new(Vec::<String>::new());
+        let restored = restore(&archive, moment, target, &|problem| {
+            let mut warnings = warnings.borrow_mut();
+            if warnings.len() < WARNINGS_MAX {
+                warnings.push(problem.chars().take(WARNING_CHARS_MAX).collect());
+            }
+            warn(problem);
+        })?;
+        record["zxid"] = json!(restored.position.zxid.to_string());
+        record["time"] = json!(format_time(restored.position.time));
+        record["warnings"] = json!(Some(warnings.take()).filter(|all| !all.is_empty()));
+        write_restore_record(target.data_dir(), &record.to_string())?;
+        self.report(&record);
+        Ok(restored)
+    }
+
+    /// The options that decide which data is restored.
+    fn restore_request(&self) -> [(&str, Option<&str>); 3] {
+        [
+            ("url", self.restore_from.as_deref()),
+            ("endpoint", self.restore_endpoint.as_deref()),
+            ("at", self.restore_at.as_deref()),
+        ]
+    }
+
+    /// Fails if the options were corrected too late. A damaged record does not stop a member.
+    fn check_earlier_restore(&self, data_dir: &Path) -> Result<(), InitError> {
+        let text = read_restore_record(data_dir).ok().flatten();
+        let Some(record) = text.and_then(|text| text.parse::<Value>().ok()) else {
+            return Ok(());
+        };
+        for (key, wanted) in self.restore_request() {
+            if record[key].as_str() != wanted {
+                return Err(InitError::AlreadyRestored(format!(
+                    "{key}: {}",
+                    record[key]
+                )));
+            }
+        }
+        self.report(&record);
+        Ok(())
+    }
+
+    fn report(&self, record: &Value) {
+        if let Some(path) = &self.restore_report
+            && let Err(error) = fs::write(path, record.to_string())
+        {
+            warn(format!("can't write {}: {error}", path.display()));
+        }
     }
 
     fn server_id(&self) -> Result<ServerId, InitError> {

@@ -13,6 +13,8 @@ pub const INITIALIZE_FILE: &str = "initialize";
 const ANY_LOSS: &str = "everything";
 /// The file with the id of the disk's cluster, beside `myid`. Java has no such file.
 pub const CLUSTER_ID_FILE: &str = "cluster-id";
+/// The file in which `init` records what it restored.
+const RESTORE_RECORD_FILE: &str = "restored-from";
 /// The file with the member's id.
 pub const MYID_FILE: &str = "myid";
 
@@ -57,6 +59,18 @@ pub fn write_cluster_id(data_dir: &Path, id: &str) -> Result<(), StorageError> {
 pub fn read_cluster_id(data_dir: &Path) -> Result<Option<String>, StorageError> {
     let id = files::read_text(&data_dir.join(CLUSTER_ID_FILE))?;
     Ok(id.filter(|id| !id.is_empty()))
+}
+
+pub(crate) fn read_restore_record(data_dir: &Path) -> Result<Option<String>, StorageError> {
+    files::read_text(&data_dir.join(RESTORE_RECORD_FILE))
+}
+
+pub(crate) fn write_restore_record(data_dir: &Path, record: &str) -> Result<(), StorageError> {
+    files::replace(&data_dir.join(RESTORE_RECORD_FILE), record.as_bytes())
+}
+
+pub(crate) fn remove_restore_record(data_dir: &Path) -> Result<(), StorageError> {
+    files::remove(&data_dir.join(RESTORE_RECORD_FILE)).map(drop)
 }
 
 /// The marker's paths: Java's script writes it to dataDir, Java's server looks in dataLogDir.

@@ -27,11 +27,13 @@ pub use epochs::EpochFiles;
 pub use error::StorageError;
 pub use files::VERSION_DIR;
 pub(crate) use files::list_logs;
-pub(crate) use identity::has_initialize_marker;
 pub use identity::{
     CLUSTER_ID_FILE, INITIALIZE_FILE, MYID_FILE, accept_any_loss, accept_loss_after, is_empty_disk,
     read_cluster_id, remove_initialize_marker, write_cluster_id, write_initialize_marker,
     write_myid,
+};
+pub(crate) use identity::{
+    has_initialize_marker, read_restore_record, remove_restore_record, write_restore_record,
 };
 pub(crate) use inventory::{delete_planned, list_gaps, log_step_bytes, mark_gap, take_inventory};
 pub use log::{

@@ -270,6 +270,39 @@ fn init_restores_only_the_empty_disk_of_a_new_ensembles_only_member() {
 }
 
 #[test]
+fn init_reports_what_it_restored_and_refuses_a_late_correction() {
+    let mut disk = Disk::new();
+    disk.snapshot(0x1_0000_0003);
+    disk.write(1, 4..=5, Fate::Logged);
+    let ([_, url], dir) = (disk.sources(), disk.path());
+    let files = fs::read_dir(dir.join("archive")).unwrap().flatten();
+    let history = files.map(|it| it.path()).find(|it| it.is_dir()).unwrap();
+    let snapshots = fs::read_dir(history.join("snapshots")).unwrap().flatten();
+    damage(&snapshots.map(|it| it.path()).max().unwrap());
+    fs::write(dir.join("zoo.cfg"), "dataDir=new\nclientPort=1\n").unwrap();
+    let init = |from: &str, at| {
+        format!(
+            "init zoo.cfg --id 1 --bootstrap true --restore-report report --restore-from {from} --restore-at {at}"
+        )
+    };
+    let printed = succeeds(dir, &init(&url, "latest"));
+    let text = fs::read_to_string(dir.join("report")).unwrap();
+    let report: serde_json::Value = text.parse().unwrap();
+    assert!(report["url"] == *url && report["at"] == "latest", "{text}");
+    for key in ["zxid", "time"] {
+        assert!(printed.contains(report[key].as_str().unwrap()), "{text}");
+    }
+    assert!(report["warnings"].to_string().contains("older snapshot"));
+
+    fs::remove_file(dir.join("report")).unwrap();
+    fails(dir, &init(&url, "0x1"), "(at: \"latest\")");
+    fails(dir, &init("file:///other", "latest"), "already restored");
+    succeeds(dir, "init zoo.cfg --id 1");
+    succeeds(dir, &init(&url, "latest"));
+    assert_eq!(fs::read_to_string(dir.join("report")).unwrap(), text);
+}
+
+#[test]
 fn a_moment_can_be_an_age_and_is_never_guessed() {
     for (text, age_ms) in [("10 minutes ago", 600_000), ("1d 1s ago", 86_401_000)] {
         let before = now();

@@ -158,7 +158,7 @@ impl State {
     /// The first election: it succeeds once a majority runs and can resolve all host names.
     fn form_ensemble(&mut self) {
         let listed = self.listed_roles();
-        let running = self.running();
+        let running = &self.running() - &self.ensemble.empty_disks;
         let resolves_all_hosts = |id: &u8| {
             let list = Membership::parse(&self.ensemble.initial_config[id]).unwrap_or_default();
             { list.hosts.values() }.all(|host| host.ends_with(&self.dns_domain))

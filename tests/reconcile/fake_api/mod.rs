@@ -80,6 +80,10 @@ pub(crate) struct State {
     pub(crate) unwatched_namespace: Option<String>,
     /// Whether the API server does not know cert-manager's resources.
     pub(crate) has_no_cert_manager: bool,
+    /// Whether the CRD is of a release without `status.undoFrom`.
+    pub(crate) has_older_crd: bool,
+    /// Whether pods cannot be listed.
+    pub(crate) hides_pods: bool,
     /// Whether no object can be created for another reason, such as a quota.
     pub(crate) creation_forbidden: bool,
     /// Path and content of an object that another client writes just before the operator does.
@@ -146,6 +150,14 @@ impl State {
         self.reads += usize::from(!is_write);
         if self.has_no_cert_manager && path.starts_with("/apis/cert-manager.io/") {
             return (StatusCode::NOT_FOUND, json!("404 page not found"));
+        }
+        if self.hides_pods && path.ends_with("/pods") {
+            return failure(StatusCode::FORBIDDEN);
+        }
+        if self.has_older_crd && !body["status"]["undoFrom"].is_null() {
+            let (code, mut answer) = failure(StatusCode::INTERNAL_SERVER_ERROR);
+            answer["message"] = json!(".status.undoFrom: field not declared in schema");
+            return (code, answer);
         }
         let creates = *method == Method::POST
             || (content_type.contains("apply-patch")
