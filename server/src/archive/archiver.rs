@@ -13,6 +13,7 @@ use crate::history::{Position, now};
 use crate::ids::{WallMs, Zxid};
 use crate::storage::{StorageError, VERSION_DIR, files};
 use crate::tree::FrozenDatabase;
+use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
 use std::fs::File;
 use std::io::{self, Seek};
@@ -35,10 +36,16 @@ pub(crate) struct Committed {
     pub(crate) serving_since: Instant,
 }
 
+/// The key of session passwords and the time of its last change, if the tree has one.
+pub(crate) type Secret = Option<(Bytes, WallMs)>;
+
 /// The member that is archived. Without a quorum, its tree may have transactions that are not
 /// committed, so the methods return `None`.
 pub(crate) trait Member: Send + Sync {
     fn committed(&self) -> Option<Committed>;
+    /// Waits briefly until the tree has all transactions that the leader has committed.
+    fn sync(&self) -> Option<()>;
+    fn secret(&self) -> Option<Secret>;
     fn freeze(&self) -> Option<(Committed, FrozenDatabase)>;
     fn save(&self, tree: &FrozenDatabase) -> std::result::Result<File, StorageError>;
 }
@@ -177,8 +184,23 @@ impl Archiver {
         self.member.committed().ok_or_else(not_serving)
     }
 
+    pub(super) fn secret(&self) -> Result<Secret> {
+        self.member.secret().ok_or_else(not_serving)
+    }
+
+    /// Returns a time up to which the tree has all acknowledged writes.
+    pub(super) fn sync(&self) -> Result<WallMs> {
+        let started = now();
+        self.member.sync().map(|()| started).ok_or_else(|| {
+            ArchiveError::local(
+                "this member is behind its leader; it continues when it has caught up",
+            )
+        })
+    }
+
     pub(super) fn take_snapshot(&self) -> Result<LocalSnapshot> {
         let started = Instant::now();
+        self.sync()?;
         let (committed, tree) = self.member.freeze().ok_or_else(not_serving)?;
         Ok(LocalSnapshot {
             at: Position {

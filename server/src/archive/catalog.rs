@@ -127,7 +127,7 @@ impl Catalog {
     }
 
     /// The last position that was ever archived, even if its object is lost.
-    fn end(&self) -> Option<Position> {
+    pub(super) fn end(&self) -> Option<Position> {
         let ends = self.objects().chain(&self.damaged).map(Object::end);
         ends.chain(self.heartbeat)
             .max_by_key(|end| (end.zxid, end.time))
@@ -148,6 +148,13 @@ impl Catalog {
             }
             continues
         })
+    }
+
+    /// The time for a snapshot's name. The leader's clock can be ahead of this member's, and a
+    /// snapshot must not look older than its transactions.
+    pub(super) fn snapshot_time(&self, taken: Position) -> WallMs {
+        let segment = self.segments.iter().find(|it| it.last >= taken.zxid);
+        segment.map_or(taken.time, |it| it.time.max(taken.time))
     }
 
     /// What can be restored, oldest first.
@@ -209,8 +216,10 @@ impl Catalog {
     /// newest `count` snapshots or from the `verified` one. Snapshots come first: an interrupted
     /// deletion then leaves no gap.
     pub(super) fn expired(&self, verified: &Object, oldest: WallMs, count: usize) -> Vec<Object> {
-        let mut candidates = self.snapshots.iter().rev().skip(count.saturating_sub(1));
-        let Some(base) = candidates.find(|base| *base <= verified && base.time <= oldest) else {
+        let spare = self.snapshots.len().saturating_sub(count.saturating_sub(1));
+        // All earlier snapshots must be old too: one member's clock can be wrong.
+        let is_old = |base: &&Object| *base <= verified && base.time <= oldest;
+        let Some(base) = self.snapshots.iter().take(spare).take_while(is_old).last() else {
             return Vec::new();
         };
         // A segment that ends at the base stays: members compare their logs with it.
@@ -338,6 +347,18 @@ mod tests {
             expired(8, 99, 1),
             [object(0, 0), object(4, 4), object(0, 2), object(2, 5)]
         );
+    }
+
+    #[test]
+    fn a_slow_clock_neither_backdates_a_snapshot_nor_expires_recent_ones() {
+        let mut catalog = catalog(&[(5, 5), (5, 6), (6, 8), (8, 9)]);
+        let slow = Object {
+            time: WallMs(1),
+            ..object(7, 7)
+        };
+        assert_eq!(catalog.snapshot_time(slow.end()), WallMs(8));
+        catalog.insert(slow);
+        assert_eq!(catalog.expired(&slow, WallMs(3), 1), []);
     }
 
     proptest! {

@@ -138,6 +138,13 @@ mod tests {
         }
         let found = find_overlap(dir, dir, Zxid(zxid(head)), Zxid(zxid(committed))).unwrap();
         assert_eq!(found.record.is_some(), log.contains(&head));
+        if snapshot != head {
+            // A gap file has the same effect when its snapshot is gone.
+            let path = |kind| dir.join(format!("{kind}.{:x}", zxid(snapshot)));
+            fs::rename(path("snapshot"), path("gap")).unwrap();
+            let marked = find_overlap(dir, dir, Zxid(zxid(head)), Zxid(zxid(committed)));
+            assert_eq!(marked.unwrap(), found);
+        }
         (found.has_forked, found.continues)
     }
 

@@ -18,7 +18,7 @@ mod status;
 mod store;
 mod upkeep;
 
-pub(crate) use archiver::{Archiver, Committed, Member};
+pub(crate) use archiver::{Archiver, Committed, Member, Secret};
 pub use catalog::{Catalog, Object};
 pub use error::ArchiveError;
 pub use import::import;

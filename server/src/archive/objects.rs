@@ -96,7 +96,7 @@ impl Connection {
         Ok(self.objects(format!("{:016x}", u64::from_be_bytes(random()?))))
     }
 
-    fn objects(&self, history: String) -> Objects {
+    pub(super) fn objects(&self, history: String) -> Objects {
         Objects {
             store: self.store.clone(),
             key: self.key.clone(),
@@ -253,13 +253,32 @@ impl Objects {
             .store
             .error("read", format!("{name} was deleted meanwhile"));
         let mut download =
-            Download::start(&self.store, name, self.key.as_deref())?.ok_or(missing)?;
+            Download::start(&self.store.patient(), name, self.key.as_deref())?.ok_or(missing)?;
         download.expected = Some((self.hasher(), object.checksum));
         Ok(download)
     }
 
     /// Adds the objects that end at the catalog's head or later.
-    pub(super) fn list(&self, mut catalog: Catalog) -> Result<Catalog> {
+    pub(super) fn list(&self, catalog: Catalog) -> Result<Catalog> {
+        self.list_from(catalog.head().map(|head| head.last), catalog)
+    }
+
+    /// The last snapshot before `time` and all later objects; all objects if there is none.
+    pub(super) fn list_since(&self, time: WallMs) -> Result<Catalog> {
+        let mut base = None;
+        self.store.list(&self.path("snapshots"), None, |file, _| {
+            let snapshot = Object::parse(&format!("snapshots/{file}"), 0);
+            base = base.max(snapshot.filter(|it| it.time < time).map(|it| it.last));
+        })?;
+        let recent = self.list_from(base, Catalog::default())?;
+        if recent.snapshots.is_empty() {
+            // The base is marked as damaged.
+            return self.list(Catalog::default());
+        }
+        Ok(recent)
+    }
+
+    fn list_from(&self, first: Option<Zxid>, mut catalog: Catalog) -> Result<Catalog> {
         // In the opposite order of uploads, so that a concurrent upload does not look like a gap.
         let heartbeat = self.get_optional(HEARTBEAT)?.unwrap_or_default();
         let heartbeat = serde_json::from_slice::<Heartbeat>(&heartbeat).ok();
@@ -267,7 +286,7 @@ impl Objects {
             zxid: Zxid(at.zxid),
             time: WallMs(at.time_ms),
         });
-        let offset = catalog.head().map(|head| format!("{:016x}", head.last.0));
+        let offset = first.map(|zxid| format!("{:016x}", zxid.0));
         let mut markers = BTreeSet::new();
         for dir in ["snapshots", "logs"] {
             self.store
@@ -505,5 +524,20 @@ mod tests {
             let error = connect(dir.path(), read).open().err().unwrap();
             assert!(error.to_string().contains(expected), "{error}");
         }
+    }
+
+    #[test]
+    fn a_recent_listing_starts_at_the_last_snapshot_before_its_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let objects = connect(dir.path(), None).create().unwrap();
+        for at in 1..=3 {
+            let at = Position {
+                zxid: Zxid(at),
+                time: WallMs(at),
+            };
+            objects.put_snapshot(at, || Ok(io::empty())).unwrap();
+        }
+        let listed = |time| objects.list_since(WallMs(time)).unwrap().snapshots.len();
+        assert_eq!([1, 3, 9].map(listed), [3, 2, 1]);
     }
 }

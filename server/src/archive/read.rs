@@ -2,12 +2,13 @@
 
 use super::catalog::{Catalog, Object, total_bytes};
 use super::objects::{Connection, Objects};
-use super::{ArchiveError, Location, Result};
+use super::{ArchiveError, Location, Result, Secret};
 use crate::history::{HistoryError, Range, Snapshot, Source, Transaction, Transactions};
 use crate::ids::{WallMs, Zxid};
 use crate::storage::follows;
 use crate::storage::log::format::{FILE_HEADER_LEN, Parsed, check_file_header, parse_record};
-use crate::storage::snapshot::scan;
+use crate::storage::snapshot::scan_parts;
+use crate::tree::{SECRET_NODE, SnapshotPart};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::io::Read;
@@ -28,6 +29,8 @@ pub struct Archive {
 pub enum Scope {
     /// The newest snapshot and the log after it.
     Newest,
+    /// The newest snapshot and all segments after this transaction.
+    After(Zxid),
     /// All snapshots and segments that are not marked as damaged.
     All,
 }
@@ -58,6 +61,33 @@ impl Archive {
         &self.catalog
     }
 
+    /// Reports the losses that [`Archive::verify`] skips.
+    ///
+    /// # Errors
+    /// [`ArchiveError::Damaged`] if `latest` can't be restored; for [`Scope::All`], also if an object
+    /// is marked as damaged.
+    pub fn check_listing(&self, scope: Scope) -> Result<()> {
+        let damaged = |name: &str, problem: &str| {
+            Err(ArchiveError::damaged(&self.objects.path(name), problem))
+        };
+        if let Some(gap) = self.lost_end() {
+            let last = gap.from.zxid;
+            return damaged(
+                "logs",
+                &format!(
+                    "transactions are missing after {last}, so restore that zxid instead of `latest`"
+                ),
+            );
+        }
+        match self.catalog.damaged.last() {
+            Some(marked) if scope == Scope::All => damaged(
+                &marked.name(),
+                "an earlier verification marked it; `archive list` shows what can be restored",
+            ),
+            _ => Ok(()),
+        }
+    }
+
     /// Downloads and decodes objects without building a tree. `progress` gets the bytes that are
     /// done, and their total.
     ///
@@ -73,6 +103,14 @@ impl Archive {
         };
         let (snapshots, segments): (Vec<_>, Vec<_>) = match scope {
             Scope::Newest => (vec![newest], catalog.chain(newest.last).collect()),
+            Scope::After(zxid) => (
+                vec![newest],
+                catalog
+                    .segments
+                    .iter()
+                    .filter(|it| it.last > zxid)
+                    .collect(),
+            ),
             Scope::All => (
                 catalog.snapshots.iter().collect(),
                 catalog.segments.iter().collect(),
@@ -111,12 +149,22 @@ impl Archive {
 }
 
 impl Objects {
-    /// Returns the digest of the tree, if the snapshot has one for its zxid.
-    pub(super) fn check_snapshot(&self, snapshot: &Object) -> Result<Option<i64>> {
+    /// Returns the digest of the tree, if the snapshot has one for its zxid, and its secret.
+    pub(super) fn check_snapshot(&self, snapshot: &Object) -> Result<(Option<i64>, Secret)> {
         let mut download = self.get(snapshot)?;
-        let checked = scan(&mut download, snapshot.last, &mut |_, _| {});
+        let mut secret = None;
+        let checked = scan_parts(&mut download, snapshot.last, &mut |part| {
+            if let SnapshotPart::Node {
+                path, data, stat, ..
+            } = part
+                && path == SECRET_NODE.as_bytes()
+            {
+                secret = data.map(|data| (Bytes::copy_from_slice(data), stat.mtime));
+            }
+        });
         let digest = checked.map_err(|problem| download.error(&problem))?.digest;
-        Ok(digest.and_then(|(zxid, digest)| (zxid == snapshot.last).then_some(digest)))
+        let digest = digest.and_then(|(zxid, digest)| (zxid == snapshot.last).then_some(digest));
+        Ok((digest, secret))
     }
 
     pub(super) fn read_segment(&self, segment: &Object) -> Result<Vec<Transaction>> {
@@ -220,6 +268,11 @@ impl Source for Archive {
 
     fn ranges(&self) -> HistoryResult<Vec<Range>> {
         Ok(self.catalog.ranges())
+    }
+
+    fn lost_end(&self) -> Option<Range> {
+        let (from, to) = (self.catalog.ranges().last()?.to, self.catalog.end()?);
+        (from.zxid < to.zxid).then_some(Range { from, to })
     }
 
     fn complete_until(&self) -> Option<WallMs> {

@@ -1,17 +1,19 @@
 //! Ships committed transactions and the session journal.
 //!
 //! A member writes to an archive only after it has proved that the archive has its own history.
-//! It repeats the proof after each election and each failure.
+//! It repeats the proof after each election and each failure of its own.
 
-use super::archiver::{Archiver, Committed, LocalSnapshot, Shipped, seconds_since};
+use super::archiver::{Archiver, Committed, LocalSnapshot, Shipped};
 use super::catalog::{Catalog, Kind, Object};
 use super::local_log::{Overlap, Tail, find_overlap};
 use super::objects::{Connection, Objects};
 use super::status::Task;
 use super::{ArchiveError, Result};
-use crate::ids::Zxid;
+use crate::history::now;
+use crate::ids::{WallMs, Zxid};
 use crate::jute::Record;
 use crate::storage::files;
+use crate::tree::Database;
 use crate::txn::TxnEntry;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -23,23 +25,33 @@ use tracing::{info, warn};
 const HISTORY_FILE: &str = "archive-id";
 /// How often a member that does not serve checks whether it does.
 const SERVING_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Filling a gap uploads all later transactions again, which delays the new ones.
+const FILLABLE_GAP_AGE_MS_MAX: i64 = 600_000;
 
 pub(super) fn run(archiver: &Archiver) {
     let mut shipper = Shipper {
         archiver,
         connection: None,
+        proved: None,
         tail: None,
+        synced_at: None,
         snapshot: None,
         journal_sizes: BTreeMap::new(),
     };
     loop {
         let started = Instant::now();
+        let is_active = archiver.status.lock().is_active;
+        // A member that is behind still ships what it has.
+        shipper.synced_at = is_active.then(|| archiver.sync().ok()).flatten();
         let committed = archiver.committed();
         let result = committed
             .clone()
-            .and_then(|committed| shipper.run_round(committed));
-        if result.is_err() {
-            *archiver.shipped.lock() = None;
+            .and_then(|committed| shipper.run_round(committed, is_active));
+        if let Err(error) = &result {
+            (shipper.tail, *archiver.shipped.lock()) = (None, None);
+            if !matches!(error, ArchiveError::Storage { .. }) {
+                shipper.proved = None;
+            }
         }
         let interval = match (&committed, &result) {
             (Err(_), _) => SERVING_POLL_INTERVAL,
@@ -68,8 +80,12 @@ impl Archiver {
 struct Shipper<'a> {
     archiver: &'a Archiver,
     connection: Option<Connection>,
-    /// Belongs to [`Archiver::shipped`].
+    /// Outlasts failures of the storage, because a new proof reads the whole backlog.
+    proved: Option<Shipped>,
+    /// Continues `proved`.
     tail: Option<Tail>,
+    /// The start of this round's sync with the leader, if it succeeded.
+    synced_at: Option<WallMs>,
     /// Kept until its upload succeeds.
     snapshot: Option<LocalSnapshot>,
     /// As uploaded, by their paths in the archive.
@@ -77,12 +93,14 @@ struct Shipper<'a> {
 }
 
 impl Shipper<'_> {
-    fn run_round(&mut self, committed: Committed) -> Result<()> {
+    fn run_round(&mut self, mut committed: Committed, is_active: bool) -> Result<()> {
         let archiver = self.archiver;
-        if archiver.archived() >= Some(committed.position.zxid) {
-            archiver.status.lock().current_at = committed.position.time;
+        if let Some(synced_at) = self.synced_at {
+            committed.position.time = committed.position.time.min(synced_at);
+            if archiver.archived() >= Some(committed.position.zxid) {
+                archiver.status.lock().current_at = committed.position.time;
+            }
         }
-        let is_active = archiver.status.lock().is_active;
         let connection = Connection::new(archiver.location(), self.connection.take())?;
         let found = self.connection.insert(connection.clone()).open()?;
         let own = if is_active {
@@ -100,6 +118,7 @@ impl Shipper<'_> {
     /// Proves the history early, while the log still reaches back to the archive's head.
     fn stand_by(&mut self, found: Option<Objects>) -> Result<Option<Objects>> {
         (self.tail, self.snapshot, *self.archiver.shipped.lock()) = (None, None, None);
+        self.proved = None;
         let Some(objects) = found else {
             return Ok(None);
         };
@@ -124,18 +143,18 @@ impl Shipper<'_> {
     ) -> Result<Option<Objects>> {
         let archiver = self.archiver;
         let serving_since = committed.serving_since;
-        let previous = archiver
-            .shipped
-            .lock()
-            .clone()
-            .filter(|it| it.serving_since == serving_since);
+        let previous = self.proved.take().filter(|it| {
+            // Where an epoch starts, a new reader would not notice purged files.
+            it.serving_since == serving_since
+                && (self.tail.is_some() || it.last.epoch() == committed.durable.epoch())
+        });
         self.snapshot
             .take_if(|it| it.serving_since != serving_since);
         let (objects, mut tail) = match (found, previous, self.tail.take()) {
-            (Some(objects), Some(previous), Some(tail))
+            (Some(objects), Some(previous), tail)
                 if objects.history == previous.objects.history =>
             {
-                (objects, tail)
+                (objects, tail.unwrap_or_else(|| Tail::after(previous.last)))
             }
             (found, ..) => {
                 *archiver.shipped.lock() = None;
@@ -149,21 +168,25 @@ impl Shipper<'_> {
         loop {
             let after = tail.last;
             archiver.status.lock().archived = Some(after);
+            let proved = self.proved.insert(Shipped {
+                objects: objects.clone(),
+                last: after,
+                serving_since,
+            });
             let log = tail.read_until(&archiver.logs, committed.durable)?;
             let segment = objects.put_segment(after, log)?;
             if let Some(segment) = segment {
                 archiver.update_catalog(&objects, |catalog| catalog.insert(segment));
                 archiver.status.lock().current_at = segment.time;
-            } else if tail.last == committed.position.zxid {
-                objects.put_heartbeat(committed.position)?;
-                archiver.update_catalog(&objects, |it| it.heartbeat = Some(committed.position));
+            } else if tail.last == committed.position.zxid && self.synced_at.is_some() {
+                let result = objects.put_heartbeat(committed.position).map(|()| {
+                    archiver.update_catalog(&objects, |it| it.heartbeat = Some(committed.position));
+                });
+                archiver.note_result(Task::Heartbeat, &result);
                 archiver.status.lock().current_at = committed.position.time;
             }
-            *archiver.shipped.lock() = Some(Shipped {
-                objects: objects.clone(),
-                last: tail.last,
-                serving_since,
-            });
+            proved.last = tail.last;
+            *archiver.shipped.lock() = Some(proved.clone());
             archiver.wake.notify_all();
             if std::mem::take(&mut is_first) {
                 info!(url = objects.store.url, %after, "archiving the log");
@@ -182,6 +205,10 @@ impl Shipper<'_> {
         connection: &Connection,
         found: Option<Objects>,
     ) -> Result<Option<(Objects, Zxid)>> {
+        let found = match found {
+            None => self.recover_manifest(connection)?,
+            found => found,
+        };
         let Some(objects) = found else {
             return self.create_history(connection);
         };
@@ -196,7 +223,10 @@ impl Shipper<'_> {
         }
         if let Some(head) = head {
             let continues = self.prove(&objects, &head)?;
-            self.archiver.update_catalog(&objects, |_| {});
+            self.archiver.update_catalog(&objects, |catalog| {
+                self.archiver.status.lock().current_at =
+                    catalog.end().map_or(head.time, |end| end.time);
+            });
             self.snapshot
                 .take_if(|snapshot| continues || snapshot.at.zxid <= head.last);
             if continues {
@@ -214,8 +244,6 @@ impl Shipper<'_> {
     /// The start of a recent gap that this member's log covers. An archiver leaves such a gap if it
     /// restarts and gets its leader's snapshot before another member has taken over.
     fn find_fillable_gap(&self) -> Result<Option<Zxid>> {
-        /// All later transactions are uploaded again, which delays the new ones.
-        const AGE_SECONDS_MAX: f64 = 600.0;
         let Archiver {
             catalog,
             snapshots,
@@ -228,13 +256,39 @@ impl Shipper<'_> {
             let is_damage = |start| catalog.damaged.iter().any(|it| it.after == start);
             catalog.gaps().pop().filter(|gap| !is_damage(gap.from.zxid))
         };
-        let Some(gap) = gap.filter(|gap| seconds_since(gap.to.time) < AGE_SECONDS_MAX) else {
+        let Some(gap) = gap.filter(|gap| gap.to.time.0 > now().0 - FILLABLE_GAP_AGE_MS_MAX) else {
             return Ok(None);
         };
         let (start, durable) = (gap.from.zxid, self.archiver.committed()?.durable);
         Ok(find_overlap(snapshots, logs, start, durable)?
             .continues
             .then_some(start))
+    }
+
+    /// Writes a lost manifest again, if this member's history still has objects.
+    fn recover_manifest(&self, connection: &Connection) -> Result<Option<Objects>> {
+        let Some(history) = files::read_text(&self.archiver.snapshots.join(HISTORY_FILE))? else {
+            return Ok(None);
+        };
+        let objects = connection.objects(history);
+        // Reading an object checks the key.
+        match objects.list_since(now())?.head() {
+            Some(head) if head.kind == Kind::Segment => drop(objects.read_segment(&head)?),
+            Some(head) => drop(objects.check_snapshot(&head)?),
+            None => {
+                warn!(
+                    url = objects.store.url,
+                    "this member's previous archive is not at this URL; starting a new one"
+                );
+                return Ok(None);
+            }
+        }
+        objects.put_manifest()?;
+        warn!(
+            url = objects.store.url,
+            "manifest.json was missing and was written again; check the bucket's lifecycle rules"
+        );
+        Ok(Some(objects))
     }
 
     fn create_history(&mut self, connection: &Connection) -> Result<Option<(Objects, Zxid)>> {
@@ -264,7 +318,7 @@ impl Shipper<'_> {
         Ok(snapshot)
     }
 
-    /// Lists what was added since the last listing.
+    /// Lists what was added since the last listing. The verification lists older objects.
     fn find_head(&self, objects: &Objects) -> Result<Option<Object>> {
         let (history, catalog) = &mut *self.archiver.catalog.lock();
         if *history != objects.history {
@@ -273,7 +327,10 @@ impl Shipper<'_> {
         let (mut known, head) = (catalog.clone(), catalog.head());
         // The head must be listed again, because it may have been deleted.
         head.inspect(|head| known.remove(head));
-        *catalog = objects.list(known)?;
+        *catalog = match head {
+            Some(_) => objects.list(known)?,
+            None => objects.list_since(WallMs(now().0 - FILLABLE_GAP_AGE_MS_MAX))?,
+        };
         Ok(catalog.head())
     }
 
@@ -290,7 +347,7 @@ impl Shipper<'_> {
             return Err(self.foreign("it has later transactions than this member"));
         }
         let overlap = find_overlap(&archiver.snapshots, &archiver.logs, zxid, committed.durable)?;
-        let is_same = match compare(objects, head, &overlap, &committed) {
+        let is_same = match compare(archiver, objects, head, &overlap, &committed) {
             // The verification marks it and uploads a snapshot.
             Err(ArchiveError::Damaged { .. }) if self.is_proved(objects)? => None,
             is_same => is_same?,
@@ -358,8 +415,10 @@ impl Shipper<'_> {
     }
 }
 
-/// Whether the member has the same record or tree at the archive's head; `None` if it has neither.
+/// Whether the member has the same record or tree at the archive's head; `None` if it has neither,
+/// or if another ensemble could have the same tree.
 fn compare(
+    archiver: &Archiver,
     objects: &Objects,
     head: &Object,
     overlap: &Overlap,
@@ -375,6 +434,7 @@ fn compare(
         .as_deref()
         .and_then(digest_of)
         .or(tree_digest);
+    let mut is_unique = own != Some(Database::new().digest());
     let archived = if head.kind == Kind::Segment {
         let record = objects.read_segment(head)?.pop().map(|last| last.payload);
         if overlap.record.is_some() {
@@ -382,9 +442,15 @@ fn compare(
         }
         record.as_deref().and_then(digest_of)
     } else if own.is_some() {
-        objects.check_snapshot(head)?
+        let (digest, secret) = objects.check_snapshot(head)?;
+        // The digest omits the secret. Restores have the same one until their first leader changes it.
+        if let Some((_, changed)) = secret {
+            is_unique = changed > WallMs(0) && secret == archiver.secret()?;
+        }
+        digest
     } else {
         None
     };
-    Ok(own.zip(archived).map(|(own, archived)| own == archived))
+    let is_same = own.zip(archived).map(|(own, archived)| own == archived);
+    Ok(is_same.filter(|is_same| !is_same || is_unique))
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 const GAPS_SHOWN: usize = 20;
 const BACKUPS_MAX: usize = 32;
-/// A backup that is older fails with the next error.
+/// A backup that is older fails with the next error of a snapshot, or if the log has failed as long.
 const BACKUP_RETRY_TIME: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +19,7 @@ pub(super) enum Task {
     Log,
     Snapshots,
     Journals,
-    Expiry,
+    Heartbeat,
 }
 
 pub(super) struct Summary {
@@ -64,6 +64,8 @@ pub(crate) struct Status {
     pub(super) current_at: WallMs,
     pub(super) summary: Option<Summary>,
     pub(super) verification: Option<(WallMs, Result<()>)>,
+    /// Only a warning: the archive grows, but stays complete.
+    pub(super) expiry_error: Option<ArchiveError>,
     /// By [`Task`], each with the time of the first failure in a row.
     errors: [Option<(ArchiveError, WallMs)>; 4],
     backups: Vec<Backup>,
@@ -86,14 +88,17 @@ impl Status {
 
     /// Returns whether the task's result has changed.
     pub(super) fn set_error(&mut self, task: Task, error: Option<&ArchiveError>) -> bool {
-        if let (Task::Log | Task::Snapshots, Some(error)) = (task, error) {
+        let (old, since) = self.errors[task as usize].take().unzip();
+        let has_lasted =
+            since.is_some_and(|it| seconds_since(it) > BACKUP_RETRY_TIME.as_secs_f64());
+        if let ((Task::Log, true) | (Task::Snapshots, _), Some(error)) = ((task, has_lasted), error)
+        {
             for backup in &mut self.backups {
                 if backup.requested.elapsed() > BACKUP_RETRY_TIME {
                     backup.outcome.get_or_insert_with(|| Err(error.clone()));
                 }
             }
         }
-        let (old, since) = self.errors[task as usize].take().unzip();
         self.errors[task as usize] = error.map(|error| (error.clone(), since.unwrap_or_else(now)));
         old.as_ref() != error
     }
@@ -192,6 +197,7 @@ impl Status {
                 "message": error.to_string(),
                 "since": format_time(*since),
             })),
+            "expiryError": self.expiry_error.as_ref().map(ToString::to_string),
             "restorable": restorable.as_ref().map(span),
             "gaps": gaps.iter().map(span).collect::<Vec<_>>(),
             "newestSnapshot": summary.and_then(|it| it.newest_snapshot),
@@ -234,5 +240,23 @@ impl Status {
                 seconds_since(*time),
             );
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lasting_error_of_the_log_fails_a_long_backup() {
+        let (mut status, error) = (Status::default(), ArchiveError::local("down"));
+        status.set_active(true);
+        status.add_backup("long").unwrap();
+        status.backups[0].requested -= BACKUP_RETRY_TIME * 2;
+        status.set_error(Task::Log, Some(&error));
+        assert!(status.has_running_backup());
+        status.errors[Task::Log as usize] = Some((error.clone(), WallMs(0)));
+        status.set_error(Task::Log, Some(&error));
+        assert!(!status.has_running_backup());
     }
 }

@@ -11,7 +11,7 @@ use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{
-    Certificate, ClientOptions, ObjectMeta, ObjectStore, ObjectStoreExt, RetryConfig,
+    BackoffConfig, Certificate, ClientOptions, ObjectMeta, ObjectStore, ObjectStoreExt, RetryConfig,
 };
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -109,6 +109,8 @@ pub(super) struct Store {
     pub(super) url: String,
     pub(super) runtime: &'static Runtime,
     client: Arc<dyn ObjectStore>,
+    /// For requests whose failure would restart long work.
+    patient_client: Arc<dyn ObjectStore>,
     root: Path,
 }
 
@@ -117,16 +119,42 @@ pub(super) type Body = BoxStream<'static, object_store::Result<Bytes>>;
 impl Store {
     /// Sends no request.
     pub(super) fn new(location: &Location, credentials: &Credentials) -> Result<Self> {
-        let (client, root) = build_client(location, credentials).map_err(|error| {
-            let problem = summarize(&*error);
-            ArchiveError::InvalidSettings(format!("the archive's settings are invalid: {problem}"))
+        let build = |retry| {
+            build_client(location, credentials, retry).map_err(|error| {
+                let problem = summarize(&*error);
+                ArchiveError::InvalidSettings(format!(
+                    "the archive's settings are invalid: {problem}"
+                ))
+            })
+        };
+        let (client, root) = build(RetryConfig {
+            max_retries: 3,
+            ..RetryConfig::default()
+        })?;
+        let (patient_client, _) = build(RetryConfig {
+            max_retries: 10,
+            // A broken download is resumed only this long after its start.
+            retry_timeout: Duration::from_secs(24 * 3600),
+            backoff: BackoffConfig {
+                init_backoff: Duration::from_millis(500),
+                ..BackoffConfig::default()
+            },
         })?;
         Ok(Store {
             url: location.url.clone(),
             runtime: RUNTIME.as_ref().map_err(ArchiveError::local)?,
             client,
+            patient_client,
             root,
         })
+    }
+
+    /// The same store, with more retries for all requests.
+    pub(super) fn patient(&self) -> Self {
+        Store {
+            client: Arc::clone(&self.patient_client),
+            ..self.clone()
+        }
     }
 
     fn path(&self, name: &str) -> Path {
@@ -189,7 +217,7 @@ impl Store {
             self.wait("write to", self.client.put(&path, part.into()))?;
             return Ok(bytes);
         }
-        let mut upload = self.wait("write to", self.client.put_multipart(&path))?;
+        let mut upload = self.wait("write to", self.patient_client.put_multipart(&path))?;
         let send = || {
             while !part.is_empty() {
                 self.wait("write to", upload.put_part(part.into()))?;
@@ -215,9 +243,9 @@ impl Store {
         self.wait("list", async {
             let mut objects = match offset {
                 Some(offset) => self
-                    .client
+                    .patient_client
                     .list_with_offset(Some(&dir), &dir.clone().join(offset)),
-                None => self.client.list(Some(&dir)),
+                None => self.patient_client.list(Some(&dir)),
             };
             while let Some(object) = objects.try_next().await? {
                 visit(object.location.filename().unwrap_or_default(), &object);
@@ -251,6 +279,7 @@ fn unless_missing<T>(result: object_store::Result<T>) -> object_store::Result<Op
 fn build_client(
     location: &Location,
     credentials: &Credentials,
+    retry: RetryConfig,
 ) -> std::result::Result<(Arc<dyn ObjectStore>, Path), Box<dyn Error>> {
     const URLS: &str =
         "the URL must be s3://BUCKET/PATH, gs://BUCKET/PATH, az://CONTAINER/PATH or file:///PATH";
@@ -297,10 +326,6 @@ fn build_client(
             settings.push((name.into(), endpoint.as_str().trim_end_matches('/').into()));
         }
     }
-    let retry = RetryConfig {
-        max_retries: 3,
-        ..RetryConfig::default()
-    };
     // The three builders have the same methods, but no common trait.
     macro_rules! build {
         ($Builder:ident) => {{

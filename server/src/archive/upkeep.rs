@@ -1,7 +1,7 @@
 //! Uploads snapshots, verifies the archive and deletes expired objects.
 
 use super::archiver::{Archiver, LocalSnapshot};
-use super::catalog::{DAMAGED_SUFFIX, DAY_MS, Object};
+use super::catalog::{Catalog, DAMAGED_SUFFIX, DAY_MS, Object};
 use super::objects::Objects;
 use super::status::Task;
 use super::{Archive, ArchiveError, Result, Scope};
@@ -41,9 +41,10 @@ fn upload_snapshot_if_due(archiver: &Archiver, pending: &mut Option<LocalSnapsho
     pending.take_if(|local| local.serving_since != shipped.serving_since);
     // The log goes first. Otherwise, the next archiver would continue after a gap.
     if let Some(local) = pending
-        .as_ref()
+        .as_mut()
         .filter(|local| local.at.zxid <= shipped.last)
     {
+        local.at.time = archiver.catalog.lock().1.snapshot_time(local.at);
         let snapshot = local.upload(&shipped.objects)?;
         archiver.update_catalog(&shipped.objects, |catalog| catalog.insert(snapshot));
         archiver
@@ -69,13 +70,14 @@ pub(super) fn run_verification(archiver: &Archiver) {
         {
             continue;
         }
-        let result = verify(archiver, shipped.objects).map(|archive| {
-            let expiry = expire(archiver, &archive);
-            archiver.note_result(Task::Expiry, &expiry);
-            let pause = expiry.map_or(archiver.backoff() * 10, |()| VERIFICATION_INTERVAL);
+        let result = verify(archiver, shipped.objects, verified).map(|(archive, expired)| {
+            let expiry = expire(archiver, &archive, &expired).inspect_err(
+                |error| warn!(%error, "expired objects stay until the next verification"),
+            );
+            archiver.status.lock().expiry_error = expiry.err();
             (verified, due) = (
                 archive.catalog.snapshots.last().copied(),
-                Instant::now() + pause,
+                Instant::now() + VERIFICATION_INTERVAL,
             );
         });
         archiver.status.lock().verification = Some((now(), result.clone()));
@@ -87,8 +89,13 @@ pub(super) fn run_verification(archiver: &Archiver) {
     }
 }
 
-/// Removes lost and damaged objects from the catalog, which then needs a snapshot.
-fn verify(archiver: &Archiver, objects: Objects) -> Result<Archive> {
+/// Removes lost and damaged objects from the catalog, which then needs a snapshot. `verified` is
+/// the snapshot of the previous verification. Also returns the objects that may be deleted now.
+fn verify(
+    archiver: &Archiver,
+    objects: Objects,
+    verified: Option<Object>,
+) -> Result<(Archive, Vec<Object>)> {
     let before = archiver.catalog.lock().1.clone();
     let archive = Archive::list(objects)?;
     let Archive {
@@ -101,7 +108,12 @@ fn verify(archiver: &Archiver, objects: Objects) -> Result<Archive> {
         listed.objects().for_each(|object| catalog.insert(*object));
         catalog.damaged.clone_from(&listed.damaged);
     });
-    let result = archive.verify(Scope::Newest, &mut |_, _| {});
+    let previous = verified.or(listed.snapshots.iter().nth_back(1).copied());
+    let start = previous.min(listed.snapshots.last().copied());
+    let scope = start.map_or(Scope::Newest, |start| Scope::After(start.last));
+    let result = archive
+        .verify(scope, &mut |_, _| {})
+        .and_then(|()| find_expired(archiver, &archive));
     if let Err(ArchiveError::Damaged { name, .. }) = &result
         && let Some(object) = listed
             .objects()
@@ -110,19 +122,41 @@ fn verify(archiver: &Archiver, objects: Objects) -> Result<Archive> {
         objects.put(&(object.name() + DAMAGED_SUFFIX), io::empty())?;
         archiver.update_catalog(objects, |catalog| catalog.mark_damaged(*object));
     }
-    result.map(|()| archive)
+    result.map(|expired| (archive, expired))
 }
 
-/// Requires that the archive's newest snapshot was verified.
-fn expire(archiver: &Archiver, Archive { objects, catalog }: &Archive) -> Result<()> {
+/// Requires that the newest snapshot was verified. Verifies the one that will be the oldest.
+fn find_expired(
+    archiver: &Archiver,
+    Archive { objects, catalog }: &Archive,
+) -> Result<Vec<Object>> {
     let Some(verified) = catalog.snapshots.last() else {
-        return Ok(());
+        return Ok(Vec::new());
     };
     let oldest = WallMs(now().0 - i64::from(archiver.config.retain_days) * DAY_MS);
     let expired = catalog.expired(verified, oldest, archiver.config.retain_count);
-    if expired.is_empty() {
-        return Ok(());
+    if let Some(base) = new_base(catalog, &expired).filter(|base| *base != verified) {
+        objects.check_snapshot(base)?;
     }
+    Ok(expired)
+}
+
+/// The oldest snapshot that stays; `None` if nothing has expired.
+fn new_base<'a>(catalog: &'a Catalog, expired: &[Object]) -> Option<&'a Object> {
+    let base = catalog.snapshots.iter().find(|it| !expired.contains(it));
+    base.filter(|_| !expired.is_empty())
+}
+
+fn expire(
+    archiver: &Archiver,
+    Archive { objects, catalog }: &Archive,
+    expired: &[Object],
+) -> Result<()> {
+    let Some(base) = new_base(catalog, expired) else {
+        return Ok(());
+    };
+    // Otherwise, a bucket's rule for old objects would delete the manifest or move it to cold storage.
+    objects.put_manifest()?;
     // One call deletes concurrently, in any order.
     for group in expired.chunk_by(|a, b| a.kind == b.kind) {
         objects.delete(group.iter().map(Object::name))?;
@@ -139,11 +173,6 @@ fn expire(archiver: &Archiver, Archive { objects, catalog }: &Archive) -> Result
         "deleted expired objects from the archive"
     );
 
-    let base = catalog
-        .snapshots
-        .iter()
-        .find(|it| !expired.contains(it))
-        .unwrap_or(verified);
     let mut journals = objects.list_journals()?;
     journals.retain(|(_, uploaded)| uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS);
     objects.delete(journals.into_iter().map(|(name, _)| name))

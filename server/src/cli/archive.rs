@@ -15,7 +15,8 @@ use std::process::ExitCode;
 pub(super) enum ArchiveCommand {
     /// Print the moments that can be restored, the gaps between them, and the snapshots.
     List(List),
-    /// Download an archive and check its checksums. Exits with 1 if anything is damaged.
+    /// Download an archive and check its checksums. Exits with 1 if anything is damaged, or
+    /// if `latest` can't be restored.
     Verify(Verify),
     /// Create the data directory of a new ensemble from a moment of the past.
     ///
@@ -178,7 +179,7 @@ fn write_content(
         writeln!(
             out,
             "{}",
-            json!({"restorable": ranges, "snapshots": snapshots})
+            json!({"restorable": ranges, "lostEnd": source.lost_end(), "snapshots": snapshots})
         )?;
     } else {
         for snapshot in snapshots {
@@ -190,6 +191,9 @@ fn write_content(
             )?;
         }
         write_ranges(&ranges, out)?;
+        if let Some(gap) = source.lost_end() {
+            writeln!(out, "gap         {gap}")?;
+        }
     }
     Ok(!ranges.is_empty())
 }
@@ -222,6 +226,7 @@ impl Verify {
             bytes = done;
         });
         drop(progress);
+        let verified = verified.and_then(|()| archive.check_listing(scope));
         let ranges = archive.ranges()?;
         let is_whole = verified.is_ok() && !ranges.is_empty();
         if self.printing.output == Output::Json {

@@ -36,6 +36,11 @@ pub trait Source {
     /// What can be restored, oldest first. May read all transactions.
     fn ranges(&self) -> Result<Vec<Range>, HistoryError>;
 
+    /// What is known to be lost after the last range.
+    fn lost_end(&self) -> Option<Range> {
+        None
+    }
+
     /// Up to this time, the ensemble is known to have had no transaction after the source's last.
     fn complete_until(&self) -> Option<WallMs>;
 }

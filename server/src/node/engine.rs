@@ -584,6 +584,7 @@ impl Engine {
                 query.0(self);
                 Ok(())
             }
+            NodeEvent::Sync(done) => self.sync_for_archiver(done),
             NodeEvent::HandOver => self.step(Input::HandOver),
             // Handled by `run_loop`.
             NodeEvent::Shutdown => Ok(()),

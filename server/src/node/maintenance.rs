@@ -5,7 +5,7 @@ use super::NodeEvent;
 use super::disk::run_with_heartbeat;
 use super::engine::{Engine, Mode};
 use super::error::NodeError;
-use crate::archive::{Committed, Member};
+use crate::archive::{Committed, Member, Secret};
 use crate::history::{DataDir, Position, now};
 use crate::ids::{WallMs, Zxid};
 use crate::service::{
@@ -137,6 +137,22 @@ impl Maintenance for DiskMaintenance {
 impl Member for DiskMaintenance {
     fn committed(&self) -> Option<Committed> {
         self.query(Engine::committed)?
+    }
+
+    fn sync(&self) -> Option<()> {
+        let (done, receiver) = mpsc::channel();
+        self.events.send(NodeEvent::Sync(done)).ok()?;
+        receiver.recv_timeout(QUERY_TIMEOUT).ok()
+    }
+
+    fn secret(&self) -> Option<Secret> {
+        self.query(|engine| {
+            let database = engine.service.database.read();
+            database
+                .tree
+                .secret()
+                .map(|(data, changed)| (data.clone(), changed))
+        })
     }
 
     fn freeze(&self) -> Option<(Committed, FrozenDatabase)> {

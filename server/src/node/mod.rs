@@ -95,6 +95,8 @@ pub(crate) enum NodeEvent {
     Restore(maintenance::RestoreRequest),
     /// An admin command reads the engine's state.
     Query(maintenance::Query),
+    /// The archiver waits until this member has applied what the leader has committed.
+    Sync(std::sync::mpsc::Sender<()>),
     /// Hand over leadership if another member can lead.
     HandOver,
     /// Complete the writes in progress, then stop.

@@ -23,7 +23,7 @@ use crate::txn::{Request, SessionCheck, Txn, TxnEntry};
 use crate::zab::{Entry, Input, LearnerConn, ZabState};
 use bytes::Bytes;
 use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// Where a sync came from.
@@ -39,6 +39,7 @@ pub(super) enum SyncOrigin {
     LargeWrite(#[expect(dead_code, reason = "held, not read")] Permit),
     /// This server has to know all sessions and passwords before it checks this one.
     Password(UncheckedPassword),
+    Archiver(mpsc::Sender<()>),
 }
 
 /// The sessions that the engine knows, and pending requests that concern them.
@@ -152,6 +153,20 @@ impl Engine {
             self.sessions.forwarded_syncs.push_back(origin);
         }
         Ok(())
+    }
+
+    pub(super) fn sync_for_archiver(&mut self, done: mpsc::Sender<()>) -> Result<(), NodeError> {
+        if !self.serving {
+            return Ok(());
+        }
+        let sync = Request {
+            session: SessionId(0),
+            xid: Xid(0),
+            op: OpCode::SYNC,
+            body: Bytes::new(),
+            auth: Arc::from([]),
+        };
+        self.sync(&sync, SyncOrigin::Archiver(done))
     }
 
     /// Proposes a request of this server or its clients, or forwards it to the leader.
@@ -495,6 +510,7 @@ impl Engine {
             SyncOrigin::Client { conn, number } => self.service.complete_sync(conn, number),
             SyncOrigin::Learner(conn) => self.send_to_learner(conn, FromLeader::Sync),
             SyncOrigin::LargeWrite(_) => {}
+            SyncOrigin::Archiver(done) => _ = done.send(()),
             SyncOrigin::Password(unchecked) => self.finish_password_check(&unchecked),
         }
     }

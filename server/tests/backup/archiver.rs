@@ -15,13 +15,21 @@ use zookeeper_server::ids::Zxid;
 const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
 const STANDBY: &str = "archive.standby=true\n";
 
+fn programs() -> Programs {
+    Programs {
+        classpath: env::var("ZOOKEEPER_CLASSPATH").ok(),
+        ..Programs::ours(PROGRAM)
+    }
+}
+
+/// The data is in memory: a follower steps down if its disk stalls.
 fn configure(s3: &S3, layout: &str, config: &str) -> Ensemble {
     let archive = s3.config("demo");
     let config = format!(
         "{archive}archive.intervalMs=200\nsyncLimit=120\nminSessionTimeout=60000\n\
          maxSessionTimeout=60000\n{SUPER_DIGEST}{config}"
     );
-    Ensemble::configure(&Programs::ours(PROGRAM), layout, &config).unwrap()
+    Ensemble::configure(&programs(), layout, &config).unwrap()
 }
 
 fn start(s3: &S3, layout: &str, config: &str) -> Ensemble {
@@ -219,11 +227,10 @@ fn two_archivers_write_one_history_that_the_documented_script_restores_into_java
     drop(ensemble);
     assert_eq!(archived_paths(&s3, start), paths);
 
-    let programs = Programs {
-        classpath: env::var("ZOOKEEPER_CLASSPATH").ok(),
-        ..Programs::ours(PROGRAM)
-    };
-    let mut java = Ensemble::configure(&programs, "J", "tickTime=30000\n").unwrap();
+    let marked = files(&s3, "snapshots")[0].with_file_name("0000007f00000000-1-0000000000000000");
+    fs::write(marked.with_extension("damaged"), "").unwrap();
+    fs::write(marked, "damage").unwrap();
+    let mut java = Ensemble::configure(&programs(), "J", "tickTime=30000\n").unwrap();
     let page = include_str!("../../../docs/inside/archive.md");
     let script = page
         .split("```")
@@ -374,4 +381,98 @@ fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
     let now = Some(history::now());
     let is_later = || open(&s3).complete_until() > now;
     wait_until("an idle ensemble's heartbeat", PATIENCE, is_later).unwrap();
+}
+
+#[test]
+fn of_two_new_ensembles_with_equal_trees_only_the_owners_members_can_continue() {
+    let s3 = S3::start().unwrap();
+    let config = format!("{STANDBY}standaloneEnabled=false\n");
+    let [owner, other] = ["SS", "S"].map(|layout| start(&s3, layout, &config));
+    for ensemble in [&owner, &other] {
+        let leader = &ensemble.members[ensemble.leader().unwrap()];
+        leader
+            .wait_for_line(&["new sessions get keyed passwords"])
+            .unwrap();
+    }
+    assert_eq!(post(&owner.members[0], "archive?active=true"), 200);
+    wait_for_status(&owner.members[1], |it| it["canContinue"] == true);
+    let status = wait_for_status(&other.members[0], |it| {
+        it["canContinue"] == true || it["error"]["reason"] == "ForeignArchive"
+    });
+    assert_eq!(status["canContinue"], false);
+}
+
+#[test]
+fn an_empty_tree_without_a_key_proves_nothing() {
+    let s3 = S3::start().unwrap();
+    let config = "standaloneEnabled=false\nkeyedPasswordsDelayMs=-1\n";
+    let owner = start(&s3, "S", &format!("{STANDBY}{config}"));
+    let other = start(&s3, "S", &format!("{STANDBY}{config}"));
+    for ensemble in [&owner, &other] {
+        let mut client = Client::connect(ensemble.members[0].client, &Connect::default()).unwrap();
+        client.ask(op::CLOSE_SESSION, b"").unwrap();
+    }
+    assert_eq!(post(&owner.members[0], "archive?active=true"), 200);
+    wait_for_error(&other.members[0], "ForeignArchive", "has never had");
+}
+
+#[test]
+fn a_deleted_manifest_is_written_again_for_the_same_history() {
+    let s3 = S3::start().unwrap();
+    let ensemble = start(&s3, "S", "");
+    let start = create_archived(&ensemble.members[0], "/start");
+    let (manifest, snapshots) = (s3.objects("demo/manifest.json"), files(&s3, "snapshots"));
+    fs::remove_file(&manifest).unwrap();
+    wait_until("the manifest", PATIENCE, || manifest.exists()).unwrap();
+    assert_eq!(files(&s3, "snapshots"), snapshots);
+    create_archived(&ensemble.members[0], "/a");
+    assert_eq!(archived_paths(&s3, start), ["/a"]);
+}
+
+#[test]
+fn a_backup_waits_for_a_sync_with_the_leader_which_may_be_apaches() {
+    let s3 = S3::start().unwrap();
+    let ensemble = start(&s3, "SJ", "initLimit=240\n");
+    let (member, leader) = (&ensemble.members[0], &ensemble.members[1]);
+    assert_eq!(ensemble.leader(), Ok(1));
+    create_archived(member, "/start");
+    leader.pause().unwrap();
+    assert_eq!(post(member, "backup?name=b"), 200);
+    let is_completed = |it: &Value| it["backups"][0]["state"] == "completed";
+    let status = wait_for_status(member, |it| is_completed(it) || !it["error"].is_null());
+    leader.resume().unwrap();
+    assert!(!is_completed(&status));
+    wait_for_status(member, is_completed);
+}
+
+#[test]
+fn the_log_before_a_new_snapshot_and_the_base_of_an_expiry_are_verified() {
+    for (dir, expiry) in [
+        ("logs", ""),
+        ("snapshots", "archive.retainDays=0\narchive.retainCount=2\n"),
+    ] {
+        let s3 = S3::start().unwrap();
+        let mut ensemble = start(&s3, "S", "");
+        let member = &mut ensemble.members[0];
+        create_archived(member, "/start");
+        for index in 0..2 {
+            create_archived(member, &format!("/{index}"));
+            assert_eq!(post(member, &format!("backup?name={index}")), 200);
+            wait_for_status(member, |it| it["backups"][index]["state"] == "completed");
+        }
+        member.kill();
+        let snapshots = files(&s3, "snapshots");
+        let damaged = match dir {
+            "logs" => files(&s3, dir).pop().unwrap(),
+            _ => snapshots[1].clone(),
+        };
+        fs::write(&damaged, "damage").unwrap();
+        member.edit_config(|text| text + expiry).unwrap();
+        ensemble.start_all().unwrap();
+        wait_for_status(&ensemble.members[0], |it| {
+            it["verification"].get("error") == Some(&Value::Null)
+        });
+        assert!(damaged.with_extension("damaged").exists(), "{dir}");
+        assert!(snapshots[0].exists());
+    }
 }

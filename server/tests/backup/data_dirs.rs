@@ -230,6 +230,29 @@ fn a_damaged_snapshot_is_reported_and_an_older_one_is_used() {
 }
 
 #[test]
+fn an_archive_with_a_marked_object_or_without_its_end_fails_the_verification() {
+    let mut disk = Disk::new();
+    disk.snapshot(0x1_0000_0003);
+    disk.write(1, 4..=5, Fate::Logged);
+    let [_, url] = disk.sources();
+    let files = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|it| it.unwrap().path());
+    let history = files(disk.path().join("archive"))
+        .find(|it| it.is_dir())
+        .unwrap();
+    let mark_oldest = |dir| {
+        let oldest = files(history.join(dir)).min().unwrap();
+        fs::write(oldest.with_extension("damaged"), "").unwrap();
+    };
+    let latest = format!("archive verify {url} --latest");
+    mark_oldest("snapshots");
+    succeeds(disk.path(), &latest);
+    fails(disk.path(), &format!("archive verify {url}"), "is damaged");
+    mark_oldest("logs");
+    fails(disk.path(), &latest, "after 0x100000003");
+    assert!(succeeds(disk.path(), &format!("archive list {url}")).contains("\ngap "));
+}
+
+#[test]
 fn a_killed_restore_can_be_repeated_and_a_finished_one_is_not_overwritten() {
     let disk = Disk::new();
     let restore = "archive restore old --at latest --data-dir new";

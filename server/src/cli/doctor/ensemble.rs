@@ -392,6 +392,13 @@ fn archive(facts: &EnsembleFacts, report: &mut Report) {
                 "Check the storage. After damage, the member uploads a new snapshot by itself.",
             );
         }
+        if let Some(error) = archive["expiryError"].as_str() {
+            add(
+                Warning,
+                format!("Expired objects stay in the archive: {error}."),
+                "Allow deletions, or raise archive.retainDays above the bucket's retention lock.",
+            );
+        }
         for gap in archive["gaps"].as_array().into_iter().flatten() {
             let [from, until] =
                 ["from", "until"].map(|end| gap[end]["time"].as_str().unwrap_or("?"));
