@@ -1,29 +1,32 @@
-//! `/commands/history` and `/commands/session_journal`, not in Java: what the tools `history` and
-//! `restore` read. Both are for the superuser only, and respond with a stream of [`Item`]s.
+//! `/commands/history`, `session_journal` and `has_session`, not in Java: what the tools `history`
+//! and `restore` read. They are for the superuser only. The first two stream [`Item`]s.
 
 use super::backup::{refuse, require_superuser};
-use super::http::AdminState;
+use super::http::{AdminState, page};
 use crate::archive::Archive;
 use crate::background;
 use crate::history::Source;
 use crate::history::items::{ITEMS_TYPE, Item};
 use crate::history::subtree::{Sink, SubtreeReader};
+use crate::ids::{SessionId, WallMs};
 use crate::jute::{Record, Writer};
 use crate::service::{JournalEntry, Service, Serving};
-use crate::tree::paths;
+use crate::tree::{Database, paths};
 use axum::body::Body;
 use axum::extract::Query;
-use axum::http::Uri;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
+use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
+use serde_json::Map;
 use std::cell::{Cell, RefCell};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 /// The number of [`AdminState::history_permits`]. Further requests wait.
@@ -37,13 +40,38 @@ const LAG_MAX: Duration = Duration::from_secs(10);
 /// The error's text is for the tool's user.
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
+pub(super) fn has_session(
+    admin: &AdminState,
+    name: &str,
+    arguments: &HashMap<String, String>,
+    request: &Parts,
+    from: SocketAddr,
+) -> Response {
+    if let Err(refusal) = require_superuser(admin, request, from.ip()) {
+        return refuse(name, from, refusal);
+    }
+    let (service, id) = (
+        &admin.service,
+        arguments.get("id").and_then(|id| id.parse().ok()),
+    );
+    // A local session has only its connection.
+    let exists = id.map(SessionId).is_some_and(|id| {
+        service.has_session(id) || service.database.read().sessions().contains_key(&id)
+    });
+    page(
+        StatusCode::OK,
+        name,
+        Map::from_iter([("exists".to_owned(), exists.into())]),
+    )
+}
+
 /// Responds with what `read` sends from a low-priority thread.
 pub(super) fn stream(
     admin: &AdminState,
     name: &str,
     request: &Parts,
     from: SocketAddr,
-    read: fn(&Service, &Uri, &dyn Sink) -> Outcome,
+    read: fn(&Arc<Service>, &Handle, &Uri, &dyn Sink) -> Outcome,
 ) -> Response {
     if let Err(refusal) = require_superuser(admin, request, from.ip()) {
         return refuse(name, from, refusal);
@@ -56,13 +84,14 @@ pub(super) fn stream(
             permit = permits.acquire_owned() => permit,
             () = pieces.closed() => return,
         };
+        let runtime = Handle::current();
         let started = background::spawn("history", move || {
             let sink = BodySink {
                 pieces,
                 piece: RefCell::default(),
                 reported: Instant::now().into(),
             };
-            let error = read(&service, &uri, &sink).err();
+            let error = read(&service, &runtime, &uri, &sink).err();
             sink.send(&Item::End(error.map(|error| error.to_string())));
             sink.flush();
             drop(permit);
@@ -130,7 +159,12 @@ struct HistoryQuery {
     restore: bool,
 }
 
-pub(super) fn read_history(service: &Service, uri: &Uri, sink: &dyn Sink) -> Outcome {
+pub(super) fn read_history(
+    service: &Arc<Service>,
+    runtime: &Handle,
+    uri: &Uri,
+    sink: &dyn Sink,
+) -> Outcome {
     let Query(query) = Query::<HistoryQuery>::try_from_uri(uri)?;
     paths::validate(&query.path)?;
     let deadline = Instant::now() + LAG_MAX;
@@ -144,7 +178,7 @@ pub(super) fn read_history(service: &Service, uri: &Uri, sink: &dyn Sink) -> Out
     let end = service.applied();
     let maintenance = service.maintenance().ok_or("the server has no disk")?;
     let archive = query.archive.then(|| open_archive(service)).transpose()?;
-    let extended_types = service.database.read().tree.extended_types();
+    let extended_types = read_database(service, runtime, |it| it.tree.extended_types())?;
     let reader = SubtreeReader {
         disk: &maintenance.history(end),
         archive: archive.as_ref().map(|archive| archive as &dyn Source),
@@ -158,13 +192,24 @@ pub(super) fn read_history(service: &Service, uri: &Uri, sink: &dyn Sink) -> Out
     };
     reader.send_past(query.since.map(|since| since.parse()).transpose()?)?;
     if query.restore {
-        let tree = service.database.read().freeze();
+        let tree = read_database(service, runtime, Database::freeze)?;
         require_quorum(service)?;
         let bytes_max = service.settings.client.jute_buffer_bytes_max.try_into()?;
         sink.send(&Item::Current(tree.last_processed(), bytes_max));
         reader.send_tree(&tree)?;
     }
     Ok(())
+}
+
+/// Takes the lock on the runtime, because a low-priority thread must not hold it.
+fn read_database<T: Send + 'static>(
+    service: &Arc<Service>,
+    runtime: &Handle,
+    read: fn(&Database) -> T,
+) -> Outcome<T> {
+    let service = Arc::clone(service);
+    let task = runtime.spawn(async move { read(&service.database.read()) });
+    Ok(runtime.block_on(task)?)
 }
 
 fn open_archive(service: &Service) -> Outcome<Archive> {
@@ -184,13 +229,21 @@ fn require_quorum(service: &Service) -> Outcome {
 struct JournalQuery {
     /// Ids, separated by commas.
     sessions: String,
+    /// The times of their first and last transaction, in milliseconds.
+    since: i64,
+    until: i64,
     archive: bool,
 }
 
-pub(super) fn read_journal(service: &Service, uri: &Uri, sink: &dyn Sink) -> Outcome {
+pub(super) fn read_journal(
+    service: &Arc<Service>,
+    _: &Handle,
+    uri: &Uri,
+    sink: &dyn Sink,
+) -> Outcome {
     let Query(query) = Query::<JournalQuery>::try_from_uri(uri)?;
     let sessions: HashSet<_> = query.sessions.split(',').collect();
-    let mut send_lines = |file: &[u8]| {
+    let send_lines = |file: &[u8]| {
         for line in String::from_utf8_lossy(file).lines() {
             // A crash may have left half a line.
             let entry = serde_json::from_str::<JournalEntry>(line);
@@ -200,7 +253,14 @@ pub(super) fn read_journal(service: &Service, uri: &Uri, sink: &dyn Sink) -> Out
         }
     };
     if query.archive {
-        return Ok(open_archive(service)?.read_sessions(&mut send_lines)?);
+        let archive = open_archive(service)?;
+        let files = archive.read_sessions(WallMs(query.since), WallMs(query.until))?;
+        let total = files.len() as f64;
+        for (done, file) in files.enumerate() {
+            send_lines(&file?);
+            sink.report("reading session journals", done as f64 / total)?;
+        }
+        return Ok(());
     }
     let journal = service.journal.get().ok_or("the server has no disk")?;
     for path in journal.files()? {

@@ -309,6 +309,7 @@ async fn get_command(
     let Some(name) = commands::full_name(&asked) else {
         return match asked.as_str() {
             "history" => history::stream(&admin, &asked, &request, from, read_history),
+            "has_session" => history::has_session(&admin, &asked, &arguments, &request, from),
             "session_journal" => history::stream(&admin, &asked, &request, from, read_journal),
             _ => unknown_command(&asked),
         };

@@ -5,6 +5,7 @@ use super::objects::{Connection, Objects};
 use super::{ArchiveError, Location, Result, Secret};
 use crate::history::{HistoryError, Range, Snapshot, Source, Transaction, Transactions};
 use crate::ids::{WallMs, Zxid};
+use crate::service::JOURNAL_RENEWAL_INTERVAL;
 use crate::storage::follows;
 use crate::storage::log::format::{FILE_HEADER_LEN, Parsed, check_file_header, parse_record};
 use crate::storage::snapshot::scan_parts;
@@ -136,15 +137,26 @@ impl Archive {
         Ok(())
     }
 
-    /// Visits the content of each session journal of each member.
+    /// The session journals that can name the authors of the transactions between two times. Each
+    /// is downloaded when the iterator reaches it.
     ///
     /// # Errors
     /// [`ArchiveError::Storage`].
-    pub fn read_sessions(&self, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
-        for (name, _) in self.objects.list_journals()? {
-            visit(&self.objects.get_optional(&name)?.unwrap_or_default());
-        }
-        Ok(())
+    pub fn read_sessions(
+        &self,
+        since: WallMs,
+        until: WallMs,
+    ) -> Result<impl ExactSizeIterator<Item = Result<Vec<u8>>>> {
+        const CLOCK_MARGIN_MS: i64 = 3_600_000;
+        let entry_age_max_ms = JOURNAL_RENEWAL_INTERVAL.as_millis() as i64 + CLOCK_MARGIN_MS;
+        let mut journals = self.objects.list_journals()?;
+        journals.retain(|(name, uploaded)| {
+            let start = name.split(['/', '-']).nth(1).and_then(|it| it.parse().ok());
+            start <= Some(until.0.saturating_add(CLOCK_MARGIN_MS))
+                && uploaded.0 >= since.0.saturating_sub(entry_age_max_ms)
+        });
+        let names = journals.into_iter().map(|(name, _)| name);
+        Ok(names.map(|name| Ok(self.objects.get_optional(&name)?.unwrap_or_default())))
     }
 }
 

@@ -134,6 +134,9 @@ pub(super) struct Restore {
     /// The new dataLogDir, whose version-2 must be missing or empty, too. Default: the dataDir.
     #[arg(long, value_name = "DIR")]
     data_log_dir: Option<PathBuf>,
+    /// Only warn if the tree's digest differs from the one that the leader recorded.
+    #[arg(long)]
+    ignore_digest: bool,
     #[command(flatten)]
     origin: Origin,
     #[command(flatten)]
@@ -250,7 +253,7 @@ impl Restore {
         let source = self.origin.open()?;
         let logs = self.data_log_dir.as_ref().unwrap_or(&self.data_dir);
         let target = Directories::open(&self.data_dir, logs, true)?;
-        let restored = history::restore(&*source, self.at, &target, &warn)?;
+        let restored = history::restore(&*source, self.at, &target, self.ignore_digest, &warn)?;
         match self.printing.output {
             Output::Text => writeln!(out, "{restored}")?,
             Output::Json => {

@@ -198,7 +198,7 @@ impl Init {
         let mut record = Value::from_iter(self.restore_request());
         write_restore_record(target.data_dir(), &record.to_string())?;
         let warnings = RefCell::new(Vec::<String>::new());
-        let restored = restore(&archive, moment, target, &|problem| {
+        let restored = restore(&archive, moment, target, false, &|problem| {
             let mut warnings = warnings.borrow_mut();
             if warnings.len() < WARNINGS_MAX {
                 warnings.push(problem.chars().take(WARNING_CHARS_MAX).collect());

@@ -182,6 +182,13 @@ impl Source for DataDir {
                 return if is_complete { Ok(None) } else { gap };
             };
             if zxid.epoch() != last.epoch() {
+                // If `after` is from another source, purged logs may have had the rest of its epoch.
+                let is_logged = reader
+                    .last_skipped()
+                    .is_some_and(|before| before == after || after.counter() == 0);
+                if last == after && !is_logged && files.iter().all(|file| file.zxid != after) {
+                    return gap;
+                }
                 gap_after = self.end_before_gap(zxid, &files)?;
             }
             if !follows(last, zxid) || gap_after.is_some_and(|end| zxid > end) {

@@ -65,6 +65,14 @@ pub enum RestoreError {
         /// Its first consistent state.
         until: Zxid,
     },
+    /// The zxid is above the last one of its epoch.
+    #[error("the history has no transaction {0}; the last one before it is {1}")]
+    NoTransaction(Zxid, Zxid),
+    /// The digests matched up to this transaction, and not at the moment.
+    #[error(
+        "the tree's digest differs from the leader's after {0}, so later data would be wrong; restore that zxid, or accept the data with `archive restore --ignore-digest`"
+    )]
+    WrongDigest(Zxid),
     /// A zxid has no bits for a higher epoch.
     #[error("the history ends at {0}, which leaves no epoch for a new ensemble")]
     NoEpochLeft(Zxid),
@@ -75,6 +83,7 @@ pub fn restore(
     source: &dyn Source,
     moment: Moment,
     target: &Directories,
+    ignores_digest: bool,
     warn: &dyn Fn(String),
 ) -> Result<Restored, RestoreError> {
     let dir = target.snapshots();
@@ -89,9 +98,17 @@ pub fn restore(
     let restore = Restore {
         source,
         snapshots,
+        ignores_digest,
         warn,
     };
     let (mut database, position) = restore.rebuild(moment)?;
+    // The counter 0 is the start of an epoch, not a transaction.
+    if let Moment::Zxid(zxid) = moment
+        && zxid != position.zxid
+        && zxid.counter() > 0
+    {
+        return Err(RestoreError::NoTransaction(zxid, position.zxid));
+    }
     let end = restore.raise_counters(&mut database, position)?;
     let epoch = i32::try_from(end.epoch().0 + SKIPPED_EPOCHS)
         .map_err(|_| RestoreError::NoEpochLeft(end))?;
@@ -120,6 +137,7 @@ pub fn restore(
 struct Restore<'a> {
     source: &'a dyn Source,
     snapshots: Vec<Snapshot>,
+    ignores_digest: bool,
     warn: &'a dyn Fn(String),
 }
 
@@ -138,7 +156,7 @@ impl Restore<'_> {
             };
             let position = match self.replay(&mut loaded, &base, moment) {
                 // The cause is the unusable snapshot, not the gap before it.
-                Err(HistoryError::NotCovered { ranges, .. })
+                Err(RestoreError::History(HistoryError::NotCovered { ranges, .. }))
                     if unusable.is_some() && ranges.iter().any(|it| it.contains(moment)) =>
                 {
                     break;
@@ -188,8 +206,9 @@ impl Restore<'_> {
         loaded: &mut LoadedSnapshot,
         base: &Snapshot,
         moment: Moment,
-    ) -> Result<Position, HistoryError> {
+    ) -> Result<Position, RestoreError> {
         let (mut last, mut matched) = (base.position(), loaded.digest_matches());
+        let mut last_match = matched.then_some(last.zxid);
         let (mut fired, mut watches) = (Vec::new(), Watches::new());
         let transactions = transactions_until(self.source, base, moment)?;
         for transaction in self.show("applying transactions", last.time, moment, transactions) {
@@ -199,14 +218,20 @@ impl Restore<'_> {
                 .apply(&transaction.decode()?, &mut fired, &mut watches);
             match applied.digest {
                 DigestCheck::NotCompared => {}
-                DigestCheck::Match => matched = true,
+                DigestCheck::Match => (matched, last_match) = (true, Some(transaction.zxid)),
                 // Only the digest reveals transactions that are missing at the end of an epoch.
                 DigestCheck::Mismatch { .. } if matched && transaction.zxid != last.zxid.next() => {
-                    return Err(HistoryError::Gap { after: last.zxid });
+                    return Err(HistoryError::Gap { after: last.zxid }.into());
                 }
                 DigestCheck::Mismatch { .. } => matched = false,
             }
             last = transaction.position();
+        }
+        if !matched
+            && !self.ignores_digest
+            && let Some(zxid) = last_match
+        {
+            return Err(RestoreError::WrongDigest(zxid));
         }
         if !matched && loaded.database.digest_mismatches() > 0 {
             (self.warn)(format!(

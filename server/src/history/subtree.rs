@@ -74,6 +74,19 @@ impl SubtreeReader<'_> {
         if let Some(since) = since {
             bases.retain(|base| since.includes(base.position()));
             bases.reverse();
+            // A file's time is not from the leader's clock, so a snapshot may be later than it seems.
+            // Prefer one whose next transaction shows that it is not.
+            let is_proven = |base: &Snapshot| {
+                let next = source
+                    .transactions(base.zxid)
+                    .ok()
+                    .and_then(|mut all| all.next()?.ok());
+                next.is_some_and(|next| since.includes(next.position()))
+            };
+            if matches!(since, Moment::Time(_)) && self.archive.is_none() {
+                let unproven = bases.iter().position(is_proven).unwrap_or(0);
+                bases.rotate_left(unproven);
+            }
         }
         let mut gap_after = None;
         for base in bases {

@@ -7,12 +7,20 @@ use crate::jute::{JuteError, Reader, Record, Writer};
 /// Distinguishes the options from other bytes after a record.
 const MAGIC: &[u8] = b"restore1";
 
+/// What a node must still have. An operation itself checks only one version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Expected {
+    pub(crate) czxid: Zxid,
+    pub(crate) version: i32,
+    pub(crate) aversion: i32,
+    /// The highest allowed sequence counter.
+    pub(crate) counter_max: i32,
+}
+
 /// Extends one operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RestoreOptions {
-    /// The czxid and the aversion that the node must have. The version alone does not show that a
-    /// node was deleted and created again.
-    pub(crate) expected: Option<(Zxid, i32)>,
+    pub(crate) expected: Option<Expected>,
     /// A create raises its parent's sequence counter to at least this, if it is positive.
     pub(crate) parent_counter: i32,
 }
@@ -35,7 +43,12 @@ impl Record for RestoreOptions {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
         Ok(RestoreOptions {
             expected: match input.boolean()? {
-                true => Some((Zxid(input.long()?), input.int()?)),
+                true => Some(Expected {
+                    czxid: Zxid(input.long()?),
+                    version: input.int()?,
+                    aversion: input.int()?,
+                    counter_max: input.int()?,
+                }),
                 false => None,
             },
             parent_counter: input.int()?,
@@ -44,9 +57,11 @@ impl Record for RestoreOptions {
 
     fn write(&self, out: &mut Writer) {
         out.boolean(self.expected.is_some());
-        if let Some((czxid, aversion)) = self.expected {
-            out.long(czxid.0);
-            out.int(aversion);
+        if let Some(expected) = self.expected {
+            out.long(expected.czxid.0);
+            out.int(expected.version);
+            out.int(expected.aversion);
+            out.int(expected.counter_max);
         }
         out.int(self.parent_counter);
     }

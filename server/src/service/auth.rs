@@ -2,6 +2,7 @@
 //! `AuthenticationHelper.java`, and the providers named at each scheme.
 
 use super::connection::{CloseReason, ConnState, Connection};
+use super::journal::recorded_identities;
 use crate::audit::{Login, Outcome, cut};
 use crate::auth::digest_md5::{CLIENT_REALM, Exchange, LoginError, Reply};
 use crate::config::AuthConfig;
@@ -129,7 +130,7 @@ impl ConnState {
             return false;
         }
         self.identity_bytes = bytes;
-        self.is_in_journal &= all.len() == self.auth.len();
+        self.is_in_journal &= recorded_identities(&all).eq(recorded_identities(&self.auth));
         self.auth = all.into();
         true
     }

@@ -8,13 +8,14 @@ use super::Service;
 use super::connection::{ConnState, Connection};
 use crate::audit::identity_texts;
 use crate::history::{format_time, now};
+use crate::proto::Id;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 const JOURNAL_DIR: &str = "sessions";
@@ -24,7 +25,30 @@ const FILE_BYTES: usize = 256 << 10;
 const JOURNAL_BYTES_MAX: u64 = 32 << 20;
 const QUEUE_MAX: usize = 4096;
 /// Connections are recorded again this often, because they may outlive their files.
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(12 * 3600);
+pub(crate) const JOURNAL_RENEWAL_INTERVAL: Duration = Duration::from_secs(12 * 3600);
+/// Keeps the renewals of very many connections from causing each other without a pause.
+const RENEWAL_PAUSE: Duration = Duration::from_secs(60);
+/// Anybody can add `digest` identities, so a connection's number and size of them are limited.
+const DIGESTS_MAX: usize = 3;
+const DIGEST_JSON_BYTES_MAX: usize = 64;
+
+pub(super) fn recorded_identities(ids: &[Id]) -> impl Iterator<Item = &Id> {
+    let digests = ids.iter().filter(|id| id.scheme == "digest");
+    let proven = ids.iter().filter(|id| id.scheme != "digest");
+    proven.chain(digests.take(DIGESTS_MAX))
+}
+
+fn shorten_digest(identity: String) -> String {
+    let mut bytes = 0;
+    let excess = identity.find(|c: char| {
+        bytes += serde_json::to_string(&c).map_or(0, |quoted| quoted.len() - 2);
+        bytes > DIGEST_JSON_BYTES_MAX
+    });
+    match excess {
+        Some(end) if identity.starts_with("digest:") => format!("{}…", &identity[..end]),
+        _ => identity,
+    }
+}
 
 /// One line of the journal.
 #[derive(Debug, Serialize, Deserialize)]
@@ -68,11 +92,13 @@ impl Service {
         let dir = data_dir.join(JOURNAL_DIR);
         let appender = Appender::new(dir.clone(), JOURNAL_BYTES_MAX);
         self.journal.get_or_init(|| Journal { dir, queue });
-        let service = Arc::clone(self);
+        let (service, half_replaced) = (Arc::clone(self), Arc::clone(&appender.half_replaced));
         let renew = async move {
             loop {
-                tokio::time::sleep(RENEWAL_INTERVAL).await;
+                let wait_max = JOURNAL_RENEWAL_INTERVAL - RENEWAL_PAUSE;
+                let _elapsed = tokio::time::timeout(wait_max, half_replaced.notified()).await;
                 service.for_each_connection(|it| it.state.lock().is_in_journal = false);
+                tokio::time::sleep(RENEWAL_PAUSE).await;
             }
         };
         tokio::spawn(async {
@@ -87,12 +113,16 @@ impl Service {
             let Ok(permit) = journal.queue.try_reserve() else {
                 return;
             };
+            let ids = Vec::from_iter(recorded_identities(&state.auth).cloned());
             permit.send(Message::Entry(JournalEntry {
                 time: format_time(now()),
                 after: self.applied().max(state.newest_zxid).to_string(),
                 session: state.session.to_string(),
                 address: connection.peer.ip().to_canonical().to_string(),
-                identities: identity_texts(&state.auth),
+                identities: identity_texts(&ids)
+                    .into_iter()
+                    .map(shorten_digest)
+                    .collect(),
             }));
         }
         state.is_in_journal = true;
@@ -105,6 +135,9 @@ struct Appender {
     /// The current file and its size. `None` after a failure, which may have left half a line.
     file: Option<(File, usize)>,
     has_failed: bool,
+    /// Is notified whenever `new_bytes` reaches half of `bytes_max`.
+    half_replaced: Arc<Notify>,
+    new_bytes: u64,
 }
 
 impl Appender {
@@ -114,6 +147,8 @@ impl Appender {
             bytes_max,
             file: None,
             has_failed: false,
+            half_replaced: Arc::default(),
+            new_bytes: 0,
         }
     }
 
@@ -151,6 +186,11 @@ impl Appender {
         };
         file.write_all(line.as_bytes())?;
         self.file = Some((file, bytes + line.len()));
+        self.new_bytes += line.len() as u64;
+        if self.new_bytes >= self.bytes_max / 2 {
+            self.new_bytes = 0;
+            self.half_replaced.notify_one();
+        }
         Ok(())
     }
 
@@ -192,9 +232,10 @@ fn list(dir: &Path) -> io::Result<Vec<i64>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures::FutureExt;
 
     #[test]
-    fn a_flood_replaces_the_oldest_files() {
+    fn a_flood_replaces_the_oldest_files_and_requests_a_renewal() {
         let dir = tempfile::tempdir().unwrap();
         let mut appender = Appender::new(dir.path().to_owned(), 3 * FILE_BYTES as u64);
         for letter in ["a", "b", "c", "d", "e", "f", "g", "h", "i"] {
@@ -203,5 +244,6 @@ mod tests {
         let first_byte = |number| fs::read(file_path(dir.path(), number)).unwrap()[0];
         let kept = list(dir.path()).unwrap().into_iter().map(first_byte);
         assert_eq!(kept.collect::<Vec<_>>(), b"egi");
+        assert!(appender.half_replaced.notified().now_or_never().is_some());
     }
 }

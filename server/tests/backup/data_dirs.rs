@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 use zookeeper_server::config::StorageConfig;
-use zookeeper_server::history::{Moment, now};
+use zookeeper_server::history::{DataDir, HistoryError, Moment, Source, now};
 use zookeeper_server::ids::{Epoch, SessionId, WallMs, Xid, Zxid};
 use zookeeper_server::jute::Record;
 use zookeeper_server::proto::OpCode;
@@ -194,6 +194,39 @@ fn a_snapshot_at_the_start_of_an_epoch_is_no_gap() {
         assert_eq!(disk.restore(&from, "1970-01-01T00:01:30Z"), (3, 5));
         assert_eq!(disk.restore(&from, "latest"), (5, 5));
     }
+}
+
+#[test]
+fn a_disk_does_not_continue_an_epoch_whose_logs_are_purged() {
+    let mut disk = Disk::new();
+    disk.log.roll().unwrap();
+    disk.write(2, 1..=2, Fate::Logged);
+    disk.snapshot(0x2_0000_0002);
+    let old = disk.path().join("old");
+    let source = DataDir::new(old.clone(), old.clone(), None);
+    let next = |after| source.transactions(Zxid(after)).unwrap().next().unwrap();
+    assert_eq!(next(0x1_0000_0003).unwrap().zxid, Zxid(0x2_0000_0001));
+    for name in ["snapshot.0", "log.100000001"] {
+        fs::remove_file(old.join(name)).unwrap();
+    }
+    assert!(matches!(next(0x1_0000_0002), Err(HistoryError::Gap { .. })));
+}
+
+#[test]
+fn a_zxid_above_the_end_of_its_epoch_is_refused() {
+    let mut disk = Disk::new();
+    disk.write(2, 1..=2, Fate::Logged);
+    disk.refuses("old", "0x100000009", "no transaction 0x100000009");
+    assert_eq!(disk.restore("old", "0x200000000"), (3, 5));
+}
+
+#[test]
+fn a_wrong_digest_is_restored_only_on_request() {
+    let mut disk = Disk::new();
+    disk.write(1, 4..=4, Fate::Stale);
+    disk.write(1, 5..=5, Fate::Logged);
+    disk.refuses("old", "latest", "leader's after 0x100000003");
+    assert_eq!(disk.restore("old", "latest --ignore-digest").0, 5);
 }
 
 #[test]

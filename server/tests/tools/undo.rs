@@ -10,8 +10,10 @@ use std::fs;
 use std::io::{Read, Seek, Write};
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::UNIX_EPOCH;
 use zookeeper_server::archive::{Archive, Location};
 use zookeeper_server::history::{format_time, now};
+use zookeeper_server::ids::WallMs;
 
 fn start_with(layout: &str, config: &str) -> Ensemble {
     let common = "extendedTypesEnabled=true\nznode.container.checkIntervalMs=3600000\ndiskCheckIntervalSeconds=0";
@@ -95,6 +97,29 @@ fn connect(member: &Server) -> Client {
     .unwrap()
 }
 
+fn log_in(client: &mut Client, name: &str) {
+    let mut body = Encoder::default();
+    body.int(0).string("digest").string(&format!("{name}:pw"));
+    client.ask(op::AUTH, &body.0).unwrap();
+}
+
+/// Runs both scripts. Returns the command that restores `/a` to its state between them.
+fn make_mistake(ensemble: &Ensemble, good: &str, bad: &str) -> Command {
+    script(ensemble, good);
+    let moment = last_change(ensemble);
+    script(ensemble, bad);
+    command(ensemble, &format!("restore --path /a --at {moment}"))
+}
+
+/// Runs a script during the question, and returns the exit code.
+fn confirm_after(ensemble: &Ensemble, restore: Command, meanwhile: &str) -> Option<i32> {
+    let mut terminal = Terminal::start(restore, 200, 30);
+    terminal.wait_for("[y/N]");
+    script(ensemble, meanwhile);
+    terminal.send("y\r");
+    terminal.wait_for_exit().code()
+}
+
 fn get(member: &Server, page: &str, password: &str) -> String {
     let mut stream = connect_tcp(([127, 0, 0, 1], member.admin_port).into()).unwrap();
     let request = format!("GET {page} HTTP/1.0\r\nAuthorization: digest super:{password}\r\n\r\n");
@@ -151,9 +176,10 @@ fn a_deleteall_is_found_and_undone_and_so_is_the_restore() {
 
     let history = zk(&ensemble, "history / --recursive");
     assert_has(&history, "4 nodes by super,digest:super@127.0.0.1");
-    let restore = advised(&history, "To undo it");
+    assert_has(&history, "--path /app --before");
+    let restore = advised(&history, "To undo it").replace("/app", "/");
     let dry_run = zk(&ensemble, &restore.replace("--yes", "--dry-run"));
-    assert_has(&dry_run, "2 added, 4 changed, 2 deleted");
+    assert_has(&dry_run, "2 added, 2 changed, 2 deleted");
     assert_fails(
         run(&mut command(&ensemble, &restore.replace("--yes", ""))),
         "add --yes",
@@ -228,10 +254,18 @@ fn live_ephemeral_nodes_stay_and_dead_ones_do_not_return() {
     for path in ["/a/taken", "/a/new/live"] {
         live.create(path, b"", create_mode::EPHEMERAL).unwrap();
     }
-    let lines = zk_json(&ensemble, &format!("restore --yes --path /a --at {moment}"));
-    assert_eq!(
-        lines.iter().filter(|line| line["status"] == "kept").count(),
-        3
+    let (code, output, errors) = run(&mut command(
+        &ensemble,
+        &format!("restore --yes --path /a --at {moment}"),
+    ));
+    assert_eq!(code, 1);
+    assert_has(&output, "3 kept");
+    assert_has(
+        &errors,
+        &format!(
+            "session {:#x} has the ephemeral node /a/taken",
+            live.session.id
+        ),
     );
     assert_eq!(
         script(&ensemble, "ls -R /a"),
@@ -270,12 +304,12 @@ fn a_terminal_is_asked_and_writes_during_the_question_are_not_overwritten() {
         "y\r",
         "set /a/set 1; create /a/gone 2; delete /a/new; create /a/new 3; delete /a/acl; create /a/acl",
     );
-    assert_has(&screen, "other clients changed 4 nodes");
+    assert_has(&screen, "skipped 4 nodes");
     assert_eq!(
         script(&ensemble, "get /a; get /a/set; get /a/gone; get /a/new"),
         "old\n1\n2\n3\n"
     );
-    zk(&ensemble, &advised(&screen, "their changes"));
+    zk(&ensemble, &advised(&screen, "clients' changes"));
     assert_eq!(script(&ensemble, "export /a"), before);
 }
 
@@ -296,7 +330,7 @@ fn a_restore_larger_than_a_request_can_be_finished_after_a_failure() {
     let restore = format!("restore --yes --path /a --at {}", last_change(&ensemble));
     script(&ensemble, "deleteall /a; create /a; setquota -N 10 /a");
     let failed = run(&mut command(&ensemble, &restore));
-    assert_fails(failed.clone(), "quota");
+    assert_fails(failed.clone(), "Raise the quota");
     script(&ensemble, "stat /a/0; delquota /a");
     zk(&ensemble, &advised(&failed.2, "To finish it"));
     assert_eq!(script(&ensemble, "export /a"), before);
@@ -309,16 +343,7 @@ fn history_names_the_clients_of_all_members_and_any_disk_can_restore() {
     client
         .create("/a", b"one", create_mode::PERSISTENT)
         .unwrap();
-    client
-        .ask(
-            op::AUTH,
-            &Encoder::default()
-                .int(0)
-                .string("digest")
-                .string("bob\x1b:pw")
-                .0,
-        )
-        .unwrap();
+    log_in(&mut client, "bob\x1b");
     for (data, version) in [("refused", 7), ("two\x1b", 1)] {
         let mut multi = Encoder::default();
         multi
@@ -389,16 +414,23 @@ fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
         .ask(op::DELETE, &Encoder::default().string("/a").int(-1).0)
         .unwrap();
     let is_archived = || {
-        let (archive, mut has_client) = (Archive::open(&location).unwrap(), false);
-        archive
-            .read_sessions(&mut |file| has_client |= file.ends_with(b"\n"))
-            .unwrap();
+        let archive = Archive::open(&location).unwrap();
+        let mut files = archive.read_sessions(now(), now()).unwrap();
+        let has_client = files.any(|file| file.unwrap().ends_with(b"\n"));
         has_client && archive.catalog().highest_zxid().0 >= deleted.zxid
     };
     wait_until("the uploads", PATIENCE, is_archived).unwrap();
+    let archive = Archive::open(&location).unwrap();
+    for time in [0, i64::MAX].map(WallMs) {
+        assert_eq!(archive.read_sessions(time, time).unwrap().len(), 0);
+    }
     delete_history(member);
     fs::remove_dir_all(member.dir.join("data/sessions")).unwrap();
     assert_has(&zk(&ensemble, "history /a"), "has not existed");
+    assert_has(
+        &zk(&ensemble, "history /a --since 2001-01-01T00:00:00Z"),
+        "'old'",
+    );
     let history = zk(&ensemble, &format!("history /a -R --since {moment}"));
     assert_has(&history, "anonymous@127.0.0.1");
     zk(&ensemble, &advised(&history, "To undo it"));
@@ -431,10 +463,9 @@ fn only_the_superuser_reads_the_history_or_raises_a_counter() {
         .wait_for_line(&["GET /commands/history", "success"])
         .unwrap();
     assert_fails(run(tool("history", &ensemble).arg("/")), "--user super");
-    assert_has(
-        &get(member, "/commands/session_journal", "guess"),
-        "403 Forbidden",
-    );
+    for page in ["/commands/session_journal", "/commands/has_session"] {
+        assert_has(&get(member, page, "guess"), "403 Forbidden");
+    }
     let mut multi = Encoder::default();
     multi
         .multi_header(op::CREATE)
@@ -461,6 +492,7 @@ fn mistakes_are_explained() {
         ("--path /a --at 2999-01-01T00:00:00Z", "in the future"),
         ("--path /a --at 0x7700000007", "ends with transaction"),
         ("--path /a --before 0x7700000001", "no transaction"),
+        ("--path /a --at 0x7700000000", "no transaction"),
         ("--path /typo --at latest", "check the path"),
     ] {
         assert_fails(
@@ -474,4 +506,161 @@ fn mistakes_are_explained() {
     );
     ensemble.members[0].kill();
     assert_fails(run(&mut command(&ensemble, "history /a")), "can't reach");
+}
+
+#[test]
+fn an_old_list_does_not_publish_newer_data() {
+    let ensemble = start_with("S", "");
+    let restore = make_mistake(&ensemble, "create /a", "setAcl /a ip:10.0.0.1:r");
+    assert_eq!(confirm_after(&ensemble, restore, "set /a secret"), Some(1));
+    assert_has(&script(&ensemble, "getAcl /a"), "ip:10.0.0.1:r");
+}
+
+#[test]
+fn a_replacement_is_announced_and_its_failure_deletes_nothing() {
+    let ensemble = start_with("S", "enforceQuota=true");
+    let children = format!(
+        "create /a/1 {0:040000}; create /a/2 {0:040000}; create /a/3",
+        0
+    );
+    let good = format!("create /a; {children}; create /a/4 {:050000}", 0);
+    let bad = format!("deleteall /a; create -c /a; {children}; create /a/4; setquota -B 125000 /a");
+    let (code, output, _) = run(make_mistake(&ensemble, &good, &bad).arg("--yes"));
+    assert_eq!(code, 1);
+    assert_eq!(script(&ensemble, "ls /a"), "[1, 2, 3, 4]\n");
+    assert_has(&output, "deletes and recreates 5 nodes");
+}
+
+#[test]
+fn a_replacement_does_not_lower_a_counter() {
+    let ensemble = start_with("S", "");
+    let restore = make_mistake(&ensemble, "create /a", "delete /a; create -c /a");
+    confirm_after(&ensemble, restore, "create -s /a/; delete /a/0000000000");
+    assert_has(&script(&ensemble, "create -s /a/"), "/a/0000000001");
+}
+
+#[test]
+fn a_kind_that_an_ephemeral_child_preserves_is_a_failure() {
+    let ensemble = start_with("S", "");
+    let mut restore = make_mistake(&ensemble, "create /a old", "delete /a; create -c /a");
+    let mut client = connect(&ensemble.members[0]);
+    client
+        .create("/a/live", b"", create_mode::EPHEMERAL)
+        .unwrap();
+    assert_fails(run(restore.arg("--yes")), "ephemeral node /a/live");
+    assert_eq!(script(&ensemble, "get /a"), "old\n");
+}
+
+#[test]
+fn a_restore_does_not_write_to_another_ensemble() {
+    let [ensemble, other] = [(); 2].map(|()| start_with("S", ""));
+    let right = make_mistake(&ensemble, "create /a", "delete /a");
+    let [from, to] = [&ensemble, &other].map(|it| it.members[0].client.to_string());
+    let mut wrong = Command::new(right.get_program());
+    wrong.args(
+        right
+            .get_args()
+            .map(|it| it.to_str().unwrap().replace(&from, &to)),
+    );
+    wrong.arg("--yes").env("ZOOKEEPER_PASSWORD", "change-me");
+    assert_fails(run(&mut wrong), "the same ensemble");
+    assert_eq!(script(&other, "ls /"), "[zookeeper]\n");
+}
+
+#[test]
+fn nodes_too_large_for_a_multi_do_not_stop_a_restore() {
+    let ensemble = start_with("S", "jute.maxbuffer=2000");
+    let [old, new] = [1, 2].map(|n| format!("/a/{n:01950}"));
+    let good = format!("create /a; create {old}; create /a/b");
+    let bad = format!("delete {old}; delete /a/b; create {new}");
+    assert_fails(
+        run(make_mistake(&ensemble, &good, &bad).arg("--yes")),
+        "skipped 1 node",
+    );
+    assert_eq!(script(&ensemble, "ls /a"), "[b]\n");
+}
+
+#[test]
+fn nodes_shrink_before_others_grow() {
+    let ensemble = start_with("S", "enforceQuota=true");
+    let good = "create -p /a/1 12345678; create /a/2; setquota -B 10 /a";
+    succeed(make_mistake(&ensemble, good, "set /a/1 1; set /a/2 12345678").arg("--yes"));
+}
+
+#[test]
+fn many_conflicts_do_not_flood_the_log() {
+    let ensemble = start_with("S", "preAllocSize=1\nforceSync=no");
+    let restore = make_mistake(&ensemble, "create /a", &"create -s /a/;".repeat(200));
+    assert_eq!(confirm_after(&ensemble, restore, "deleteall /a"), Some(0));
+    let files = fs::read_dir(ensemble.members[0].dir.join("data/version-2")).unwrap();
+    let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
+    // Sending all remaining steps after each conflict takes 240 KB alone.
+    assert!(bytes < 200_000, "{bytes}");
+}
+
+#[test]
+fn a_snapshot_with_a_wrong_file_time_does_not_hide_the_mistake() {
+    let ensemble = start_with("S", "");
+    script(&ensemble, "create /a good");
+    let moment = now();
+    wait_until("a later time", PATIENCE, || now() > moment).unwrap();
+    script(&ensemble, "set /a bad");
+    let snapshot = fs::File::open(take_snapshot(&ensemble.members[0])).unwrap();
+    snapshot.set_modified(UNIX_EPOCH).unwrap();
+    zk(
+        &ensemble,
+        &format!("restore --yes --path /a --at {}", format_time(moment)),
+    );
+    assert_eq!(script(&ensemble, "get /a"), "good\n");
+}
+
+#[test]
+fn a_deletion_continues_across_other_writes_and_the_start_of_the_list() {
+    let ensemble = start_with("S", "");
+    script(
+        &ensemble,
+        "create /x; delete /x; create -p /a/1; create /a/2; delete /a/1; set /a x; create /b; delete /a/2",
+    );
+    let changes = zk_json(&ensemble, "history /a/1");
+    let first = changes[1]["zxid"].as_str().unwrap();
+    for since in ["0x0", first] {
+        let history = zk(&ensemble, &format!("history / -R --since {since}"));
+        assert_has(&history, &format!("--path /a --before {first}\n"));
+    }
+    assert_has(
+        &zk(&ensemble, &format!("history /b --until {first}")),
+        "not existed between",
+    );
+}
+
+#[test]
+fn digest_names_neither_forge_columns_nor_fill_the_journal() {
+    let ensemble = start_with("S", "");
+    let mut client = connect(&ensemble.members[0]);
+    for n in 0..10 {
+        log_in(&mut client, &format!("{n}@b c,{}", "\x01".repeat(200)));
+        client
+            .create(&format!("/{n}"), b"", create_mode::PERSISTENT)
+            .unwrap();
+    }
+    let history = zk(&ensemble, "history /9");
+    let files = fs::read_dir(ensemble.members[0].dir.join("data/sessions")).unwrap();
+    let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
+    assert!(bytes < 1500, "{bytes}");
+    assert_has(&history, r"digest:0\u{40}b\u{20}c\u{2c}");
+}
+
+#[test]
+fn a_dry_run_into_a_closed_pipe_succeeds() {
+    let ensemble = start_with("S", "");
+    let mut restore = make_mistake(&ensemble, "create /a", "delete /a");
+    let (_, closed) = std::io::pipe().unwrap();
+    assert!(
+        restore
+            .arg("--dry-run")
+            .stdout(closed)
+            .status()
+            .unwrap()
+            .success()
+    );
 }

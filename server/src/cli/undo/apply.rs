@@ -1,6 +1,7 @@
 //! Carries out a plan with one multi at a time, so that other clients wait only briefly.
 
-use super::plan::Step;
+use super::plan::{PathStep, Stage, Step};
+use crate::audit::cut;
 use crate::cli::target::{RequestError, Session};
 use crate::history::Progress;
 use crate::history::items::Node;
@@ -9,141 +10,200 @@ use crate::proto::change::{PathVersion, SetDataRequest};
 use crate::proto::create::{CreateMode, CreateRequest, CreateTtlRequest};
 use crate::proto::multi::{MultiHeader, MultiRequest, WriteOp};
 use crate::proto::reply::REQUEST_HEADER;
-use crate::proto::restore::RestoreOptions;
+use crate::proto::restore::{Expected, RestoreOptions};
 use crate::proto::{ErrorCode, OpCode};
 use crate::tree::EphemeralKind;
 use crate::tree::paths::parent;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// A multi ends after about this many bytes: a few hundred small nodes.
 const BATCH_BYTES: usize = 32 << 10;
 /// Only a create changes a counter. This child is created and deleted in one transaction.
 const TEMPORARY_CHILD: &str = "zookeeper-restore-counter";
+/// Each refused multi is a transaction. After this many, a batch continues with short multis.
+const REFUSALS_MAX: usize = 8;
+const SHORT_MULTI_STEPS: usize = 8;
+/// Stands for a request that is not sent, because the server would close the connection.
+const TOO_LARGE: ErrorCode = ErrorCode(i32::MIN);
 
-type PathStep<'a> = (&'a str, Step<'a>);
-
-/// Returns the paths that were skipped, because other clients have changed them.
+/// Returns the paths that were skipped, with the reasons.
 pub(super) async fn apply<'a>(
     session: &Session,
-    steps: &[PathStep<'a>],
+    stages: &[Stage<'a>],
     request_bytes_max: usize,
-) -> Result<BTreeSet<&'a str>, RequestError> {
+) -> Result<BTreeMap<&'a str, &'static str>, RequestError> {
     let bytes_max = request_bytes_max.saturating_sub(REQUEST_HEADER);
-    let progress = Progress::new("restoring", steps.len() as u64);
+    let total = stages.iter().map(|stage| stage.steps.len() as u64).sum();
+    let progress = Progress::new("restoring", total);
     let mut batch = Batch {
         session,
         steps: Vec::new(),
         bytes: 0,
-        conflicts: BTreeSet::new(),
+        skipped: BTreeMap::new(),
     };
-    for &(path, step) in steps {
-        let bytes = encode(&[(path, step)]).len();
-        let is_separate = bytes > bytes_max || matches!(step, Step::SetAcl { .. });
-        // No client may see a new parent without its counter.
-        let sets_counter = batch
-            .steps
-            .last()
-            .is_some_and(|(last, _)| [path, parent(path)].contains(last));
-        if is_separate
-            || batch.bytes + bytes > bytes_max
-            || (batch.bytes >= BATCH_BYTES && !sets_counter)
-        {
-            batch.send().await?;
+    for stage in stages {
+        // A node that can't be created again must not be deleted.
+        for &(path, step) in &stage.steps {
+            if let Step::Create {
+                then,
+                parent_counter,
+            } = step
+            {
+                let then = &without_data(then);
+                if encode(&[(
+                    path,
+                    Step::Create {
+                        then,
+                        parent_counter,
+                    },
+                )])
+                .len()
+                    > bytes_max
+                {
+                    batch.note_failure(path, TOO_LARGE)?;
+                }
+            }
         }
-        if !is_separate {
-            batch.steps.push((path, step));
-            batch.bytes += bytes;
-        } else if !batch.conflicts.contains(path)
-            && let Err(error) = send_separately(session, path, step).await
-        {
-            batch.note_failure(path, error.code)?;
+        for &(path, step) in &stage.steps {
+            let bytes = encode(&[(path, step)]).len();
+            let is_separate = bytes > bytes_max || matches!(step, Step::SetAcl { .. });
+            let is_full = batch.bytes >= BATCH_BYTES && !stage.is_replacement;
+            if is_separate
+                || batch.bytes + bytes > bytes_max
+                || (is_full && can_split(&batch.steps, path))
+            {
+                batch.send().await?;
+            }
+            if !is_separate {
+                batch.steps.push((path, step));
+                batch.bytes += bytes;
+            } else if !batch.skipped.contains_key(path)
+                && let Err(error) = send_separately(session, path, step, bytes_max).await
+            {
+                batch.note_failure(path, error.code)?;
+            }
+            progress.advance(1);
         }
-        progress.advance(1);
+        batch.send().await?;
     }
-    batch.send().await?;
-    Ok(batch.conflicts)
+    Ok(batch.skipped)
+}
+
+/// No client may see a new parent without its counter, which the next step sets.
+fn can_split(before: &[PathStep<'_>], next: &str) -> bool {
+    before
+        .last()
+        .is_none_or(|(last, _)| ![next, parent(next)].contains(last))
 }
 
 struct Batch<'s, 'a> {
     session: &'s Session,
     steps: Vec<PathStep<'a>>,
     bytes: usize,
-    conflicts: BTreeSet<&'a str>,
+    skipped: BTreeMap<&'a str, &'static str>,
 }
 
 impl<'a> Batch<'_, 'a> {
     async fn send(&mut self) -> Result<(), RequestError> {
-        loop {
-            self.steps
-                .retain(|(path, _)| !self.conflicts.contains(path));
-            let Some((index, code)) = send_multi(self.session, &self.steps).await? else {
-                self.steps.clear();
-                self.bytes = 0;
-                return Ok(());
+        let mut refusals = 0;
+        while !self.steps.is_empty() {
+            let steps = &mut self.steps;
+            steps.retain(|(path, _)| !self.skipped.contains_key(path));
+            let end = (SHORT_MULTI_STEPS..steps.len())
+                .find(|&end| refusals >= REFUSALS_MAX && can_split(&steps[..end], steps[end].0))
+                .unwrap_or(steps.len());
+            let Some((index, code)) = send_multi(self.session, &steps[..end]).await? else {
+                steps.drain(..end);
+                continue;
             };
-            match (self.steps.remove(index), code) {
+            refusals += 1;
+            match (steps.remove(index), code) {
                 ((_, Step::Delete { .. }), ErrorCode::NO_NODE) => {}
                 ((path, _), code) => self.note_failure(path, code)?,
             }
         }
+        self.bytes = 0;
+        Ok(())
     }
 
-    /// Fails unless another client's write is the cause.
+    /// Fails unless the cause is limited to this node.
     fn note_failure(&mut self, path: &'a str, code: ErrorCode) -> Result<(), RequestError> {
-        match code {
+        let reason = match code {
             ErrorCode::BAD_VERSION
-            | ErrorCode::NO_NODE
             | ErrorCode::NODE_EXISTS
-            | ErrorCode::NOT_EMPTY
-            | ErrorCode::NO_CHILDREN_FOR_EPHEMERALS => {
-                self.conflicts.insert(path);
-                Ok(())
-            }
-            code => Err(RequestError {
-                code,
-                path: path.to_owned(),
-            }),
-        }
+            | ErrorCode::NO_CHILDREN_FOR_EPHEMERALS => "another client changed it",
+            ErrorCode::NO_NODE => "it or its parent is missing",
+            ErrorCode::NOT_EMPTY => "it has children",
+            TOO_LARGE => "its path or list is too large for jute.maxbuffer",
+            code => return Err(request_error(path, code)),
+        };
+        self.skipped.insert(path, reason);
+        Ok(())
     }
 }
 
-/// A multi can contain neither a setACL nor data that nearly fills a request.
+fn without_data(node: &Node) -> Node {
+    Node {
+        data: None,
+        ..node.clone()
+    }
+}
+
+fn request_error(path: &str, code: ErrorCode) -> RequestError {
+    RequestError {
+        code,
+        path: cut(path),
+    }
+}
+
+/// A multi can contain neither a setACL nor an operation that nearly fills a request.
 async fn send_separately(
     session: &Session,
     path: &str,
     step: Step<'_>,
+    bytes_max: usize,
 ) -> Result<(), RequestError> {
-    let send = async |step: Step<'_>| match send_multi(session, &[(path, step)]).await? {
-        Some((_, code)) => Err(RequestError {
-            code,
-            path: path.to_owned(),
-        }),
-        None => Ok(()),
+    let fail = |code| Err(request_error(path, code));
+    let check = async |now: &Node, aversion| match session.stat(path).await? {
+        stat if (stat.czxid, stat.aversion) == (now.czxid, aversion) => Ok(()),
+        _ => fail(ErrorCode::BAD_VERSION),
+    };
+    let send = async |op, body: Vec<u8>| {
+        if body.len() > bytes_max {
+            return fail(TOO_LARGE);
+        }
+        session.request(op, path, body, |_| Ok(())).await
     };
     let (then, version) = match step {
-        Step::SetAcl { then, now } => {
-            let write = |body: &mut Writer| {
-                body.vector(&then.acl);
-                body.int(now.aversion);
-                RestoreOptions::append(&[expect(now, now.aversion)], body);
-            };
-            return session
-                .request_on(OpCode::SET_ACL, path, write, |_| Ok(()))
-                .await;
+        Step::SetAcl { then, now, version } => {
+            let mut body = Writer::new();
+            body.string(path);
+            body.vector(&then.acl);
+            body.int(now.aversion);
+            RestoreOptions::append(
+                &[expect(Expected {
+                    version,
+                    ..unchanged(now)
+                })],
+                &mut body,
+            );
+            return send(OpCode::SET_ACL, body.into_vec()).await;
         }
         Step::Create {
             then,
             parent_counter,
         } => {
-            let empty = Node {
-                data: None,
-                ..then.clone()
-            };
-            send(Step::Create {
-                then: &empty,
-                parent_counter,
-            })
-            .await?;
+            let empty = without_data(then);
+            let steps = [(
+                path,
+                Step::Create {
+                    then: &empty,
+                    parent_counter,
+                },
+            )];
+            if let Some((_, code)) = send_multi(session, &steps).await? {
+                return fail(code);
+            }
             (then, 0)
         }
         Step::SetData {
@@ -151,21 +211,26 @@ async fn send_separately(
             now,
             aversion,
         } => {
-            let stat = session.stat(path).await?;
-            if (stat.czxid, stat.aversion) != (now.czxid, aversion) {
-                return Err(RequestError {
-                    code: ErrorCode::BAD_VERSION,
-                    path: path.to_owned(),
-                });
-            }
+            check(now, aversion).await?;
             (then, now.version)
         }
-        step => return send(step).await,
+        Step::Delete { now } => {
+            check(now, now.aversion).await?;
+            return session.delete(path, now.version).await;
+        }
+        Step::RaiseCounter { .. } => return fail(TOO_LARGE),
     };
-    session
-        .set_data(path, then.data.as_deref(), version)
-        .await
-        .map(drop)
+    let (path, data) = (path.to_owned(), then.data.clone());
+    send(
+        OpCode::SET_DATA,
+        SetDataRequest {
+            path,
+            data,
+            version,
+        }
+        .to_vec(),
+    )
+    .await
 }
 
 /// Returns the index and the error of the step that failed. No step was applied then.
@@ -204,9 +269,18 @@ fn encode(steps: &[PathStep<'_>]) -> Vec<u8> {
     body.into_vec()
 }
 
-fn expect(now: &Node, aversion: i32) -> RestoreOptions {
+fn unchanged(now: &Node) -> Expected {
+    Expected {
+        czxid: now.czxid,
+        version: now.version,
+        aversion: now.aversion,
+        counter_max: i32::MAX,
+    }
+}
+
+fn expect(expected: Expected) -> RestoreOptions {
     RestoreOptions {
-        expected: Some((now.czxid, aversion)),
+        expected: Some(expected),
         parent_counter: 0,
     }
 }
@@ -215,7 +289,14 @@ fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
     let delete = |path, version| WriteOp::Delete(PathVersion { path, version });
     let path = path.to_owned();
     match step {
-        Step::Delete { now } => vec![(delete(path, now.version), expect(now, now.aversion))],
+        Step::Delete { now } => {
+            // A replaced node would lose a higher counter.
+            let expected = Expected {
+                counter_max: now.counter,
+                ..unchanged(now)
+            };
+            vec![(delete(path, now.version), expect(expected))]
+        }
         Step::Create {
             then,
             parent_counter,
@@ -230,7 +311,11 @@ fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
                 data: then.data.clone(),
                 version: now.version,
             };
-            vec![(WriteOp::SetData(request), expect(now, aversion))]
+            let expected = Expected {
+                aversion,
+                ..unchanged(now)
+            };
+            vec![(WriteOp::SetData(request), expect(expected))]
         }
         Step::RaiseCounter { then } => {
             let path = format!("{}/{TEMPORARY_CHILD}", path.trim_end_matches('/'));

@@ -1,8 +1,10 @@
 //! `history`: who changed a node, when, and from what to what.
 
 use super::nodes::{Nodes, describe, node_json, replay};
-use super::{Members, Outcome, UndoError, count_nodes, execute, parse_path, path_option};
-use crate::audit::operation_name;
+use super::{
+    Members, Outcome, UndoError, count_nodes, execute, parse_path, path_option, show_progress,
+};
+use crate::audit::{cut, operation_name};
 use crate::cli::disk::{Output, zxid};
 use crate::cli::target::TargetOptions;
 use crate::cli::text::{printable, printable_json};
@@ -10,6 +12,7 @@ use crate::history::items::{Item, Node};
 use crate::history::{Moment, Position, format_time};
 use crate::ids::{SessionId, WallMs, Zxid};
 use crate::service::JournalEntry;
+use crate::tree::paths::{is_same_or_below, parent};
 use crate::txn::{TxnEntry, TxnHeader};
 use clap::Args;
 use serde_json::json;
@@ -63,9 +66,13 @@ struct Change {
     after: Option<Node>,
 }
 
-/// Consecutive deletions by one session, such as those of a `deleteall`.
-#[derive(Clone, Copy)]
+/// Deletions by one session, such as those of a `deleteall`.
+#[derive(Clone)]
 struct Series {
+    /// The smallest subtree that has all deleted nodes.
+    root: String,
+    /// The session's first create since the series began.
+    first_create: Option<Zxid>,
     first: TxnHeader,
     last_time: WallMs,
     count: usize,
@@ -93,20 +100,21 @@ impl Changes {
             Item::Node(path, node) => drop(self.nodes.insert(path, node)),
             Item::Change(entry) => {
                 let TxnHeader { zxid, time, .. } = entry.header;
-                if options
+                let is_listed = !options
                     .since
-                    .is_some_and(|since| since.includes(Position { zxid, time }))
-                {
-                    replay(&mut self.nodes, entry);
-                } else {
-                    self.list(entry, options.limit);
+                    .is_some_and(|since| since.includes(Position { zxid, time }));
+                let change = self.apply(entry);
+                // A deletion may have begun before --since.
+                self.update_series(&change, is_listed);
+                if is_listed {
+                    self.list(change, options.limit);
                 }
             }
             _ => {}
         }
     }
 
-    fn list(&mut self, entry: TxnEntry, limit: usize) {
+    fn apply(&mut self, entry: TxnEntry) -> Change {
         let (header, path) = (
             entry.header,
             entry.txn.path().unwrap_or_default().to_owned(),
@@ -114,41 +122,58 @@ impl Changes {
         let before = self.nodes.get(&path).cloned();
         replay(&mut self.nodes, entry);
         let after = self.nodes.get(&path).cloned();
-        if after.is_some() {
-            self.series.remove(&header.client_id);
-        } else if header.client_id != ENSEMBLE && before.iter().any(|node| !node.kind.is_session())
-        {
-            self.count_deletion(header);
-        }
-        self.newest.push_back(Change {
+        Change {
             header,
             path,
             before,
             after,
-        });
+        }
+    }
+
+    fn list(&mut self, change: Change, limit: usize) {
+        self.newest.push_back(change);
         self.total += 1;
         if limit > 0 && self.total > limit {
             self.newest.pop_front();
         }
     }
 
-    fn count_deletion(&mut self, header: TxnHeader) {
-        let series = self.series.get(&header.client_id);
-        let series =
-            series.filter(|it| header.time.0.saturating_sub(it.last_time.0) < SERIES_PAUSE_MS);
-        let (first, count) = series.map_or((header, 1), |it| (it.first, it.count + 1));
-        let series = Series {
-            first,
-            last_time: header.time,
-            count,
-        };
-        self.series.insert(header.client_id, series);
-        if self
-            .longest_series
-            .is_none_or(|longest| count >= longest.count)
+    fn update_series(&mut self, change: &Change, is_listed: bool) {
+        let (header, session) = (change.header, change.header.client_id);
+        if change.before.is_none()
+            && let Some(series) = self.series.get_mut(&session)
         {
-            self.longest_series = Some(series);
+            series.first_create.get_or_insert(header.zxid);
         }
+        let deleted = match (&change.before, &change.after) {
+            (Some(node), None) if session != ENSEMBLE && !node.kind.is_session() => node,
+            _ => return,
+        };
+        // A session that keeps creating and deleting nodes does not form one long series.
+        let series = self.series.remove(&session).filter(|it| {
+            header.time.0.saturating_sub(it.last_time.0) < SERIES_PAUSE_MS
+                && it.first_create.is_none_or(|zxid| deleted.czxid < zxid)
+        });
+        let mut series = series.unwrap_or_else(|| Series {
+            root: change.path.clone(),
+            first_create: None,
+            first: header,
+            last_time: header.time,
+            count: 0,
+        });
+        (series.last_time, series.count) = (header.time, series.count + 1);
+        while series.root.len() > 1 && !is_same_or_below(&change.path, &series.root) {
+            series.root = parent(&series.root).to_owned();
+        }
+        if is_listed
+            && self
+                .longest_series
+                .iter()
+                .all(|it| series.count >= it.count)
+        {
+            self.longest_series = Some(series.clone());
+        }
+        self.series.insert(session, series);
     }
 }
 
@@ -165,14 +190,21 @@ impl Authors {
             let wanted = headers
                 .clone()
                 .filter(|it| !archive || authors.of(it).is_none());
+            let times = wanted.clone().map(|it| it.time.0);
+            let Some((since, until)) = times.clone().min().zip(times.max()) else {
+                continue;
+            };
             let sessions: BTreeSet<_> = wanted.map(|it| it.client_id.to_string()).collect();
             for sessions in Vec::from_iter(sessions).chunks(SESSIONS_PER_REQUEST) {
                 let sessions = sessions.join(",");
-                let url =
-                    format!("/commands/session_journal?archive={archive}&sessions={sessions}");
-                let read = members
-                    .target
-                    .read_items(member, &url, |item| authors.add(item));
+                let url = format!(
+                    "/commands/session_journal?archive={archive}&since={since}&until={until}&sessions={sessions}"
+                );
+                let mut stage = None;
+                let read = members.target.read_items(member, &url, |item| match item {
+                    Item::Progress(label, done) => show_progress(&mut stage, label, done),
+                    item => authors.add(item),
+                });
                 if let Err(error) = read.await {
                     errors.push(error.to_string());
                     break;
@@ -203,11 +235,26 @@ impl Authors {
     fn name(&self, header: &TxnHeader) -> String {
         match self.of(header) {
             Some(entry) if entry.identities.is_empty() => format!("anonymous@{}", entry.address),
-            Some(entry) => printable(&format!("{}@{}", entry.identities.join(","), entry.address)),
-            None if header.client_id == ENSEMBLE => "the ensemble".to_owned(),
+            Some(entry) => {
+                let names = Vec::from_iter(entry.identities.iter().map(|it| escape_identity(it)));
+                printable(&format!("{}@{}", names.join(","), entry.address))
+            }
+            None if header.client_id == ENSEMBLE => "ensemble".to_owned(),
             None => "unknown".to_owned(),
         }
     }
+}
+
+/// Anybody can choose a `digest` name. It must not look like a column, an identity or an address.
+fn escape_identity(identity: &str) -> String {
+    let escape = |c: char| {
+        if identity.starts_with("digest:") && (c.is_whitespace() || ",@".contains(c)) {
+            c.escape_unicode().to_string()
+        } else {
+            c.to_string()
+        }
+    };
+    identity.chars().map(escape).collect()
 }
 
 impl History {
@@ -220,7 +267,17 @@ impl HistoryArguments {
     async fn run(&self, members: Members) -> Outcome {
         let changes = match self.read(&members, self.since).await {
             Err(error @ UndoError::Unavailable(_)) if self.since.is_some() => {
-                let changes = self.read(&members, None).await?;
+                let mut changes = self.read(&members, None).await;
+                let disk_start = changes.as_ref().ok().and_then(|it| it.start);
+                if let Some(start) = members.archive_start()
+                    && disk_start.is_none_or(|it| start < it.zxid)
+                {
+                    changes = self
+                        .read(&members, Some(Moment::Zxid(start)))
+                        .await
+                        .or(changes);
+                }
+                let changes = changes?;
                 eprintln!("warning: the list begins later than --since, because {error}");
                 changes
             }
@@ -228,7 +285,7 @@ impl HistoryArguments {
         };
         let listed = changes.newest.iter().map(|change| change.header);
         let headers: Vec<_> = listed
-            .chain(changes.longest_series.map(|it| it.first))
+            .chain(changes.longest_series.as_ref().map(|it| it.first))
             .collect();
         let authors = Authors::read(&members, &headers).await;
         let printed = match self.output {
@@ -258,23 +315,29 @@ impl HistoryArguments {
             (Some(since), Some(start)) if since.includes(start) => since.to_string(),
             (_, start) => start.map(|it| format_time(it.time)).unwrap_or_default(),
         };
+        let period = match self.until {
+            Moment::Latest => format!("since {since}"),
+            until => format!("between {since} and {until}"),
+        };
         match (changes.newest.len(), changes.total) {
             (_, 0) if changes.nodes.is_empty() => {
-                eprintln!("{} has not existed since {since}.", printable(&self.path))
+                eprintln!("{} has not existed {period}.", printable(&self.path))
             }
-            (_, 0) => eprintln!("No changes since {since}."),
-            (listed, total) if listed == total => eprintln!("These are all changes since {since}."),
+            (_, 0) => eprintln!("No changes {period}."),
+            (listed, total) if listed == total => eprintln!("These are all changes {period}."),
             (listed, total) => eprintln!(
-                "These are the last {listed} of {total} changes since {since}; --limit 0 lists all."
+                "These are the last {listed} of {total} changes {period}; --limit 0 lists all."
             ),
         }
-        match changes.longest_series {
-            Some(Series { first, count, .. }) if self.recursive => eprintln!(
+        match &changes.longest_series {
+            Some(Series {
+                root, first, count, ..
+            }) if self.recursive => eprintln!(
                 "The largest deletion began at {}: {} by {}.\nTo undo it, run restore with {} --before {}",
                 format_time(first.time),
-                count_nodes(count),
-                authors.name(&first),
-                path_option(&self.path),
+                count_nodes(*count),
+                authors.name(first),
+                path_option(root),
                 first.zxid
             ),
             Some(_) => eprintln!(
@@ -302,7 +365,8 @@ fn print_table(changes: &Changes, authors: &Authors) -> io::Result<()> {
             authors.name(header),
             operation_name(header.op).to_owned(),
             printable(&format!(
-                "{path}  {}",
+                "{}  {}",
+                cut(path),
                 describe(before.as_ref(), after.as_ref())
             )),
         ]);

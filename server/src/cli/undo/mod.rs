@@ -16,12 +16,13 @@ use super::text::printable;
 use super::{FAILED, fail};
 use crate::history::Progress;
 use crate::history::items::Item;
-use crate::ids::Zxid;
+use crate::ids::{SessionId, Zxid};
 use crate::tree::paths;
 use futures::future::join_all;
 use serde_json::Value;
 use std::io;
 use std::process::ExitCode;
+use std::time::Duration;
 use url::form_urlencoded::byte_serialize;
 
 #[derive(Debug, thiserror::Error)]
@@ -48,9 +49,21 @@ enum UndoError {
     #[error("the restore is incomplete: {0}. To finish it, run restore with {1}")]
     Interrupted(RequestError, String),
     #[error(
-        "other clients changed {0} meanwhile, which the restore skipped. To overwrite their changes, run restore with {1}"
+        "the restore is incomplete: {0}. Raise the quota with the shell's setquota. To finish it, run restore with {1}"
     )]
-    Conflicts(String, String),
+    Quota(RequestError, String),
+    #[error(
+        "the restore skipped {0}. To try again and overwrite other clients' changes, run restore with {1}"
+    )]
+    Skipped(String, String),
+    #[error(
+        "the kept nodes are not restored: session {1} has the ephemeral node {0}. Stop its client. To finish it, run restore with {2}"
+    )]
+    Kept(String, SessionId, String),
+    #[error(
+        "nothing was changed: no member at {0} confirms the session that --server opened. --server and --admin must name the same ensemble"
+    )]
+    OtherEnsemble(String),
     #[error("input or output failed: {0}")]
     Io(#[from] io::Error),
 }
@@ -127,6 +140,38 @@ impl Members {
             target,
             members,
             errors,
+        })
+    }
+
+    /// Fails unless the session belongs to these members' ensemble.
+    async fn confirm_session(&self, session: SessionId) -> Outcome {
+        /// The member that has the connection knows the session at once, but it may not be listed.
+        const DELAYS_MS: [u64; 3] = [0, 200, 2000];
+        let url = format!("/commands/has_session?id={}", session.0);
+        for delay_ms in DELAYS_MS {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+            for (member, _) in &self.members {
+                let page = self.target.get_protected::<Value>(member, &url).await;
+                if page.is_ok_and(|page| page["exists"] == true) {
+                    return Ok(());
+                }
+            }
+        }
+        Err(UndoError::OtherEnsemble(self.target.name()))
+    }
+
+    fn has_reached_epoch_of(&self, zxid: Zxid) -> bool {
+        let mut pages = self.members.iter().map(|(_, page)| page);
+        pages.any(|page| page["currentEpoch"].as_i64() >= Some(zxid.epoch().0))
+    }
+
+    /// From where the archive has no gap.
+    fn archive_start(&self) -> Option<Zxid> {
+        self.members.iter().find_map(|(_, page)| {
+            let archive = &page["archive"];
+            let gap = archive["gaps"].as_array()?.last();
+            let start = gap.map_or(&archive["restorable"]["from"], |gap| &gap["until"]);
+            zxid(start["zxid"].as_str()?).ok()
         })
     }
 

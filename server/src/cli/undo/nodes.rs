@@ -103,7 +103,7 @@ pub(super) fn node_json(node: &Node) -> Value {
     json
 }
 
-fn data(node: &Node) -> &[u8] {
+pub(super) fn data(node: &Node) -> &[u8] {
     node.data.as_deref().unwrap_or_default()
 }
 

@@ -1,8 +1,10 @@
 //! Compares a subtree's old and current state, and derives the writes that restore it. No I/O.
 
-use super::nodes::Nodes;
+use super::nodes::{Nodes, data};
 use crate::history::items::Node;
+use crate::ids::SessionId;
 use crate::proto::{Acl, Perms};
+use crate::tree::EphemeralKind;
 use crate::tree::paths::{is_same_or_below, parent};
 use std::collections::HashSet;
 
@@ -12,7 +14,9 @@ pub(super) enum Status {
     Added,
     Changed,
     Deleted,
-    /// The node differs, but restoring it would delete an ephemeral node.
+    /// The kind of the node or of an ancestor differs, and only a create sets a kind.
+    Replaced,
+    /// The node differs, but restoring all of it would delete an ephemeral node.
     Kept,
 }
 
@@ -41,6 +45,7 @@ pub(super) enum Step<'a> {
     SetAcl {
         then: &'a Node,
         now: &'a Node,
+        version: i32,
     },
     /// For a node whose counter no create of a child raises.
     RaiseCounter {
@@ -48,9 +53,29 @@ pub(super) enum Step<'a> {
     },
 }
 
+pub(super) type PathStep<'a> = (&'a str, Step<'a>);
+
+/// Steps that may share a multi. Quota that a multi frees is available only after it.
+pub(super) struct Stage<'a> {
+    pub(super) steps: Vec<PathStep<'a>>,
+    /// An interruption would leave intact nodes deleted, so the steps need as few multis as possible.
+    pub(super) is_replacement: bool,
+}
+
+impl<'a> Stage<'a> {
+    /// `deletions` has parents before their children.
+    fn new(deletions: Vec<PathStep<'a>>, writes: Vec<PathStep<'a>>, is_replacement: bool) -> Self {
+        let steps = deletions.into_iter().rev().chain(writes).collect();
+        Stage {
+            steps,
+            is_replacement,
+        }
+    }
+}
+
 pub(super) struct Plan<'a> {
     pub(super) differences: Vec<Difference<'a>>,
-    pub(super) steps: Vec<(&'a str, Step<'a>)>,
+    pub(super) stages: Vec<Stage<'a>>,
 }
 
 /// `then` and `now` also have the ancestors of `root`. The counters in `then` are the highest since.
@@ -62,7 +87,9 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
     let restorable = |path: &str| then.get(path).filter(|node| !node.kind.is_session());
     let needs_ancestors = restorable(root).is_some();
     let pinned = ancestors_of_ephemerals(now);
-    let (mut blocked, mut replaced) = (HashSet::new(), HashSet::new());
+    let (mut blocked, mut shrinks) = (HashSet::new(), Vec::new());
+    // The root, the deletions and the writes of each replaced subtree.
+    let mut replacements = Vec::<(&str, _, Vec<PathStep<'a>>)>::new();
     let (mut differences, mut deletions, mut writes) = (Vec::new(), Vec::new(), Vec::new());
     for path in paths {
         let parent_counter = || then.get(parent(path)).map_or(0, |node| node.counter);
@@ -73,6 +100,20 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
         if !is_same_or_below(path, root) && (now.is_some() || !needs_ancestors) {
             continue;
         }
+        let mut is_replaced = replacements
+            .last()
+            .is_some_and(|(top, ..)| is_same_or_below(path, top));
+        let has_other_kind = then
+            .zip(now)
+            .is_some_and(|(then, now)| then.kind != now.kind);
+        if has_other_kind && !is_replaced && !is_blocked && !pinned.contains(path) {
+            replacements.push((path, Vec::new(), Vec::new()));
+            is_replaced = true;
+        }
+        let (deletions, writes) = match replacements.last_mut() {
+            Some((_, deletions, writes)) if is_replaced => (deletions, writes),
+            _ => (&mut deletions, &mut writes),
+        };
         let mut create = |then: &'a Node| {
             let parent_counter = parent_counter();
             writes.pop_if(|(last, step)| {
@@ -99,24 +140,29 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
                 create(then);
                 Status::Deleted
             }
-            // Only a create sets the kind.
-            (Some(then), Some(now))
-                if replaced.contains(parent(path))
-                    || (then.kind != now.kind && !pinned.contains(path)) =>
-            {
-                replaced.insert(path);
+            (Some(then), Some(now)) if is_replaced => {
                 deletions.push((path, Step::Delete { now }));
                 create(then);
-                Status::Changed
+                Status::Replaced
             }
-            (Some(then), Some(now)) => match updates(then, now) {
-                steps if steps.is_empty() && then.kind == now.kind => continue,
-                steps if steps.is_empty() => Status::Kept,
-                steps => {
-                    writes.extend(steps.into_iter().map(|step| (path, step)));
+            (Some(then), Some(now)) => {
+                let (steps, is_counter_low) = (updates(then, now), then.counter > now.counter);
+                if steps.is_empty() && !is_counter_low && !has_other_kind {
+                    continue;
+                }
+                let steps = steps.into_iter().map(|step| (path, step));
+                if data(then).len() < data(now).len() {
+                    shrinks.extend(steps);
+                } else {
+                    writes.extend(steps);
+                }
+                writes.extend(is_counter_low.then_some((path, Step::RaiseCounter { then })));
+                if has_other_kind {
+                    Status::Kept
+                } else {
                     Status::Changed
                 }
-            },
+            }
         };
         differences.push(Difference {
             path,
@@ -125,9 +171,35 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
             now,
         });
     }
-    // Deletions come first, because they free quota.
-    let steps = deletions.into_iter().rev().chain(writes).collect();
-    Plan { differences, steps }
+    // The first stage frees quota.
+    let mut stages = vec![Stage::new(deletions, shrinks, false)];
+    for (_, deletions, writes) in replacements {
+        stages.push(Stage::new(deletions, writes, true));
+    }
+    stages.push(Stage::new(Vec::new(), writes, false));
+    stages.retain(|stage| !stage.steps.is_empty());
+    Plan {
+        differences,
+        stages,
+    }
+}
+
+impl Plan<'_> {
+    /// An ephemeral node that prevents the return of an old node, and its session.
+    pub(super) fn find_obstacle<'n>(&self, now: &'n Nodes) -> Option<(&'n str, SessionId)> {
+        let mut differences = self.differences.iter();
+        let kept = differences
+            .find(|it| it.status == Status::Kept && it.then.is_some())?
+            .path;
+        now.iter().find_map(|(path, node)| match node.kind {
+            EphemeralKind::Session(session)
+                if is_same_or_below(path, kept) || is_same_or_below(kept, path) =>
+            {
+                Some((path.as_str(), session))
+            }
+            _ => None,
+        })
+    }
 }
 
 fn ancestors_of_ephemerals(nodes: &Nodes) -> HashSet<&str> {
@@ -146,15 +218,17 @@ fn updates<'a>(then: &'a Node, now: &'a Node) -> Vec<Step<'a>> {
     let is_public = |acl: &Acl| acl.id.scheme == "world" && acl.perms.allows(Perms::READ);
     let is_acl_first = then.acl != now.acl && !then.acl.iter().any(is_public);
     let aversion = now.aversion.wrapping_add(is_acl_first.into());
+    let version = now
+        .version
+        .wrapping_add((then.data != now.data && !is_acl_first).into());
     let steps = [
-        is_acl_first.then_some(Step::SetAcl { then, now }),
+        is_acl_first.then_some(Step::SetAcl { then, now, version }),
         (then.data != now.data).then_some(Step::SetData {
             then,
             now,
             aversion,
         }),
-        (then.acl != now.acl && !is_acl_first).then_some(Step::SetAcl { then, now }),
-        (then.counter > now.counter).then_some(Step::RaiseCounter { then }),
+        (then.acl != now.acl && !is_acl_first).then_some(Step::SetAcl { then, now, version }),
     ];
     steps.into_iter().flatten().collect()
 }

@@ -4,12 +4,14 @@ use super::apply::apply;
 use super::nodes::{Nodes, describe, node_json, raise_counter, replay};
 use super::plan::{Difference, Plan, Status, plan};
 use super::{Members, Outcome, UndoError, count_nodes, execute, parse_path, path_option};
+use crate::audit::cut;
 use crate::cli::disk::{Output, zxid};
-use crate::cli::target::{Session, Target, TargetOptions};
+use crate::cli::target::{Session, TargetOptions};
 use crate::cli::text::{printable, printable_json};
 use crate::history::items::Item;
 use crate::history::{Moment, format_time, now};
 use crate::ids::{WallMs, Zxid};
+use crate::proto::ErrorCode;
 use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 use std::io::{self, IsTerminal, Write};
@@ -17,10 +19,11 @@ use std::process::ExitCode;
 
 /// Lines of text for each status, except in a dry run.
 const LINES_MAX: usize = 20;
-const STATUSES: [(Status, &str); 4] = [
+const STATUSES: [(Status, &str); 5] = [
     (Status::Added, "added"),
     (Status::Changed, "changed"),
     (Status::Deleted, "deleted"),
+    (Status::Replaced, "replaced"),
     (Status::Kept, "kept"),
 ];
 
@@ -72,7 +75,10 @@ impl States {
     fn add(&mut self, item: Item) {
         match item {
             Item::Snapshot(_) => *self = States::default(),
-            Item::Node(path, node) if self.now_zxid.is_some() => drop(self.now.insert(path, node)),
+            Item::Node(path, node) if self.now_zxid.is_some() => {
+                raise_counter(&mut self.then, &path, node.counter);
+                self.now.insert(path, node);
+            }
             Item::Node(path, node) => drop(self.then.insert(path, node)),
             Item::Change(entry) => replay(&mut self.then, entry),
             Item::Counter(path, counter) => raise_counter(&mut self.then, &path, counter),
@@ -99,18 +105,29 @@ impl RestoreArguments {
     async fn run(&self, members: Members) -> Outcome {
         let states = self.read(&members).await?;
         let plan = plan(&self.path, &states.then, &states.now);
-        self.show(&plan, &states)?;
-        if self.dry_run || plan.steps.is_empty() {
+        match self.show(&plan, &states) {
+            Err(error) if self.dry_run && error.kind() == io::ErrorKind::BrokenPipe => {}
+            shown => shown?,
+        }
+        if self.dry_run {
             return Ok(());
         }
-        if !self.yes {
-            confirm(&format!(
-                "Restore {} of {}?",
-                printable(&self.path),
-                members.target.name()
-            ))?;
+        if !plan.stages.is_empty() {
+            if !self.yes {
+                let (path, name) = (printable(&self.path), members.target.name());
+                confirm(&format!("Restore {path} of {name}?"))?;
+            }
+            self.write(&members, &plan, &states).await?;
         }
-        self.write(members.target, &plan, &states).await
+        plan.find_obstacle(&states.now)
+            .map_or(Ok(()), |(path, session)| {
+                let again = self.options_for(states.then_zxid);
+                Err(UndoError::Kept(printable(&cut(path)), session, again))
+            })
+    }
+
+    fn options_for(&self, zxid: Zxid) -> String {
+        format!("{} --at {zxid}", path_option(&self.path))
     }
 
     async fn read(&self, members: &Members) -> Outcome<States> {
@@ -126,10 +143,13 @@ impl RestoreArguments {
         members
             .read_history(&self.path, &query, |item| states.add(item))
             .await?;
+        let starts_epoch = |zxid: Zxid| {
+            zxid.counter() == 0
+                && (Some(zxid) <= states.now_zxid || members.has_reached_epoch_of(zxid))
+        };
         match (self.before, moment) {
             (Some(zxid), _) if zxid != states.next_zxid => Err(UndoError::NoTransaction(zxid)),
-            // The counter 0 is the start of an epoch.
-            (None, Moment::Zxid(zxid)) if zxid != states.then_zxid && zxid.counter() > 0 => {
+            (None, Moment::Zxid(zxid)) if zxid != states.then_zxid && !starts_epoch(zxid) => {
                 Err(UndoError::NoTransaction(zxid))
             }
             _ if states.then.contains_key(&self.path) || states.now.contains_key(&self.path) => {
@@ -158,7 +178,8 @@ impl RestoreArguments {
             } in differences.take(shown)
             {
                 let json = json!({"status": name, "path": path, "then": then.map(node_json), "now": now.map(node_json)});
-                self.print(&json, &format!("{name:8} {path}  {}", describe(then, now)))?;
+                let text = format!("{name:8} {}  {}", cut(path), describe(then, now));
+                self.print(&json, &text)?;
             }
             if *count > shown {
                 writeln!(
@@ -168,7 +189,7 @@ impl RestoreArguments {
                 )?;
             }
         }
-        let [added, changed, deleted, kept] = counts;
+        let [added, changed, deleted, replaced, kept] = counts;
         let (zxid, time) = (states.then_zxid.to_string(), format_time(states.then_time));
         let mut text =
             format!("Since {zxid} ({time}): {added} added, {changed} changed, {deleted} deleted");
@@ -176,11 +197,15 @@ impl RestoreArguments {
             text += &format!(", {kept} kept because of ephemeral nodes");
         }
         text += &match added {
-            _ if plan.steps.is_empty() => ". There is nothing to restore.".to_owned(),
+            _ if plan.differences.is_empty() => ". There is nothing to restore.".to_owned(),
             0 => ".".to_owned(),
             _ => format!(". A restore deletes {}.", count_nodes(added)),
         };
-        let json = json!({"zxid": zxid, "time": time, "added": added, "changed": changed, "deleted": deleted, "kept": kept});
+        if replaced > 0 {
+            let nodes = count_nodes(replaced);
+            text += &format!(" To change a node's kind, a restore deletes and recreates {nodes}.");
+        }
+        let json = json!({"zxid": zxid, "time": time, "added": added, "changed": changed, "deleted": deleted, "replaced": replaced, "kept": kept});
         self.print(&json, &text)?;
         if let Some(reason) = &states.warning {
             eprintln!(
@@ -190,33 +215,40 @@ impl RestoreArguments {
         Ok(())
     }
 
-    async fn write(&self, target: Target, plan: &Plan<'_>, states: &States) -> Outcome {
+    async fn write(&self, members: &Members, plan: &Plan<'_>, states: &States) -> Outcome {
         let undo_at = states.now_zxid.unwrap_or_default();
-        let [again, undo] = [states.then_zxid, undo_at]
-            .map(|zxid| format!("{} --at {zxid}", path_option(&self.path)));
-        let session = Session::open(target, false).await?;
+        let [again, undo] = [states.then_zxid, undo_at].map(|zxid| self.options_for(zxid));
+        let session = Session::open(members.target.clone(), false).await?;
+        if members.target.kubernetes().is_none()
+            && let Err(error) = members.confirm_session(session.first_id).await
+        {
+            session.close().await;
+            return Err(error);
+        }
         // Before the first write, because the tool may be killed.
         eprintln!("If this restore is interrupted, run restore with {again}");
         eprintln!("To undo it, run restore with {undo}");
-        let conflicts = apply(&session, &plan.steps, states.request_bytes_max).await;
+        let skipped = apply(&session, &plan.stages, states.request_bytes_max).await;
         session.close().await;
-        let conflicts = conflicts.map_err(|error| UndoError::Interrupted(error, again.clone()))?;
-        for path in &conflicts {
-            self.print(
-                &json!({"status": "skipped", "path": path}),
-                &format!("skipped  {path}"),
-            )?;
+        let skipped = skipped.map_err(|error| match error.code {
+            ErrorCode::QUOTA_EXCEEDED => UndoError::Quota(error, again.clone()),
+            _ => UndoError::Interrupted(error, again.clone()),
+        })?;
+        for (path, reason) in &skipped {
+            let json = json!({"status": "skipped", "path": path, "reason": reason});
+            self.print(&json, &format!("skipped  {}  {reason}", cut(path)))?;
         }
         let planned = plan
             .differences
             .iter()
             .filter(|it| it.status != Status::Kept);
-        let restored = planned.count() - conflicts.len();
-        let json = json!({"restored": restored, "skipped": conflicts.len(), "undoAt": undo_at.to_string()});
+        let restored = planned.filter(|it| !skipped.contains_key(it.path)).count();
+        let json =
+            json!({"restored": restored, "skipped": skipped.len(), "undoAt": undo_at.to_string()});
         self.print(&json, &format!("Restored {}.", count_nodes(restored)))?;
-        match conflicts.len() {
+        match skipped.len() {
             0 => Ok(()),
-            count => Err(UndoError::Conflicts(count_nodes(count), again)),
+            count => Err(UndoError::Skipped(count_nodes(count), again)),
         }
     }
 }

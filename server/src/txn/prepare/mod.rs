@@ -315,7 +315,10 @@ impl PrepareContext<'_> {
     ) -> Result<(), ErrorCode> {
         if let Some(expected) = options.and_then(|options| options.expected) {
             let stat = self.state(path)?.stat;
-            if (stat.czxid, stat.aversion) != expected {
+            if (stat.czxid, stat.version, stat.aversion)
+                != (expected.czxid, expected.version, expected.aversion)
+                || stat.cversion > expected.counter_max
+            {
                 return Err(ErrorCode::BAD_VERSION);
             }
         }

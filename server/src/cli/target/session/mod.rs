@@ -8,6 +8,7 @@ pub(in crate::cli) use watches::WatchKind;
 
 use super::{Login, Route, Target, TargetError};
 use crate::cli::text::printable;
+use crate::ids::SessionId;
 use crate::jute::{JuteError, Reader, Record, Writer};
 use crate::proto::create::CreateMode;
 use crate::proto::{Acl, ErrorCode, Id, OpCode, Stat};
@@ -74,6 +75,8 @@ struct Request {
 }
 
 pub(in crate::cli) struct Session {
+    /// A session that replaces an expired one has another id.
+    pub(in crate::cli) first_id: SessionId,
     requests: mpsc::UnboundedSender<Request>,
     events: broadcast::WeakSender<Event>,
     root: String,
@@ -92,14 +95,15 @@ impl Session {
             Route::Direct { servers, .. } => servers.root.clone(),
             Route::Kubernetes(_) => String::new(),
         };
+        let mut state = task::State::new(&target, allows_read_only, root.clone(), events.clone());
+        let stream = state.connect(&target).await?;
         let session = Session {
+            first_id: state.handshake.session,
             requests,
             events: events.downgrade(),
-            root: root.clone(),
+            root,
             timeout: target.timeout,
         };
-        let mut state = task::State::new(&target, allows_read_only, root, events);
-        let stream = state.connect(&target).await?;
         let expects_superuser = target.login.as_ref().is_some_and(Login::names_superuser);
         tokio::spawn(state.run(target, stream, queue));
         // The scheme digest accepts every password. Apache's servers before 3.7 list no identities.

@@ -29,7 +29,7 @@ type Queue = mpsc::UnboundedReceiver<Request>;
 
 /// What outlives a connection.
 pub(super) struct State {
-    handshake: ConnectRequest,
+    pub(super) handshake: ConnectRequest,
     /// The bodies of the auth requests to repeat.
     logins: Vec<Vec<u8>>,
     watches: Watches,
