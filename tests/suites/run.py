@@ -50,6 +50,9 @@ KAZOO_SLOW_FILES = (
 FILE_TIMEOUT = 240
 TEST_TIMEOUT = 60
 
+# How much is printed of the output of a failed test.
+FAILURE_CHARACTERS_MAX = 2000
+
 
 def exclusions(suite):
     """The excluded tests, each with the kind of its reason."""
@@ -157,6 +160,7 @@ def run_kazoo_file(python, file, port, timeout_factor, environment, scratch):
             test = ".".join([name, case.get("classname").rpartition(".")[2], case.get("name")])
             if case.find("failure") is not None or case.find("error") is not None:
                 results[test] = "failed"
+                print("".join(case.itertext())[-FAILURE_CHARACTERS_MAX:], flush=True)
             elif case.find("skipped") is not None:
                 results.setdefault(test, "skipped")
             else:
@@ -264,6 +268,7 @@ def run_go(arguments, environment, scratch):
             results[test] = "skipped"
         else:
             results[test] = "failed"
+            print(text[:FAILURE_CHARACTERS_MAX], flush=True)
         seconds = time.monotonic() - began
         if seconds > 5 or results[test] == "failed":
             print(f"  go {test}: {results[test]}, {seconds:.0f} s", flush=True)

@@ -9,16 +9,18 @@ use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
 use crate::java;
+use crate::programs::S3_SERVER;
 
 /// Arguments with which no server of Apache's is measured.
 const WITHOUT_JAVA: [&str; 5] = ["--baseline", "--report", "--help", "-h", "hostile"];
 
 /// Runs the benchmark with its own arguments.
 pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsString]) -> Result<()> {
+    let log = project.logs().join("bench.log");
     let mut build = cargo(project, &["build", "--release", "--locked"]);
     build.args(["--package", "benchmark", "--package", "zookeeper-server"]);
     progress.step("Build the server and the benchmark", |_| {
-        command::run_logged(&mut build, &project.logs().join("bench.log"))
+        command::run_logged(&mut build, &log)
     })?;
     let programs = project.target.join("release");
     let mut benchmark = Command::new(programs.join("benchmark"));
@@ -30,6 +32,10 @@ pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsStrin
     if !arguments.iter().any(needs_no_java) {
         let classpath = java::classpath(project, progress)?;
         benchmark.env("BENCHMARK_JAVA_CLASSPATH", classpath);
+    }
+    if arguments.iter().any(|argument| argument == "backup") {
+        let server = progress.step("Build the S3 server", |_| S3_SERVER.install(project, &log))?;
+        benchmark.env("S3_SERVER", server);
     }
     let status = benchmark.status().context("start the benchmark")?;
     if !status.success() {

@@ -11,6 +11,7 @@ mod java;
 mod kubectl;
 mod names;
 mod pages;
+mod programs;
 mod python;
 mod release;
 mod test;

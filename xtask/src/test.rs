@@ -17,6 +17,7 @@ use local_cluster::tools::Tools;
 use local_cluster::{Cluster, command};
 
 use crate::names::{CHART, SERVER_IMAGE, VERSION};
+use crate::programs::{CARGO_DENY, MDBOOK, S3_SERVER};
 use crate::{DEFAULT_INSTANCE, cert_manager, chart, fuzz, image, java, pages, python, release};
 
 /// Stages that run one after the other. Lanes run in parallel, because most stages wait most of the time: for
@@ -85,6 +86,8 @@ enum Stage {
     Ensembles,
     /// Ensembles of this server and Apache ZooKeeper
     Interop,
+    /// Archives on an S3 server, restored into this server and into Apache ZooKeeper
+    Backup,
     /// Check the histories of ensembles with faults for linearizability
     Histories,
     /// Compare the replies to random requests with those of Apache ZooKeeper
@@ -118,7 +121,7 @@ enum Stage {
 }
 
 impl Stage {
-    const ALL: [Stage; 20] = [
+    const ALL: [Stage; 21] = [
         Stage::Fmt,
         Stage::Clippy,
         Stage::Unit,
@@ -130,6 +133,7 @@ impl Stage {
         Stage::Book,
         Stage::Dependencies,
         Stage::Interop,
+        Stage::Backup,
         Stage::Histories,
         Stage::Suites,
         Stage::Applications,
@@ -156,6 +160,7 @@ impl Stage {
             Stage::Unit
             | Stage::Ensembles
             | Stage::Interop
+            | Stage::Backup
             | Stage::Histories
             | Stage::Suites
             | Stage::Applications
@@ -363,6 +368,7 @@ impl Session<'_> {
                 "--no-fail-fast",
             ]),
             Stage::Interop => self.interop(log),
+            Stage::Backup => self.backup(log),
             Stage::Histories => self.histories(log),
             Stage::Conformance => self.conformance(log),
             Stage::Suites => self.suites(log),
@@ -416,26 +422,12 @@ impl Session<'_> {
     }
 
     fn book(&self, log: &Path) -> Result<()> {
-        let root = self.project.cache.join("mdbook");
-        let mut install = self.cargo(&["install", "--locked", "--no-default-features", "--root"]);
-        command::run_logged(install.arg(&root).arg("mdbook@0.5.4"), log)?;
-        let mut mdbook = Command::new(root.join("bin/mdbook"));
+        let mut mdbook = Command::new(MDBOOK.install(self.project, log)?);
         command::run_logged(mdbook.arg("build").arg(self.project.root.join("docs")), log)
     }
 
     fn dependencies(&self, log: &Path) -> Result<()> {
-        let root = self.project.cache.join("cargo-deny");
-        // It runs for a second, so an optimised build would only cost time.
-        let options = [
-            "install",
-            "--locked",
-            "--debug",
-            "--no-default-features",
-            "--root",
-        ];
-        let mut install = self.cargo(&options);
-        command::run_logged(install.arg(&root).arg("cargo-deny@0.22.3"), log)?;
-        let mut deny = Command::new(root.join("bin/cargo-deny"));
+        let mut deny = Command::new(CARGO_DENY.install(self.project, log)?);
         deny.args(["check", "licenses", "bans", "sources"]);
         command::run_logged(deny.current_dir(&self.project.root), log)
     }
@@ -485,6 +477,16 @@ impl Session<'_> {
         cargo
             .env("INTEROP_JAVA_CLASSPATH", classpath)
             .env("INTEROP_SERVER", server);
+        command::run_logged(&mut cargo, log)
+    }
+
+    fn backup(&self, log: &Path) -> Result<()> {
+        let classpath = java::classpath(self.project, self.progress)?;
+        let mut cargo = self.cargo(&["test", "--package", "zookeeper-server", "--locked"]);
+        cargo
+            .args(["--test", "backup"])
+            .env("S3_SERVER", S3_SERVER.install(self.project, log)?)
+            .env("ZOOKEEPER_CLASSPATH", classpath);
         command::run_logged(&mut cargo, log)
     }
 
@@ -539,7 +541,8 @@ impl Session<'_> {
         // This installs Python's module venv, with which run.py creates the environments of the suites.
         let python = python::create_environment(self.project, self.progress)?;
         self.ensure_installed(&[GO])?;
-        let server = self.build_server(log)?;
+        // The suites have time limits for bulk work, which a debug build misses on a busy machine.
+        let server = image::build_server(self.project, self.progress)?;
         let mut suites = Command::new(python);
         suites
             .arg(self.project.root.join("tests/suites/run.py"))
@@ -640,6 +643,11 @@ impl Session<'_> {
         cargo.env("CARGO_TARGET_DIR", self.project.target.join("e2e"));
         cargo.envs(environment(&cluster, self.instance, python)?);
         cargo.env("E2E_CERT_MANAGER", cert_manager);
+        cargo.env("E2E_S3_SERVER", S3_SERVER.install(self.project, log)?);
+        cargo.env(
+            "E2E_SERVER",
+            image::build_server(self.project, self.progress)?,
+        );
         cargo.args(env::var_os("E2E_ONLY"));
         if let Ok(revision) = env::var("E2E_PREVIOUS") {
             let previous = self.check_out(&revision)?;

@@ -69,16 +69,26 @@ pub(crate) struct Pair {
     pub operator: Archive,
 }
 
+/// Builds both programs, and returns their directory.
+fn build_programs(project: &Project, progress: &Progress, platform: Platform) -> Result<PathBuf> {
+    platform.install_prerequisites(project, progress)?;
+    let step = format!("Build the server and the operator for {}", platform.name());
+    progress.step(&step, |_| command::run(&mut platform.cargo(project)))?;
+    Ok(platform.programs(project))
+}
+
+/// Builds the server as the image contains it, and returns its path.
+pub(crate) fn build_server(project: &Project, progress: &Progress) -> Result<PathBuf> {
+    Ok(build_programs(project, progress, Platform::Amd64)?.join("zookeeper-server"))
+}
+
 /// Builds both programs and their images for a processor.
 pub(crate) fn build_pair(
     project: &Project,
     progress: &Progress,
     platform: Platform,
 ) -> Result<Pair> {
-    platform.install_prerequisites(project, progress)?;
-    let step = format!("Build the server and the operator for {}", platform.name());
-    progress.step(&step, |_| command::run(&mut platform.cargo(project)))?;
-    let release = platform.programs(project);
+    let release = build_programs(project, progress, platform)?;
     let metadata = sbom::metadata(project, platform.target())?;
     let image = |name: &str, settings: &Settings, directories: &[&str]| -> Result<Archive> {
         let content = fs::read(release.join(name))?;
