@@ -158,6 +158,16 @@ impl Servers {
     }
 }
 
+impl From<Ensemble> for Servers {
+    fn from(ensemble: Ensemble) -> Self {
+        Servers {
+            null: Vec::new(),
+            ensemble: Some(ensemble),
+            secure: None,
+        }
+    }
+}
+
 impl Drop for Servers {
     /// Frees the processors before the next servers start.
     fn drop(&mut self) {

@@ -4,6 +4,7 @@
 //! Reading order: [`topics`] lists what is measured, [`load`] has the clients, [`ensemble`] the servers,
 //! [`results`] and [`report`] what comes of it.
 
+mod backup;
 mod client;
 mod ensemble;
 mod failover;
@@ -94,6 +95,9 @@ fn run(options: &Options) -> Outcome {
     }
     if topics.contains(&Topic::Hostile) {
         hostile::run(&Programs::ours(&server), options.only.as_deref())?;
+    }
+    if topics.contains(&Topic::Backup) {
+        backup::run(&Programs::ours(&server), options)?;
     }
     let candidates = candidates(options, server);
     let runs = plan(options, &topics, &candidates);

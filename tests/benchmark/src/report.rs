@@ -39,7 +39,7 @@ fn rows(samples: &[Sample], topic: Topic) -> Vec<Row<'_>> {
             if servers.iter().all(|(server, _)| *server != other.server) {
                 let of_server = samples.iter().filter(|it| it.is_like(sample));
                 let of_server = of_server.filter(|it| it.server == other.server);
-                servers.push((&other.server, medians(of_server)));
+                servers.push((&other.server, medians(of_server.map(|it| &it.figures))));
             }
         }
         rows.push(Row {

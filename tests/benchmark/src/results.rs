@@ -24,6 +24,7 @@ pub(crate) enum Figure {
     SnapshotS,
     RestartS,
     CatchUpS,
+    LagS,
 }
 
 impl Figure {
@@ -43,6 +44,7 @@ impl Figure {
             Figure::SnapshotS => "snapshot",
             Figure::RestartS => "restart",
             Figure::CatchUpS => "catch-up from an empty disk",
+            Figure::LagS => "longest lag",
         }
     }
 
@@ -53,7 +55,7 @@ impl Figure {
             Figure::CpuUs => " µs",
             Figure::IdleCpuPercent => " %",
             Figure::MemoryMib => " MiB",
-            Figure::SnapshotS | Figure::RestartS | Figure::CatchUpS => " s",
+            Figure::SnapshotS | Figure::RestartS | Figure::CatchUpS | Figure::LagS => " s",
         }
     }
 
@@ -121,9 +123,9 @@ pub(crate) fn merge(path: &Path, new: &[Sample]) -> Outcome<Vec<Sample>> {
 }
 
 /// The median of each figure.
-pub(crate) fn medians<'a>(samples: impl Iterator<Item = &'a Sample>) -> Figures {
+pub(crate) fn medians<'a>(samples: impl Iterator<Item = &'a Figures>) -> Figures {
     let mut rounds = BTreeMap::<Figure, Vec<f64>>::new();
-    for (figure, value) in samples.flat_map(|sample| &sample.figures) {
+    for (figure, value) in samples.flatten() {
         rounds.entry(*figure).or_default().push(*value);
     }
     let median = |mut values: Vec<f64>| {

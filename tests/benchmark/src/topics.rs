@@ -34,6 +34,8 @@ pub(crate) enum Topic {
     Sessions,
     /// What one hostile client costs all others, without Apache's server
     Hostile,
+    /// The cost and lag of an archive, and the time of a restore, without Apache's server
+    Backup,
 }
 
 /// What runs on one ensemble.
@@ -134,6 +136,7 @@ impl Topic {
             Topic::Watches => "Watches on one node",
             Topic::Sessions => "Idle sessions",
             Topic::Hostile => "Hostile clients",
+            Topic::Backup => "Backup",
         }
     }
 
@@ -146,7 +149,7 @@ impl Topic {
             Topic::Tree => "nodes",
             Topic::Watches => "watches",
             Topic::Sessions => "sessions",
-            Topic::Throughput | Topic::Failover | Topic::Tls | Topic::Hostile => "",
+            Topic::Throughput | Topic::Failover | Topic::Tls | Topic::Hostile | Topic::Backup => "",
         }
     }
 
@@ -278,7 +281,7 @@ impl Topic {
                 };
                 vec![sized("xxx", sizes.map(step))]
             }
-            Topic::Hostile => Vec::new(),
+            Topic::Hostile | Topic::Backup => Vec::new(),
         }
     }
 }

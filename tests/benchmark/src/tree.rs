@@ -23,7 +23,7 @@ pub(crate) const JVM_OPTIONS: [&str; 3] = ["-Xmx9g", "-XX:-UseParallelGC", "-XX:
 /// Children of each parent.
 const CHILDREN: usize = 10_000;
 /// How long a member may take to serve.
-const LIMIT: Duration = Duration::from_secs(15 * 60);
+pub(crate) const LIMIT: Duration = Duration::from_secs(15 * 60);
 /// How long a writer writes before the observer starts.
 const BEFORE: Duration = Duration::from_secs(1);
 const LOAD: Load = Load::new(Requests::Writes, 16, 1);
@@ -39,14 +39,7 @@ pub(crate) fn measure(
     let [leader, observer] = ensemble.members.as_mut_slice() else {
         return Err("a voter and an observer are needed".into());
     };
-    let mut client = ReconnectingClient::new(leader.client);
-    for parent in 0..nodes.div_ceil(CHILDREN) {
-        let path = format!("/{parent}");
-        client.create(&path, b"")?;
-        let children = CHILDREN.min(nodes - parent * CHILDREN);
-        client.create_children(&path, children, create_mode::PERSISTENT)?;
-    }
-    drop(client);
+    fill(leader, nodes)?;
     let mut figures = Figures::new();
     collect_garbage(leader)?;
     let memory = leader.memory_bytes(Memory::Resident)?;
@@ -90,13 +83,25 @@ pub(crate) fn measure(
     Ok(figures)
 }
 
-fn time(work: impl FnOnce() -> Outcome) -> Outcome<Duration> {
+/// Creates nodes without data.
+pub(crate) fn fill(leader: &Server, nodes: usize) -> Outcome {
+    let mut client = ReconnectingClient::new(leader.client);
+    for parent in 0..nodes.div_ceil(CHILDREN) {
+        let path = format!("/{parent}");
+        client.create(&path, b"")?;
+        let children = CHILDREN.min(nodes - parent * CHILDREN);
+        client.create_children(&path, children, create_mode::PERSISTENT)?;
+    }
+    Ok(())
+}
+
+pub(crate) fn time(work: impl FnOnce() -> Outcome) -> Outcome<Duration> {
     let begun = Instant::now();
     work()?;
     Ok(begun.elapsed())
 }
 
-fn start(member: &mut Server) -> Outcome {
+pub(crate) fn start(member: &mut Server) -> Outcome {
     member.start()?;
     wait_for("the member to serve", LIMIT, || member.mode()).map(drop)
 }
@@ -116,16 +121,21 @@ fn collect_garbage(member: &Server) -> Outcome {
 }
 
 /// Makes a server write a snapshot, and waits until it is complete.
-fn take_snapshot(admin_port: u16) -> Outcome {
+pub(crate) fn take_snapshot(admin_port: u16) -> Outcome {
+    admin_request(admin_port, "GET /commands/snapshot?streaming=false").map(drop)
+}
+
+/// Sends a request such as `GET /member` as the superuser, and returns the body of the response.
+pub(crate) fn admin_request(admin_port: u16, request: &str) -> Outcome<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", admin_port)).context("the AdminServer")?;
-    let request = "GET /commands/snapshot?streaming=false HTTP/1.1\r\nHost: x\r\n\
-        Connection: close\r\nAuthorization: digest super:test\r\n\r\n";
-    stream.write_all(request.as_bytes()).context("a snapshot")?;
+    let head = format!(
+        "{request} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nAuthorization: digest super:test\r\n\r\n"
+    );
+    stream.write_all(head.as_bytes()).context(request)?;
     let mut response = String::new();
-    stream.read_to_string(&mut response).context("a snapshot")?;
-    if response.starts_with("HTTP/1.1 200") {
-        Ok(())
-    } else {
-        Err(format!("the server took no snapshot: {response}"))
+    stream.read_to_string(&mut response).context(request)?;
+    match response.split_once("\r\n\r\n") {
+        Some((head, body)) if head.starts_with("HTTP/1.1 200") => Ok(body.to_owned()),
+        _ => Err(format!("{request} failed: {response}")),
     }
 }

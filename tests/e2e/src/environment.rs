@@ -22,6 +22,10 @@ pub(crate) struct Environment {
     pub(crate) python: PathBuf,
     /// The directory with cert-manager's program and its resource definitions.
     pub(crate) cert_manager: PathBuf,
+    /// The program `s3s-fs`.
+    pub(crate) s3_server: PathBuf,
+    /// The server's program, which is also `kubectl zk`.
+    pub(crate) server: PathBuf,
     /// The server's image. The operator's has the same name with `-operator`. Every node has both.
     pub(crate) image: String,
     /// The program behind `cargo xtask`, which stops and isolates nodes.
@@ -51,6 +55,8 @@ impl Environment {
             netns: variable("E2E_NETNS")?.into(),
             python: variable("E2E_PYTHON")?.into(),
             cert_manager: variable("E2E_CERT_MANAGER")?.into(),
+            s3_server: variable("E2E_S3_SERVER")?.into(),
+            server: variable("E2E_SERVER")?.into(),
             image: variable("E2E_IMAGE")?,
             xtask: variable("E2E_XTASK")?.into(),
             instance: variable("E2E_INSTANCE")?,

@@ -5,6 +5,7 @@ use crate::environment::Environment;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
+use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use tempfile::NamedTempFile;
 
@@ -46,6 +47,18 @@ impl Kube {
     /// Starts kubectl in the background.
     pub(crate) fn start(&self, arguments: &[&str]) -> Outcome<Background> {
         Background::start(&mut self.kubectl(arguments))
+    }
+
+    /// Runs `kubectl zk`.
+    pub(crate) fn plugin(&self, arguments: &[&str]) -> Outcome<String> {
+        let mut command = Command::new(&self.environment.server);
+        command
+            .arg0("kubectl-zk")
+            .args(arguments)
+            .args(["--namespace", &self.namespace])
+            .env("KUBECONFIG", &self.environment.kubeconfig)
+            .env("PATH", self.environment.kubectl.with_file_name(""));
+        run_command(&mut command)
     }
 
     /// Runs Helm in the operator's namespace, unless the arguments name another one.
@@ -167,6 +180,10 @@ impl Background {
             .spawn()
             .map_err(describe)?;
         Ok(Background { process, output })
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.id()
     }
 
     /// Everything that the program has printed so far, including errors.

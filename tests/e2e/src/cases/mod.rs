@@ -1,5 +1,6 @@
 //! The cases in their order: first what a new user does, then faults, the mild ones first.
 
+mod backup;
 mod cert_manager;
 mod data;
 mod deletion;
@@ -104,6 +105,10 @@ pub(crate) const ALL: &[(&str, Case)] = &[
     (
         "a_quorum_lost_with_two_of_three_disks_is_recovered_only_with_consent_and_keeps_the_survivors_data",
         InLane(First, quorum_recovery::run),
+    ),
+    (
+        "after_faults_of_the_archive_and_an_accident_an_ensemble_and_a_subtree_are_restored",
+        InLane(First, backup::run),
     ),
     // These run at the same time as the cases above, from the second one on.
     (

@@ -1,0 +1,148 @@
+//! What archiving to an S3 server costs, how far the archive lags, and how long a restore takes.
+
+use crate::ensemble::{self, Servers};
+use crate::load::{Load, Requests};
+use crate::report::{count, line, number};
+use crate::results::{Figure, Figures, medians};
+use crate::{Options, WARM_UP, tree};
+use harness::{Context, Outcome, Programs, S3, Server, wait_until};
+use serde_json::Value;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+const LOADS: [Load; 3] = [
+    Load::new(Requests::Writes, 1, 1),
+    Load::new(Requests::Writes, 30, 1),
+    Load::new(Requests::Writes, 30, 32),
+];
+/// The shortest measurement. It includes two uploads.
+const SECONDS_MIN: u64 = 10;
+const LAG_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Measures and prints the results.
+pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
+    let is_selected = |name: &str| name.contains(options.only.as_deref().unwrap_or_default());
+    let length = Duration::from_secs(options.seconds.max(SECONDS_MIN));
+    for load in LOADS
+        .into_iter()
+        .filter(|load| is_selected(&load.to_string()))
+    {
+        let mut results = [("without", Vec::new()), ("with", Vec::new())];
+        for round in 1..=options.rounds {
+            for ((name, rounds), archives) in results.iter_mut().zip([false, true]) {
+                let figures = measure_load(programs, load, archives, length)?;
+                eprintln!("[{round} of {}] {name}: {}", options.rounds, line(&figures));
+                rounds.push(figures);
+            }
+        }
+        for (name, rounds) in results {
+            println!(
+                "{load}, {name} an archive: {}",
+                line(&medians(rounds.iter()))
+            );
+        }
+    }
+    for nodes in [1_000_000, 10_000_000] {
+        let name = format!("{} nodes", count(nodes as u64));
+        if is_selected(&name) {
+            println!("{name}: {}", measure_restore(programs, nodes)?);
+        }
+    }
+    Ok(())
+}
+
+fn config(s3: &S3) -> String {
+    format!(
+        "{}{}\narchive.standby=true",
+        tree::CONFIG,
+        s3.config("demo")
+    )
+}
+
+fn status(member: &Server) -> Outcome<Value> {
+    let body = tree::admin_request(member.admin_port, "GET /member")?;
+    let mut report: Value = serde_json::from_str(&body).context("/member")?;
+    Ok(report["archive"].take())
+}
+
+/// The time up to which the archive can be restored.
+fn restorable_until(member: &Server) -> Outcome<jiff::Timestamp> {
+    let status = status(member)?;
+    let time = status["restorable"]["until"]["time"].as_str();
+    time.unwrap_or_default().parse().context(&status)
+}
+
+fn start_archiving(member: &Server) -> Outcome {
+    tree::admin_request(member.admin_port, "POST /commands/archive?active=true")?;
+    wait_until("a backup", tree::LIMIT, || restorable_until(member).is_ok())
+}
+
+fn measure_load(
+    programs: &Programs,
+    load: Load,
+    archives: bool,
+    length: Duration,
+) -> Outcome<Figures> {
+    let s3 = S3::start()?;
+    let mut servers = Servers::from(ensemble::start(programs, "SSS", &config(&s3))?);
+    let mut targets = servers.targets()?;
+    let ensemble = servers.ensemble()?;
+    let follower = *ensemble.followers().first().ok_or("there is no follower")?;
+    // The first client connects to the member that archives.
+    targets.swap(0, follower);
+    if !archives {
+        return load.run(&targets, WARM_UP, length);
+    }
+    let archiver = &ensemble.members[follower];
+    start_archiving(archiver)?;
+    let clients = std::thread::spawn(move || load.run(&targets, WARM_UP, length));
+    let mut lag_max = 0.0_f64;
+    while !clients.is_finished() {
+        let lag = restorable_until(archiver)?.duration_until(jiff::Timestamp::now());
+        lag_max = lag_max.max(lag.as_secs_f64());
+        std::thread::sleep(LAG_INTERVAL);
+    }
+    let mut figures = clients.join().map_err(|_| "the clients panicked")??;
+    figures.insert(Figure::LagS, lag_max);
+    Ok(figures)
+}
+
+fn measure_restore(programs: &Programs, nodes: usize) -> Outcome<String> {
+    let s3 = S3::start()?;
+    let mut ensemble = ensemble::start(programs, "S", &config(&s3))?;
+    let member = &mut ensemble.members[0];
+    tree::fill(member, nodes)?;
+    let nodes = member.metric("zk_znode_count")?;
+    let backup = tree::time(|| {
+        tree::take_snapshot(member.admin_port)?;
+        start_archiving(member)
+    })?;
+    let megabytes = status(member)?["sizeBytes"]
+        .as_f64()
+        .ok_or("the archive has no size")?
+        / 1e6;
+    member.kill();
+    let data = member.dir.join("data");
+    std::fs::remove_dir_all(data.join("version-2")).context("empty the disk")?;
+    let restore = tree::time(|| {
+        let mut command = Command::new(&programs.server);
+        command
+            .args(["archive", "restore"])
+            .args(s3.arguments("demo"));
+        command.args(["--at", "latest", "--data-dir"]).arg(&data);
+        let status = command.stdout(Stdio::null()).status().context("restore")?;
+        status
+            .success()
+            .then_some(())
+            .ok_or_else(|| format!("the restore failed with {status}"))
+    })?;
+    let start = tree::time(|| tree::start(member))?;
+    let restored = member.metric("zk_znode_count")?;
+    if restored != nodes {
+        return Err(format!("{restored} of {nodes} nodes were restored"));
+    }
+    let size = number(megabytes);
+    Ok(format!(
+        "{size} MB, backup {backup:.1?}, restore {restore:.1?}, first start {start:.1?}"
+    ))
+}
