@@ -1,11 +1,10 @@
 //! Prints what helps to explain the failure of a case.
 
+use crate::kube::Kube;
 use crate::operator::{NAMESPACE, RELEASE};
-use crate::suite::Suite;
 
 /// Prints resources, pods, Events and the ends of the logs.
-pub(crate) fn print(suite: &Suite) {
-    let kube = &suite.kube;
+pub(crate) fn print(kube: &Kube) {
     let show = |command: &str| {
         eprintln!("--- kubectl {command}");
         let arguments: Vec<&str> = command.split(' ').collect();

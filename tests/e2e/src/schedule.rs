@@ -94,7 +94,7 @@ impl Planned {
     /// Runs a case with one ensemble, and prints the ensemble's state if it fails.
     fn run_with(self, suite: &mut Suite, case: Run) {
         if !self.run(|| case(suite)) {
-            diagnosis::print(suite);
+            diagnosis::print(&suite.kube);
         }
     }
 }
@@ -108,8 +108,8 @@ impl Schedule {
                 Case::Alone(case) => planned.run_with(first, case),
                 Case::WithBoth(case) => {
                     if !planned.run(|| case(first, second)) {
-                        diagnosis::print(first);
-                        diagnosis::print(second);
+                        diagnosis::print(&first.kube);
+                        diagnosis::print(&second.kube);
                     }
                 }
                 Case::InLane(lane, case) => {

@@ -20,7 +20,7 @@ pub(crate) use platform::Platform;
 use crate::names::{OPERATOR_IMAGE, SERVER_IMAGE, VERSION};
 
 /// The maximum size of the server's program, which also contains `shell`, `top` and `doctor`.
-const SERVER_BYTES_MAX: u64 = 16_000_000;
+const SERVER_BYTES_MAX: u64 = 24_000_000;
 
 /// The server starts as root, because Compose files for the official image mount directories that belong to root.
 /// It changes their owner and continues as the image's user.

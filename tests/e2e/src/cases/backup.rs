@@ -6,7 +6,7 @@ use crate::kube::{Background, Kube, condition, manifest, run_command, selector};
 use crate::processes::{server_pid, signal};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
-use crate::{Outcome, operator};
+use crate::{Outcome, diagnosis, operator};
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;
@@ -26,6 +26,10 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let elsewhere = Kube::new(&suite.environment, &namespace);
     elsewhere.create_namespace()?;
     let outcome = archive_and_restore(suite, &elsewhere);
+    if outcome.is_err() {
+        diagnosis::print(&suite.kube);
+        diagnosis::print(&elsewhere);
+    }
     elsewhere.delete_namespace(&namespace)?;
     suite.kube.run(&["delete", "zk", NAME, "--wait=false"])?;
     outcome
@@ -38,17 +42,15 @@ fn archive_and_restore(suite: &Suite, elsewhere: &Kube) -> Outcome {
     let archive = archive(kube)?;
     kube.apply(&cluster(NAME, "backup", json!({"destination": archive})))?;
     let ensemble = suite.wait_until_ready(NAME)?;
-    wait_for_archiving(kube, "True")?;
+    wait_for_archiving(kube, "Archiving", "")?;
     let writer = Background::start(&mut accident(suite, "write", &ensemble.service))?;
     back_up_on_demand(kube)?;
     replace_the_archiver(kube, &ensemble)?;
+    wait_for_archiving(kube, "Archiving", "")?;
 
     drop(s3);
     let _s3 = start_s3(suite, NEW_SECRET)?;
-    note!(
-        "  with old credentials: {}",
-        wait_for_archiving(kube, "False")?
-    );
+    wait_for_archiving(kube, "ArchivingFailed", "403")?;
     apply_secrets(kube, NEW_SECRET)?;
     // A changed pod makes the kubelet read the Secret now, instead of within a minute.
     kube.run(&[
@@ -58,7 +60,7 @@ fn archive_and_restore(suite: &Suite, elsewhere: &Kube) -> Outcome {
         &selector(NAME),
         "secret=new",
     ])?;
-    wait_for_archiving(kube, "True")?;
+    wait_for_archiving(kube, "Archiving", "")?;
     suite.wait_until_ready(NAME)?.ensure_same_pods(&ensemble)?;
 
     let (before, after) = delete_everything(suite, writer)?;
@@ -131,12 +133,12 @@ fn accident(suite: &Suite, action: &str, address: &str) -> Command {
     command
 }
 
-/// Returns the condition's message.
-fn wait_for_archiving(kube: &Kube, status: &str) -> Outcome<String> {
-    let state = format!("ContinuousArchiving is {status}");
+/// Waits until the condition has this reason, and `text` in its message.
+fn wait_for_archiving(kube: &Kube, reason: &str, text: &str) -> Outcome {
+    let state = format!("ContinuousArchiving has the reason {reason}");
     wait_until(&state, READY_TIMEOUT, || {
         match condition(&kube.get(&["zk", NAME])?, "ContinuousArchiving") {
-            Some(found) if found.status == status => Ok(found.message),
+            Some(found) if found.reason == reason && found.message.contains(text) => Ok(()),
             found => Err(format!("{found:?}")),
         }
     })

@@ -23,7 +23,7 @@ pub(crate) fn run(suite: &mut Suite) -> Outcome {
     let outcome = run_with(suite, &mut volumes);
     if outcome.is_err() {
         // The ensemble no longer exists when the schedule prints its state.
-        crate::diagnosis::print(suite);
+        crate::diagnosis::print(&suite.kube);
     }
     let delete = ["delete", "zk", NAME, "--ignore-not-found"];
     suite.kube.run(&delete)?;
