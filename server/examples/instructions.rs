@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use zookeeper_server::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Zxid};
-use zookeeper_server::jute::{Record, Writer};
+use zookeeper_server::jute::{Reader, Record, Writer};
 use zookeeper_server::proto::OpCode;
 use zookeeper_server::proto::change::SetDataRequest;
 use zookeeper_server::proto::connect::ConnectRequest;
@@ -191,8 +191,11 @@ fn main() {
     }
     let mut payloads = Vec::with_capacity(REQUESTS);
     for entry in entries.iter().take(count_at(2)) {
-        let payload = entry.to_vec();
-        assert_eq!(&TxnEntry::from_slice(&payload).unwrap(), entry);
+        let payload = entry.to_vec().into();
+        assert_eq!(
+            &TxnEntry::read(&mut Reader::sharing(&payload)).unwrap(),
+            entry
+        );
         payloads.push(payload);
     }
     for (entry, payload) in entries.iter().zip(&payloads).take(count_at(3)) {

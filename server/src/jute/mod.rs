@@ -23,10 +23,15 @@ pub trait Record: Sized {
     /// Appends the record's bytes to `out`.
     fn write(&self, out: &mut Writer);
 
+    /// The bytes that [`Record::to_vec`] allocates in advance. The record may be longer.
+    fn size_hint(&self) -> usize {
+        0
+    }
+
     /// Encodes the record.
     #[must_use]
     fn to_vec(&self) -> Vec<u8> {
-        let mut out = Writer::new();
+        let mut out = Writer::append_to(Vec::with_capacity(self.size_hint()));
         self.write(&mut out);
         out.into_vec()
     }

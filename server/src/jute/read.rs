@@ -1,6 +1,7 @@
 //! Reads jute's primitives.
 
 use super::{Record, text};
+use bytes::Bytes;
 
 /// Why a record can't be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -30,13 +31,28 @@ pub enum JuteError {
 #[derive(Debug, Clone)]
 pub struct Reader<'a> {
     rest: &'a [u8],
+    /// The buffer that contains `rest`, if values may share it.
+    shared: Option<&'a Bytes>,
 }
 
 impl<'a> Reader<'a> {
     /// A cursor at the start of `bytes`.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
-        Reader { rest: bytes }
+        Reader {
+            rest: bytes,
+            shared: None,
+        }
+    }
+
+    /// A cursor whose [`Reader::bytes_or_null`] does not copy. Each such value keeps all of `bytes`
+    /// in memory.
+    #[must_use]
+    pub fn sharing(bytes: &'a Bytes) -> Self {
+        Reader {
+            rest: bytes,
+            shared: Some(bytes),
+        }
     }
 
     /// The bytes not read yet.
@@ -116,6 +132,28 @@ impl<'a> Reader<'a> {
                 self.take(len).map(Some)
             }
         }
+    }
+
+    /// A buffer that outlives the reader, `None` for null.
+    ///
+    /// # Errors
+    /// As [`Reader::buffer_or_null`].
+    pub fn bytes_or_null(&mut self) -> Result<Option<Bytes>, JuteError> {
+        Ok(self.buffer_or_null()?.map(|bytes| match self.shared {
+            Some(shared) => shared.slice_ref(bytes),
+            None => Bytes::copy_from_slice(bytes),
+        }))
+    }
+
+    /// A cursor over the content of a buffer.
+    ///
+    /// # Errors
+    /// As [`Reader::buffer_or_null`].
+    pub fn nested(&mut self) -> Result<Self, JuteError> {
+        Ok(Reader {
+            rest: self.buffer()?,
+            shared: self.shared,
+        })
     }
 
     /// A buffer, empty for null.

@@ -94,6 +94,15 @@ impl Writer {
         self.raw(bytes);
     }
 
+    /// A buffer with what `write` appends.
+    pub fn nested(&mut self, write: impl FnOnce(&mut Self)) {
+        let length_at = self.len();
+        self.int(0);
+        let start = self.len();
+        write(self);
+        self.set_int(length_at, length(self.len() - start));
+    }
+
     /// A buffer, or -1 for null.
     pub fn buffer_or_null(&mut self, bytes: Option<&[u8]>) {
         match bytes {

@@ -173,6 +173,10 @@ pub(super) struct Engine {
     pub(super) failure: Option<NodeError>,
 }
 
+fn time_since(started: Instant) -> NowMs {
+    NowMs(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX))
+}
+
 impl Engine {
     pub(super) fn member(&self) -> Option<&Member> {
         match &self.mode {
@@ -486,14 +490,13 @@ impl Engine {
                 password,
             }),
             LeaderRequest::FromLearner { conn, message } => {
-                self.step(Input::LearnerActive { conn })?;
                 self.process_learner_message(conn, message)
             }
         }
     }
 
     pub(super) fn now(&self) -> NowMs {
-        NowMs(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
+        time_since(self.started)
     }
 
     /// The time of [`Engine::now`] in the type that sessions use.
@@ -602,9 +605,15 @@ impl Engine {
                 notification,
                 permit: _held_until_processed,
             } => self.step(Input::Notification { from, notification }),
-            PeerEvent::FromLearner { conn, messages } => messages
-                .into_iter()
-                .try_for_each(|message| self.receive_from_learner(conn, message)),
+            PeerEvent::FromLearner { conn, messages } => {
+                // The consensus sees only its own messages.
+                if !messages.iter().all(|it| matches!(it, FromLearner::Zab(_))) {
+                    self.step(Input::LearnerActive { conn })?;
+                }
+                messages
+                    .into_iter()
+                    .try_for_each(|message| self.receive_from_learner(conn, message))
+            }
             PeerEvent::LearnerActive { conn } => self.step(Input::LearnerActive { conn }),
             PeerEvent::TransferSent { conn, zxid } => self.step(Input::TransferSent { conn, zxid }),
             PeerEvent::LearnerDisconnected { conn } => {
@@ -682,10 +691,7 @@ impl Engine {
             FromLearner::Request { .. } | FromLearner::Revalidate { .. } => {
                 self.receive_request(LeaderRequest::FromLearner { conn, message })
             }
-            FromLearner::Ping { .. } => {
-                self.step(Input::LearnerActive { conn })?;
-                self.process_learner_message(conn, message)
-            }
+            FromLearner::Ping { .. } => self.process_learner_message(conn, message),
         }
     }
 
@@ -721,9 +727,12 @@ impl Engine {
 
     /// Steps the consensus and carries out its outputs.
     pub(super) fn step(&mut self, input: Input) -> Result<(), NodeError> {
-        let now = self.now();
         match &mut self.mode {
-            Mode::Member(member) => member.zab.step(now, input, &mut self.outputs),
+            Mode::Member(member) => {
+                member
+                    .zab
+                    .step(time_since(self.started), input, &mut self.outputs)
+            }
             Mode::Standalone(standalone) => match input {
                 Input::Propose { entry } => standalone.propose(entry, &mut self.outputs),
                 Input::Persisted { zxid } => standalone.persisted(zxid, &mut self.outputs),

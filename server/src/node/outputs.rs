@@ -6,7 +6,7 @@ use super::engine::{Engine, Mode};
 use super::measurements::record_applied_batch;
 use super::requests::wall_now;
 use crate::ids::{ServerId, Zxid};
-use crate::jute::Record;
+use crate::jute::{Reader, Record};
 use crate::metrics::{Site, sample};
 use crate::net::peer::{LeaderLink, LeaderSnapshot, ToLearner};
 use crate::quorum_proto::{FromLeader, FromLearner};
@@ -133,7 +133,8 @@ impl Engine {
         let parsed = match parsed {
             Some(parsed) => parsed,
             None => {
-                TxnEntry::from_slice(&entry.payload).map_err(|source| NodeError::Undecodable {
+                let mut input = Reader::sharing(&entry.payload);
+                TxnEntry::read(&mut input).map_err(|source| NodeError::Undecodable {
                     zxid: entry.zxid,
                     source,
                 })?

@@ -458,13 +458,12 @@ impl Engine {
     }
 
     fn check_session(&mut self, request: &Request, owner: ServerId) -> SessionCheck {
-        let now_ms = self.now_ms();
-        let me = self.me;
-        let Sessions { tracker, local, .. } = &mut self.sessions;
         match request.op {
             OpCode::CREATE_SESSION => {
                 // `Preparer` refuses a malformed timeout.
                 if let Ok(timeout_ms) = Reader::new(&request.body).int() {
+                    let now_ms = self.now_ms();
+                    let tracker = &mut self.sessions.tracker;
                     tracker.add(request.session, timeout_ms, now_ms);
                     tracker.set_owner(request.session, owner);
                 }
@@ -472,11 +471,11 @@ impl Engine {
             }
             // A closing session would fail the check. Containers are deleted by the server itself.
             OpCode::CLOSE_SESSION | OpCode::DELETE_CONTAINER => SessionCheck::Ok,
-            _ => match local {
-                Some(local) if !tracker.contains(request.session) => {
-                    local.check(request.session, owner, me)
+            _ => match &mut self.sessions.local {
+                Some(local) if !self.sessions.tracker.contains(request.session) => {
+                    local.check(request.session, owner, self.me)
                 }
-                _ => tracker.check(request.session, owner),
+                _ => self.sessions.tracker.check(request.session, owner),
             },
         }
     }

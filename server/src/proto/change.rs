@@ -21,7 +21,7 @@ impl Record for SetDataRequest {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
         Ok(SetDataRequest {
             path: input.string()?,
-            data: input.buffer_or_null()?.map(Bytes::copy_from_slice),
+            data: input.bytes_or_null()?,
             version: input.int()?,
         })
     }

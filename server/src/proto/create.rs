@@ -82,7 +82,7 @@ impl Record for CreateRequest {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
         Ok(CreateRequest {
             path: input.string()?,
-            data: input.buffer_or_null()?.map(Bytes::copy_from_slice),
+            data: input.bytes_or_null()?,
             acl: input.vector()?,
             flags: input.int()?,
         })

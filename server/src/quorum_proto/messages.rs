@@ -151,7 +151,8 @@ impl FromLearner {
                 body,
                 auth,
             } => {
-                let mut data = Writer::new();
+                let length = size_of_val(&(session, cxid, op)) + body.len();
+                let mut data = Writer::append_to(Vec::with_capacity(length));
                 data.long(session.0);
                 data.int(cxid.0);
                 data.int(op.0);

@@ -87,17 +87,23 @@ impl QuorumPacket {
         let data = self.data.as_deref().unwrap_or_default();
         data.get(apaches_len + at).copied()
     }
-}
 
-impl Record for QuorumPacket {
-    fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+    /// Reads a packet. It shares the identities of the `previous` one if they are the same, as in
+    /// consecutive requests of one client.
+    ///
+    /// # Errors
+    /// As [`Record::read`].
+    pub fn read_after(previous: Option<&Self>, input: &mut Reader<'_>) -> Result<Self, JuteError> {
         let kind = PacketType(input.int()?);
         let zxid = input.long()?;
-        let data = input.buffer_or_null()?.map(Bytes::copy_from_slice);
+        let data = input.bytes_or_null()?;
         let count = input.int()?;
-        let auth = match count {
-            -1 => None,
-            count => {
+        let auth = match previous.and_then(|packet| packet.auth.as_ref()) {
+            _ if count == -1 => None,
+            Some(ids) if usize::try_from(count) == Ok(ids.len()) && skip_identities(input, ids) => {
+                Some(Arc::clone(ids))
+            }
+            _ => {
                 let count = usize::try_from(count).map_err(|_| JuteError::BadLength(count))?;
                 let mut ids = Vec::new();
                 for _ in 0..count {
@@ -112,6 +118,27 @@ impl Record for QuorumPacket {
             data,
             auth,
         })
+    }
+}
+
+/// Moves past `ids` if `input` begins with exactly these.
+fn skip_identities(input: &mut Reader<'_>, ids: &[Id]) -> bool {
+    let mut rest = input.clone();
+    let mut fields = ids.iter().flat_map(|id| [&id.scheme, &id.id]);
+    let is_same = fields.all(|field| rest.buffer() == Ok(field.as_bytes()));
+    if is_same {
+        *input = rest;
+    }
+    is_same
+}
+
+impl Record for QuorumPacket {
+    fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+        Self::read_after(None, input)
+    }
+
+    fn size_hint(&self) -> usize {
+        size_of::<Self>() + self.data.as_ref().map_or(0, Bytes::len)
     }
 
     fn write(&self, out: &mut Writer) {

@@ -207,10 +207,26 @@ impl Node {
     }
 
     pub(crate) fn set_data(&mut self, data: Option<&[u8]>) {
+        if data.is_some_and(|data| self.overwrite_data(data)) {
+            self.name_length_and_flags &= !NULL_DATA;
+            return;
+        }
         let old = self.body.take();
         let name = old.as_ref().map_or(&[][..], |body| &body.slice);
         let name = name.get(..self.name_length()).unwrap_or_default();
         self.set_body(name, data);
+    }
+
+    /// Fails if the length differs, or if a frozen view shares the old data.
+    fn overwrite_data(&mut self, data: &[u8]) -> bool {
+        let start = self.name_length();
+        let overwritten = self.body.as_mut().and_then(|body| {
+            body.with_arc_mut(|body| {
+                let old = triomphe::Arc::get_mut(body)?.slice_mut().get_mut(start..)?;
+                (old.len() == data.len()).then(|| old.copy_from_slice(data))
+            })
+        });
+        overwritten.is_some()
     }
 
     fn bytes(&self) -> &[u8] {

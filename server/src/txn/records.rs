@@ -170,7 +170,7 @@ impl Txn {
         Ok(match op {
             OpCode::CREATE | OpCode::CREATE2 => {
                 let path = input.string()?;
-                let data = data(input)?;
+                let data = input.bytes_or_null()?;
                 let acl = input.vector()?;
                 let ephemeral = input.boolean()?;
                 // CreateTxnV0, written before 3.4, ends here.
@@ -185,13 +185,13 @@ impl Txn {
             }
             OpCode::CREATE_CONTAINER => Txn::CreateContainer {
                 path: input.string()?,
-                data: data(input)?,
+                data: input.bytes_or_null()?,
                 acl: input.vector()?,
                 parent_cversion: input.int()?,
             },
             OpCode::CREATE_TTL => Txn::CreateTtl {
                 path: input.string()?,
-                data: data(input)?,
+                data: input.bytes_or_null()?,
                 acl: input.vector()?,
                 parent_cversion: input.int()?,
                 ttl_ms: input.long()?,
@@ -201,7 +201,7 @@ impl Txn {
             },
             OpCode::SET_DATA | OpCode::RECONFIG => Txn::SetData {
                 path: input.string()?,
-                data: data(input)?,
+                data: input.bytes_or_null()?,
                 version: input.int()?,
             },
             OpCode::SET_ACL => Txn::SetAcl {
@@ -231,7 +231,7 @@ impl Txn {
                 let mut txns = Vec::new();
                 for _ in 0..count {
                     let op = OpCode(input.int()?);
-                    let mut body = Reader::new(input.buffer()?);
+                    let mut body = input.nested()?;
                     txns.push((op, Self::read_at_depth(op, &mut body, depth + 1)?));
                 }
                 Txn::Multi { txns }
@@ -262,6 +262,21 @@ impl Txn {
             | Txn::Error { .. }
             | Txn::Multi { .. } => None,
         }
+    }
+
+    /// The encoded length of a usual transaction at most.
+    fn size_hint(&self) -> usize {
+        /// Lengths, numbers and the open access list.
+        const OTHER_BYTES: usize = 56;
+        let content = match self {
+            Txn::Create { data, .. }
+            | Txn::CreateContainer { data, .. }
+            | Txn::CreateTtl { data, .. }
+            | Txn::SetData { data, .. } => data.as_ref().map_or(0, Bytes::len),
+            Txn::Multi { txns } => txns.iter().map(|(_, txn)| txn.size_hint()).sum(),
+            _ => 0,
+        };
+        content + self.path().map_or(0, |path| path.len() + OTHER_BYTES)
     }
 
     /// Appends the body. The type is in the header.
@@ -333,18 +348,12 @@ impl Txn {
             Txn::Multi { txns } => {
                 out.count(txns.len());
                 for (op, txn) in txns {
-                    let mut body = Writer::new();
-                    txn.write(&mut body);
                     out.int(op.0);
-                    out.buffer(body.as_slice());
+                    out.nested(|body| txn.write(body));
                 }
             }
         }
     }
-}
-
-fn data(input: &mut Reader<'_>) -> Result<Option<Bytes>, JuteError> {
-    Ok(input.buffer_or_null()?.map(Bytes::copy_from_slice))
 }
 
 /// A whole transaction: a proposal's data, a log record's payload.
@@ -372,6 +381,10 @@ impl Record for TxnEntry {
             txn,
             digest,
         })
+    }
+
+    fn size_hint(&self) -> usize {
+        size_of::<TxnHeader>() + self.txn.size_hint() + size_of::<TxnDigest>()
     }
 
     fn write(&self, out: &mut Writer) {

@@ -1,7 +1,7 @@
 //! Reads [`QuorumPacket`]s from a stream, field by field, as they have no length prefix. Every
 //! length is checked before memory is allocated.
 
-use crate::jute::{Reader, Record as _};
+use crate::jute::Reader;
 use crate::proto::Id;
 use crate::quorum_proto::{PacketType, QuorumPacket};
 use bytes::Bytes;
@@ -81,15 +81,16 @@ pub(super) async fn read_packets<R: AsyncRead + Unpin>(
     data_max: usize,
 ) -> io::Result<Vec<QuorumPacket>> {
     let mut packets = vec![read_packet(input, data_max).await?];
-    let mut rest = Reader::new(input.buffer());
-    let buffered = rest.rest().len();
+    // The packets, and later the log's queue and the transactions, all use slices of this copy.
+    let buffered = Bytes::copy_from_slice(input.buffer());
+    let mut rest = Reader::sharing(&buffered);
     while packets
         .last()
         .is_some_and(|last| last.kind != PacketType::SNAP)
     {
         let mut next = rest.clone();
         // Incomplete and invalid packets are left to `read_packet`.
-        match QuorumPacket::read(&mut next) {
+        match QuorumPacket::read_after(packets.last(), &mut next) {
             Ok(packet) if packet.data.as_ref().map_or(0, Bytes::len) <= data_max => {
                 packets.push(packet);
                 rest = next;
@@ -97,7 +98,7 @@ pub(super) async fn read_packets<R: AsyncRead + Unpin>(
             _ => break,
         }
     }
-    let read = buffered - rest.rest().len();
+    let read = buffered.len() - rest.rest().len();
     input.consume(read);
     Ok(packets)
 }
@@ -127,6 +128,36 @@ pub(super) async fn read_packet<R: AsyncRead + Unpin>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::jute::Record as _;
+
+    #[tokio::test]
+    async fn each_request_of_a_batch_keeps_its_own_identities() {
+        let names: [&[&str]; 8] = [
+            &["a"],
+            &["a"],
+            &["b"],
+            &["b", "c"],
+            &["b", "d"],
+            &["b"],
+            &[],
+            &["b"],
+        ];
+        let sent = names.map(|names| {
+            let id = |name: &&str| Id {
+                scheme: "sasl".into(),
+                id: (*name).into(),
+            };
+            QuorumPacket {
+                kind: PacketType::REQUEST,
+                zxid: -1,
+                data: Some(names.concat().into()),
+                auth: Some(names.iter().map(id).collect()),
+            }
+        });
+        let bytes: Vec<u8> = sent.iter().flat_map(QuorumPacket::to_vec).collect();
+        let mut input = BufReader::new(&bytes[..]);
+        assert_eq!(read_packets(&mut input, 100).await.unwrap(), sent);
+    }
 
     #[tokio::test]
     async fn packets_that_arrive_together_are_read_together_up_to_a_snapshot() {

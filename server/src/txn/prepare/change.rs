@@ -89,7 +89,8 @@ impl PrepareContext<'_> {
     }
 
     pub(super) fn set_data_request(&mut self) -> Prepared {
-        let request = SetDataRequest::from_slice(&self.request.body).map_err(marshalling_error)?;
+        let mut input = Reader::sharing(&self.request.body);
+        let request = SetDataRequest::read(&mut input).map_err(marshalling_error)?;
         self.set_data(request)
     }
 

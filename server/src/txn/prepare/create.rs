@@ -9,7 +9,6 @@ use crate::proto::create::{CreateMode, CreateRequest};
 use crate::proto::{AclBytes, ErrorCode, OpCode, Perms};
 use crate::tree::{CONTAINER_OWNER, EphemeralKind, StatPersisted, is_reserved, paths, ttl_owner};
 use crate::txn::{SessionCheck, Txn};
-use bytes::Bytes;
 
 /// A create whose data and access list are copied only once it is permitted.
 struct BorrowedCreate<'a> {
@@ -59,7 +58,7 @@ impl PrepareContext<'_> {
         let parent = self.check_create(op, &path, flags, ttl_ms, acl.identities())?;
         let request = CreateRequest {
             path,
-            data: data.map(Bytes::copy_from_slice),
+            data: data.map(|data| request.body.slice_ref(data)),
             acl: acl.to_vec(),
             flags,
         };

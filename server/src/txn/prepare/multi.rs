@@ -13,7 +13,7 @@ impl PrepareContext<'_> {
     /// back, and it and all later ones become errors. Those before it stay in the transaction, but
     /// members do not apply them.
     pub(super) fn prepare_multi(&mut self) -> Prepared {
-        let mut input = Reader::new(&self.request.body);
+        let mut input = Reader::sharing(&self.request.body);
         let request = MultiRequest::read(&mut input).map_err(marshalling_error)?;
         let options = self.restore_options(input.rest())?;
         let mut txns = Vec::with_capacity(request.ops.len());
