@@ -19,7 +19,7 @@ pub(crate) use platform::Platform;
 
 use crate::names::{OPERATOR_IMAGE, SERVER_IMAGE, VERSION};
 
-/// The maximum size of the server's program, which also contains `shell`, `top` and `doctor`.
+/// The maximum size of the server's program, which also contains the tools and the clients of object storage.
 const SERVER_BYTES_MAX: u64 = 24_000_000;
 
 /// The server starts as root, because Compose files for the official image mount directories that belong to root.

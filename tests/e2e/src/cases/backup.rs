@@ -73,6 +73,8 @@ fn archive_and_restore(suite: &Suite, elsewhere: &Kube) -> Outcome {
     elsewhere.apply(&cluster(RESTORED, "restoreFrom", source))?;
     let restored = Ensemble::wait_until_ready(elsewhere, RESTORED)?;
     note!("  restored and Ready in {:.0?}", started.elapsed());
+    let reached = &elsewhere.get(&["zk", RESTORED])?["status"]["restoredFrom"];
+    ensure(reached["zxid"] == at, || format!("{reached} is not {at}"))?;
     for member in &restored.members {
         let address = format!("{}:2181", member.address);
         run_command(accident(suite, "compare", &address).args(["/app", "/other"]))?;
