@@ -2540,6 +2540,10 @@ spec:
                 description: State of the archive of `spec.backup`.
                 nullable: true
                 properties:
+                  destination:
+                    description: The archive that the other fields describe.
+                    nullable: true
+                    type: string
                   gaps:
                     description: Periods that cannot be restored, because their transactions
                       are missing.
@@ -2792,6 +2796,37 @@ spec:
                 format: int32
                 nullable: true
                 type: integer
+              restoredFrom:
+                description: Result of `spec.restoreFrom`. It stays if that field
+                  is removed.
+                nullable: true
+                properties:
+                  at:
+                    description: The requested moment.
+                    type: string
+                  time:
+                    description: Time of that transaction.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  url:
+                    description: URL of the archive. `file:///restore` stands for
+                      a volume claim.
+                    type: string
+                  warnings:
+                    description: The first problems that did not prevent the restore.
+                    items:
+                      type: string
+                    nullable: true
+                    type: array
+                  zxid:
+                    description: Last restored transaction.
+                    nullable: true
+                    type: string
+                required:
+                - at
+                - url
+                type: object
               selector:
                 description: Label selector of the members' pods, for the scale subresource.
                 nullable: true
