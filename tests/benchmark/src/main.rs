@@ -160,7 +160,7 @@ impl Run<'_> {
                 let nodes_per_second = if is_apache { 30_000.0 } else { 100_000.0 };
                 Duration::from_secs_f64(10.0 + nodes as f64 / nodes_per_second)
             }
-            Work::Watches { clients } => Duration::from_millis(2 * clients as u64),
+            Work::Watches { watches } => Duration::from_millis(watches as u64 / 2),
             Work::Sessions { clients } => Duration::from_millis(10_000 + clients as u64),
         });
         start + self.candidate.first_warm_up(WARM_UP) + steps.sum::<Duration>()
@@ -256,7 +256,7 @@ impl Work {
             Work::FailOver(signal) => failover::measure(servers.ensemble()?, signal),
             Work::Tree { nodes } => tree::measure(servers.ensemble()?, nodes, warm_up, length),
             Work::Disk { bytes } => floor::measure_disk(bytes, length),
-            Work::Watches { clients } => sessions::measure_watches(&servers.targets()?, clients),
+            Work::Watches { watches } => sessions::measure_watches(&servers.targets()?, watches),
             Work::Sessions { clients } => {
                 let targets = servers.targets()?;
                 sessions::measure_idle(servers.ensemble()?, &targets, clients)

@@ -17,7 +17,9 @@ const DESCRIPTORS: u64 = 20_000;
 const THREADS: usize = 50;
 /// How often a client without requests sends a ping, with a session timeout of 30 s.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
-/// Changes of the watched node.
+/// With more watches than this, each client watches several nodes.
+const WATCHERS_MAX: usize = 10_000;
+/// Changes of the watched nodes.
 const CHANGES: u32 = 5;
 
 /// Raises the limit of this process, which the members inherit.
@@ -93,28 +95,36 @@ pub(crate) fn measure_idle(
     ]))
 }
 
-/// Lets all clients watch one node, and measures how long after a change the last one has its event.
-pub(crate) fn measure_watches(targets: &[Target], clients: usize) -> Outcome<Figures> {
+/// Lets all clients watch the same nodes, and measures how long after a change the last event arrives.
+pub(crate) fn measure_watches(targets: &[Target], watches: usize) -> Outcome<Figures> {
     let members = targets.iter().map(|target| target.client);
     let members = members.collect::<Vec<_>>();
     let mut writer = ReconnectingClient::new(members[0]);
-    let path = format!("/watched-{clients}");
-    writer.create(&path, b"")?;
-    let mut sessions = open(&members, clients)?;
-    let (mut watch, mut change) = (Encoder::default(), Encoder::default());
-    watch.string(&path).boolean(true);
-    change.string(&path).buffer(b"").int(-1);
+    let (mut requests, mut change) = (Vec::new(), Encoder::default());
+    for node in 0..watches.div_ceil(WATCHERS_MAX) {
+        let path = format!("/watched-{watches}-{node}");
+        writer.create(&path, b"")?;
+        requests.push(Encoder::default().string(&path).boolean(true).0.clone());
+        change.multi_header(op::SET_DATA).string(&path);
+        change.buffer(b"").int(-1);
+    }
+    change.multi_end();
+    let mut sessions = open(&members, watches.min(WATCHERS_MAX))?;
     let mut total = Duration::ZERO;
     for _ in 0..CHANGES {
-        for session in &mut sessions {
-            session.ask(op::EXISTS, &watch.0).context("a watch")?;
+        for watch in &requests {
+            for session in &mut sessions {
+                session.ask(op::EXISTS, watch).context("a watch")?;
+            }
         }
         let begun = Instant::now();
-        writer.ask_ok(op::SET_DATA, &change)?;
+        writer.ask_ok(op::MULTI, &change)?;
         for session in &mut sessions {
-            let event = session.receive().context("an event")?;
-            if event.xid != xid::EVENT {
-                return Err(format!("reply {} in place of an event", event.xid));
+            for _ in &requests {
+                let event = session.receive().context("an event")?;
+                if event.xid != xid::EVENT {
+                    return Err(format!("reply {} in place of an event", event.xid));
+                }
             }
         }
         total += begun.elapsed();

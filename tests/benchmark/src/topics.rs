@@ -28,7 +28,7 @@ pub(crate) enum Topic {
     Connections,
     /// Trees of 100,000 to 10 million nodes: memory, snapshots, restart and catch-up
     Tree,
-    /// Up to 10,000 clients that watch one node
+    /// Up to 100,000 watches of up to 10,000 clients
     Watches,
     /// Up to 10,000 idle sessions
     Sessions,
@@ -50,7 +50,7 @@ pub(crate) enum Work {
         nodes: usize,
     },
     Watches {
-        clients: usize,
+        watches: usize,
     },
     Sessions {
         clients: usize,
@@ -133,7 +133,7 @@ impl Topic {
             Topic::Tls => "TLS",
             Topic::Connections => "Number of connections",
             Topic::Tree => "Number of nodes",
-            Topic::Watches => "Watches on one node",
+            Topic::Watches => "Watches",
             Topic::Sessions => "Idle sessions",
             Topic::Hostile => "Hostile clients",
             Topic::Backup => "Backup",
@@ -260,12 +260,12 @@ impl Topic {
                 sizes.map(setup).collect()
             }
             Topic::Watches => {
-                let sizes = [100, 1_000, 10_000].into_iter();
-                let step = |clients| {
+                let sizes = [100, 1_000, 10_000, 100_000].into_iter();
+                let step = |watches| {
                     (
-                        "one node changes".to_owned(),
-                        clients,
-                        Work::Watches { clients },
+                        "one transaction fires all watches".to_owned(),
+                        watches,
+                        Work::Watches { watches },
                     )
                 };
                 vec![sized("xxx", sizes.map(step))]
