@@ -119,6 +119,7 @@ pub(super) fn durable_state(
     initialized: bool,
     last_logged: Zxid,
     log_from: Zxid,
+    epoch_ends: Vec<Zxid>,
     recent: Vec<(Zxid, bytes::Bytes)>,
 ) -> DurableState {
     DurableState {
@@ -126,6 +127,7 @@ pub(super) fn durable_state(
         current_epoch: epochs.current(),
         last_logged: initialized.then_some(last_logged),
         log_from,
+        epoch_ends,
         recent: recent
             .into_iter()
             .map(|(zxid, payload)| Entry { zxid, payload })

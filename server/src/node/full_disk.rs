@@ -192,6 +192,7 @@ impl Engine {
                     recovered.initialized,
                     last_logged,
                     recovered.log_from,
+                    recovered.epoch_ends,
                     recovered.recent,
                 );
                 let settings = member.zab.settings();

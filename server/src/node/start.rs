@@ -333,6 +333,7 @@ pub(super) async fn prepare(
         database,
         last_logged,
         log_from,
+        epoch_ends,
         recent,
         initialized,
         damage,
@@ -412,8 +413,14 @@ pub(super) async fn prepare(
         let mode = match peers {
             None => Mode::Standalone(Standalone::new(last_logged)),
             Some(peers) => {
-                let durable =
-                    durable_state(&peers.epochs, initialized, last_logged, log_from, recent);
+                let durable = durable_state(
+                    &peers.epochs,
+                    initialized,
+                    last_logged,
+                    log_from,
+                    epoch_ends,
+                    recent,
+                );
                 Mode::Member(Box::new(Member {
                     zab: Zab::new(zab_settings, durable, NowMs(0), &mut outputs),
                     peers,

@@ -92,11 +92,17 @@ impl Engine {
             role,
             after,
             log_from,
+            epoch_ends: self.epoch_ends(),
         };
         self.transfer(
             conn,
             Box::new(move |out| write_log(out, &range, &sendable_end)),
         );
+    }
+
+    fn epoch_ends(&self) -> Vec<Zxid> {
+        self.zab()
+            .map_or_else(Vec::new, |zab| zab.history().epoch_ends())
     }
 
     /// Keeps autopurge from deleting the logs that learners need next.
@@ -119,9 +125,10 @@ impl Engine {
         let until = Zxid(self.storage.log_source.sendable_end.load(Ordering::Acquire));
         let dir = self.storage.log_source.dir.clone();
         let events = self.events.clone();
+        let epoch_ends = self.epoch_ends();
         let search = move || {
             let found = bytes_max.map_or(Ok(None), |bytes_max| {
-                search_log(&dir, end, log_from, until, bytes_max)
+                search_log(&dir, end, log_from, &epoch_ends, until, bytes_max)
             });
             let found = found.unwrap_or_else(|error| {
                 warn!(%error, "can't read the log for a learner; sending a snapshot instead");
@@ -158,13 +165,15 @@ struct LogRange {
     role: Role,
     after: Zxid,
     log_from: Zxid,
+    epoch_ends: Vec<Zxid>,
 }
 
 /// Writes the transactions after `range.after` up to `sendable_end`, which advances meanwhile.
 /// Returns the last one.
 fn write_log(out: &mut dyn Write, range: &LogRange, sendable_end: &AtomicI64) -> io::Result<Zxid> {
     let after = range.after;
-    let cursor = LogCursor::open(&range.dir, after, range.log_from).map_err(io::Error::other)?;
+    let cursor = LogCursor::open(&range.dir, after, range.log_from, &range.epoch_ends)
+        .map_err(io::Error::other)?;
     let mut cursor = cursor.ok_or_else(|| {
         io::Error::other(format!(
             "the log no longer has the transactions after {after}"

@@ -60,6 +60,8 @@ pub struct Recovered {
     pub last_logged: Zxid,
     /// The log has every transaction after this position.
     pub log_from: Zxid,
+    /// Where the history ended before each change of epochs since `log_from`.
+    pub epoch_ends: Vec<Zxid>,
     /// The last transactions, oldest first, for learners that lag a little.
     pub recent: Vec<(Zxid, Bytes)>,
     /// Whether the disk had data or was allowed to start empty. If not, this member must not vote
@@ -80,6 +82,7 @@ impl Recovered {
         Recovered {
             last_logged: database.last_processed(),
             log_from: database.last_processed(),
+            epoch_ends: Vec::new(),
             database,
             recent: Vec::new(),
             initialized: false,
@@ -313,6 +316,7 @@ fn keep_intact_part(
     Ok(Recovered {
         last_logged: end,
         log_from: end,
+        epoch_ends: Vec::new(),
         database,
         recent: Vec::new(),
         initialized: true,
@@ -430,6 +434,7 @@ fn replay(
     let start = snapshot.unwrap_or(Zxid::ZERO);
     let mut last = start;
     let mut log_from = start;
+    let mut epoch_ends = Vec::new();
     *whole_to = start;
     let (started, mut replayed) = (Instant::now(), 0_u64);
     let mut recent: VecDeque<(Zxid, Bytes)> = VecDeque::new();
@@ -463,6 +468,7 @@ fn replay(
         }
         if zxid.epoch() > last.epoch() && !nothing_before {
             changed_epoch = Some((last, zxid, path.clone()));
+            epoch_ends.push(last);
         }
         let entry = TxnEntry::from_slice(&payload).map_err(|error| StorageError::LogDamaged {
             path,
@@ -523,6 +529,7 @@ fn replay(
         database,
         last_logged: last,
         log_from,
+        epoch_ends,
         recent: recent.into(),
         initialized: true,
         damage: None,

@@ -46,7 +46,7 @@ impl Finding {
     }
 
     /// The file itself, and for a log all earlier files, in the order of a purge. A log that is
-    /// missing at the end of an epoch would leave no gap between zxids, so a learner could be sent
+    /// missing at the end of an epoch would leave no gap between zxids, so the archiver could read
     /// the logs around it as a complete history.
     pub(crate) fn unusable_files(&self, files: &Inventory) -> Vec<PathBuf> {
         if self.next_log.is_none() {

@@ -594,3 +594,34 @@ fn a_later_snapshot_explains_a_missing_log_only_in_the_first_check() {
     files.gaps.push(Zxid(2));
     assert!(finding.is_expected_gap(&files, false));
 }
+
+#[test]
+fn a_log_that_lost_the_end_of_an_epoch_is_not_sent_to_a_learner() {
+    let at = |epoch, counter| Zxid::new(Epoch(epoch), counter);
+    let mut member = Member::new();
+    for epoch in 1..=3 {
+        member.write(at(epoch, 1).0..=at(epoch, 5).0);
+        member.log.roll().unwrap();
+    }
+    let ends = member.recover().unwrap().epoch_ends;
+    let dir = member.directories.logs();
+    let search = |from| search_log(&dir, from, Zxid::ZERO, &ends, at(3, 5), u64::MAX);
+    let finds_gap = |from| matches!(search(from), Err(StorageError::LogGap { .. }));
+    assert_eq!(search(at(1, 2)).unwrap(), Some(at(1, 2)));
+    assert_eq!(search(at(2, 7)).unwrap(), Some(at(2, 5)));
+
+    let second = dir.join("log.200000001");
+    let mut reader = read_log_file(&second);
+    assert_eq!(reader.nth(2).unwrap().unwrap().0, at(2, 3));
+    let file = fs::File::options().write(true).open(&second).unwrap();
+    file.set_len(reader.position().unwrap().1).unwrap();
+    assert!(finds_gap(at(1, 2)));
+    assert_eq!(search(at(2, 3)).unwrap(), None);
+    // This learner must not truncate the transaction that the leader's disk has lost.
+    assert_eq!(search(at(2, 4)).unwrap(), None);
+
+    fs::remove_file(&second).unwrap();
+    assert!(finds_gap(at(1, 2)));
+    assert_eq!(search(at(1, 5)).unwrap(), None);
+    assert_eq!(search(at(3, 1)).unwrap(), Some(at(3, 1)));
+}

@@ -39,6 +39,8 @@ pub struct History {
     /// The log on disk is known to be complete after this position. It can't be read from, or
     /// truncated to, an earlier one.
     log_from: Zxid,
+    /// Where the history ended before each change of epochs since `log_from`.
+    epoch_ends: Vec<Zxid>,
 }
 
 impl History {
@@ -46,6 +48,7 @@ impl History {
         let end = durable.last_logged.unwrap_or(Zxid::ZERO);
         let mut history = History {
             log_from: durable.log_from,
+            epoch_ends: durable.epoch_ends,
             recent_from: durable.recent.first().map_or(end, |entry| entry.zxid),
             recent_bytes: durable.recent.iter().map(|it| it.payload.len()).sum(),
             recent: durable.recent.into(),
@@ -119,6 +122,9 @@ impl History {
     }
 
     pub(super) fn append(&mut self, entry: Entry) {
+        if entry.zxid.epoch() > self.end().epoch() {
+            self.epoch_ends.push(self.end());
+        }
         self.last_logged = Some(entry.zxid);
         self.pending.push_back(entry);
     }
@@ -146,6 +152,14 @@ impl History {
         self.log_from
     }
 
+    /// The last transaction of each epoch since `log_from`. Includes the newest epoch, because the
+    /// next one can begin while the log is read.
+    pub(crate) fn epoch_ends(&self) -> Vec<Zxid> {
+        let ends = self.epoch_ends.iter().copied().chain(self.last_logged);
+        // The start of an epoch is no transaction.
+        ends.filter(|end| end.counter() > 0).collect()
+    }
+
     /// Commits the oldest pending entry and returns it.
     pub(super) fn commit_next(&mut self) -> Option<Entry> {
         let entry = self.pending.pop_front()?;
@@ -168,6 +182,7 @@ impl History {
         self.last_logged = Some(to.min(self.end()));
         self.committed = self.committed.min(to);
         self.recent_from = self.recent_from.min(to);
+        self.epoch_ends.retain(|end| *end < to);
         // `Output::Truncate` makes the rest durable; earlier appends are not reported any more.
         self.persisted = self.end();
         undelivers
@@ -188,6 +203,7 @@ impl History {
         self.persisted = zxid;
         self.recent_from = zxid;
         self.log_from = zxid;
+        self.epoch_ends.clear();
     }
 
     fn trim_recent(&mut self) {
@@ -234,6 +250,7 @@ mod tests {
             last_logged: Some(Zxid::ZERO),
             recent: Vec::new(),
             log_from: Zxid::ZERO,
+            epoch_ends: Vec::new(),
         };
         let mut history = History::new(durable, 500, 2_500);
         for zxid in (1..=10).map(Zxid) {
@@ -251,5 +268,32 @@ mod tests {
         );
         history.truncate(Zxid(9));
         assert_eq!(history.recent_bytes(), 1_000);
+    }
+
+    #[test]
+    fn epoch_ends_follow_appends_truncations_and_snapshots() {
+        let at = |epoch, counter| Zxid::new(Epoch(epoch), counter);
+        let entry = |zxid| Entry {
+            zxid,
+            payload: Bytes::new(),
+        };
+        let durable = DurableState {
+            accepted_epoch: Epoch(2),
+            current_epoch: Epoch(2),
+            last_logged: Some(at(2, 5)),
+            recent: Vec::new(),
+            log_from: Zxid::ZERO,
+            epoch_ends: vec![Zxid::ZERO, at(1, 9)],
+        };
+        let mut history = History::new(durable, 500, 2_500);
+        history.append(entry(at(2, 6)));
+        history.append(entry(at(3, 1)));
+        assert_eq!(history.epoch_ends(), [at(1, 9), at(2, 6), at(3, 1)]);
+        history.truncate(at(2, 4));
+        history.append(entry(at(4, 1)));
+        assert_eq!(history.epoch_ends(), [at(1, 9), at(2, 4), at(4, 1)]);
+        history.reset(at(5, 0));
+        history.append(entry(at(6, 1)));
+        assert_eq!(history.epoch_ends(), [at(6, 1)]);
     }
 }

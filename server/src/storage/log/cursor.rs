@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 pub struct LogCursor {
     dir: PathBuf,
     reader: LogReader,
+    epoch_ends: Vec<Zxid>,
     start_after: Zxid,
     /// Read ahead and not returned yet.
     next: Option<(Zxid, Bytes)>,
@@ -23,11 +24,17 @@ pub struct LogCursor {
 impl LogCursor {
     /// Opens the logs of a `version-2` directory to read after `position`. A durable transaction
     /// must follow it. `log_from` is a position of this history: when the server started, the log
-    /// had every transaction after it. `None` if transactions after `position` have been purged.
+    /// had every transaction after it. `epoch_ends` has the last transaction of each epoch since.
+    /// `None` if the transactions right after `position` have been purged or lost.
     ///
     /// # Errors
     /// [`StorageError`] if the log can't be read.
-    pub fn open(dir: &Path, position: Zxid, log_from: Zxid) -> Result<Option<Self>, StorageError> {
+    pub fn open(
+        dir: &Path,
+        position: Zxid,
+        log_from: Zxid,
+        epoch_ends: &[Zxid],
+    ) -> Result<Option<Self>, StorageError> {
         let mut reader = read_log(dir, position)?;
         let mut next = reader.next().transpose()?;
         let mut before = reader.last_skipped();
@@ -41,7 +48,7 @@ impl LogCursor {
             return Ok(None);
         };
         let start_after = match before.filter(|before| *before >= log_from) {
-            Some(before) if follows(before, first) => before,
+            Some(before) if is_next(before, first, epoch_ends) => before,
             // Not `follows`: another epoch may have been purged in between.
             None if first == log_from.next() => log_from,
             _ => return Ok(None),
@@ -49,6 +56,7 @@ impl LogCursor {
         Ok(Some(LogCursor {
             dir: dir.to_owned(),
             reader,
+            epoch_ends: epoch_ends.to_vec(),
             start_after,
             next,
             last: start_after,
@@ -74,7 +82,7 @@ impl LogCursor {
             None => self.reader.next().transpose()?,
         };
         match next {
-            Some((zxid, payload)) if follows(self.last, zxid) => {
+            Some((zxid, payload)) if is_next(self.last, zxid, &self.epoch_ends) => {
                 self.last = zxid;
                 Ok(Some((zxid, payload)))
             }
@@ -93,6 +101,13 @@ impl LogCursor {
     pub fn refresh(&mut self) -> Result<(), StorageError> {
         self.reader.refresh(&self.dir)
     }
+}
+
+/// Whether no transaction lies between `last` and `next`. The zxids alone do not show that the end
+/// of an epoch, or a whole epoch, is missing.
+fn is_next(last: Zxid, next: Zxid, epoch_ends: &[Zxid]) -> bool {
+    let is_skipped = |end: &Zxid| last < *end && *end < next;
+    next == last.next() || (follows(last, next) && !epoch_ends.iter().any(is_skipped))
 }
 
 /// The most bytes of log files that a search reads. The learner receives nothing during a search,
@@ -119,13 +134,14 @@ pub fn search_log(
     dir: &Path,
     position: Zxid,
     log_from: Zxid,
+    epoch_ends: &[Zxid],
     until: Zxid,
     bytes_max: u64,
 ) -> Result<Option<Zxid>, StorageError> {
     if file_bytes_after(dir, position)? > SEARCHED_BYTES_MAX {
         return Ok(None);
     }
-    let Some(mut behind) = LogCursor::open(dir, position, log_from)? else {
+    let Some(mut behind) = LogCursor::open(dir, position, log_from, epoch_ends)? else {
         return Ok(None);
     };
     let mut bytes = 0;
@@ -159,7 +175,7 @@ mod tests {
         append(&mut log, 1..=50);
         log.roll().unwrap();
         append(&mut log, 51..=60);
-        let mut behind = LogCursor::open(dir.path(), Zxid(20), Zxid::ZERO)
+        let mut behind = LogCursor::open(dir.path(), Zxid(20), Zxid::ZERO, &[])
             .unwrap()
             .unwrap();
         assert_eq!(behind.start_after(), Zxid(20));
@@ -183,7 +199,7 @@ mod tests {
         let search = |position: i64, log_from: i64, bytes_max| {
             let (position, log_from) = (Zxid(position), Zxid(log_from));
             let until = Zxid(SECOND + 9);
-            search_log(dir.path(), position, log_from, until, bytes_max).unwrap()
+            search_log(dir.path(), position, log_from, &[], until, bytes_max).unwrap()
         };
         let any = u64::MAX;
         assert_eq!(search(first + 7, first + 3, any), Some(Zxid(first + 7)));
