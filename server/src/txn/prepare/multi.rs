@@ -1,6 +1,6 @@
 //! Prepares multis. Source: `PrepRequestProcessor.java` pRequestHelper, case multi.
 
-use super::refusal::SMALL_BYTES_MAX;
+use super::refusal::{Refusal, SMALL_BYTES_MAX};
 use super::{PrepareContext, Prepared, marshalling_error};
 use crate::jute::{Reader, Record};
 use crate::proto::multi::{MultiRequest, WriteOp};
@@ -18,6 +18,7 @@ impl PrepareContext<'_> {
         let options = self.restore_options(input.rest())?;
         let mut txns = Vec::with_capacity(request.ops.len());
         let mut failed = false;
+        let budget = self.refusal.unwrap_or_default();
         for part in request.ops {
             let op = part.op();
             let error = |err| (OpCode::ERROR, Txn::Error { err });
@@ -29,14 +30,15 @@ impl PrepareContext<'_> {
                 Ok(txn) => txns.push((op, txn)),
                 // Java throws here, which refuses the whole multi.
                 Err(ErrorCode::MARSHALLING_ERROR) => {
-                    self.changes.roll_back(self.zxid);
+                    self.roll_back(budget);
                     return Err(ErrorCode::MARSHALLING_ERROR);
                 }
                 Err(err) => {
                     failed = true;
-                    self.changes.roll_back(self.zxid);
+                    // With the scheme `auth`, the parts can be larger than the request.
+                    let bytes = self.roll_back(budget).max(self.request.body.len());
                     // Logging the parts would use up the disks' reserve.
-                    if self.refusal.is_some() && self.request.body.len() > SMALL_BYTES_MAX {
+                    if self.refusal.is_some() && bytes > SMALL_BYTES_MAX {
                         return Err(err);
                     }
                     txns.push(error(err));
@@ -44,6 +46,12 @@ impl PrepareContext<'_> {
             }
         }
         Ok(Txn::Multi { txns })
+    }
+
+    /// Undoes the parts so far. Returns the bytes that they had spent of a refusal's `budget`.
+    fn roll_back(&mut self, budget: Refusal) -> usize {
+        self.changes.roll_back(self.zxid);
+        self.refusal.as_mut().map_or(0, |it| it.refund(budget))
     }
 
     fn prepare_part(&mut self, part: WriteOp, options: Option<&RestoreOptions>) -> Prepared {

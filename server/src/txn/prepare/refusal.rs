@@ -8,7 +8,7 @@ pub(super) const SMALL_BYTES_MAX: usize = 4 << 10;
 const BUDGET_BYTES: usize = 4 << 20;
 
 /// A period in which writes that add data are refused.
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Refusal {
     spent_bytes: usize,
 }
@@ -31,5 +31,10 @@ impl Refusal {
         }
         self.spent_bytes += bytes;
         Ok(())
+    }
+
+    /// Restores the budget of an `earlier` state. Returns the bytes that were spent since.
+    pub(super) fn refund(&mut self, earlier: Refusal) -> usize {
+        std::mem::replace(self, earlier).spent_bytes - earlier.spent_bytes
     }
 }

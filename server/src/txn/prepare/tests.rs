@@ -581,3 +581,23 @@ fn a_refusal_logs_no_parts_of_a_large_failed_multi() {
     assert_eq!(failed, error(ErrorCode::NO_NODE));
     assert_eq!(leader.create("/a", 0), error(ErrorCode::NODE_EXISTS));
 }
+
+#[test]
+fn a_failed_multi_spends_nothing_of_a_refusals_budget() {
+    let mut leader = Leader::new();
+    leader.preparer.set_refuses_data(true);
+    let mut request = creation("/n", 3);
+    request.data = Some(vec![0; 3900].into());
+    // With two creates, the multi is too large for its parts to be logged.
+    for creates in [1, 2] {
+        let create = |_| WriteOp::Create(OpCode::CREATE, request.clone());
+        let mut ops: Vec<_> = (0..creates).map(create).collect();
+        ops.push(WriteOp::Check(version("/none", -1)));
+        let multi = MultiRequest { ops };
+        for _ in 0..1100 {
+            leader.ask(OpCode::MULTI, &multi);
+        }
+        let created = leader.ask(OpCode::CREATE, &request);
+        assert!(matches!(created, Txn::Create { .. }), "{creates}");
+    }
+}
