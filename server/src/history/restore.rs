@@ -341,32 +341,16 @@ impl Restore<'_> {
 }
 
 fn raise_from_transaction(database: &mut Database, txn: &Txn) {
-    match txn {
-        Txn::Create {
-            path,
-            parent_cversion,
-            ..
+    if let Some((path, cversion)) = txn.created()
+        && let Some((parent, _)) = paths::split(path)
+    {
+        database.raise_sequence_counter(parent, cversion);
+    } else if let Txn::Multi { txns } = txn
+        && txns.iter().all(|(op, _)| *op != OpCode::ERROR)
+    {
+        for (_, txn) in txns {
+            raise_from_transaction(database, txn);
         }
-        | Txn::CreateContainer {
-            path,
-            parent_cversion,
-            ..
-        }
-        | Txn::CreateTtl {
-            path,
-            parent_cversion,
-            ..
-        } => {
-            if let Some((parent, _)) = paths::split(path) {
-                database.raise_sequence_counter(parent, *parent_cversion);
-            }
-        }
-        Txn::Multi { txns } if txns.iter().all(|(op, _)| *op != OpCode::ERROR) => {
-            for (_, txn) in txns {
-                raise_from_transaction(database, txn);
-            }
-        }
-        _ => {}
     }
 }
 

@@ -242,25 +242,15 @@ impl SubtreeReader<'_> {
                     digest,
                 }));
             }
-            Txn::Create {
-                path,
-                parent_cversion,
-                ..
+            txn => {
+                if self.is_restore
+                    && let Some((path, cversion)) = txn.created()
+                    && self.selects(parent(path))
+                {
+                    self.sink
+                        .send(&Item::Counter(parent(path).to_owned(), cversion));
+                }
             }
-            | Txn::CreateContainer {
-                path,
-                parent_cversion,
-                ..
-            }
-            | Txn::CreateTtl {
-                path,
-                parent_cversion,
-                ..
-            } if self.is_restore && self.selects(parent(&path)) => {
-                self.sink
-                    .send(&Item::Counter(parent(&path).to_owned(), parent_cversion));
-            }
-            _ => {}
         }
     }
 

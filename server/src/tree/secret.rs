@@ -92,28 +92,12 @@ impl Tree {
     /// Changes the parent's stat as Apache's servers do, because it is part of the tree's digest.
     fn update_parent_of_reserved(&mut self, zxid: Zxid, txn: &Txn) {
         // Both fail where the parent is itself reserved. Then it is not part of the digest.
-        let _ = match txn {
-            Txn::Create {
-                path,
-                parent_cversion,
-                ..
-            }
-            | Txn::CreateContainer {
-                path,
-                parent_cversion,
-                ..
-            }
-            | Txn::CreateTtl {
-                path,
-                parent_cversion,
-                ..
-            } => {
-                let parent = split(path).map_or("", |(parent, _)| parent);
-                self.set_cversion_pzxid(parent, *parent_cversion, zxid)
-            }
-            Txn::Delete { path } => self.delete(path, zxid).map(drop),
-            _ => Ok(()),
-        };
+        if let Some((path, cversion)) = txn.created() {
+            let parent = split(path).map_or("", |(parent, _)| parent);
+            let _ = self.set_cversion_pzxid(parent, cversion, zxid);
+        } else if let Txn::Delete { path } = txn {
+            let _ = self.delete(path, zxid);
+        }
     }
 
     /// Loads a node with a reserved path from a snapshot. Ignores it unless the ensemble has created

@@ -264,6 +264,28 @@ impl Txn {
         }
     }
 
+    /// The path and `parent_cversion` of any kind of create.
+    pub(crate) fn created(&self) -> Option<(&str, i32)> {
+        match self {
+            Txn::Create {
+                path,
+                parent_cversion,
+                ..
+            }
+            | Txn::CreateContainer {
+                path,
+                parent_cversion,
+                ..
+            }
+            | Txn::CreateTtl {
+                path,
+                parent_cversion,
+                ..
+            } => Some((path.as_str(), *parent_cversion)),
+            _ => None,
+        }
+    }
+
     /// The encoded length of a usual transaction at most.
     fn size_hint(&self) -> usize {
         /// Lengths, numbers and the open access list.
