@@ -31,6 +31,8 @@ pub(super) enum SyncOrigin {
     Client {
         conn: ConnId,
         number: u64,
+        /// See [`WriteRequest::permit`].
+        _permit: Option<Permit>,
     },
     Learner(LearnerConn),
     /// This server follows each large write with a sync, which holds the write's permit until the
@@ -128,7 +130,12 @@ impl Engine {
             permit,
         } = request;
         if request.op == OpCode::SYNC {
-            return self.sync(&request, SyncOrigin::Client { conn, number });
+            let origin = SyncOrigin::Client {
+                conn,
+                number,
+                _permit: permit,
+            };
+            return self.sync(&request, origin);
         }
         self.propose_or_forward(&request)?;
         let Some(permit) = permit else {
@@ -506,7 +513,7 @@ impl Engine {
 
     fn answer_sync(&mut self, origin: SyncOrigin) {
         match origin {
-            SyncOrigin::Client { conn, number } => self.service.complete_sync(conn, number),
+            SyncOrigin::Client { conn, number, .. } => self.service.complete_sync(conn, number),
             SyncOrigin::Learner(conn) => self.send_to_learner(conn, FromLeader::Sync),
             SyncOrigin::LargeWrite(_) => {}
             SyncOrigin::Archiver(done) => _ = done.send(()),

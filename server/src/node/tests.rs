@@ -371,6 +371,24 @@ async fn a_large_write_releases_its_permit_once_it_is_applied() {
 }
 
 #[tokio::test]
+async fn a_sync_holds_its_permit_until_earlier_writes_are_applied_or_sessions_are_cleared() {
+    let mut server = SteppedServer::start().await;
+    let permits = Arc::new(Semaphore::new(1));
+    let write_and_sync = |server: &mut SteppedServer, write: WriteRequest| {
+        server.engine.submit(write).unwrap();
+        let mut sync = request(1, OpCode::SYNC, Vec::new());
+        sync.permit = Arc::clone(&permits).try_acquire_owned().ok();
+        server.engine.submit(sync).unwrap();
+        assert_eq!(permits.available_permits(), 0);
+    };
+    write_and_sync(&mut server, create_session_request(1, 60_000));
+    server.apply_until(|_| permits.available_permits() == 1);
+    write_and_sync(&mut server, create_node_request(1, "/a"));
+    server.engine.clear_sessions();
+    assert_eq!(permits.available_permits(), 1);
+}
+
+#[tokio::test]
 async fn after_a_failed_fsync_the_server_stops_and_acknowledges_nothing() {
     let server = Server::start().await;
     server.create_session(1);

@@ -297,6 +297,36 @@ fn large_writes_are_limited_to_a_megabyte_and_small_ones_of_other_clients_pass()
 }
 
 #[test]
+fn writes_wait_while_closed_connections_have_too_many_outstanding() {
+    let mut settings = Settings::default();
+    settings.client.connection_bytes_max = 1 << 20;
+    let service = Service::new(settings, Database::new(), 0);
+    let pending = Arc::new(PendingWrites::default());
+    service.set_consensus(Arc::clone(&pending) as Arc<dyn Consensus>);
+    let send_and_close = |input: &[u8]| {
+        let connection = service.accept((Ipv4Addr::LOCALHOST, 1).into()).unwrap();
+        connection.state.lock().phase = Phase::Open;
+        let served = serve(&service, &connection, input);
+        service.remove_connection(&connection);
+        (served.consumed, served.is_paused)
+    };
+    let write = request(1, OpCode::MULTI, &vec![0; 60_000]);
+    for _ in 0..5 {
+        assert_eq!(send_and_close(&write), (write.len(), false));
+    }
+    let submitted = pending.0.lock().len();
+    assert_eq!(send_and_close(&write), (0, true));
+    let read = request(1, OpCode::EXISTS, &watched_read("/"));
+    assert_eq!(send_and_close(&read), (read.len(), false));
+    assert_eq!(pending.0.lock().len(), submitted);
+
+    let last = pending.0.lock().pop().unwrap();
+    assert_eq!(last.request.op, OpCode::SYNC);
+    drop(last);
+    assert_eq!(send_and_close(&write), (write.len(), false));
+}
+
+#[test]
 fn a_connection_that_does_not_use_the_capacity_of_the_throttle_wakes_the_next() {
     let mut settings = Settings::default();
     settings.client.request_throttle_max_requests = 1;

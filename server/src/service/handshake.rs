@@ -51,14 +51,18 @@ impl Service {
 
     /// Removes a connection whose task ends.
     pub(crate) fn remove_connection(&self, connection: &Arc<Connection>) {
-        let (session, timeout_ms, queued) = {
+        let (session, timeout_ms, queued, sync) = {
             let mut state = connection.state.lock();
             state.close(CloseReason::ClientGone);
             state.queued_bytes = 0;
             state.clear_buffers();
             (state.long_read_permit, state.large_write_permit) = (None, None);
+            let sync = self.orphaned_writes.add(&state).map(|permit| WriteRequest {
+                permit: Some(permit),
+                ..state.barrier_sync(connection.id)
+            });
             let queued = std::mem::take(&mut state.queue);
-            (state.session, state.timeout_ms, queued)
+            (state.session, state.timeout_ms, queued, sync)
         };
         let mut queued = Vec::from(queued);
         record_stale(&queued);
@@ -71,6 +75,7 @@ impl Service {
         let mut registry = self.registry.lock();
         registry.remove(connection, session, timeout_ms);
         drop(registry);
+        self.submit(Vec::from_iter(sync));
         self.remove_watches(connection.id);
     }
 

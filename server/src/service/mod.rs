@@ -27,6 +27,7 @@ mod measurements;
 mod memory;
 #[cfg(test)]
 mod memory_tests;
+mod orphaned_writes;
 mod quota_counts;
 mod rate_limits;
 mod reads;
@@ -72,6 +73,7 @@ use connection_throttle::ConnectionThrottle;
 use large_writes::LargeWrites;
 use log_limit::LogLimit;
 use long_reads::LongReads;
+use orphaned_writes::OrphanedWrites;
 use parking_lot::{Mutex, RwLock};
 use rate_limits::RateLimit;
 use request_throttle::RequestThrottle;
@@ -97,7 +99,8 @@ pub struct WriteRequest {
     pub number: u64,
     /// The request.
     pub request: Request,
-    /// Held by a large write until it is applied.
+    /// Held by a large write until it is applied, or by the sync after orphaned writes until it
+    /// returns.
     pub permit: Option<Permit>,
 }
 
@@ -153,6 +156,7 @@ pub struct Service {
     rate_limits: Vec<RateLimit>,
     pub(crate) long_reads: LongReads,
     pub(crate) large_writes: LargeWrites,
+    orphaned_writes: OrphanedWrites,
     connection_throttle: Mutex<ConnectionThrottle>,
     audit_log: OnceLock<AuditLog>,
     pub(crate) journal: OnceLock<journal::Journal>,
@@ -203,6 +207,7 @@ impl Service {
                 .collect(),
             long_reads: LongReads::default(),
             large_writes: LargeWrites::default(),
+            orphaned_writes: OrphanedWrites::new(settings.client.connection_bytes_max / 4),
             connection_throttle: Mutex::new(ConnectionThrottle::new(
                 settings.client.connection_throttle.clone(),
                 0,

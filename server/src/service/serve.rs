@@ -48,7 +48,7 @@ pub struct ServeOutcome {
     pub(crate) waits_at_throttle: bool,
     /// They wait until other connections use less memory: retry soon.
     pub(crate) lacks_memory: bool,
-    /// They wait because a limit has refused too many requests: retry soon.
+    /// They wait because a limit has refused too many requests, or for orphaned writes: retry soon.
     pub(crate) is_paused: bool,
     /// A long read needs a permit from [`LongReads::acquire`].
     pub(crate) needs_read_permit: bool,
@@ -110,13 +110,14 @@ impl Service {
                 batch.state.close(CloseReason::BadPacket);
                 break;
             };
-            if self.must_pause(connection, op) {
+            let is_write = class_of_op(op) == Class::Write;
+            if self.must_pause(connection, op) || (is_write && self.orphaned_writes.exceeds_limit())
+            {
                 served.held_back = true;
                 served.is_paused = true;
                 break;
             }
             let waits_for_all = is_set_watches(op) && !batch.state.queue.is_empty();
-            let is_write = class_of_op(op) == Class::Write;
             let _until_counted = is_write.then(|| self.request_throttle.lock_admission());
             if batch.is_at_limit() || waits_for_all || batch.is_throttled(op) {
                 served.held_back = true;
