@@ -8,6 +8,12 @@ use std::collections::VecDeque;
 /// Bytes of committed transactions that may wait for our disk even if `recent_bytes_max` is lower.
 const UNDURABLE_BYTES_MIN: usize = 16 << 20;
 
+/// Estimated memory of a transaction that waits for our disk, besides its payload.
+const ENTRY_OVERHEAD_BYTES: usize = 192;
+
+/// The queue of recent transactions never shrinks below this capacity.
+const RECENT_CAPACITY_MIN: usize = 512;
+
 /// An opaque transaction and its position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -107,12 +113,16 @@ impl History {
 
     /// Whether too many committed transactions in memory wait for our disk.
     pub(super) fn disk_lags(&self) -> bool {
-        // Above `recent_bytes_max`, only transactions that are not durable are kept.
+        // A durable transaction is kept only while `recent` is within its limits.
+        let is_durable = |entry: &Entry| entry.zxid <= self.persisted;
+        if self.recent.front().is_some_and(is_durable) {
+            return false;
+        }
+        let bytes = self.recent_bytes + self.recent.len() * ENTRY_OVERHEAD_BYTES;
         let bytes_max = self.recent_bytes_max.max(UNDURABLE_BYTES_MIN);
         let lengths = || self.recent.iter().map(|entry| entry.payload.len());
         // A single transaction may be larger than the limit, even with a fast disk.
-        self.recent_bytes > bytes_max
-            && self.recent_bytes - lengths().max().unwrap_or(0) > bytes_max
+        bytes > bytes_max && bytes - lengths().max().unwrap_or(0) > bytes_max
     }
 
     /// Logged and not committed yet, oldest first.
@@ -133,6 +143,10 @@ impl History {
         // `zxid` may belong to entries that have been truncated since.
         self.persisted = self.persisted.max(zxid.min(self.end()));
         self.trim_recent();
+        let used = self.recent.len().max(RECENT_CAPACITY_MIN);
+        if used < self.recent.capacity() / 8 {
+            self.recent.shrink_to(used * 2);
+        }
     }
 
     /// Committed transactions after `position`, oldest first; `None` if some are only on disk.
@@ -268,6 +282,42 @@ mod tests {
         );
         history.truncate(Zxid(9));
         assert_eq!(history.recent_bytes(), 1_000);
+    }
+
+    /// 6 MB of committed transactions, none of them durable.
+    fn small_transactions(recent_max: usize) -> History {
+        let durable = DurableState {
+            accepted_epoch: Epoch(1),
+            current_epoch: Epoch(1),
+            last_logged: Some(Zxid::ZERO),
+            recent: Vec::new(),
+            log_from: Zxid::ZERO,
+            epoch_ends: Vec::new(),
+        };
+        let mut history = History::new(durable, recent_max, UNDURABLE_BYTES_MIN);
+        for zxid in (1..=100_000).map(Zxid) {
+            let payload = Bytes::from_static(&[0; 60]);
+            history.append(Entry { zxid, payload });
+            history.commit_next();
+        }
+        history
+    }
+
+    #[test]
+    fn small_transactions_count_with_their_overhead_until_they_are_durable() {
+        let mut history = small_transactions(usize::MAX);
+        assert!(history.disk_lags());
+        history.persisted(Zxid(99_000));
+        assert!(!history.disk_lags());
+        assert_eq!(history.recent_bytes(), 6_000_000);
+    }
+
+    #[test]
+    fn the_queue_of_recent_transactions_shrinks_once_they_are_durable() {
+        let mut history = small_transactions(500);
+        history.persisted(history.end());
+        assert_eq!(history.recent().len(), 500);
+        assert!(history.recent().capacity() < 4_000);
     }
 
     #[test]

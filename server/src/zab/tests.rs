@@ -433,7 +433,7 @@ fn a_leader_with_a_slow_disk_hands_over_before_its_memory_is_full() {
     let payload = Bytes::from(vec![0; 1 << 20]);
     let mut committed = 0;
     while member.step(Input::Tick).is_empty() || committed == 0 {
-        assert!(committed <= 17, "{committed} MB wait for the disk");
+        assert!(committed <= 16, "{committed} MB wait for the disk");
         committed += 1;
         let zxid = zxid(2, committed);
         let payload = payload.clone();
@@ -442,7 +442,7 @@ fn a_leader_with_a_slow_disk_hands_over_before_its_memory_is_full() {
             member.receive_from(conn, ack(zxid));
         }
     }
-    assert_eq!((committed, member.state()), (18, ZabState::Looking));
+    assert_eq!((committed, member.state()), (17, ZabState::Looking));
 }
 
 #[test]
