@@ -28,6 +28,16 @@ pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsStrin
         .args(arguments)
         .current_dir(&project.root)
         .env("BENCHMARK_SERVER", programs.join("zookeeper-server"));
+    if std::env::var_os("TMPDIR").is_none() {
+        // /tmp is often in memory, where fsync costs nothing.
+        let data = project.target.join("bench-data");
+        if data.exists() {
+            // An interrupted run leaves gigabytes.
+            fs_err::remove_dir_all(&data)?;
+        }
+        fs_err::create_dir_all(&data)?;
+        benchmark.env("TMPDIR", data);
+    }
     let needs_no_java = |argument: &OsString| WITHOUT_JAVA.iter().any(|it| argument == it);
     if !arguments.iter().any(needs_no_java) {
         let classpath = java::classpath(project, progress)?;

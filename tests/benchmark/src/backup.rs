@@ -85,11 +85,10 @@ fn measure_load(
 ) -> Outcome<Figures> {
     let s3 = S3::start()?;
     let mut servers = Servers::from(ensemble::start(programs, "SSS", &config(&s3))?);
-    let mut targets = servers.targets()?;
+    let targets = servers.targets()?;
     let ensemble = servers.ensemble()?;
-    let follower = *ensemble.followers().first().ok_or("there is no follower")?;
     // The first client connects to the member that archives.
-    targets.swap(0, follower);
+    let follower = *ensemble.followers().first().ok_or("there is no follower")?;
     if !archives {
         return load.run(&targets, WARM_UP, length);
     }

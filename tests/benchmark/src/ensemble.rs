@@ -1,5 +1,6 @@
 //! The servers that are measured. They run on the loopback interface and on a real disk.
 
+use crate::WARM_UP;
 use crate::floor::NullServer;
 use crate::tls::{self, Authority};
 use crate::topics::Setup;
@@ -12,7 +13,7 @@ use tempfile::TempDir;
 /// Members of most ensembles.
 pub(crate) const MEMBERS: usize = 3;
 /// Lines of every `zoo.cfg`. A benchmark's own lines take their place.
-const CONFIG: [&str; 5] = [
+const CONFIG: [&str; 6] = [
     // As in Apache's sample configuration.
     "tickTime=2000",
     "initLimit=10",
@@ -20,6 +21,8 @@ const CONFIG: [&str; 5] = [
     "preAllocSize=65536",
     // With the default, the servers write snapshots all the time under these loads.
     "snapCount=10000000",
+    // The default would throttle some of these loads.
+    "globalOutstandingLimit=10000",
 ];
 /// Options of Apache's JVM, chosen by measurements: `docs/inside/performance.md` lists them. The harness
 /// chooses options for a quick start, which the first ones revoke.
@@ -43,10 +46,14 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
-    /// How long the server runs under load before its first measurement. Java compiles its code
-    /// meanwhile.
-    pub(crate) fn first_warm_up(&self, usual: Duration) -> Duration {
-        if self.is_apache { 20 * usual } else { usual }
+    /// How long the load of a setup's `step` runs before it is measured. Java compiles most of its code
+    /// during the first load, and some more for each new kind of request.
+    pub(crate) fn warm_up(&self, step: usize) -> Duration {
+        match (self.is_apache, step) {
+            (true, 0) => 20 * WARM_UP,
+            (true, _) => 4 * WARM_UP,
+            (false, _) => WARM_UP,
+        }
     }
 
     /// Starts an ensemble.
@@ -133,7 +140,8 @@ impl Servers {
         ensemble.ok_or_else(|| "the null server is no ensemble".into())
     }
 
-    /// Where clients connect without TLS.
+    /// Where clients connect without TLS. Followers come first, so that a single client always has
+    /// the longer way.
     pub(crate) fn targets(&self) -> Outcome<Vec<Target>> {
         let target = |client, pid| Target {
             client,
@@ -143,8 +151,14 @@ impl Servers {
         let null = self.null.iter();
         let null = null.map(|server| Ok(target(server.client, server.process.id())));
         let members = self.ensemble.iter().flat_map(|ensemble| &ensemble.members);
-        null.chain(members.map(|member| Ok(target(member.client, member.pid()?))))
-            .collect()
+        let mut members = members.collect::<Vec<_>>();
+        members.sort_by_cached_key(|member| member.mode().as_deref() != Some("follower"));
+        null.chain(
+            members
+                .into_iter()
+                .map(|member| Ok(target(member.client, member.pid()?))),
+        )
+        .collect()
     }
 
     /// Where clients connect with TLS.

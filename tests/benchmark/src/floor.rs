@@ -4,15 +4,16 @@ use crate::load::latency_figures;
 use crate::results::{Figure, Figures};
 use harness::wire::{Decoder, Encoder, op};
 use harness::{Context, Outcome, frame};
-use std::fs::File;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Read, Seek, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::unix::fs::FileExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
+use tempfile::NamedTempFile;
 
 /// Set in the process of a [`NullServer`].
 pub(crate) const NULL_SERVER: &str = "BENCHMARK_NULL_SERVER";
+/// About the length of a write in the log.
+pub(crate) const RECORD_BYTES: usize = 250;
 /// Bytes of a node's stat.
 const STAT_BYTES: usize = 68;
 
@@ -121,22 +122,40 @@ fn reply(request: &[u8]) -> std::io::Result<Vec<u8>> {
     Ok(frame(&reply))
 }
 
-/// Measures writes of `bytes` with fdatasync, one after the other.
-pub(crate) fn measure_disk(bytes: usize, length: Duration) -> Outcome<Figures> {
-    let dir = tempfile::TempDir::new().context("create a directory")?;
-    let file = File::create_new(dir.path().join("log")).context("create a file")?;
-    // As the servers do.
-    file.set_len(64 << 20).context("extend a file")?;
+/// A temporary file that is written like a transaction log.
+pub(crate) struct BareLog(NamedTempFile);
+
+impl BareLog {
+    pub(crate) fn new() -> std::io::Result<Self> {
+        let mut file = NamedTempFile::new()?;
+        // Written zeros make fdatasync faster, as in the server's log.
+        std::io::copy(&mut std::io::repeat(0).take(16 << 20), &mut file)?;
+        file.as_file().sync_all()?;
+        file.rewind()?;
+        Ok(BareLog(file))
+    }
+
+    pub(crate) fn append(&mut self) -> std::io::Result<()> {
+        self.0.write_all(&[1; RECORD_BYTES])?;
+        self.0.as_file().sync_data()
+    }
+}
+
+/// Measures writes with fdatasync, one after the other.
+pub(crate) fn measure_disk(length: Duration) -> Outcome<Figures> {
+    let mut log = BareLog::new().context("create a file")?;
+    measure_repeated(length, || log.append()).context("write to a file")
+}
+
+/// Repeats an operation for `length`.
+pub(crate) fn measure_repeated(
+    length: Duration,
+    mut operation: impl FnMut() -> std::io::Result<()>,
+) -> std::io::Result<Figures> {
     let (mut latencies_us, begun) = (Vec::new(), Instant::now());
-    for number in 0_u64.. {
+    while begun.elapsed() < length {
         let sent = Instant::now();
-        if sent - begun >= length {
-            break;
-        }
-        let written = file.write_all_at(&vec![1; bytes], number * bytes as u64);
-        written
-            .and_then(|()| file.sync_data())
-            .context("write to a file")?;
+        operation()?;
         latencies_us.push(u32::try_from(sent.elapsed().as_micros()).unwrap_or(u32::MAX));
     }
     let mut figures = latency_figures(&mut latencies_us);

@@ -189,7 +189,9 @@ impl Load {
             let reply = client.ask(op::GET_ALL_CHILDREN_NUMBER, &body.string(&path).0)?;
             left = usize::try_from(Decoder(&reply.body).int()?).unwrap_or_default();
             if left < self.outstanding {
-                return Err(io::Error::other("measure creates before deletes"));
+                return Err(io::Error::other(
+                    "nothing to delete: use an --only that also matches the creates",
+                ));
             }
         }
         Ok(Requester {

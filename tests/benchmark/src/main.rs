@@ -12,6 +12,7 @@ mod floor;
 mod hostile;
 mod load;
 mod plot;
+mod replication;
 mod report;
 mod results;
 mod sessions;
@@ -24,6 +25,7 @@ use clap::Parser;
 use ensemble::{Candidate, Servers};
 use harness::{Context, Outcome, Programs};
 use results::{Figures, Sample};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -31,6 +33,9 @@ use topics::{Setup, Step, Topic, Work};
 
 /// How long a load runs before it is measured.
 const WARM_UP: Duration = Duration::from_millis(1_500);
+const NETTY: &str = "Apache, Netty";
+const NETTY_OPTION: &str =
+    "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory";
 
 /// Measure the server beside Apache ZooKeeper, and write the results to the documentation
 #[derive(Debug, Parser)]
@@ -46,12 +51,12 @@ struct Options {
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
     /// Seconds of each measurement
-    #[arg(long, default_value_t = 4)]
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     /// How often each is repeated; the tables have the medians
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
-    /// A further option of Apache's JVM
+    /// A further option of Apache's JVM; the results are only printed
     #[arg(long, value_name = "OPTION", allow_hyphen_values = true)]
     jvm: Vec<String>,
     /// Measure nothing, and generate the tables and plots from the last results
@@ -101,12 +106,22 @@ fn run(options: &Options) -> Outcome {
     }
     let candidates = candidates(options, server);
     let runs = plan(options, &topics, &candidates);
-    let samples = measure(options, &runs)?;
-    if samples.is_empty() {
-        return Ok(());
+    if runs.is_empty() {
+        let labels = topics.iter().flat_map(|topic| {
+            let steps = topic.setups().into_iter().flat_map(|setup| setup.steps);
+            steps.map(|step| step.label(*topic))
+        });
+        let labels = Vec::from_iter(labels.collect::<BTreeSet<_>>()).join("\n  ");
+        if labels.is_empty() {
+            return Ok(());
+        }
+        return Err(format!(
+            "--only matches none of these measurements:\n  {labels}"
+        ));
     }
+    let samples = measure(options, &runs)?;
     println!("{}", report::tables(&samples));
-    if options.baseline.is_none() {
+    if options.baseline.is_none() && options.jvm.is_empty() {
         report::write(&options.page, &results::merge(&results, &samples)?)?;
     }
     Ok(())
@@ -134,11 +149,18 @@ fn candidates(options: &Options, server: String) -> Vec<Candidate> {
             )
         },
     };
-    vec![
-        candidate(report::NOTHING, None),
-        other,
-        candidate(report::THIS, Some(Programs::ours(server))),
-    ]
+    let mut candidates = vec![candidate(report::NOTHING, None), other.clone()];
+    if other.is_apache {
+        // Each of Apache's two network layers is the faster one under some loads.
+        let mut netty = Candidate {
+            name: NETTY,
+            ..other
+        };
+        netty.jvm_options.push(NETTY_OPTION.into());
+        candidates.push(netty);
+    }
+    candidates.push(candidate(report::THIS, Some(Programs::ours(server))));
+    candidates
 }
 
 /// An ensemble of one server in one round.
@@ -153,17 +175,24 @@ impl Run<'_> {
     fn expected_length(&self, length: Duration) -> Duration {
         let is_apache = self.candidate.is_apache;
         let start = Duration::from_secs(if is_apache { 6 } else { 2 });
-        let steps = self.setup.steps.iter().map(|step| match step.work {
-            Work::Load(_) | Work::SecureLoad(_) | Work::Disk { .. } => WARM_UP + length,
-            Work::FailOver(_) => Duration::from_secs(if is_apache { 8 } else { 5 }),
-            Work::Tree { nodes } => {
-                let nodes_per_second = if is_apache { 30_000.0 } else { 100_000.0 };
-                Duration::from_secs_f64(10.0 + nodes as f64 / nodes_per_second)
-            }
-            Work::Watches { watches } => Duration::from_millis(watches as u64 / 2),
-            Work::Sessions { clients } => Duration::from_millis(10_000 + clients as u64),
-        });
-        start + self.candidate.first_warm_up(WARM_UP) + steps.sum::<Duration>()
+        let steps = self
+            .setup
+            .steps
+            .iter()
+            .enumerate()
+            .map(|(number, step)| match step.work {
+                Work::Load(_) | Work::SecureLoad(_) | Work::Disk | Work::Replication => {
+                    self.candidate.warm_up(number) + length
+                }
+                Work::FailOver(_) => Duration::from_secs(if is_apache { 8 } else { 5 }),
+                Work::Tree { nodes } => {
+                    let nodes_per_second = if is_apache { 30_000.0 } else { 100_000.0 };
+                    Duration::from_secs_f64(10.0 + nodes as f64 / nodes_per_second)
+                }
+                Work::Watches { watches } => Duration::from_millis(watches as u64 / 2),
+                Work::Sessions { clients } => Duration::from_millis(10_000 + clients as u64),
+            });
+        start + steps.sum::<Duration>()
     }
 }
 
@@ -173,16 +202,20 @@ fn plan<'a>(options: &Options, topics: &[Topic], candidates: &'a [Candidate]) ->
     for topic in topics {
         for round in 0..options.rounds {
             for candidate in candidates {
-                // It only shows what the machine allows.
-                if candidate.programs.is_none() && (*topic != Topic::Throughput || round > 0) {
+                let is_null = candidate.programs.is_none();
+                if (is_null || candidate.name == NETTY) && *topic != Topic::Throughput {
                     continue;
                 }
                 for mut setup in topic.setups() {
                     let only = options.only.as_deref().unwrap_or_default();
                     setup.steps.retain(|step| {
-                        let needs_server = !matches!(step.work, Work::Disk { .. });
+                        let needs_server = !matches!(step.work, Work::Disk | Work::Replication);
                         step.label(*topic).contains(only)
-                            && (needs_server || candidate.programs.is_none())
+                            && if needs_server {
+                                !is_null || round == 0
+                            } else {
+                                is_null
+                            }
                     });
                     if !setup.steps.is_empty() {
                         runs.push(Run {
@@ -210,7 +243,7 @@ fn measure(options: &Options, runs: &[Run<'_>]) -> Outcome<Vec<Sample>> {
         name: step.name.clone(),
         size: step.size,
         server: match step.work {
-            Work::Disk { .. } => "none",
+            Work::Disk | Work::Replication => "none",
             _ => server,
         }
         .into(),
@@ -237,10 +270,9 @@ fn measure(options: &Options, runs: &[Run<'_>]) -> Outcome<Vec<Sample>> {
             run.topic
         );
         let mut servers = run.candidate.start(&run.setup)?;
-        let mut warm_up = run.candidate.first_warm_up(WARM_UP);
-        for step in &run.setup.steps {
+        for (number, step) in run.setup.steps.iter().enumerate() {
+            let warm_up = run.candidate.warm_up(number);
             let figures = step.work.run(&mut servers, warm_up, length)?;
-            warm_up = WARM_UP;
             eprintln!("  {}: {}", step.label(run.topic), report::line(&figures));
             samples.push(sample(run.topic, step, name, figures));
         }
@@ -255,7 +287,8 @@ impl Work {
             Work::SecureLoad(load) => load.run(&servers.secure_targets()?, warm_up, length),
             Work::FailOver(signal) => failover::measure(servers.ensemble()?, signal),
             Work::Tree { nodes } => tree::measure(servers.ensemble()?, nodes, warm_up, length),
-            Work::Disk { bytes } => floor::measure_disk(bytes, length),
+            Work::Disk => floor::measure_disk(length),
+            Work::Replication => replication::measure(length),
             Work::Watches { watches } => sessions::measure_watches(&servers.targets()?, watches),
             Work::Sessions { clients } => {
                 let targets = servers.targets()?;

@@ -108,8 +108,10 @@ fn table(samples: &[Sample], topic: Topic) -> String {
     let mut text = format!("| {} |\n", headings.join(" | "));
     text += &format!("|{}\n", " --- |".repeat(headings.len()));
     for row in rows {
-        // The last server but this one: Apache's, or the baseline.
-        let other = row.servers.iter().rfind(|(server, _)| *server != THIS);
+        let others = row
+            .servers
+            .iter()
+            .filter(|(server, _)| ![THIS, NOTHING].contains(server));
         for (server, values) in &row.servers {
             let mut cells = vec![row.name.to_owned()];
             cells.extend(row.size.map(count));
@@ -120,9 +122,13 @@ fn table(samples: &[Sample], topic: Topic) -> String {
                     continue;
                 };
                 let mut cell = format!("{}{}", number(*value), figure.unit());
-                let compared = other.and_then(|(_, values)| values.get(figure));
-                if let Some(other) = compared.filter(|_| *server == THIS) {
-                    let _ = write!(cell, " ({:.1} ×)", figure.ratio(*value, *other));
+                // Compared with the best of the others.
+                let compared = others.clone().filter_map(|(_, values)| values.get(figure));
+                let ratio = compared
+                    .map(|other| figure.ratio(*value, *other))
+                    .min_by(f64::total_cmp);
+                if let Some(ratio) = ratio.filter(|_| *server == THIS) {
+                    let _ = write!(cell, " ({ratio:.1} ×)");
                 }
                 cells.push(cell);
             }
@@ -254,12 +260,14 @@ mod tests {
     }
 
     #[test]
-    fn tables_have_medians_and_compare_this_server_with_apaches() {
+    fn tables_have_medians_and_compare_this_server_with_the_best_of_apaches() {
         let samples = [
             sample("Apache", 1_000.0),
             sample("this", 2_000.0),
             sample("Apache", 3_000.0),
             sample("this", 50_000.0),
+            sample("Apache, Netty", 500.0),
+            sample(NOTHING, 90_000.0),
         ];
         let table = table(&samples, Topic::Values);
         let lines = table.lines().collect::<Vec<_>>();
@@ -268,7 +276,7 @@ mod tests {
             lines[3],
             "| writes | 1,000 | this | 26,000 (13.0 ×) | 0.50 ms (1.0 ×) |"
         );
-        assert_eq!(lines.len(), 4);
+        assert_eq!(lines.len(), 6);
     }
 
     #[test]

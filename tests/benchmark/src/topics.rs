@@ -1,5 +1,6 @@
 //! What can be measured. Each topic is a section of `docs/inside/performance.md`.
 
+use crate::floor::RECORD_BYTES;
 use crate::load::{Load, Requests};
 use crate::report::count;
 use clap::ValueEnum;
@@ -56,9 +57,9 @@ pub(crate) enum Work {
         clients: usize,
     },
     /// Writes to a file, without a server.
-    Disk {
-        bytes: usize,
-    },
+    Disk,
+    /// The messages and syncs of three members, without a server.
+    Replication,
 }
 
 /// A measurement.
@@ -162,11 +163,20 @@ impl Topic {
             Topic::Throughput => vec![
                 Setup::new(
                     "x",
-                    vec![Step {
-                        name: "writes to a file with fdatasync, 250 bytes each".into(),
-                        size: None,
-                        work: Work::Disk { bytes: 250 },
-                    }],
+                    vec![
+                        Step {
+                            name: format!(
+                                "writes to a file with fdatasync, {RECORD_BYTES} bytes each"
+                            ),
+                            size: None,
+                            work: Work::Disk,
+                        },
+                        Step {
+                            name: "only the messages and syncs for one client's writes".into(),
+                            size: None,
+                            work: Work::Replication,
+                        },
+                    ],
                 ),
                 loads("x", &[Load::new(Writes, 32, 32)]),
                 loads(
