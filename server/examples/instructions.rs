@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use zookeeper_server::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Zxid};
-use zookeeper_server::jute::{Reader, Record, Writer};
+use zookeeper_server::jute::{Reader, Record, SharedEncoder, Writer};
 use zookeeper_server::proto::OpCode;
 use zookeeper_server::proto::change::SetDataRequest;
 use zookeeper_server::proto::connect::ConnectRequest;
@@ -190,8 +190,9 @@ fn main() {
         entries.push(server.prepare(write));
     }
     let mut payloads = Vec::with_capacity(REQUESTS);
+    let mut encoder = SharedEncoder::default();
     for entry in entries.iter().take(count_at(2)) {
-        let payload = entry.to_vec().into();
+        let payload = encoder.encode(entry);
         assert_eq!(
             &TxnEntry::read(&mut Reader::sharing(&payload)).unwrap(),
             entry

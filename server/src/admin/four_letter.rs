@@ -187,7 +187,7 @@ fn describe(connection: &Connection, brief: bool, out: &mut String) {
             out,
             ",lzxid={:#x},lresp={},llat={},minlat={},avglat={},maxlat={}",
             info.last_zxid.0,
-            values::epoch_ms(info.last_response),
+            values::epoch_ms(info.last_response.and_then(values::wall_time)),
             info.last_latency_ms,
             info.latency.min_ms,
             average.unwrap_or(0),

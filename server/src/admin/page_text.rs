@@ -109,7 +109,7 @@ impl ConnectionInfo {
             last_cxid: info.last_cxid,
             last_latency: info.last_latency_ms,
             last_operation: info.last_op,
-            last_response_time: values::epoch_ms(info.last_response),
+            last_response_time: values::epoch_ms(info.last_response.and_then(values::wall_time)),
             last_zxid: info.last_zxid.0,
             max_latency: latency.max_ms,
             min_latency: latency.min_ms,

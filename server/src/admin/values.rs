@@ -34,6 +34,11 @@ pub(super) fn epoch_ms(time: Option<std::time::SystemTime>) -> u128 {
     since.map_or(0, |since| since.as_millis())
 }
 
+/// The wall-clock time of a past instant.
+pub(super) fn wall_time(at: std::time::Instant) -> Option<std::time::SystemTime> {
+    std::time::SystemTime::now().checked_sub(at.elapsed())
+}
+
 pub(super) fn sessions_by_connection(service: &Service) -> HashMap<ConnId, SessionId> {
     let mut sessions = HashMap::new();
     service.for_each_connection(|connection| {

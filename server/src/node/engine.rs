@@ -1,5 +1,6 @@
 //! The engine's loop: it takes events in order, steps the consensus and carries out its outputs.
 
+use super::clock::ClockReading;
 use super::containers::Containers;
 use super::disk::{Disk, HEARTBEAT};
 use super::full_disk::{FullDiskBackoff, WaitResult};
@@ -11,13 +12,14 @@ use super::measurements::Measurements;
 use super::observer_masters::ObserverMasters;
 use super::passwords::UncheckedPassword;
 use super::read_only::ReadOnly;
-use super::requests::Sessions;
+use super::requests::{Sessions, SyncOrigin};
 use super::snapshots::Snapshots;
 use super::standalone::Standalone;
 use super::transfers::LogSource;
 use super::{NodeError, NodeEvent};
 use crate::ensemble::{Ensemble, HostPort, PeerAddress};
 use crate::ids::{ConnId, ServerId, SessionId};
+use crate::jute::SharedEncoder;
 use crate::metrics::METRICS;
 use crate::net::peer::{
     ElectionNet, LeaderLink, LeaderSnapshot, LearnerNet, LinkSettings, PeerEvent, PeerSink,
@@ -133,6 +135,7 @@ pub(super) struct Storage {
 /// Writes between the client's request and the tree.
 pub(super) struct Writes {
     pub(super) preparer: Preparer,
+    pub(super) encoder: SharedEncoder,
     /// This leader's proposals, parsed, oldest first.
     pub(super) proposed: VecDeque<TxnEntry>,
     /// Committed transactions that are not applied yet.
@@ -158,6 +161,7 @@ pub(super) struct Engine {
     pub(super) events: mpsc::Sender<NodeEvent>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) started: Instant,
+    pub(super) clock: ClockReading,
     /// Outputs of the consensus that are not carried out yet.
     pub(super) outputs: Vec<Output>,
     /// Whether clients are served as part of the ensemble, or by a standalone server. False in
@@ -171,10 +175,6 @@ pub(super) struct Engine {
     pub(super) wait_deadline: Instant,
     /// An error that occurred while another thread ran the engine.
     pub(super) failure: Option<NodeError>,
-}
-
-fn time_since(started: Instant) -> NowMs {
-    NowMs(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX))
 }
 
 impl Engine {
@@ -334,6 +334,7 @@ impl Engine {
     pub(super) fn process_peer_event(&mut self, event: PeerEvent) -> Result<(), PeerEvent> {
         self.run_while_waiting(|this| {
             this.step_down_if_lease_expired()?;
+            this.read_clock();
             this.handle_peer_event(event)?;
             this.complete_batch()
         });
@@ -496,7 +497,11 @@ impl Engine {
     }
 
     pub(super) fn now(&self) -> NowMs {
-        time_since(self.started)
+        NowMs(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
+    }
+
+    fn read_clock(&mut self) {
+        self.clock = ClockReading::new(self.now());
     }
 
     /// The time of [`Engine::now`] in the type that sessions use.
@@ -521,6 +526,7 @@ impl Engine {
     }
 
     pub(super) fn handle(&mut self, event: NodeEvent) -> Result<(), NodeError> {
+        self.read_clock();
         if let NodeEvent::Submit(Queued { sample, .. }) | NodeEvent::Peer(Queued { sample, .. }) =
             event
             && let Some(sample) = sample
@@ -587,7 +593,7 @@ impl Engine {
                 query.0(self);
                 Ok(())
             }
-            NodeEvent::Sync(done) => self.sync_for_archiver(done),
+            NodeEvent::Sync(done) => self.sync_without_session(SyncOrigin::Archiver(done)),
             NodeEvent::HandOver => self.step(Input::HandOver),
             // Handled by `run_loop`.
             NodeEvent::Shutdown => Ok(()),
@@ -727,12 +733,15 @@ impl Engine {
 
     /// Steps the consensus and carries out its outputs.
     pub(super) fn step(&mut self, input: Input) -> Result<(), NodeError> {
+        match input {
+            Input::Propose { .. }
+            | Input::FromLeader {
+                message: LeaderMessage::Proposal { .. },
+            } => {}
+            _ => self.read_clock(),
+        }
         match &mut self.mode {
-            Mode::Member(member) => {
-                member
-                    .zab
-                    .step(time_since(self.started), input, &mut self.outputs)
-            }
+            Mode::Member(member) => member.zab.step(self.clock.now, input, &mut self.outputs),
             Mode::Standalone(standalone) => match input {
                 Input::Propose { entry } => standalone.propose(entry, &mut self.outputs),
                 Input::Persisted { zxid } => standalone.persisted(zxid, &mut self.outputs),

@@ -52,15 +52,15 @@ impl Engine {
         self.storage.held_messages.pending_writes += 1;
     }
 
-    /// Holds a message while files are being written. Returns any other output.
-    pub(super) fn hold_if_writing(&mut self, output: Output) -> Option<Output> {
-        if self.storage.held_messages.pending_writes == 0 || !is_message(&output) {
-            return Some(output);
-        }
+    /// Whether the output is a message that has to wait for files.
+    pub(super) fn must_hold(&self, output: &Output) -> bool {
+        self.storage.held_messages.pending_writes > 0 && is_message(output)
+    }
+
+    pub(super) fn hold(&mut self, output: Output) {
         let link = self.last_link();
         let messages = &mut self.storage.held_messages.messages;
         messages.push_back((link, output));
-        None
     }
 
     /// Notes that a file is durable. After the last one, sends the messages that were held.

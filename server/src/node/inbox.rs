@@ -1,7 +1,7 @@
 //! Passes events to the engine.
 //!
-//! While the engine's thread waits, a thread with only a few requests or messages runs the engine
-//! itself, because waking the engine's thread would take several times as long. Otherwise the
+//! While the engine's thread waits, a thread with a small batch of requests or messages runs the
+//! engine itself, which saves waking that thread and moving the data to its CPU. Otherwise the
 //! events are queued.
 
 use super::NodeEvent;
@@ -20,7 +20,7 @@ use std::sync::{Arc, OnceLock, Weak, mpsc};
 
 /// More requests or messages than this are queued, so that the engine's thread processes them while
 /// this thread receives the next ones.
-const DIRECT_MAX: usize = 8;
+const DIRECT_MAX: usize = 128;
 
 /// Receives events from the connections of clients and other members.
 pub(super) struct Inbox {

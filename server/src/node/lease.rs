@@ -8,6 +8,7 @@
 
 use super::NodeError;
 use super::engine::{Engine, Mode};
+use super::requests::SyncOrigin;
 use crate::zab::{Input, Zab, ZabState};
 use std::time::Duration;
 
@@ -17,6 +18,8 @@ pub(super) struct Lease {
     /// On a follower, when the last message from the leader was processed. On a leader, until when
     /// a quorum has certainly followed it, which stays true if a follower disconnects.
     last_contact_ms: i64,
+    /// While this is set, the leader's messages may be old, and do not renew the lease.
+    suspended_at_ms: Option<i64>,
 }
 
 impl Lease {
@@ -24,6 +27,7 @@ impl Lease {
         Lease {
             length_ms,
             last_contact_ms: 0,
+            suspended_at_ms: None,
         }
     }
 
@@ -31,9 +35,22 @@ impl Lease {
         self.length_ms
     }
 
-    /// Renews the lease after a message from the leader, or when this member starts serving.
+    /// Renews the lease after a message from the leader.
     pub(super) fn note_contact(&mut self, now_ms: i64) {
-        self.last_contact_ms = now_ms;
+        if self.suspended_at_ms.is_none() {
+            self.last_contact_ms = now_ms;
+        }
+    }
+
+    /// Begins a new lease when this member starts serving.
+    pub(super) fn start(&mut self, now_ms: i64) {
+        (self.last_contact_ms, self.suspended_at_ms) = (now_ms, None);
+    }
+
+    /// The leader has answered the sync of [`Engine::suspend_lease_renewal`].
+    pub(super) fn confirm(&mut self, sent_ms: i64) {
+        self.last_contact_ms = self.last_contact_ms.max(sent_ms);
+        self.suspended_at_ms.take_if(|at_ms| *at_ms <= sent_ms);
     }
 }
 
@@ -80,6 +97,14 @@ impl Engine {
             .unwrap_or(i64::MIN)
     }
 
+    /// Call this after the disk has blocked a learner's engine. Messages that arrived meanwhile do not
+    /// show that the leader is still there. Those after the answer to a new sync do.
+    pub(super) fn suspend_lease_renewal(&mut self) -> Result<(), NodeError> {
+        let sent_ms = self.now_ms();
+        self.sessions.lease.suspended_at_ms = Some(sent_ms);
+        self.sync_without_session(SyncOrigin::Lease { sent_ms })
+    }
+
     /// Lets connections answer clients until the end of the lease.
     pub(super) fn renew_lease(&mut self) {
         if let Some(zab) = self.zab()
@@ -111,5 +136,31 @@ impl Engine {
             return self.step(Input::StepDown { reason });
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_stall_only_messages_behind_the_latest_sync_renew_the_lease() {
+        let mut lease = Lease::new(10_000);
+        let contact = |lease: &mut Lease, now_ms| {
+            lease.note_contact(now_ms);
+            lease.last_contact_ms
+        };
+        lease.start(1_000);
+        lease.suspended_at_ms = Some(6_000);
+        assert_eq!(contact(&mut lease, 6_001), 1_000);
+        // The sync of an earlier stall.
+        lease.confirm(4_000);
+        assert_eq!(contact(&mut lease, 6_002), 4_000);
+        lease.confirm(6_000);
+        assert_eq!(contact(&mut lease, 6_003), 6_003);
+        // A sync that was lost with its leader does not affect the next lease.
+        lease.suspended_at_ms = Some(9_000);
+        lease.start(20_000);
+        assert_eq!(contact(&mut lease, 20_001), 20_001);
     }
 }

@@ -320,6 +320,8 @@ fn run(
                     Ok(())
                 };
                 let mut batch = Some(entries);
+                // The number of permits that belong to earlier commands.
+                let mut earlier_permits = 0;
                 while let Some(entries) = batch.take() {
                     for entry in entries {
                         log.append(entry.zxid, &entry.payload)?;
@@ -327,8 +329,11 @@ fn run(
                         // also needs this bound to know how much a power failure can tear.
                         if log.pending_bytes() >= BATCH_BYTES {
                             commit(&mut log)?;
+                            // Under a backlog, this loop may not end for a long time.
+                            permits.drain(..std::mem::take(&mut earlier_permits));
                         }
                     }
+                    earlier_permits = permits.len();
                     if log.pending_bytes() > 0 {
                         match commands.try_recv() {
                             Ok(Command::Append(more, read_ahead, sample)) => {

@@ -25,9 +25,10 @@ pub(super) const TREE_RELEASED: &str =
 
 impl Engine {
     pub(super) fn perform(&mut self, output: Output) -> Result<(), NodeError> {
-        let Some(output) = self.hold_if_writing(output) else {
+        if self.must_hold(&output) {
+            self.hold(output);
             return Ok(());
-        };
+        }
         let needs_tree = matches!(output, Output::Deliver(_) | Output::Lead | Output::Serve);
         if needs_tree && self.storage.tree_released {
             return Err(NodeError::ReloadDisk(TREE_RELEASED));
@@ -190,10 +191,11 @@ impl Engine {
         let bytes = self.storage.to_log.iter().map(|entry| entry.payload.len());
         let is_small =
             (1..=ENTRIES_MAX).contains(&bytes.len()) && bytes.sum::<usize>() <= BYTES_MAX;
-        if leads || !is_small {
+        if leads || !is_small || !self.serving {
             return Ok(());
         }
-        // Replies must not wait for this disk.
+        // Messages and replies must not wait for this disk.
+        self.send_queued();
         self.apply_committed();
         let Some(mut log) = self.storage.log.lock_if_idle() else {
             return Ok(());
@@ -215,12 +217,10 @@ impl Engine {
         if let Some(member) = self.member_mut() {
             member.read_ahead.clear();
         }
-        self.step(Input::Persisted { zxid })?;
-        if begun.elapsed() > WRITE_MAX {
-            let reason = "the disk stalled while this member wrote its log";
-            self.step(Input::StepDown { reason })?;
+        if begun.elapsed() > WRITE_MAX && self.link().is_some() {
+            self.suspend_lease_renewal()?;
         }
-        Ok(())
+        self.step(Input::Persisted { zxid })
     }
 
     fn apply_committed(&mut self) {
@@ -291,7 +291,7 @@ impl Engine {
             .set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
         self.resume_session_closes()?;
         let now_ms = self.now_ms();
-        self.sessions.lease.note_contact(now_ms);
+        self.sessions.lease.start(now_ms);
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
         self.measurements.note_serving(serving);

@@ -11,7 +11,7 @@ use super::passwords::{PasswordMode, UncheckedPassword};
 use super::revalidation::RevalidationOrigin;
 use super::session_closes::CloseQueue;
 use crate::ids::{ConnId, ServerId, SessionId, WallMs, Xid, Zxid};
-use crate::jute::{Reader, Record};
+use crate::jute::Reader;
 use crate::metrics::{METRICS, Site, ms, sample};
 use crate::net::peer::ToLearner;
 use crate::proto::OpCode;
@@ -22,7 +22,8 @@ use crate::shrink::ShrinkIfSparse as _;
 use crate::txn::{Request, SessionCheck, Txn, TxnEntry};
 use crate::zab::{Entry, Input, LearnerConn, ZabState};
 use bytes::Bytes;
-use std::collections::{HashMap, VecDeque};
+use hashbrown::HashMap;
+use std::collections::VecDeque;
 use std::sync::{Arc, mpsc};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -42,6 +43,10 @@ pub(super) enum SyncOrigin {
     /// This server has to know all sessions and passwords before it checks this one.
     Password(UncheckedPassword),
     Archiver(mpsc::Sender<()>),
+    /// See [`Engine::suspend_lease_renewal`].
+    Lease {
+        sent_ms: i64,
+    },
 }
 
 /// The sessions that the engine knows, and pending requests that concern them.
@@ -162,7 +167,7 @@ impl Engine {
         Ok(())
     }
 
-    pub(super) fn sync_for_archiver(&mut self, done: mpsc::Sender<()>) -> Result<(), NodeError> {
+    pub(super) fn sync_without_session(&mut self, origin: SyncOrigin) -> Result<(), NodeError> {
         if !self.serving {
             return Ok(());
         }
@@ -173,7 +178,7 @@ impl Engine {
             body: Bytes::new(),
             auth: Arc::from([]),
         };
-        self.sync(&sync, SyncOrigin::Archiver(done))
+        self.sync(&sync, origin)
     }
 
     /// Proposes a request of this server or its clients, or forwards it to the leader.
@@ -419,7 +424,7 @@ impl Engine {
             request,
             check,
             zxid,
-            wall_now(),
+            self.clock.wall(),
         );
         self.sessions
             .close_queue
@@ -457,7 +462,7 @@ impl Engine {
     /// Proposes a transaction that was prepared for [`Engine::next_zxid`].
     pub(super) fn propose_entry(&mut self, entry: TxnEntry) -> Result<(), NodeError> {
         let zxid = entry.header.zxid;
-        let payload = Bytes::from(entry.to_vec());
+        let payload = self.writes.encoder.encode(&entry);
         self.writes.proposed.push_back(entry);
         self.step(Input::Propose {
             entry: Entry { zxid, payload },
@@ -516,6 +521,7 @@ impl Engine {
             SyncOrigin::Client { conn, number, .. } => self.service.complete_sync(conn, number),
             SyncOrigin::Learner(conn) => self.send_to_learner(conn, FromLeader::Sync),
             SyncOrigin::LargeWrite(_) => {}
+            SyncOrigin::Lease { sent_ms } => self.sessions.lease.confirm(sent_ms),
             SyncOrigin::Archiver(done) => _ = done.send(()),
             SyncOrigin::Password(unchecked) => self.finish_password_check(&unchecked),
         }

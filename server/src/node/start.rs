@@ -1,6 +1,7 @@
 //! Starts a server: reads its disk, opens its ports and creates the engine.
 
 use super::NodeEvent;
+use super::clock::ClockReading;
 use super::containers::Containers;
 use super::disk::{Disk, OpenDisk, durable_state};
 use super::engine::{Engine, Member, Mode, Peers, Storage, Writes};
@@ -26,6 +27,7 @@ use crate::archive::Archiver;
 use crate::audit::AuditLog;
 use crate::config::{AuditConfig, HostPort, MetricsConfig, ServerConfig};
 use crate::ids::ServerId;
+use crate::jute::SharedEncoder;
 use crate::net::client::{Listener, Security, accept_clients, resolve};
 use crate::net::peer::{
     ElectionNet, LearnerNet, LearnerSettings, LinkSettings, PeerSecurity, PeerSink, listen,
@@ -451,6 +453,7 @@ pub(super) async fn prepare(
             },
             writes: Writes {
                 preparer,
+                encoder: SharedEncoder::default(),
                 proposed: VecDeque::new(),
                 deliveries: Vec::new(),
                 postponed: VecDeque::new(),
@@ -461,6 +464,7 @@ pub(super) async fn prepare(
             events,
             inbox: engine_inbox,
             started,
+            clock: ClockReading::new(NowMs(0)),
             outputs,
             measurements: Measurements::default(),
             serving: false,

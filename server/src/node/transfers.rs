@@ -92,7 +92,7 @@ impl Engine {
             role,
             after,
             log_from,
-            epoch_ends: self.epoch_ends(),
+            epoch_ends: self.last_zxid_of_each_epoch(),
         };
         self.transfer(
             conn,
@@ -100,9 +100,9 @@ impl Engine {
         );
     }
 
-    fn epoch_ends(&self) -> Vec<Zxid> {
+    fn last_zxid_of_each_epoch(&self) -> Vec<Zxid> {
         self.zab()
-            .map_or_else(Vec::new, |zab| zab.history().epoch_ends())
+            .map_or_else(Vec::new, |zab| zab.history().last_zxid_of_each_epoch())
     }
 
     /// Keeps autopurge from deleting the logs that learners need next.
@@ -125,7 +125,7 @@ impl Engine {
         let until = Zxid(self.storage.log_source.sendable_end.load(Ordering::Acquire));
         let dir = self.storage.log_source.dir.clone();
         let events = self.events.clone();
-        let epoch_ends = self.epoch_ends();
+        let epoch_ends = self.last_zxid_of_each_epoch();
         let search = move || {
             let found = bytes_max.map_or(Ok(None), |bytes_max| {
                 search_log(&dir, end, log_from, &epoch_ends, until, bytes_max)

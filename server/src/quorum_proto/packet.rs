@@ -88,6 +88,12 @@ impl QuorumPacket {
         data.get(apaches_len + at).copied()
     }
 
+    /// Gives an `encoded` packet the zxid of this one.
+    pub(crate) fn overwrite_zxid(&self, encoded: &mut [u8]) {
+        let zxid = self.zxid.to_be_bytes();
+        encoded[size_of::<PacketType>()..][..zxid.len()].copy_from_slice(&zxid);
+    }
+
     /// Reads a packet. It shares the identities of the `previous` one if they are the same, as in
     /// consecutive requests of one client.
     ///

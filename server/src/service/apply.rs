@@ -44,7 +44,8 @@ impl Service {
         for piece in pieces(batch) {
             let barriers = self.apply_piece(piece, &mut wake, &mut finished);
             self.submit(barriers);
-            let sends_directly = wake.len() <= DIRECT_SENDS_MAX;
+            // With several pieces, sending here would delay the later ones.
+            let sends_directly = piece.len() == batch.len() && wake.len() <= DIRECT_SENDS_MAX;
             for connection in wake.drain(..) {
                 connection.state.lock().is_in_wake_list = false;
                 if sends_directly {
@@ -250,7 +251,7 @@ impl Service {
         let mut latency = Latency::default();
         latency.add(1, now.duration_since(at));
         self.stats.answered(&latency);
-        state.note_answered(&latency);
+        state.note_answered(&latency, now);
         state.info.last_op = short_name(op);
         state.info.last_cxid = i64::from(xid.0);
         state.info.last_zxid = header.zxid;
@@ -349,7 +350,7 @@ impl Service {
             let mut latency = Latency::default();
             latency.add(1, at.elapsed());
             self.stats.answered(&latency);
-            state.note_answered(&latency);
+            state.note_answered(&latency, Instant::now());
             state.info.last_op = short_name(op);
             let zxid = db.last_processed();
             state.newest_zxid = state.newest_zxid.max(zxid);

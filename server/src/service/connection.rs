@@ -231,7 +231,7 @@ pub(crate) struct ConnInfo {
     pub(crate) last_cxid: i64,
     pub(crate) last_zxid: Zxid,
     pub(crate) last_latency_ms: u64,
-    pub(crate) last_response: Option<SystemTime>,
+    pub(crate) last_response: Option<Instant>,
 }
 
 impl Default for ConnInfo {

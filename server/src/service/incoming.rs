@@ -3,6 +3,8 @@
 use crate::ids::Xid;
 use crate::proto::reply::{FRAME_PREFIX, REQUEST_HEADER};
 use crate::proto::{OpCode, record};
+use bytes::Bytes;
+use std::ops::Range;
 
 /// How a request is served.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -160,4 +162,31 @@ pub(super) fn needs_tree(mut input: &[u8], jute_max_buffer: usize, read_only: bo
         }
     }
     false
+}
+
+/// Copies the bodies of writes out of one input. Consecutive small writes share an allocation.
+#[derive(Default)]
+pub(super) struct WriteBodies {
+    copy: Bytes,
+    /// The position of `copy` in the input.
+    start: usize,
+}
+
+impl WriteBodies {
+    /// Returns `input[body]`, which must come after the body of the previous call.
+    pub(super) fn copy(&mut self, input: &[u8], body: Range<usize>) -> Bytes {
+        const SHARED_BYTES_MAX: usize = 4 << 10;
+        if body.end > self.start + self.copy.len() {
+            let mut end = body.end;
+            while let NextFrame::Complete(frame) = next_frame(&input[end..], SHARED_BYTES_MAX)
+                && end - body.start + frame.len() <= SHARED_BYTES_MAX
+                && parse(frame).is_some_and(|(_, op, _)| class_of_op(op) == Class::Write)
+            {
+                end += FRAME_PREFIX + frame.len();
+            }
+            (self.copy, self.start) = (Bytes::copy_from_slice(&input[body.start..end]), body.start);
+        }
+        self.copy
+            .slice(body.start - self.start..body.end - self.start)
+    }
 }

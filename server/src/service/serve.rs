@@ -4,8 +4,8 @@ use super::connection::{
     CloseReason, ConnState, Connection, Phase, Queued, WatchRestore, is_ready,
 };
 use super::incoming::{
-    Class, NextFrame, class_of_op, class_of_request, is_set_watches, is_throttlable, needs_tree,
-    next_frame, parse, short_name,
+    Class, NextFrame, WriteBodies, class_of_op, class_of_request, is_set_watches, is_throttlable,
+    needs_tree, next_frame, parse, short_name,
 };
 use super::long_reads::{LongReads, Permit, ReadBudget};
 use super::measurements::record_read;
@@ -28,7 +28,7 @@ use crate::usage::Counts;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 /// With this much unsent output, no more requests of the connection are served. A reply may exceed
 /// it, since its size is known only once it is written.
@@ -88,6 +88,7 @@ impl Service {
         batch.budget.permit = batch.state.long_read_permit.take();
         let mut change_place = batch.state.large_write_permit.take();
         let mut served = ServeOutcome::default();
+        let mut write_bodies = WriteBodies::default();
         if let Some(db) = &db {
             batch.continue_watch_restore(db, &mut watches);
             batch.answer_ready_reads(db, &mut watches, OUTPUT_HIGH_WATER);
@@ -190,6 +191,8 @@ impl Service {
                     let is_admitted = self.admit(connection, batch.state, op, body);
                     if is_admitted {
                         self.charge(connection, &batch.state.auth, op, body, len);
+                        let body =
+                            write_bodies.copy(input, served.consumed - body.len()..served.consumed);
                         batch.enqueue_write(serving, xid, op, body, place, &mut writes);
                     } else {
                         batch.refuse_throttled(xid, op);
@@ -729,7 +732,7 @@ impl Batch<'_> {
         serving: Option<Serving>,
         xid: Xid,
         op: OpCode,
-        body: &[u8],
+        body: Bytes,
         permit: Option<Permit>,
         writes: &mut Vec<WriteRequest>,
     ) {
@@ -751,7 +754,6 @@ impl Batch<'_> {
             return;
         }
         let state = &mut *self.state;
-        let body = Bytes::copy_from_slice(body);
         if !state.has_passed_barrier && state.submitted == 0 && op != OpCode::SYNC {
             writes.push(state.barrier_sync(self.connection.id));
         }
@@ -800,6 +802,7 @@ impl Batch<'_> {
             state,
             latency,
             received,
+            now,
             ..
         } = self;
         state.info.received += received;
@@ -819,7 +822,7 @@ impl Batch<'_> {
                 }
             }
         }
-        state.note_answered(&latency);
+        state.note_answered(&latency, now);
         service.stats.answered(&latency);
     }
 }
@@ -851,7 +854,7 @@ fn end_refused(frame: Frame, refusal: &Refusal, xid: Xid, zxid: Zxid, out: &mut 
 }
 
 impl ConnState {
-    pub(super) fn note_answered(&mut self, batch: &Latency) {
+    pub(super) fn note_answered(&mut self, batch: &Latency, now: Instant) {
         if batch.count == 0 {
             return;
         }
@@ -865,6 +868,6 @@ impl ConnState {
         info.latency.count += batch.count;
         info.latency.total_ms += batch.total_ms;
         info.last_latency_ms = batch.max_ms;
-        info.last_response = Some(SystemTime::now());
+        info.last_response = Some(now);
     }
 }

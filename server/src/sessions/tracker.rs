@@ -35,7 +35,8 @@
 use crate::ids::{ServerId, SessionId};
 use crate::shrink::ShrinkIfSparse as _;
 use crate::txn::SessionCheck;
-use std::collections::{BTreeMap, HashMap};
+use hashbrown::HashMap;
+use std::collections::BTreeMap;
 
 /// For how many milliseconds a member may still answer clients after the leader has lost it. Both
 /// time out after syncLimit. But if only the member's packets are lost, it still receives pings

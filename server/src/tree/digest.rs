@@ -1,10 +1,9 @@
 //! Digests of nodes and of the tree. Source: `DigestCalculator.java`, `AdHash.java`.
 //!
 //! A node's digest is the CRC-32 of its path, data and stat. The tree's digest is the wrapping sum
-//! of its nodes' digests. The CRC of path and data is stored with the node, so that a changed stat
-//! does not hash them again.
+//! of its nodes' digests. Each node stores its digest, so that a change computes only the new one.
 
-use super::node::{Node, StatPersisted};
+use super::node::StatPersisted;
 use crc32fast::Hasher;
 
 /// The version of the algorithm. Source: `DigestCalculator.java` DIGEST_VERSION.
@@ -19,18 +18,51 @@ pub(crate) fn is_outside_digest(path: &str) -> bool {
     path.starts_with(OUTSIDE_DIGEST_PREFIX)
 }
 
-/// `path` is "" for the root.
+const STAT_BYTES: usize = 60;
+
+/// 0 for a node that digests exclude. `path` is "" for the root.
 #[must_use]
-pub(crate) fn content_crc(path: &str, data: Option<&[u8]>) -> u32 {
+pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
+    /// Up to this length, copying the parts together is faster than hashing each of them.
+    const JOINED_BYTES_MAX: usize = 384;
+    if is_outside_digest(path) {
+        return 0;
+    }
+    let parts = [path.as_bytes(), data.unwrap_or_default(), &encode(stat)];
     let mut crc = Hasher::new();
-    crc.update(path.as_bytes());
-    crc.update(data.unwrap_or_default());
+    if parts.iter().map(|part| part.len()).sum::<usize>() <= JOINED_BYTES_MAX {
+        let (mut joined, mut end) = ([0; JOINED_BYTES_MAX], 0);
+        for part in parts {
+            joined[end..end + part.len()].copy_from_slice(part);
+            end += part.len();
+        }
+        crc.update(&joined[..end]);
+    } else {
+        parts.iter().for_each(|part| crc.update(part));
+    }
     crc.finalize()
 }
 
+/// A node's digest after only its stat has changed. Needs neither path nor data: the CRCs of two
+/// inputs of equal length differ by the CRC of their difference.
 #[must_use]
-pub(crate) fn node_digest(content_crc: u32, stat: &StatPersisted) -> i64 {
-    let mut bytes = [0; 60];
+pub(crate) fn digest_with_stat(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 {
+    let (before, after) = (encode(before), encode(after));
+    let difference: [u8; STAT_BYTES] = std::array::from_fn(|at| before[at] ^ after[at]);
+    // That rule holds without CRC-32's inversions at the start and at the end, so undo both.
+    let mut crc = Hasher::new_with_initial(!0);
+    crc.update(&difference);
+    digest ^ !crc.finalize()
+}
+
+/// A tree's digest after one node's digest has changed. A missing node has the digest 0.
+#[must_use]
+pub(crate) fn replace_in_sum(sum: i64, before: u32, after: u32) -> i64 {
+    sum.wrapping_add(i64::from(after) - i64::from(before))
+}
+
+fn encode(stat: &StatPersisted) -> [u8; STAT_BYTES] {
+    let mut bytes = [0; STAT_BYTES];
     let mut at = 0;
     let mut put = |field: &[u8]| {
         bytes[at..at + field.len()].copy_from_slice(field);
@@ -45,17 +77,23 @@ pub(crate) fn node_digest(content_crc: u32, stat: &StatPersisted) -> i64 {
     put(&stat.cversion.to_be_bytes());
     put(&stat.aversion.to_be_bytes());
     put(&stat.ephemeral_owner.0.to_be_bytes());
-    let mut crc = Hasher::new_with_initial(content_crc);
-    crc.update(&bytes);
-    i64::from(crc.finalize())
+    bytes
 }
 
-/// 0 for a node that digests exclude.
-#[must_use]
-pub(crate) fn of_node(node: &Node) -> i64 {
-    if node.outside_digest() {
-        0
-    } else {
-        node_digest(node.content_crc, &node.stat())
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{SessionId, WallMs, Zxid};
+
+    #[test]
+    fn digests_are_the_crc_of_path_data_and_stat_at_every_length() {
+        let before = StatPersisted::created(Zxid(7), WallMs(1_000), SessionId(0));
+        let after = StatPersisted::created(Zxid(-2), WallMs(77), SessionId(5));
+        for length in 0..500 {
+            let data = vec![3; length];
+            let crc = |stat| crc32fast::hash(&[b"/a", &data[..], &encode(stat)].concat());
+            assert_eq!(node_digest("/a", Some(&data), &before), crc(&before));
+            assert_eq!(digest_with_stat(crc(&before), &before, &after), crc(&after));
+        }
     }
 }

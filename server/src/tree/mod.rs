@@ -38,7 +38,7 @@ pub(crate) use acl_table::OPEN_UNSAFE_ID;
 pub use acl_table::{open_unsafe, read_unsafe};
 pub use apply::{Applied, DigestCheck, OpResult, Outcome};
 pub use digest::DIGEST_VERSION;
-pub(crate) use digest::{content_crc, is_outside_digest, node_digest};
+pub(crate) use digest::{digest_with_stat, is_outside_digest, node_digest, replace_in_sum};
 pub use ephemeral::{CONTAINER_OWNER, EphemeralKind, TTL_MAX_MS, ttl_owner};
 pub use frozen::FrozenDatabase;
 pub use node::StatPersisted;

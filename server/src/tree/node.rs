@@ -135,8 +135,8 @@ pub(crate) struct Node {
     pub version: i32,
     /// Index in the tree's table of access lists.
     pub acl: u32,
-    /// CRC-32 of path and data, so that a changed stat does not hash them again.
-    pub content_crc: u32,
+    /// CRC-32 of path, data and stat; 0 if digests exclude the node.
+    pub digest: u32,
     /// Lets the index grow without rebuilding paths.
     pub path_hash: u32,
     pub parent: Slot,
@@ -159,7 +159,7 @@ impl Node {
             mtime: WallMs(0),
             version: 0,
             acl: 0,
-            content_crc: 0,
+            digest: 0,
             path_hash: 0,
             parent: Slot::NONE,
             next,

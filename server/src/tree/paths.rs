@@ -44,15 +44,16 @@ pub fn validate(path: &str) -> Result<(), PathError> {
     if rest.ends_with('/') {
         return Err(PathError::TrailingSlash);
     }
-    for name in rest.split('/') {
+    for name in rest.as_bytes().split(|byte| *byte == b'/') {
         match name {
-            "" => return Err(PathError::EmptyName),
-            "." | ".." => return Err(PathError::Dots),
+            b"" => return Err(PathError::EmptyName),
+            b"." | b".." => return Err(PathError::Dots),
             _ => {}
         }
     }
     let refused = |c: char| matches!(u32::from(c), 0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..=0x0010_ffff);
-    if path.chars().any(refused) {
+    let is_printable_ascii = path.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    if !is_printable_ascii && path.chars().any(refused) {
         return Err(PathError::Character);
     }
     Ok(())

@@ -172,8 +172,8 @@ impl<'a> NodeRef<'a> {
         NodeSlot(self.slot)
     }
 
-    pub(crate) fn content_crc(&self) -> u32 {
-        self.node.content_crc
+    pub(crate) fn digest(&self) -> u32 {
+        self.node.digest
     }
 }
 
@@ -210,11 +210,8 @@ impl Tree {
             let node = self.at(slot);
             let path = node.path();
             let path = super::paths::canonical(&path);
-            if !super::digest::is_outside_digest(path) {
-                let crc = super::digest::content_crc(path, node.data());
-                let digest = super::digest::node_digest(crc, &node.stat_persisted());
-                sum = sum.wrapping_add(digest);
-            }
+            let digest = super::digest::node_digest(path, node.data(), &node.stat_persisted());
+            sum = sum.wrapping_add(digest.into());
         }
         sum
     }

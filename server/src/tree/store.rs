@@ -156,12 +156,10 @@ impl Tree {
         }
         let outside = digest::is_outside_digest(path);
         let mut node = Node::new(name, data, stat, acl, outside);
-        if !outside {
-            node.content_crc = digest::content_crc(path, data);
-        }
+        node.digest = digest::node_digest(path, data, stat);
         node.path_hash = self.index.hash(path);
         node.parent = parent.unwrap_or(Slot::NONE);
-        self.digest = self.digest.wrapping_add(digest::of_node(&node));
+        self.digest = self.digest.wrapping_add(node.digest.into());
         self.data_size += node_size(path, data);
         let slot = self.slab.insert(node);
         if let Some(parent) = parent {
@@ -253,13 +251,16 @@ impl Tree {
         extra.num_children -= 1;
     }
 
-    /// Changes a node's stat or data, and the tree's digest with it.
-    fn update_node(&mut self, slot: Slot, change: impl FnOnce(&mut Node)) {
+    /// Changes a node's stat, and the digests with it.
+    fn update_stat(&mut self, slot: Slot, change: impl FnOnce(&mut Node)) {
         let node = self.slab.get_mut(slot);
-        let before = digest::of_node(node);
+        let before = node.stat();
         change(node);
-        let after = digest::of_node(node);
-        self.digest = self.digest.wrapping_sub(before).wrapping_add(after);
+        if !node.outside_digest() {
+            let new = digest::digest_with_stat(node.digest, &before, &node.stat());
+            self.digest = digest::replace_in_sum(self.digest, node.digest, new);
+            node.digest = new;
+        }
     }
 
     /// Source: `DataTree.java` createNode.
@@ -291,7 +292,7 @@ impl Tree {
     /// Updates the parent of a new child. Never lowers cversion or pzxid: a replayed create may be
     /// older than the snapshot.
     fn raise_cversion(&mut self, parent: Slot, cversion: i32, zxid: Zxid) {
-        self.update_node(parent, |node| {
+        self.update_stat(parent, |node| {
             let extra = node.extra_mut();
             let cversion = match cversion {
                 -1 => extra.cversion.wrapping_add(1),
@@ -326,7 +327,7 @@ impl Tree {
     pub(super) fn delete(&mut self, path: &str, zxid: Zxid) -> Result<DeletedAcls, ErrorCode> {
         let (parent_path, name) = split(path).ok_or(ErrorCode::NO_NODE)?;
         let parent = self.slot(parent_path).ok_or(ErrorCode::NO_NODE)?;
-        self.update_node(parent, |node| {
+        self.update_stat(parent, |node| {
             if zxid > node.extra().pzxid {
                 node.extra_mut().pzxid = zxid;
             }
@@ -370,7 +371,7 @@ impl Tree {
         self.unlink(parent, slot);
         self.index.remove(&self.slab, slot);
         let node = self.slab.remove(slot);
-        self.digest = self.digest.wrapping_sub(digest::of_node(&node));
+        self.digest = self.digest.wrapping_sub(node.digest.into());
         self.data_size -= node_size(path, node.data());
         self.acls.release(node.acl);
         self.unlink_owned(&node.extra());
@@ -387,19 +388,15 @@ impl Tree {
         time: WallMs,
     ) -> Result<(Slot, Stat), ErrorCode> {
         let slot = self.slot(path).ok_or(ErrorCode::NO_NODE)?;
-        let before = bytes_of(self.slab.get(slot).data());
-        let crc = if self.slab.get(slot).outside_digest() {
-            0
-        } else {
-            digest::content_crc(canonical(path), data)
-        };
-        self.update_node(slot, |node| {
-            node.set_data(data);
-            node.content_crc = crc;
-            node.mtime = time;
-            node.mzxid = zxid;
-            node.version = version;
-        });
+        let node = self.slab.get_mut(slot);
+        let before = bytes_of(node.data());
+        node.set_data(data);
+        node.mtime = time;
+        node.mzxid = zxid;
+        node.version = version;
+        let new = digest::node_digest(canonical(path), data, &node.stat());
+        self.digest = digest::replace_in_sum(self.digest, node.digest, new);
+        node.digest = new;
         let more = bytes_of(data) - before;
         self.data_size += more;
         let stat = self.at(slot).stat();
@@ -419,7 +416,7 @@ impl Tree {
         // set again.
         self.acls.release(self.slab.get(slot).acl);
         let acl = self.acls.intern(acl);
-        self.update_node(slot, |node| {
+        self.update_stat(slot, |node| {
             node.acl = acl;
             node.extra_mut().aversion = version;
         });

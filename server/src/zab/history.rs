@@ -168,7 +168,7 @@ impl History {
 
     /// The last transaction of each epoch since `log_from`. Includes the newest epoch, because the
     /// next one can begin while the log is read.
-    pub(crate) fn epoch_ends(&self) -> Vec<Zxid> {
+    pub(crate) fn last_zxid_of_each_epoch(&self) -> Vec<Zxid> {
         let ends = self.epoch_ends.iter().copied().chain(self.last_logged);
         // The start of an epoch is no transaction.
         ends.filter(|end| end.counter() > 0).collect()
@@ -338,12 +338,18 @@ mod tests {
         let mut history = History::new(durable, 500, 2_500);
         history.append(entry(at(2, 6)));
         history.append(entry(at(3, 1)));
-        assert_eq!(history.epoch_ends(), [at(1, 9), at(2, 6), at(3, 1)]);
+        assert_eq!(
+            history.last_zxid_of_each_epoch(),
+            [at(1, 9), at(2, 6), at(3, 1)]
+        );
         history.truncate(at(2, 4));
         history.append(entry(at(4, 1)));
-        assert_eq!(history.epoch_ends(), [at(1, 9), at(2, 4), at(4, 1)]);
+        assert_eq!(
+            history.last_zxid_of_each_epoch(),
+            [at(1, 9), at(2, 4), at(4, 1)]
+        );
         history.reset(at(5, 0));
         history.append(entry(at(6, 1)));
-        assert_eq!(history.epoch_ends(), [at(6, 1)]);
+        assert_eq!(history.last_zxid_of_each_epoch(), [at(6, 1)]);
     }
 }

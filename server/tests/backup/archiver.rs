@@ -22,7 +22,7 @@ fn programs() -> Programs {
     }
 }
 
-/// The data is in memory: a follower steps down if its disk stalls.
+/// The data is in memory, so that other tests' disk writes do not delay the members.
 fn configure(s3: &S3, layout: &str, config: &str) -> Ensemble {
     let archive = s3.config("demo");
     let config = format!(

@@ -20,7 +20,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::Notify;
 
 /// More bytes than these are left to the task, so that the calling thread is not held up.
-const DIRECT_BYTES_MAX: usize = 64 << 10;
+const DIRECT_BYTES_MAX: usize = BUFFER_BYTES;
 /// A packet with more data is encoded when it is sent. Until then, its data is shared with the other
 /// queues and the commit log.
 const COPIED_BYTES_MAX: usize = 16 << 10;
@@ -127,6 +127,13 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
             && self.is_cumulative.load(Ordering::Relaxed);
         let mut state = self.state.lock();
         let bytes_ahead = state.queued_bytes();
+        if let Some((kind, at)) = state.replaceable
+            && is_replaceable
+            && kind == packet.kind
+        {
+            packet.overwrite_zxid(&mut state.packets[at..]);
+            return bytes_ahead;
+        }
         state.measure(|meter| meter.note_packet(bytes_ahead));
         if packet.data.as_ref().map_or(0, Bytes::len) > COPIED_BYTES_MAX {
             state.push_part(Part::LargePacket(packet.clone()));
@@ -137,12 +144,6 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
             // The caller may have much more to queue before it calls `flush`.
             state.end_buffer();
             self.wake.notify_one();
-        }
-        if let Some((kind, at)) = state.replaceable.take()
-            && is_replaceable
-            && kind == packet.kind
-        {
-            state.packets.truncate(at);
         }
         state.replaceable = is_replaceable.then_some((packet.kind, state.packets.len()));
         let mut out = Writer::append_to(mem::take(&mut state.packets));

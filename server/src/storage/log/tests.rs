@@ -3,7 +3,7 @@
 use super::faulty::{Faults, faulty_log};
 use super::format::{self, FILE_HEADER_LEN};
 use super::truncate::Truncation;
-use super::write::padded_size;
+use super::write::{ZEROED_BYTES, padded_size};
 use super::*;
 use crate::ids::{Epoch, SessionId, WallMs, Xid, Zxid};
 use crate::jute::Record;
@@ -632,4 +632,41 @@ fn the_background_check_ignores_a_torn_record_and_a_concurrent_truncation() {
     let finding = check().unwrap();
     assert!(finding.applies_to(&before));
     assert!(!finding.applies_to(&take_inventory(&directories, 0).unwrap()));
+}
+
+#[test]
+fn zeros_are_written_only_ahead_of_small_batches_and_overwrite_no_transaction() {
+    use std::os::unix::fs::FileExt as _;
+    for (data_len, expects_zeros) in [(8_000, true), (40_000, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let options = LogOptions {
+            pre_alloc_bytes: 4 * ZEROED_BYTES,
+            ..OPTIONS
+        };
+        let mut log = open_with(dir.path(), options);
+        append(&mut log, [1]);
+        let path = dir.path().join("log.1");
+        // Written zeros look like preallocated ones, except that they overwrite this mark.
+        let (file, mark_at) = (
+            fs::File::options().write(true).open(&path).unwrap(),
+            2 * ZEROED_BYTES - 1,
+        );
+        file.write_all_at(&[1], mark_at).unwrap();
+        let size = file.metadata().unwrap().len();
+        while log.file_bytes() < ZEROED_BYTES * 3 / 2 {
+            let zxid = log.last_durable().next();
+            log.append(zxid, &payload(zxid, data_len)).unwrap();
+            log.commit().unwrap();
+        }
+        let bytes = fs::read(&path).unwrap();
+        assert_eq!(
+            (bytes[mark_at as usize] == 0, bytes.len() as u64),
+            (expects_zeros, size)
+        );
+        file.write_all_at(&[0], mark_at).unwrap();
+        assert_eq!(
+            zxids(dir.path(), 0),
+            Vec::from_iter(1..=log.last_durable().0)
+        );
+    }
 }

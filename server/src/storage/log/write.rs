@@ -49,6 +49,39 @@ struct CurrentFile {
     position: u64,
     /// The file's size, including the zeros.
     size: u64,
+    /// Batches that have ended in the current range of [`ZEROED_BYTES`].
+    batches_in_range: u32,
+}
+
+/// Zeros are written in aligned ranges of this size.
+pub(super) const ZEROED_BYTES: u64 = 256 << 10;
+/// With fewer batches in a range, writing it twice costs more than it saves.
+const ZEROED_BATCHES_MIN: u32 = 16;
+
+impl CurrentFile {
+    /// If the batch just written has begun a range, and batches are small, writes zeros to the rest
+    /// of that range.
+    ///
+    /// The first write to a preallocated block also changes the file's metadata, which makes
+    /// fdatasync up to twice as slow. With the zeros, only one batch of each range has that cost.
+    fn write_zeros_after(&mut self, batch_bytes: usize) -> io::Result<()> {
+        let end = self.position + batch_bytes as u64;
+        let range = end / ZEROED_BYTES;
+        self.batches_in_range += 1;
+        if range == self.position / ZEROED_BYTES
+            || std::mem::take(&mut self.batches_in_range) < ZEROED_BATCHES_MIN
+        {
+            return Ok(());
+        }
+        let length = ((range + 1) * ZEROED_BYTES)
+            .min(self.size)
+            .saturating_sub(end);
+        match self.file.write_all_at(&vec![0; length as usize], end) {
+            // The batch does not need that space.
+            Err(error) if is_full(&error) => Ok(()),
+            written => written,
+        }
+    }
 }
 
 /// The log of one server, open for appending by one thread.
@@ -414,6 +447,7 @@ impl TxnLog {
                     file,
                     position: 0,
                     size: 0,
+                    batches_in_range: 0,
                 })
             }
         };
@@ -436,6 +470,9 @@ impl TxnLog {
             .write_all_at(&self.pending, current.position)
             .map_err(Failure::recoverable(&current.path))?;
         if self.options.force_sync {
+            current
+                .write_zeros_after(self.pending.len())
+                .map_err(|error| Failure::fatal(&current.path, error))?;
             let sync_start = Instant::now();
             // After a failed fsync the kernel may have dropped the pages. So the file's content is
             // unknown, even if the error says that the disk is full.

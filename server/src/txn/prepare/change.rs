@@ -46,7 +46,7 @@ impl PrepareContext<'_> {
         let parent = self.state(parent_path)?;
         self.check_acl(&parent, Perms::DELETE)?;
         let node = self.state(&path)?;
-        next_version(node.stat.version, version)?;
+        next_version(node.stat().version, version)?;
         if node.num_children > 0 {
             return Err(ErrorCode::NOT_EMPTY);
         }
@@ -68,7 +68,7 @@ impl PrepareContext<'_> {
             return Err(ErrorCode::NOT_EMPTY);
         }
         let extended = self.settings.extended_types;
-        if EphemeralKind::of(node.stat.ephemeral_owner, extended).is_session() {
+        if EphemeralKind::of(node.stat().ephemeral_owner, extended).is_session() {
             return Err(ErrorCode::BAD_VERSION);
         }
         self.push_delete(&path)?;
@@ -80,9 +80,8 @@ impl PrepareContext<'_> {
         let parent_path = parent_of_deletable(path)?;
         let parent = self.state(parent_path)?;
         let node = self.state(path)?;
-        let mut parent_after = parent.clone();
+        let mut parent_after = parent.with_stat(|stat| stat.pzxid = self.zxid);
         parent_after.num_children = parent.num_children.saturating_sub(1);
-        parent_after.stat.pzxid = self.zxid;
         self.push(parent_path, Some(&parent), Some(parent_after));
         self.push(path, Some(&node), None);
         Ok(())
@@ -109,12 +108,8 @@ impl PrepareContext<'_> {
             return Err(REFUSED);
         }
         self.check_quota(&path, 0, to_i64(length) - to_i64(node.data_length))?;
-        let version = next_version(node.stat.version, version)?;
-        let mut after = node.clone();
-        after.stat.version = version;
-        after.stat.mtime = self.now;
-        after.stat.mzxid = self.zxid;
-        after.set_data(&path, data.as_deref());
+        let version = next_version(node.stat().version, version)?;
+        let after = node.with_data(&path, data.as_deref(), version, self.zxid, self.now);
         self.push(&path, Some(&node), Some(after));
         Ok(Txn::SetData {
             path,
@@ -136,12 +131,11 @@ impl PrepareContext<'_> {
         self.check_acl(&node, Perms::ADMIN)?;
         self.check_expected(&path, self.restore_options(input.rest())?.first())?;
         let acl = self.fix_up(&acl.to_vec())?;
-        let version = next_version(node.stat.aversion, version)?;
+        let version = next_version(node.stat().aversion, version)?;
         if let Some(refusal) = self.refusal {
             refusal.spend(&path, 0, &acl)?;
         }
-        let mut after = node.clone();
-        after.stat.aversion = version;
+        let mut after = node.with_stat(|stat| stat.aversion = version);
         // Later requests are checked against the new list, as the order of transactions demands.
         // Java uses the old one until the change is applied.
         after.acl = self.db.tree.shared_list(&acl);
@@ -155,7 +149,7 @@ impl PrepareContext<'_> {
         validate_path(&path)?;
         let node = self.state(&path)?;
         self.check_acl(&node, Perms::READ)?;
-        let version = next_version(node.stat.version, version)?;
+        let version = next_version(node.stat().version, version)?;
         Ok(Txn::Check { path, version })
     }
 }

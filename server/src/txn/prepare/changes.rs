@@ -1,9 +1,12 @@
 //! Nodes as they will be once all proposals are applied. Source: `ZooKeeperServer.java`
 //! outstandingChanges, ChangeRecord.
 
-use crate::ids::{SessionId, Zxid};
+use crate::ids::{SessionId, WallMs, Zxid};
 use crate::shrink::ShrinkIfSparse as _;
-use crate::tree::{AccessList, StatPersisted, Tree, content_crc, is_outside_digest, node_digest};
+use crate::tree::{
+    AccessList, StatPersisted, Tree, digest_with_stat, is_outside_digest, node_digest,
+    replace_in_sum,
+};
 use hashbrown::HashMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,12 +14,13 @@ use std::sync::Arc;
 /// The part of a node that preparing needs.
 #[derive(Clone, Debug)]
 pub(super) struct NodeState {
-    pub stat: StatPersisted,
+    /// Private, because `digest` depends on it.
+    stat: StatPersisted,
     pub num_children: u32,
     pub acl: Arc<AccessList>,
     /// For quotas.
     pub data_length: usize,
-    content_crc: u32,
+    digest: u32,
     outside_digest: bool,
 }
 
@@ -27,31 +31,49 @@ impl NodeState {
         stat: StatPersisted,
         acl: Arc<AccessList>,
     ) -> Self {
-        let mut state = NodeState {
+        NodeState {
             stat,
             num_children: 0,
             acl,
-            data_length: 0,
-            content_crc: 0,
+            data_length: data.map_or(0, <[u8]>::len),
+            digest: node_digest(key(path), data, &stat),
             outside_digest: is_outside_digest(path),
+        }
+    }
+
+    pub(super) fn stat(&self) -> &StatPersisted {
+        &self.stat
+    }
+
+    /// The node after a setData.
+    pub(super) fn with_data(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        version: i32,
+        mzxid: Zxid,
+        mtime: WallMs,
+    ) -> Self {
+        let stat = StatPersisted {
+            version,
+            mzxid,
+            mtime,
+            ..self.stat
         };
-        state.set_data(path, data);
-        state
+        NodeState {
+            num_children: self.num_children,
+            ..Self::created(path, data, stat, Arc::clone(&self.acl))
+        }
     }
 
-    pub(super) fn set_data(&mut self, path: &str, data: Option<&[u8]>) {
-        self.data_length = data.map_or(0, <[u8]>::len);
+    /// The node after a change of its stat.
+    pub(super) fn with_stat(&self, change: impl FnOnce(&mut StatPersisted)) -> Self {
+        let mut after = self.clone();
+        change(&mut after.stat);
         if !self.outside_digest {
-            self.content_crc = content_crc(key(path), data);
+            after.digest = digest_with_stat(self.digest, &self.stat, &after.stat);
         }
-    }
-
-    fn digest(&self) -> i64 {
-        if self.outside_digest {
-            0
-        } else {
-            node_digest(self.content_crc, &self.stat)
-        }
+        after
     }
 }
 
@@ -105,7 +127,7 @@ impl Changes {
             num_children: u32::try_from(node.num_children()).unwrap_or(u32::MAX),
             acl: Arc::clone(node.access_list()),
             data_length: node.data().map_or(0, <[u8]>::len),
-            content_crc: node.content_crc(),
+            digest: node.digest(),
             outside_digest: is_outside_digest(path),
         })
     }
@@ -139,9 +161,9 @@ impl Changes {
         before: Option<&NodeState>,
         after: Option<NodeState>,
     ) {
-        let old = before.map_or(0, NodeState::digest);
-        let new = after.as_ref().map_or(0, NodeState::digest);
-        let tree_digest = self.digest(tree).wrapping_sub(old).wrapping_add(new);
+        let old = before.map_or(0, |state| state.digest);
+        let new = after.as_ref().map_or(0, |state| state.digest);
+        let tree_digest = replace_in_sum(self.digest(tree), old, new);
         let path: Arc<str> = key(path).into();
         let number = self.first + self.queue.len() as u64;
         if let Some(owner) = owner(after.as_ref()) {

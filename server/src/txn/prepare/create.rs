@@ -76,7 +76,7 @@ impl PrepareContext<'_> {
     ) -> Prepared {
         let list = request.acl.iter().map(|acl| (&acl.id.scheme, &acl.id.id));
         let mut parent = self.check_create(op, &request.path, request.flags, ttl_ms, list)?;
-        if counter_min > parent.state.stat.cversion.max(0) {
+        if counter_min > parent.state.stat().cversion.max(0) {
             parent.next_cversion = counter_min;
         }
         self.create_below(parent, op, request, ttl_ms)
@@ -104,7 +104,7 @@ impl PrepareContext<'_> {
         self.check_acl(&state, Perms::CREATE)?;
         Ok(Parent {
             path: parent_path.to_owned(),
-            next_cversion: state.stat.cversion.wrapping_add(1),
+            next_cversion: state.stat().cversion.wrapping_add(1),
             state,
             mode,
         })
@@ -132,7 +132,7 @@ impl PrepareContext<'_> {
         let list = self.fix_up(&acl)?;
         if mode.is_sequential() {
             // Signed, as Java's `%010d`: the counter may have wrapped.
-            path.push_str(&format!("{:010}", parent.stat.cversion));
+            path.push_str(&format!("{:010}", parent.stat().cversion));
         }
         paths::validate(&path).map_err(|_| ErrorCode::BAD_ARGUMENTS)?;
         if is_reserved(&path) {
@@ -142,7 +142,7 @@ impl PrepareContext<'_> {
             return Err(ErrorCode::NODE_EXISTS);
         }
         let extended = self.settings.extended_types;
-        if EphemeralKind::of(parent.stat.ephemeral_owner, extended).is_session() {
+        if EphemeralKind::of(parent.stat().ephemeral_owner, extended).is_session() {
             return Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS);
         }
         let length = data.as_ref().map_or(0, |data| data.len());
@@ -166,10 +166,11 @@ impl PrepareContext<'_> {
         let stat = StatPersisted::created(self.zxid, self.now, owner);
         let shared = self.db.tree.shared_list(&list);
         let node = NodeState::created(&path, data.as_deref(), stat, shared);
-        let mut parent_after = parent.clone();
+        let mut parent_after = parent.with_stat(|stat| {
+            stat.cversion = parent_cversion;
+            stat.pzxid = self.zxid;
+        });
         parent_after.num_children = parent.num_children.saturating_add(1);
-        parent_after.stat.cversion = parent_cversion;
-        parent_after.stat.pzxid = self.zxid;
         self.push(&parent_path, Some(&parent), Some(parent_after));
         self.push(&path, None, Some(node));
         let acl = list;

@@ -314,7 +314,7 @@ impl PrepareContext<'_> {
         options: Option<&RestoreOptions>,
     ) -> Result<(), ErrorCode> {
         if let Some(expected) = options.and_then(|options| options.expected) {
-            let stat = self.state(path)?.stat;
+            let stat = *self.state(path)?.stat();
             if (stat.czxid, stat.version, stat.aversion)
                 != (expected.czxid, expected.version, expected.aversion)
                 || stat.cversion > expected.counter_max

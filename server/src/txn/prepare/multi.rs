@@ -18,7 +18,7 @@ impl PrepareContext<'_> {
         let options = self.restore_options(input.rest())?;
         let mut txns = Vec::with_capacity(request.ops.len());
         let mut failed = false;
-        let budget = self.refusal.unwrap_or_default();
+        let refusal_before = self.refusal.unwrap_or_default();
         for part in request.ops {
             let op = part.op();
             let error = |err| (OpCode::ERROR, Txn::Error { err });
@@ -30,13 +30,13 @@ impl PrepareContext<'_> {
                 Ok(txn) => txns.push((op, txn)),
                 // Java throws here, which refuses the whole multi.
                 Err(ErrorCode::MARSHALLING_ERROR) => {
-                    self.roll_back(budget);
+                    self.roll_back(refusal_before);
                     return Err(ErrorCode::MARSHALLING_ERROR);
                 }
                 Err(err) => {
                     failed = true;
                     // With the scheme `auth`, the parts can be larger than the request.
-                    let bytes = self.roll_back(budget).max(self.request.body.len());
+                    let bytes = self.roll_back(refusal_before).max(self.request.body.len());
                     // Logging the parts would use up the disks' reserve.
                     if self.refusal.is_some() && bytes > SMALL_BYTES_MAX {
                         return Err(err);
@@ -48,10 +48,12 @@ impl PrepareContext<'_> {
         Ok(Txn::Multi { txns })
     }
 
-    /// Undoes the parts so far. Returns the bytes that they had spent of a refusal's `budget`.
-    fn roll_back(&mut self, budget: Refusal) -> usize {
+    /// Undoes the parts so far. Returns the bytes that they had spent of a refusal's budget.
+    fn roll_back(&mut self, refusal_before: Refusal) -> usize {
         self.changes.roll_back(self.zxid);
-        self.refusal.as_mut().map_or(0, |it| it.refund(budget))
+        self.refusal
+            .as_mut()
+            .map_or(0, |it| it.refund(refusal_before))
     }
 
     fn prepare_part(&mut self, part: WriteOp, options: Option<&RestoreOptions>) -> Prepared {

@@ -86,11 +86,7 @@ impl PrepareContext<'_> {
         }
         permission?;
         let data = Bytes::from(next.to_string());
-        let mut after = node.clone();
-        after.stat.version = -1;
-        after.stat.mtime = self.now;
-        after.stat.mzxid = self.zxid;
-        after.set_data(CONFIG_NODE, Some(&data));
+        let after = node.with_data(CONFIG_NODE, Some(&data), -1, self.zxid, self.now);
         self.push(CONFIG_NODE, Some(&node), Some(after));
         Ok(Txn::SetData {
             path: CONFIG_NODE.to_owned(),

@@ -67,7 +67,7 @@ impl PrepareContext<'_> {
         let mut bytes = 0;
         for path in applied.chain(proposed) {
             let node = self.changes.state(&self.db.tree, &path);
-            let is_owned = node.is_some_and(|node| node.stat.ephemeral_owner == session);
+            let is_owned = node.is_some_and(|node| node.stat().ephemeral_owner == session);
             if !is_owned || paths.contains(&path) {
                 continue;
             }
