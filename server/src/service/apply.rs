@@ -87,6 +87,8 @@ impl Service {
                 wake,
             };
             let applied = db.apply(entry, &mut delivery, watches.lock());
+            // Pings report this without a lock: only after the events, but before the reply.
+            self.note_applied(&db);
             if let Some(connection) = asker {
                 if sample.is_some() {
                     self.record_applied(sample, connection, entry, applied.err);
@@ -115,7 +117,6 @@ impl Service {
                 .session_queues_drained
                 .add_sample(sample, wake.len() as f64);
         }
-        self.note_applied(&db);
         self.count_quotas(&db);
         barriers
     }

@@ -51,6 +51,11 @@ impl Member {
     }
 
     fn commit(&mut self, session: SessionId, xid: i32, op: OpCode, txn: Txn) {
+        let entry = self.next_entry(session, xid, op, txn);
+        self.service.apply(&[entry]);
+    }
+
+    fn next_entry(&mut self, session: SessionId, xid: i32, op: OpCode, txn: Txn) -> TxnEntry {
         self.zxid = self.zxid.next();
         let header = TxnHeader {
             client_id: session,
@@ -59,12 +64,11 @@ impl Member {
             time: WallMs(1),
             op,
         };
-        let entry = TxnEntry {
+        TxnEntry {
             header,
             txn,
             digest: None,
-        };
-        self.service.apply(&[entry]);
+        }
     }
 
     fn commit_create(&mut self, session: SessionId, xid: i32) {
@@ -275,4 +279,21 @@ fn the_engine_sends_a_reply_and_leaves_the_connections_task_only_what_it_could_n
     // The first reply waits for the task, and the next one goes behind it.
     connection.state.lock().out.truncate(0);
     assert_eq!(unsent_bytes(10), reply_bytes - 10);
+}
+
+#[test]
+fn the_zxid_of_pings_includes_a_write_as_soon_as_its_reply_can_be_sent() {
+    let mut member = Member::new();
+    let (first, second) = (member.open(), member.open());
+    let batch = [&first, &second].map(|client| {
+        client.send(&[create(1, "/a/b")]);
+        let err = ErrorCode::NO_NODE;
+        member.next_entry(client.session(), 1, OpCode::ERROR, Txn::Error { err })
+    });
+    std::thread::scope(|scope| {
+        let _stops_the_batch = second.connection.state.lock();
+        scope.spawn(|| member.service.apply(&batch));
+        first.await_replies(1);
+        assert_eq!(member.service.applied(), batch[0].header.zxid);
+    });
 }
