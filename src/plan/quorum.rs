@@ -22,6 +22,9 @@ pub struct Ensemble {
     /// The voters that pass their readiness probes, if the operator can reach no voter. Only status
     /// uses them, never a decision.
     pub ready_by_probe: BTreeSet<ServerId>,
+    /// Whether a majority serves if members of terminating pods count, too. Their preStop hook keeps
+    /// them running while the quorum needs them. Only status uses this, never a decision.
+    pub has_quorum_with_terminating: bool,
     /// The committed membership: the leader's, once a majority of the voters reports its version.
     pub membership: Option<Membership>,
 }
@@ -55,6 +58,7 @@ impl Ensemble {
             let voters = expected();
             return Self {
                 ready_by_probe: ready_by_probe(cluster, observed, &voters),
+                has_quorum_with_terminating: has_terminating_leader(observed, &voters),
                 voters,
                 ..Self::default()
             };
@@ -87,7 +91,13 @@ impl Ensemble {
             .filter(|_| agreeing >= majority(voters.len()))
             .and_then(Membership::parse)
             .filter(|membership| membership.voters() == voters);
+        let terminating = { word.learners.iter() }
+            .filter(|learner| learner.synced)
+            .map(|learner| ServerId(learner.id))
+            .filter(|id| voters.contains(id) && is_terminating(observed, *id));
         Self {
+            has_quorum_with_terminating: synced_voters.len() + terminating.count()
+                >= majority(voters.len()),
             leader: Some(leader),
             synced_voters,
             voters,
@@ -105,7 +115,9 @@ impl Ensemble {
 
     /// Whether clients are served, by the members' reports or their readiness probes.
     pub fn serves(&self) -> bool {
-        self.has_quorum() || self.ready_by_probe.len() >= self.majority()
+        self.has_quorum()
+            || self.has_quorum_with_terminating
+            || self.ready_by_probe.len() >= self.majority()
     }
 
     /// Whether the other synced voters are a majority.
@@ -131,6 +143,20 @@ impl Ensemble {
 /// The number of voters that are a majority of `voters`.
 pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
+}
+
+fn is_terminating(observed: &Observed, id: ServerId) -> bool {
+    observed.reports.get(&id) == Some(&Err(ReportError::Terminating))
+}
+
+/// Whether a voter serves as the follower of a leader whose pod is terminating. A follower serves
+/// only while its leader has a quorum.
+fn has_terminating_leader(observed: &Observed, voters: &BTreeSet<ServerId>) -> bool {
+    let reports = { voters.iter() }.filter_map(|id| observed.reports.get(id)?.as_ref().ok());
+    reports
+        .filter(|report| report.serving && report.state == MemberState::Following)
+        .filter_map(|report| report.leader_id)
+        .any(|leader| is_terminating(observed, ServerId(leader)))
 }
 
 fn ready_by_probe(

@@ -562,6 +562,17 @@ fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
             format!("{leader} leads, and at least {majority} of {voters} voters serve in sync"),
         );
     }
+    if ensemble.has_quorum_with_terminating {
+        return condition_state(
+            "QuorumAvailable",
+            true,
+            Reason::SyncedMajority,
+            format!(
+                "at least {majority} of {voters} voters serve in sync, including members whose pods are being \
+                 deleted. While the quorum needs them, they keep running until their grace period ends"
+            ),
+        );
+    }
     if ensemble.serves() {
         return condition_state(
             "QuorumAvailable",

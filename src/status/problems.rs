@@ -102,7 +102,7 @@ fn object_not_owned(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
 /// There is no quorum, and it will not form by itself.
 fn quorum_lost(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
     let ensemble = &plan.ensemble;
-    if ensemble.has_quorum() || observed.cluster_id.is_none() {
+    if ensemble.serves() || observed.cluster_id.is_none() {
         return None;
     }
     let (voters, majority) = (ensemble.voters.len(), ensemble.majority());

@@ -63,6 +63,25 @@ async fn a_member_that_stops_because_its_pod_is_deleted_does_not_degrade_the_clu
 }
 
 #[tokio::test]
+async fn the_quorum_is_available_while_the_member_of_a_deleted_pod_keeps_it() {
+    // A follower's pod, and the leader's.
+    for ordinal in [1, 2] {
+        let cluster = TestCluster::ready(size(3, 0)).await;
+        assert_eq!(cluster.status().leader.as_deref(), Some("demo-2"));
+        cluster.state().ensemble.lagging = [1].into();
+        cluster.edit_object(&pod_path(ordinal), |pod| {
+            pod["metadata"]["deletionTimestamp"] = json!(CREATED);
+        });
+        for is_running in [true, false] {
+            cluster.state().ensemble.delays_shutdowns = is_running;
+            cluster.run(1).await;
+            assert_eq!(cluster.is_true("QuorumAvailable"), is_running, "{ordinal}");
+            cluster.assert_restarts(0);
+        }
+    }
+}
+
+#[tokio::test]
 async fn while_a_cluster_is_paused_only_status_is_written_and_afterwards_all_changes_are_made() {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
     let writes = cluster.state().writes.len();

@@ -42,6 +42,8 @@ pub(crate) struct Ensemble {
     pub(crate) damaged_disks: BTreeSet<u8>,
     /// Followers that the leader reports as out of sync.
     pub(crate) lagging: BTreeSet<u8>,
+    /// Whether the preStop hooks keep the members of deleted pods running.
+    pub(crate) delays_shutdowns: bool,
     /// The zoo.cfg that each member started with.
     pub(crate) initial_config: BTreeMap<u8, String>,
 }
@@ -85,7 +87,8 @@ impl State {
         { self.objects.iter() }
             .filter(|(_, pod)| {
                 !pod["status"]["containerStatuses"][0]["state"]["running"].is_null()
-                    && pod["metadata"]["deletionTimestamp"].is_null()
+                    && (pod["metadata"]["deletionTimestamp"].is_null()
+                        || self.ensemble.delays_shutdowns)
             })
             .filter_map(|(path, _)| path.strip_prefix(&prefix)?.parse::<u8>().ok())
             .map(|ordinal| ordinal + 1)

@@ -1,9 +1,9 @@
 //! The volume of a member becomes full: first during a rollout, then during a scale-up.
 
-use super::{ChangingEnsemble, NEW_VOTERS, OLD_VOTERS};
+use super::{ChangingEnsemble, NEW_VOTERS, OLD_VOTERS, is_ready};
 use crate::Outcome;
 use crate::ensemble::{Member, READY_TIMEOUT, warning_events};
-use crate::kube::{degraded, is_true, manifest};
+use crate::kube::{condition, degraded, is_true, manifest};
 use crate::small_volumes::{SIZE, SmallVolumes};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 const NAME: &str = "small";
-/// The longest time without an acknowledged write, in seconds. In the rollout, another member may be
-/// restarting when the disk becomes full. In the scale-up, the member with the full disk is the leader.
+/// The longest time without an acknowledged write, in seconds. In the scale-up, the member with the
+/// full disk is the leader.
 const GAP_MAX: f64 = 15.0;
 /// How long the server may take to need more space, and the operator to report the problem.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -45,11 +45,7 @@ fn run_with(suite: &Suite, volumes: &mut SmallVolumes) -> Outcome {
     ))?;
     let before = suite.wait_until_ready(NAME)?;
     let mut rollout = ChangingEnsemble::new(suite, NAME, before, "full-disk-rollout")?;
-    suite.kube.restart_members(NAME, "full-disk")?;
-    let state = "one member has restarted";
-    let (restarted, message) = wait_until(state, REPORT_TIMEOUT, || rollout.rollout_progress())?;
-    note!("  rollout: {message}");
-    let member = rollout.before.member(&restarted[0])?.clone();
+    let member = start_and_pause(&rollout)?;
     let filler = volumes.fill(&member)?;
     let outcome = check_rollout(&mut rollout, &member);
     filler.remove()?;
@@ -85,8 +81,32 @@ fn run_with(suite: &Suite, volumes: &mut SmallVolumes) -> Outcome {
     scale_up.complete(&after, NEW_VOTERS, GAP_MAX)
 }
 
+/// Starts a rollout, and pauses it during the first restart. Otherwise it could end before the member
+/// needs more disk space. Returns that member once it serves again.
+fn start_and_pause(rollout: &ChangingEnsemble<'_>) -> Outcome<Member> {
+    let kube = &rollout.suite.kube;
+    kube.restart_members(NAME, "full-disk")?;
+    let first = wait_until("the first pod is deleted", REPORT_TIMEOUT, || {
+        let (deleted, _) = rollout.split_by_restart(&rollout.pods()?);
+        let first = deleted.first().ok_or("no pod is deleted")?;
+        Ok((*first).clone())
+    })?;
+    kube.patch_spec(NAME, &json!({"paused": true}))?;
+    wait_until("its member serves again", READY_TIMEOUT, || {
+        let pod = kube.get(&["pod", &first.pod])?;
+        let serves = pod["metadata"]["uid"] != first.uid && is_ready(&pod);
+        ensure(serves, || format!("{} is not ready", first.pod))
+    })?;
+    Ok(first)
+}
+
 /// The rollout must wait for the member with the full disk, while writes continue.
 fn check_rollout(rollout: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome {
+    wait_until("the disk is full", REPORT_TIMEOUT, || {
+        full_disk_message(&rollout.resource()?, full)
+    })?;
+    let kube = &rollout.suite.kube;
+    kube.patch_spec(NAME, &json!({"paused": false}))?;
     let state = "the rollout waits for the member with the full disk";
     let blocked_by = wait_until(state, REPORT_TIMEOUT, || {
         let resource = rollout.resource()?;
@@ -107,7 +127,26 @@ fn check_rollout(rollout: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome {
     let (_, remaining) = rollout.split_by_restart(&pods);
     let remaining: Vec<Member> = remaining.into_iter().cloned().collect();
     rollout.writer.wait_for_writes(200)?;
-    rollout.ensure_not_restarted(&remaining.iter().collect::<Vec<_>>())
+    rollout.ensure_not_restarted(&remaining.iter().collect::<Vec<_>>())?;
+    check_deleted_pod(rollout, remaining.first().ok_or("no member is left")?)
+}
+
+/// A disk can also become full just after the operator has deleted the next pod. That pod's member
+/// must keep the quorum, and the status must report it.
+fn check_deleted_pod(rollout: &mut ChangingEnsemble<'_>, member: &Member) -> Outcome {
+    let kube = &rollout.suite.kube;
+    kube.run(&["delete", "pod", &member.pod, "--wait=false"])?;
+    wait_until(
+        "the quorum includes the deleted pod",
+        REPORT_TIMEOUT,
+        || {
+            let quorum = condition(&rollout.resource()?, "QuorumAvailable");
+            let includes = { quorum.as_ref() }
+                .is_some_and(|it| it.status == "True" && it.message.contains("being deleted"));
+            ensure(includes, || format!("QuorumAvailable is {quorum:?}"))
+        },
+    )?;
+    rollout.writer.wait_for_writes(300)
 }
 
 /// The scale-up must complete without the member with the full disk, while writes continue.
