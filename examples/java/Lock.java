@@ -6,7 +6,9 @@ import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.api.transaction.CuratorOp;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
+import org.apache.curator.framework.recipes.locks.StandardLockInternalsDriver;
 import org.apache.curator.retry.RetryForever;
+import org.apache.zookeeper.data.Stat;
 
 public class Lock {
 
@@ -25,10 +27,37 @@ public class Lock {
         return Integer.parseInt(new String(client.getData().forPath(STOCK), StandardCharsets.UTF_8));
     }
 
+    /**
+     * Curator 5.9 returns null instead of the lock's node if it loses its connection twice while it creates that node. The
+     * node may exist then, and would block all workers. This driver finds it, because each session has only one.
+     */
+    static class Driver extends StandardLockInternalsDriver {
+        @Override
+        public String createsTheLock(CuratorFramework client, String path, byte[] data) throws Exception {
+            String node = null;
+            while (node == null) {
+                node = super.createsTheLock(client, path, data);
+                node = node != null ? node : findOwnNode(client);
+            }
+            return node;
+        }
+
+        static String findOwnNode(CuratorFramework client) throws Exception {
+            client.sync().forPath(LOCK);
+            for (String child : client.getChildren().forPath(LOCK)) {
+                Stat stat = client.checkExists().forPath(LOCK + "/" + child);
+                if (stat != null && stat.getEphemeralOwner() == client.getZookeeperClient().getZooKeeper().getSessionId()) {
+                    return LOCK + "/" + child;
+                }
+            }
+            return null;
+        }
+    }
+
     /** A lock with access to the path of its node. */
     static class Mutex extends InterProcessMutex {
         Mutex(CuratorFramework client) {
-            super(client, LOCK);
+            super(client, LOCK, new Driver());
         }
 
         String node() {

@@ -4,9 +4,9 @@
     run.py --jars DIRECTORY SERVER-PROGRAM [recipes] [c] [examples] [kafka] [bookkeeper] [solr] [hbase]
 
 Each program gets the connect string as its argument. When it prints `kill the leader`, the leader is killed and
-restarted after the others have elected a new one; then the program receives an empty line and continues. The twelve
-programs of examples/ run at the same time, and each of them loses a leader after its first line of output. The variable
-EXAMPLE_COMMANDS has the commands that start them.
+restarted after the others have elected a new one; then the program receives an empty line and continues. Each of the
+twelve programs of examples/ loses a leader after its first line of output. The variable EXAMPLE_COMMANDS has the
+commands that start them.
 """
 
 import argparse
@@ -197,6 +197,15 @@ def examples(ensemble, jars, scratch):
         # The pages show one of the four programs in Python and Java.
         for name, last_line in last_lines.items():
             programs[command.replace(shown, name).replace(shown.capitalize(), name.capitalize())] = last_line
+    # Curator's LeaderSelector does not survive two lost connections during one create (docs/use/clients.md), and has no
+    # workaround. Alone, its program loses exactly one leader.
+    alone = next(command for command in programs if command.endswith("Election.java"))
+    run_examples({alone: programs.pop(alone)}, ensemble, scratch)
+    run_examples(programs, ensemble, scratch)
+
+
+def run_examples(programs, ensemble, scratch):
+    """Runs commands at the same time. `programs` has the expected last line of each."""
     running = {}
     try:
         for command, last_line in programs.items():
