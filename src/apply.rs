@@ -28,7 +28,7 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, DeleteParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::runtime::events::{Event, EventType, Recorder};
+use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -100,24 +100,35 @@ pub enum WriteOutcome {
 #[derive(Clone)]
 pub struct Writer {
     client: Client,
+    reporter: Reporter,
     recorder: Recorder,
     ensemble: Arc<dyn EnsembleAdmin>,
     clock: Clock,
 }
 
 impl Writer {
-    /// A writer that reports its Events through `recorder`.
+    /// A writer that reports its Events as `reporter`.
     pub fn new(
         client: Client,
-        recorder: Recorder,
+        reporter: Reporter,
         ensemble: Arc<dyn EnsembleAdmin>,
         clock: Clock,
     ) -> Self {
         Self {
+            recorder: Recorder::new(client.clone(), reporter.clone()),
             client,
-            recorder,
+            reporter,
             ensemble,
             clock,
+        }
+    }
+
+    /// A writer whose next Event is a new one. Otherwise an Event with the reason of a recent one only
+    /// raises the count of that one, even if its note differs.
+    pub fn without_recent_events(&self) -> Self {
+        Self {
+            recorder: Recorder::new(self.client.clone(), self.reporter.clone()),
+            ..self.clone()
         }
     }
 

@@ -26,7 +26,7 @@ use crate::valid::{Settings, ValidCluster};
 use idle::{CHECK_INTERVAL, IdleCluster, differ_only_in_status};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::core::error_boundary::InvalidObject;
-use kube::runtime::events::{EventType, Recorder, Reporter};
+use kube::runtime::events::{EventType, Reporter};
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Client, ResourceExt};
 use std::collections::{HashMap, HashSet};
@@ -127,12 +127,7 @@ impl Operator {
             controller: OPERATOR.to_owned(),
             instance,
         };
-        let writer = Writer::new(
-            client.clone(),
-            Recorder::new(client.clone(), reporter),
-            ensemble,
-            clock.clone(),
-        );
+        let writer = Writer::new(client.clone(), reporter, ensemble, clock.clone());
         let own_namespace = settings.operator_namespace.clone();
         Self {
             update_limiter: UpdateLimiter::new(
@@ -457,6 +452,7 @@ impl Operator {
             && before.as_ref().map(|(reason, _)| reason) != Some(reason)
         {
             self.writer
+                .without_recent_events()
                 .record_event(
                     resource,
                     EventType::Warning,

@@ -66,3 +66,19 @@ async fn an_undo_range_that_is_reported_late_is_written_at_the_next_check() {
     assert_eq!(cluster.settle().await, 1);
     assert!(cluster.status().undo_from.is_some());
 }
+
+#[tokio::test]
+async fn a_problem_that_returns_on_another_member_gets_an_event_that_names_it() {
+    let mut cluster = TestCluster::ready(size(3, 0)).await;
+    for id in [1, 2] {
+        cluster.state().ensemble.damaged_disks = [id].into();
+        cluster.touch();
+        cluster.run(1).await;
+        cluster.assert_degraded("MemberFault");
+        cluster.state().ensemble.damaged_disks.clear();
+        cluster.settle_ready().await;
+    }
+    let events = cluster.events("MemberFault");
+    let pods: Vec<_> = events.iter().filter_map(|it| it.get(..6)).collect();
+    assert_eq!(pods, ["demo-0", "demo-1"]);
+}
