@@ -569,7 +569,7 @@ fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
             Reason::SyncedMajority,
             format!(
                 "at least {majority} of {voters} voters serve in sync, including members whose pods are being \
-                 deleted. While the quorum needs them, they keep running until their grace period ends"
+                 deleted. These members stop soon"
             ),
         );
     }

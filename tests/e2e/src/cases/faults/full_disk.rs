@@ -146,7 +146,8 @@ fn check_deleted_pod(rollout: &mut ChangingEnsemble<'_>, member: &Member) -> Out
             ensure(includes, || format!("QuorumAvailable is {quorum:?}"))
         },
     )?;
-    rollout.writer.wait_for_writes(300)
+    rollout.writer.wait_for_writes(300)?;
+    rollout.ensure_not_restarted(&[member])
 }
 
 /// The scale-up must complete without the member with the full disk, while writes continue.
@@ -173,9 +174,11 @@ fn full_disk_message(resource: &Value, full: &Member) -> Outcome<String> {
 fn check_event(ensemble: &ChangingEnsemble<'_>, full: &Member) -> Outcome {
     let resource = ensemble.resource()?;
     note!("  {}", full_disk_message(&resource, full)?);
-    let events = warning_events(&ensemble.suite.kube)?;
-    let mut faults = events.iter().filter(|event| event.contains("MemberFault"));
-    ensure(faults.any(|event| event.contains(&full.pod)), || {
-        format!("no Event reports the full disk: {events:?}")
+    wait_until("an Event reports the full disk", REPORT_TIMEOUT, || {
+        let events = warning_events(&ensemble.suite.kube)?;
+        let mut faults = events.iter().filter(|event| event.contains("MemberFault"));
+        ensure(faults.any(|event| event.contains(&full.pod)), || {
+            format!("the Events are {events:?}")
+        })
     })
 }
