@@ -5,14 +5,15 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 use local_cluster::command;
+use local_cluster::prerequisites::{debian, ensure_installed};
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
 use crate::java;
 use crate::programs::S3_SERVER;
 
-/// Arguments with which no server of Apache's is measured.
-const WITHOUT_JAVA: [&str; 5] = ["--baseline", "--report", "--help", "-h", "hostile"];
+/// Arguments with which nothing is measured.
+const WITHOUT_MEASURING: [&str; 3] = ["--report", "--help", "-h"];
 
 /// Runs the benchmark with its own arguments.
 pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsString]) -> Result<()> {
@@ -28,6 +29,12 @@ pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsStrin
         .args(arguments)
         .current_dir(&project.root)
         .env("BENCHMARK_SERVER", programs.join("zookeeper-server"));
+    let has = |wanted: &str| arguments.iter().any(|argument| argument == wanted);
+    if WITHOUT_MEASURING.into_iter().any(has) {
+        return run(&mut benchmark);
+    }
+    // Two runs would share the CPUs and the directory of the data.
+    let _lock = progress.step("Wait for other benchmarks", |_| project.lock("bench"))?;
     if std::env::var_os("TMPDIR").is_none() {
         // /tmp is often in memory, where fsync costs nothing.
         let data = project.target.join("bench-data");
@@ -38,15 +45,21 @@ pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsStrin
         fs_err::create_dir_all(&data)?;
         benchmark.env("TMPDIR", data);
     }
-    let needs_no_java = |argument: &OsString| WITHOUT_JAVA.iter().any(|it| argument == it);
-    if !arguments.iter().any(needs_no_java) {
+    if !has("--baseline") {
         let classpath = java::classpath(project, progress)?;
         benchmark.env("BENCHMARK_JAVA_CLASSPATH", classpath);
     }
-    if arguments.iter().any(|argument| argument == "backup") {
+    if has("tree") {
+        ensure_installed(project, progress, &[debian("jcmd", "default-jdk-headless")])?;
+    }
+    if has("backup") {
         let server = progress.step("Build the S3 server", |_| S3_SERVER.install(project, &log))?;
         benchmark.env("S3_SERVER", server);
     }
+    run(&mut benchmark)
+}
+
+fn run(benchmark: &mut Command) -> Result<()> {
     let status = benchmark.status().context("start the benchmark")?;
     if !status.success() {
         bail!("the benchmark failed with {status}");

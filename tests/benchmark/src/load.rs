@@ -6,7 +6,7 @@ use harness::wire::{Decoder, Encoder, create_mode, op};
 use harness::{Client, Connect, Outcome, connect_tcp, request};
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
-use std::sync::Barrier;
+use std::sync::{Barrier, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The usual length of a node's data.
@@ -28,8 +28,8 @@ pub(crate) enum Requests {
     /// Both.
     Mix,
     Creates,
-    /// Deletes what the clients of [`Requests::Creates`] have created, and ends early when nothing is
-    /// left.
+    /// Deletes what the clients of [`Requests::Creates`] have created, and ends early when one client
+    /// has nothing left.
     Deletes,
     Multis,
 }
@@ -69,11 +69,19 @@ impl fmt::Display for Load {
 trait Stream: Read + Write + Send {}
 impl<S: Read + Write + Send> Stream for S {}
 
-/// The measured requests of one client.
-struct Measured {
-    latencies_us: Vec<u32>,
-    /// How long it was measured.
-    length: Duration,
+/// The period in which replies are measured.
+struct Window {
+    start: Instant,
+    planned_end: Instant,
+    /// When the first client had nothing left to delete.
+    early_end: OnceLock<Instant>,
+}
+
+impl Window {
+    fn end(&self) -> Instant {
+        let early_end = self.early_end.get().copied();
+        early_end.map_or(self.planned_end, |end| end.min(self.planned_end))
+    }
 }
 
 impl Load {
@@ -87,76 +95,86 @@ impl Load {
         }
     }
 
-    /// Runs the load, and measures it for `length` after `warm_up`.
+    /// Runs the load, and measures it for `length` after `warm_up`. There are no figures if the nodes
+    /// to delete did not outlast the warm-up.
     pub(crate) fn run(
         self,
         members: &[Target],
         warm_up: Duration,
         length: Duration,
     ) -> Outcome<Figures> {
-        let begin = Barrier::new(self.clients + 1);
+        // Deleting is faster than creating, so the nodes last only about half as long.
+        let warm_up = match self.requests {
+            Requests::Deletes => warm_up / 2,
+            _ => warm_up,
+        };
+        let (connected, window) = (Barrier::new(self.clients + 1), OnceLock::new());
+        let measuring = std::thread::current();
         std::thread::scope(|scope| {
             let clients = (0..self.clients).map(|number| {
-                let (server, begin) = (&members[number % members.len()], &begin);
+                let server = &members[number % members.len()];
+                let (connected, window, measuring) = (&connected, &window, &measuring);
                 scope.spawn(move || {
                     let client = self.connect(number, server);
                     // Before any error, or the others would wait for ever.
-                    begin.wait();
-                    client
-                        .and_then(|client| self.run_client(client, warm_up, length))
-                        .map_err(|error| format!("client {number}: {error}"))
+                    connected.wait();
+                    let latencies_us = client.and_then(|it| self.run_client(it, window.wait()));
+                    measuring.unpark();
+                    latencies_us.map_err(|error| format!("client {number}: {error}"))
                 })
             });
             let clients = clients.collect::<Vec<_>>();
-            begin.wait();
+            connected.wait();
+            let start = Instant::now() + warm_up;
+            let window = window.get_or_init(|| Window {
+                start,
+                planned_end: start + length,
+                early_end: OnceLock::new(),
+            });
             std::thread::sleep(warm_up);
             let cpu_before = cpu_time(members)?;
-            std::thread::sleep(length);
+            while let Some(left) = window.end().checked_duration_since(Instant::now()) {
+                std::thread::park_timeout(left);
+            }
             let cpu = cpu_time(members)?.saturating_sub(cpu_before);
-            let (mut latencies_us, mut per_second) = (Vec::new(), 0.0);
+            let mut latencies_us = Vec::new();
             for client in clients {
-                let measured = client.join().map_err(|_| "a client panicked")??;
-                let seconds = measured.length.as_secs_f64().max(1e-3);
-                per_second += measured.latencies_us.len() as f64 / seconds;
-                latencies_us.extend(measured.latencies_us);
+                latencies_us.extend(client.join().map_err(|_| "a client panicked")??);
+            }
+            if window.end() <= start {
+                return Ok(Figures::new());
             }
             let mut figures = latency_figures(&mut latencies_us);
-            let count = latencies_us.len().max(1) as f64;
-            figures.insert(Figure::PerSecond, per_second);
-            figures.insert(Figure::CpuUs, cpu.as_secs_f64() * 1e6 / count);
+            let count = latencies_us.len() as f64;
+            let seconds = (window.end() - start).as_secs_f64();
+            figures.insert(Figure::PerSecond, count / seconds);
+            figures.insert(Figure::CpuUs, cpu.as_secs_f64() * 1e6 / count.max(1.0));
             Ok(figures)
         })
     }
 
-    fn run_client(
-        self,
-        mut client: Requester,
-        warm_up: Duration,
-        length: Duration,
-    ) -> io::Result<Measured> {
+    /// Returns the latencies of the replies in the window, in microseconds.
+    fn run_client(self, mut client: Requester, window: &Window) -> io::Result<Vec<u32>> {
         let mut latencies_us = Vec::new();
         let mut body = Vec::new();
-        let measured_from = Instant::now() + warm_up;
-        let end = measured_from + length;
         let mut batch = Vec::new();
         loop {
             if batch.is_empty() || matches!(self.requests, Requests::Creates | Requests::Deletes) {
                 batch = client.next_batch();
             }
+            if batch.is_empty() {
+                window.early_end.get_or_init(Instant::now);
+            }
             let sent = Instant::now();
-            if sent >= end || batch.is_empty() {
-                let length = sent.min(end).saturating_duration_since(measured_from);
-                return Ok(Measured {
-                    latencies_us,
-                    length,
-                });
+            if sent >= window.end() {
+                return Ok(latencies_us);
             }
             client.stream.get_mut().write_all(&batch)?;
             client.stream.get_mut().flush()?;
             for _ in 0..self.outstanding {
                 read_reply(&mut client.stream, &mut body)?;
                 let now = Instant::now();
-                if now >= measured_from && now < end {
+                if (window.start..window.end()).contains(&now) {
                     let micros = now.duration_since(sent).as_micros();
                     latencies_us.push(u32::try_from(micros).unwrap_or(u32::MAX));
                 }
@@ -188,11 +206,6 @@ impl Load {
             let mut body = Encoder::default();
             let reply = client.ask(op::GET_ALL_CHILDREN_NUMBER, &body.string(&path).0)?;
             left = usize::try_from(Decoder(&reply.body).int()?).unwrap_or_default();
-            if left < self.outstanding {
-                return Err(io::Error::other(
-                    "nothing to delete: use an --only that also matches the creates",
-                ));
-            }
         }
         Ok(Requester {
             load: self,

@@ -26,7 +26,7 @@ use ensemble::{Candidate, Servers};
 use harness::{Context, Outcome, Programs};
 use results::{Figures, Sample};
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use topics::{Setup, Step, Topic, Work};
@@ -94,6 +94,13 @@ fn run(options: &Options) -> Outcome {
     sessions::raise_descriptor_limit()?;
     let server = std::env::var("BENCHMARK_SERVER");
     let server = server.context("BENCHMARK_SERVER, which `cargo xtask bench` sets")?;
+    let is_server =
+        |file: &PathBuf| file.canonicalize().ok() == Path::new(&server).canonicalize().ok();
+    if options.baseline.as_ref().is_some_and(is_server) {
+        let problem =
+            "--baseline names the build that is measured: copy the earlier build to another file";
+        return Err(problem.into());
+    }
     let mut topics = options.topics.clone();
     if topics.is_empty() {
         topics = Topic::DEFAULT.into();
@@ -210,7 +217,9 @@ fn plan<'a>(options: &Options, topics: &[Topic], candidates: &'a [Candidate]) ->
                     let only = options.only.as_deref().unwrap_or_default();
                     setup.steps.retain(|step| {
                         let needs_server = !matches!(step.work, Work::Disk | Work::Replication);
-                        step.label(*topic).contains(only)
+                        let label = step.label(*topic);
+                        // The deletes need the nodes of the creates.
+                        (label.contains(only) || label.replace("creates", "deletes").contains(only))
                             && if needs_server {
                                 !is_null || round == 0
                             } else {
