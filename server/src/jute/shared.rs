@@ -21,13 +21,13 @@ impl SharedEncoder {
     /// The same bytes as [`Record::to_vec`].
     pub fn encode(&mut self, record: &impl Record) -> Bytes {
         if record.size_hint() > SHARED_BYTES_MAX {
-            return record.to_vec().into();
+            return without_spare_capacity(record.to_vec());
         }
         self.record.truncate(0);
         record.write(&mut self.record);
         if self.record.len() > SHARED_BYTES_MAX {
             // The hint was too low.
-            return mem::take(&mut self.record).into_vec().into();
+            return without_spare_capacity(mem::take(&mut self.record).into_vec());
         }
         if self.free.capacity() < self.record.len() {
             self.free = BytesMut::with_capacity(BUFFER_BYTES);
@@ -35,6 +35,12 @@ impl SharedEncoder {
         self.free.extend_from_slice(self.record.as_slice());
         self.free.split().freeze()
     }
+}
+
+/// Limits on memory count only the length.
+fn without_spare_capacity(mut bytes: Vec<u8>) -> Bytes {
+    bytes.shrink_to_fit();
+    bytes.into()
 }
 
 #[cfg(test)]

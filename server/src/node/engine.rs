@@ -356,7 +356,7 @@ impl Engine {
                 this.submit(request)?;
             }
             if let Some(link) = this.link() {
-                link.flush();
+                link.flush_soon();
             }
             Ok(())
         });

@@ -19,14 +19,16 @@ use crate::tree::{Applied, Database, EventKind, EventSink, FiredEvent, write_rep
 use crate::txn::{Txn, TxnEntry};
 use crate::usage::Counts;
 use bytes::Bytes;
-use std::iter;
 use std::sync::Arc;
 use std::time::Instant;
 
 /// Operations applied before the locks are released, unless a single transaction has more.
 const OPERATIONS_PER_LOCK: usize = 64;
-/// Connections that the engine writes to itself. More of them are served by their tasks in parallel.
-const DIRECT_SENDS_MAX: usize = 4;
+/// After this many watch events, the locks are released before the next transaction.
+pub(super) const EVENTS_PER_LOCK: usize = 4_096;
+/// Connections that the engine writes to itself, besides one for each transaction. More of them are
+/// served by their tasks in parallel.
+const EXTRA_SENDS_MAX: usize = 3;
 /// This many bytes of data, or entries of an access list, take as long as one more operation.
 const DATA_BYTES_PER_OPERATION: usize = 16 << 10;
 const ACL_ENTRIES_PER_OPERATION: usize = 256;
@@ -35,17 +37,16 @@ impl Service {
     /// Applies committed transactions in order. Replies to this server's clients and their watch
     /// events are in the connections' buffers before any later read is answered.
     pub fn apply(&self, batch: &[TxnEntry]) {
-        if batch.is_empty() {
-            return;
-        }
         let mut wake: Vec<Arc<Connection>> = Vec::new();
         let mut finished = Vec::new();
         // Thousands of sessions may end in one batch. Other threads get the locks between pieces.
-        for piece in pieces(batch) {
-            let barriers = self.apply_piece(piece, &mut wake, &mut finished);
+        let mut rest = batch;
+        while !rest.is_empty() {
+            let (count, barriers) = self.apply_piece(rest, &mut wake, &mut finished);
+            rest = &rest[count..];
             self.submit(barriers);
             // With several pieces, sending here would delay the later ones.
-            let sends_directly = piece.len() == batch.len() && wake.len() <= DIRECT_SENDS_MAX;
+            let sends_directly = count == batch.len() && wake.len() <= count + EXTRA_SENDS_MAX;
             for connection in wake.drain(..) {
                 connection.state.lock().is_in_wake_list = false;
                 if sends_directly {
@@ -58,21 +59,27 @@ impl Service {
         }
     }
 
-    /// Returns syncs to submit once the locks are released.
-    fn apply_piece<'a>(
+    /// Applies the first transactions of `batch`, as many as may hold the locks at once. Returns their
+    /// number, and syncs to submit once the locks are released.
+    pub(super) fn apply_piece<'a>(
         &self,
-        piece: &'a [TxnEntry],
+        batch: &'a [TxnEntry],
         wake: &mut Vec<Arc<Connection>>,
         finished: &mut Vec<FinishedWrite<'a>>,
-    ) -> Vec<WriteRequest> {
+    ) -> (usize, Vec<WriteRequest>) {
         let mut barriers = Vec::new();
+        let (mut count, mut events) = (0, 0);
         let piece_sample = metrics::sample(Site::ApplyPiece);
         let mut db = self.database.write();
         let mut watches = WatchAccess::Locked(self.watches.lock());
         let registry = self.registry.lock();
         self.free_memory_for_events(&registry);
         let now = Instant::now();
-        for entry in piece {
+        for entry in first_piece(batch) {
+            if events >= EVENTS_PER_LOCK {
+                break;
+            }
+            count += 1;
             let asker = registry.by_session(entry.header.client_id);
             let mut sample = None;
             if let Some(connection) = asker {
@@ -85,6 +92,7 @@ impl Service {
                 service: self,
                 registry: &registry,
                 wake,
+                events: &mut events,
             };
             let applied = db.apply(entry, &mut delivery, watches.lock());
             // Pings report this without a lock: only after the events, but before the reply.
@@ -112,13 +120,13 @@ impl Service {
                 .add_sample(sample, ms(now - sample.at));
             METRICS
                 .write_commit_proc_issued
-                .add_sample(sample, piece.len() as f64);
+                .add_sample(sample, count as f64);
             METRICS
                 .session_queues_drained
                 .add_sample(sample, wake.len() as f64);
         }
         self.count_quotas(&db);
-        barriers
+        (count, barriers)
     }
 
     /// Adds the time and the result to a write that was counted when it arrived.
@@ -379,6 +387,8 @@ struct Delivery<'a> {
     service: &'a Service,
     registry: &'a Registry,
     wake: &'a mut Vec<Arc<Connection>>,
+    /// Counts the events.
+    events: &'a mut usize,
 }
 
 impl EventSink for Delivery<'_> {
@@ -393,21 +403,18 @@ impl EventSink for Delivery<'_> {
     }
 
     fn fire(&mut self, event: FiredEvent) {
+        *self.events += 1;
         self.service.deliver(self.registry, &event, self.wake);
     }
 }
 
-/// Splits a batch into pieces. The locks are released after each.
-fn pieces(mut batch: &[TxnEntry]) -> impl Iterator<Item = &[TxnEntry]> {
-    iter::from_fn(move || {
-        let mut operations = 0;
-        let fitting = batch.iter().take_while(|entry| {
-            operations += operations_of(&entry.txn);
-            operations <= OPERATIONS_PER_LOCK
-        });
-        let (piece, rest) = batch.split_at_checked(fitting.count().max(1))?;
-        batch = rest;
-        Some(piece)
+/// The first transactions of a batch, up to [`OPERATIONS_PER_LOCK`], but at least one.
+fn first_piece(batch: &[TxnEntry]) -> impl Iterator<Item = &TxnEntry> {
+    let mut operations = 0;
+    batch.iter().take_while(move |entry| {
+        let is_first = operations == 0;
+        operations += operations_of(&entry.txn).max(1);
+        is_first || operations <= OPERATIONS_PER_LOCK
     })
 }
 
@@ -475,7 +482,12 @@ mod tests {
         let mut batch = vec![entry(small()); 100];
         batch.extend([&multi, &multi, &set_data, &set_data].map(|txn| entry(txn.clone())));
         batch.push(entry(small()));
-        let lengths: Vec<usize> = pieces(&batch).map(<[TxnEntry]>::len).collect();
+        let mut lengths = Vec::new();
+        while !batch.is_empty() {
+            let length = first_piece(&batch).count();
+            batch.drain(..length);
+            lengths.push(length);
+        }
         assert_eq!(lengths, [64, 36, 1, 1, 1, 2]);
     }
 }

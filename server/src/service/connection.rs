@@ -27,6 +27,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
+/// Bytes of capacity that an idle connection's buffers may keep.
+pub(crate) const IDLE_CAPACITY: usize = 4 << 10;
+
 /// Why a connection is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CloseReason {
@@ -502,12 +505,14 @@ impl ConnState {
         if !is_only_output {
             return None;
         }
-        let output = mem::take(&mut self.out).into_vec();
+        let mut output = mem::take(&mut self.out).into_vec();
         // The task gets the same error.
         let written = socket.try_write(&output).unwrap_or(0);
         METRICS.response_bytes.add(written);
-        if written < output.len() {
-            self.out = Writer::append_to(output[written..].to_vec());
+        output.drain(..written);
+        output.shrink_to(IDLE_CAPACITY);
+        self.out = Writer::append_to(output);
+        if !self.out.is_empty() {
             return None;
         }
         let packets = mem::take(&mut self.out_packets);
@@ -517,6 +522,12 @@ impl ConnState {
 
     pub(crate) fn outstanding(&self) -> usize {
         self.queue.len()
+    }
+
+    /// Bytes of the outstanding requests. Each counts with the connection's identities, because a
+    /// follower copies them into every write that it forwards.
+    pub(crate) fn outstanding_bytes(&self) -> usize {
+        self.queued_bytes + self.queue.len() * self.identity_bytes
     }
 
     /// Appends a watch event: type, the state `SyncConnected` (3), path.

@@ -327,6 +327,26 @@ fn writes_wait_while_closed_connections_have_too_many_outstanding() {
 }
 
 #[test]
+fn each_outstanding_write_counts_with_the_identities_of_its_connection() {
+    let mut settings = Settings::default();
+    settings.client.connection_bytes_max = 1 << 20;
+    let bytes_max = settings.connection_outstanding_bytes;
+    let service = Service::new(settings, Database::new(), 0);
+    service.set_consensus(Arc::new(PendingWrites::default()));
+    let connection = service.accept((Ipv4Addr::LOCALHOST, 1).into()).unwrap();
+    {
+        let mut state = connection.state.lock();
+        (state.phase, state.identity_bytes) = (Phase::Open, bytes_max / 32);
+    }
+    let write = request(1, OpCode::MULTI, &[0; 100]);
+    let served = serve(&service, &connection, &write.repeat(100));
+    assert_eq!(served.consumed, 32 * write.len());
+    assert!(service.memory.held_bytes() >= bytes_max);
+    service.remove_connection(&connection);
+    assert!(service.orphaned_writes.exceeds_limit());
+}
+
+#[test]
 fn a_connection_that_does_not_use_the_capacity_of_the_throttle_wakes_the_next() {
     let mut settings = Settings::default();
     settings.client.request_throttle_max_requests = 1;

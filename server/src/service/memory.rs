@@ -188,7 +188,7 @@ impl Drop for StateGuard<'_> {
 
 impl ConnState {
     fn held_bytes(&self) -> usize {
-        self.unsent_bytes() + self.queued_bytes + self.input_bytes
+        self.unsent_bytes() + self.outstanding_bytes() + self.input_bytes
     }
 
     /// Bytes that are held until the client reads or sends more.

@@ -1,5 +1,6 @@
 //! The limit on the memory of all connections, whatever their clients do.
 
+use super::apply::EVENTS_PER_LOCK;
 use super::connection::{Connection, Phase};
 use super::{CloseReason, Service, Settings};
 use crate::admin::four_letter;
@@ -92,6 +93,20 @@ fn many_long_events_of_one_transaction_stay_within_the_memory_limit() {
     assert!(slow.count() > 0);
     let bystander = bystander.state.lock();
     assert_eq!((bystander.close, bystander.out_packets), (None, 1));
+}
+
+#[test]
+fn the_locks_are_released_between_small_transactions_that_fire_many_events() {
+    let service = service();
+    let _watchers: Vec<_> = (0..50).map(|_| watcher(&service, "/")).collect();
+    let piece_length = || {
+        let batch = vec![multi(vec![set("/")]); 64];
+        let (count, _) = service.apply_piece(&batch, &mut Vec::new(), &mut Vec::new());
+        count
+    };
+    assert_eq!(piece_length(), 64);
+    let _more: Vec<_> = (0..50).map(|_| watcher(&service, "/")).collect();
+    assert_eq!(piece_length(), EVENTS_PER_LOCK.div_ceil(100));
 }
 
 #[test]

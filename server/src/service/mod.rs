@@ -45,7 +45,7 @@ mod usage;
 
 pub(crate) use auth::{identities, random_bytes, random_nonce};
 pub use connection::{CloseReason, Connection};
-pub(crate) use connection::{Phase, Queued, TryWrite};
+pub(crate) use connection::{IDLE_CAPACITY, Phase, Queued, TryWrite};
 pub(crate) use incoming::{NextFrame, next_frame};
 pub(crate) use journal::{JOURNAL_RENEWAL_INTERVAL, JournalEntry};
 pub(crate) use log_limit::RefusalLogLimit;

@@ -8,7 +8,7 @@ use super::long_reads::Permit;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Estimated memory of an outstanding write besides its body.
+/// Estimated memory of an outstanding write besides its body and its identities.
 const WRITE_OVERHEAD_BYTES: usize = 512;
 
 pub(super) struct OrphanedWrites {
@@ -37,12 +37,12 @@ impl OrphanedWrites {
             .queue
             .iter()
             .filter(|queued| matches!(queued, Queued::Write { known: None, .. }))
-            .map(|write| write.len_bytes() + WRITE_OVERHEAD_BYTES)
+            .map(|write| write.len_bytes() + state.identity_bytes + WRITE_OVERHEAD_BYTES)
             .sum();
         if bytes == 0 {
             return None;
         }
-        let bytes = u32::try_from(bytes + state.identity_bytes).unwrap_or(u32::MAX);
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         Arc::clone(&self.bytes).try_acquire_many_owned(bytes).ok()
     }
 }

@@ -326,7 +326,7 @@ impl Batch<'_> {
             || self.state.watch_restore.is_some()
             || self.state.unsent_bytes() >= OUTPUT_HIGH_WATER
             || mine >= settings.connection_outstanding_limit
-            || self.state.queued_bytes >= settings.connection_outstanding_bytes
+            || self.state.outstanding_bytes() >= settings.connection_outstanding_bytes
         {
             return true;
         }

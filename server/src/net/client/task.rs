@@ -6,7 +6,9 @@
 
 use crate::admin::four_letter;
 use crate::metrics::{METRICS, Site, ms, sample};
-use crate::service::{CloseReason, Connection, NextFrame, Permit, Phase, Service, next_frame};
+use crate::service::{
+    CloseReason, Connection, IDLE_CAPACITY, NextFrame, Permit, Phase, Service, next_frame,
+};
 use std::cell::RefCell;
 use std::future::{Future, poll_fn};
 use std::io;
@@ -20,8 +22,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
 const READ_BYTES: usize = 64 << 10;
-/// Capacity that an idle connection's buffers may keep.
-const IDLE_CAPACITY: usize = 4 << 10;
 /// Delay before a connection that waits for memory, or is paused by a limit, retries.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The longest connect request. Clients send 45 bytes, and none is authenticated yet.

@@ -85,7 +85,7 @@ pub struct LeaderLink {
 #[derive(Default)]
 struct Outgoing {
     /// Set once the connection is established.
-    queue: OnceLock<SendQueue<PeerWriteHalf>>,
+    queue: OnceLock<Arc<SendQueue<PeerWriteHalf>>>,
     early_ack: Mutex<EarlyAck>,
     leader_checks_keyed: AtomicBool,
 }
@@ -168,6 +168,14 @@ impl LeaderLink {
             queue.flush();
         }
     }
+
+    /// Sends all queued messages after the other ready tasks of this thread have run, so that their
+    /// clients' requests share a system call.
+    pub fn flush_soon(&self) {
+        if let Some(queue) = self.outgoing.queue.get() {
+            queue.flush_soon();
+        }
+    }
 }
 
 enum Never {}
@@ -230,7 +238,7 @@ async fn run_connection(
         write,
         remote: ip,
     } = stream;
-    let queue = outgoing.queue.get_or_init(|| SendQueue::new(write));
+    let queue = outgoing.queue.get_or_init(|| SendQueue::new(write).into());
     sink(PeerEvent::LeaderConnected { link, ip });
     tokio::select! {
         ended = read_all(link, read, settings, sink, outgoing) => ended,

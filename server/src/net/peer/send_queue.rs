@@ -14,9 +14,11 @@ use std::collections::VecDeque;
 use std::io;
 use std::mem;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 /// More bytes than these are left to the task, so that the calling thread is not held up.
@@ -83,6 +85,8 @@ struct State<W> {
     packets: Vec<u8>,
     /// The type of the last packet and its place in `packets`, if a later one can replace it.
     replaceable: Option<(PacketType, usize)>,
+    /// A task of [`SendQueue::flush_soon`] has not flushed yet.
+    is_flush_scheduled: bool,
     is_closed: bool,
     failure: Option<io::Error>,
     meter: Option<QueueMeter>,
@@ -98,6 +102,7 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
                 sending_bytes: 0,
                 packets: Vec::new(),
                 replaceable: None,
+                is_flush_scheduled: false,
                 is_closed: false,
                 failure: None,
                 meter: None,
@@ -192,6 +197,29 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
                 self.wake.notify_one();
             }
         }
+    }
+
+    /// Flushes after the other ready tasks of this thread have run. Outside of a runtime, flushes at
+    /// once.
+    pub(super) fn flush_soon(self: &Arc<Self>)
+    where
+        W: Send + 'static,
+    {
+        let Ok(runtime) = Handle::try_current() else {
+            return self.flush();
+        };
+        if mem::replace(&mut self.state.lock().is_flush_scheduled, true) {
+            return;
+        }
+        let queue = Arc::downgrade(self);
+        runtime.spawn(async move {
+            // Tokio runs a new task before those that are waiting.
+            tokio::task::yield_now().await;
+            if let Some(queue) = queue.upgrade() {
+                queue.state.lock().is_flush_scheduled = false;
+                queue.flush();
+            }
+        });
     }
 
     /// Ends the connection once everything is sent.
@@ -326,6 +354,30 @@ mod tests {
         queue.push(&epoch);
         queue.push(&epoch);
         assert_eq!(sent(&queue, &mut other), [epoch.clone(), epoch]);
+    }
+
+    #[tokio::test]
+    async fn a_scheduled_flush_sends_the_bytes_of_all_ready_tasks_together() {
+        let (socket, mut other) = duplex(100);
+        let queue = Arc::new(SendQueue::new(socket));
+        // The second round needs a new flush.
+        for _ in 0..2 {
+            let clients = [1, 2, 3].map(|byte| {
+                let queue = Arc::clone(&queue);
+                tokio::spawn(async move {
+                    queue.push_bytes(&[byte]);
+                    queue.flush_soon();
+                    queue.queued_bytes()
+                })
+            });
+            let queued = futures::future::try_join_all(clients).await.unwrap();
+            assert_eq!(queued, [1, 2, 3]);
+            let mut received = [0; 3];
+            let read = other.read_exact(&mut received);
+            let timeout = std::time::Duration::from_secs(10);
+            tokio::time::timeout(timeout, read).await.unwrap().unwrap();
+            assert_eq!(received, [1, 2, 3]);
+        }
     }
 
     #[tokio::test]
