@@ -10,40 +10,58 @@
 
 mod clock;
 mod containers;
+#[path = "storage/damage.rs"]
 mod damage;
+#[path = "storage/disk.rs"]
 mod disk;
+#[path = "storage/disk_check.rs"]
 mod disk_check;
+#[path = "storage/disk_monitor.rs"]
 mod disk_monitor;
 mod engine;
 mod error;
+#[path = "recovery.rs"]
 mod full_disk;
+#[path = "storage/held.rs"]
 mod held;
 mod inbox;
 #[cfg(test)]
 mod learning_tests;
+#[path = "sessions/lease.rs"]
 mod lease;
+#[path = "sessions/local_sessions.rs"]
 mod local_sessions;
+#[path = "storage/log_thread.rs"]
 mod log_thread;
+#[path = "storage/low_disks.rs"]
 mod low_disks;
 mod maintenance;
 mod measurements;
+#[path = "membership/mod.rs"]
 mod membership;
+#[path = "membership/observer_masters.rs"]
 mod observer_masters;
 mod outputs;
+#[path = "sessions/passwords.rs"]
 mod passwords;
 #[cfg(test)]
 mod peer_tests;
 mod read_only;
+#[path = "writes.rs"]
 mod requests;
+#[path = "sessions/revalidation.rs"]
 mod revalidation;
+#[path = "sessions/closes.rs"]
 mod session_closes;
 mod settings;
+#[path = "storage/snapshots.rs"]
 mod snapshots;
 mod standalone;
 mod start;
 mod status;
 #[cfg(test)]
 mod tests;
+#[path = "storage/transfers.rs"]
 mod transfers;
 
 pub use error::NodeError;
