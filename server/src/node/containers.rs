@@ -1,19 +1,17 @@
 //! Deletes unused nodes: empty containers, and TTL nodes that have expired. Only the leader or a
 //! standalone server does this. Source: `ContainerManager.java`.
 
-use super::NodeError;
-use super::engine::Engine;
-use super::requests::wall_now;
+use super::clock::wall_now;
 use crate::background;
 use crate::config::ContainerConfig;
-use crate::ids::{SessionId, WallMs, Xid};
+use crate::ids::{SessionId, WallMs};
 use crate::jute::Writer;
-use crate::proto::{Id, OpCode};
+use crate::proto::OpCode;
+use crate::service::Service;
 use crate::tree::{Database, EphemeralKind, FrozenDatabase, NodeRef};
 use crate::txn::Request;
 use bytes::Bytes;
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tracing::{debug, warn};
@@ -49,7 +47,7 @@ impl Containers {
         }
     }
 
-    /// When to call [`Engine::delete_unused_nodes`] next.
+    /// When to call [`Containers::next_deletion`] next.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         if self.candidates.is_empty() {
             self.next_check
@@ -58,7 +56,44 @@ impl Containers {
         }
     }
 
-    fn stop(&mut self) {
+    /// Starts a search for unused nodes when one is due, and returns the request that deletes the
+    /// next found node.
+    pub(super) fn next_deletion(&mut self, service: &Service) -> Option<Request> {
+        let now = Instant::now();
+        let interval = self.check_interval;
+        let next_check = *self.next_check.get_or_insert(now + interval);
+        self.collect_candidates();
+        if self.candidates.is_empty() && now >= next_check {
+            self.next_check = Some(now + interval);
+            if self.search.is_none() {
+                let frozen = service.database.read().freeze();
+                self.start_search(frozen, wall_now());
+            }
+        }
+        if now < self.next_delete {
+            return None;
+        }
+        let path = self.candidates.pop_front()?;
+        let is_unused = {
+            let database = service.database.read();
+            self.is_still_unused(&database, &path, wall_now())
+        };
+        if !is_unused {
+            return None;
+        }
+        self.next_delete = now + self.pause;
+        debug!(path, "deleting an unused container or TTL node");
+        let mut body = Writer::new();
+        body.string(&path);
+        // The request fails if the creation of a child has been proposed since.
+        Some(Request::internal(
+            SessionId(0),
+            OpCode::DELETE_CONTAINER,
+            Bytes::from(body.into_vec()),
+        ))
+    }
+
+    pub(super) fn stop(&mut self) {
         self.next_check = None;
         self.search = None;
         self.candidates.clear();
@@ -123,59 +158,10 @@ fn is_unused(node: &NodeRef<'_>, now: WallMs, never_used_max_ms: i64) -> bool {
     }
 }
 
-impl Engine {
-    /// Starts a search for unused nodes when one is due, and deletes the found nodes one at a time.
-    pub(super) fn delete_unused_nodes(&mut self) -> Result<(), NodeError> {
-        let now = Instant::now();
-        if !self.serving || !self.orders_transactions() {
-            self.containers.stop();
-            return Ok(());
-        }
-        let interval = self.containers.check_interval;
-        let next_check = *self.containers.next_check.get_or_insert(now + interval);
-        self.containers.collect_candidates();
-        if self.containers.candidates.is_empty() && now >= next_check {
-            self.containers.next_check = Some(now + interval);
-            if self.containers.search.is_none() {
-                let frozen = self.service.database.read().freeze();
-                self.containers.start_search(frozen, wall_now());
-            }
-        }
-        if now < self.containers.next_delete {
-            return Ok(());
-        }
-        let Some(path) = self.containers.candidates.pop_front() else {
-            return Ok(());
-        };
-        let is_unused = {
-            let database = self.service.database.read();
-            self.containers
-                .is_still_unused(&database, &path, wall_now())
-        };
-        if !is_unused {
-            return Ok(());
-        }
-        self.containers.next_delete = now + self.containers.pause;
-        debug!(path, "deleting an unused container or TTL node");
-        let mut body = Writer::new();
-        body.string(&path);
-        let auth: Arc<[Id]> = Arc::from([]);
-        // The request fails if the creation of a child has been proposed since.
-        let request = Request {
-            session: SessionId(0),
-            xid: Xid(0),
-            op: OpCode::DELETE_CONTAINER,
-            body: Bytes::from(body.into_vec()),
-            auth,
-        };
-        self.propose(&request, self.me)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::Zxid;
+    use crate::ids::{Xid, Zxid};
     use crate::tree::{Watches, open_unsafe};
     use crate::txn::{Txn, TxnEntry, TxnHeader};
 

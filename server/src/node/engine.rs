@@ -1,40 +1,30 @@
 //! The engine's loop: it takes events in order, steps the consensus and carries out its outputs.
 
-use super::clock::ClockReading;
+use super::clock::{Clock, ClockReading};
+use super::consensus::Mode;
 use super::containers::Containers;
-use super::disk::{Disk, HEARTBEAT};
-use super::full_disk::{FullDiskBackoff, WaitResult};
-use super::held::HeldMessages;
 use super::inbox::{Inbox, Queued};
-use super::log_thread::LogThread;
-use super::low_disks::LowDisks;
-use super::measurements::Measurements;
-use super::observer_masters::ObserverMasters;
-use super::passwords::UncheckedPassword;
-use super::read_only::ReadOnly;
-use super::requests::{Sessions, SyncOrigin};
-use super::snapshots::Snapshots;
-use super::standalone::Standalone;
-use super::transfers::LogSource;
+use super::measurements::{Measurements, record_queue};
+use super::membership::Peers;
+use super::recovery::WaitResult;
+use super::sessions::{Revalidation, Sessions, SyncOrigin};
+use super::status::publish_role;
+use super::storage::{HEARTBEAT, Storage};
+use super::writes::Writes;
 use super::{NodeError, NodeEvent};
-use crate::ensemble::{Ensemble, HostPort, PeerAddress};
-use crate::ids::{ConnId, ServerId, SessionId};
-use crate::jute::SharedEncoder;
-use crate::metrics::METRICS;
-use crate::net::peer::{
-    ElectionNet, LeaderLink, LeaderSnapshot, LearnerNet, LinkSettings, PeerEvent, PeerSink,
-    ReadAheadPermit,
-};
+use crate::ensemble::HostPort;
+use crate::ids::ServerId;
+use crate::metrics::{METRICS, Sample, set_clock};
+use crate::net::peer::{LeaderLink, PeerEvent};
+use crate::proto::OpCode;
 use crate::quorum_proto::{FromLeader, FromLearner};
 use crate::service::{Service, WriteRequest};
 use crate::sessions::Password;
-use crate::storage::{Damage, DynamicConfigFiles, EpochFiles};
-use crate::txn::{Preparer, TxnEntry};
-use crate::zab::{
-    Entry, Input, LeaderMessage, LearnerConn, LearnerMessage, NowMs, Output, Zab, ZabState,
-};
+use crate::txn::Request;
+use crate::zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Output, ZabState};
+use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -45,104 +35,15 @@ use tracing::{info, warn};
 /// enough for short response times.
 const EVENTS_MAX: usize = 4_096;
 
-/// How transactions are ordered and committed.
-pub(super) enum Mode {
-    /// By this server, without an ensemble.
-    Standalone(Standalone),
-    /// By the consensus of an ensemble.
-    Member(Box<Member>),
-}
-
-/// State that only a member of an ensemble has.
-pub(super) struct Member {
-    pub(super) zab: Zab,
-    pub(super) peers: Peers,
-    /// The connection to the leader.
-    pub(super) link: Option<LeaderLink>,
-    /// The number of the last connection to a leader.
-    pub(super) last_link: u64,
-    /// The leader's snapshot, until the consensus installs it.
-    pub(super) received_snapshot: Option<LeaderSnapshot>,
-    /// Permits of the leader's transactions that are not passed to the log yet.
-    pub(super) read_ahead: Vec<ReadAheadPermit>,
-    pub(super) read_only: ReadOnly,
-}
-
 /// A request that must wait while this leader hands over leadership.
 pub(super) enum LeaderRequest {
     Submit(WriteRequest),
-    Revalidate {
-        conn: ConnId,
-        session: SessionId,
-        timeout_ms: i32,
-        unchecked: Option<Password>,
-    },
+    /// With a password, if this member must check it after a sync.
+    Revalidate(Revalidation, Option<Password>),
     FromLearner {
         conn: LearnerConn,
         message: FromLearner,
     },
-}
-
-/// The connections to other members, and what is known about the members.
-pub(super) struct Peers {
-    pub(super) election: ElectionNet,
-    pub(super) learners: LearnerNet,
-    /// Each member's quorum port, where learners connect to a leader.
-    pub(super) quorum_addresses: BTreeMap<ServerId, HostPort>,
-    /// Followers that serve observers.
-    pub(super) observer_masters: ObserverMasters,
-    /// The active configuration.
-    pub(super) active: Ensemble,
-    /// The proposed configuration.
-    pub(super) proposed: Option<Ensemble>,
-    /// A newer configuration that a peer reports as proposed.
-    pub(super) reported: Option<Ensemble>,
-    pub(super) files: DynamicConfigFiles,
-    pub(super) standalone_enabled: bool,
-    /// Where this member listens for other members.
-    pub(super) own_address: PeerAddress,
-    /// `quorumListenOnAllIPs`.
-    pub(super) listen_on_all_ips: bool,
-    pub(super) link_settings: LinkSettings,
-    pub(super) sink: PeerSink,
-    /// The runtime of the connections between members.
-    pub(super) runtime: tokio::runtime::Handle,
-    pub(super) epochs: EpochFiles,
-}
-
-/// This server's files, and how they differ from the state in memory.
-pub(super) struct Storage {
-    pub(super) disk: Disk,
-    pub(super) log: LogThread,
-    pub(super) log_source: LogSource,
-    pub(super) snapshots: Snapshots,
-    pub(super) full_disk_backoff: FullDiskBackoff,
-    pub(super) low_disks: LowDisks,
-    /// Why the disk may lack acknowledged transactions. Cleared when a leader's snapshot is
-    /// installed, or when an administrator accepts the loss.
-    pub(super) damage: Option<Damage>,
-    /// Transactions that are not passed to the log thread yet.
-    pub(super) to_log: Vec<Entry>,
-    pub(super) held_messages: HeldMessages,
-    /// The tree in memory was freed before a leader's snapshot was installed. The disk still has
-    /// it.
-    pub(super) tree_released: bool,
-    /// The consensus treats the disk as empty until it installs the leader's snapshot, although the
-    /// disk has data.
-    pub(super) counts_as_empty: bool,
-}
-
-/// Writes between the client's request and the tree.
-pub(super) struct Writes {
-    pub(super) preparer: Preparer,
-    pub(super) encoder: SharedEncoder,
-    /// This leader's proposals, parsed, oldest first.
-    pub(super) proposed: VecDeque<TxnEntry>,
-    /// Committed transactions that are not applied yet.
-    pub(super) deliveries: Vec<TxnEntry>,
-    /// Requests that arrived during a handover of leadership, in order. If the handover fails, this
-    /// member processes them. Otherwise it closes their connections.
-    pub(super) postponed: VecDeque<LeaderRequest>,
 }
 
 /// The state of a server. Only one thread at a time runs the engine.
@@ -152,6 +53,9 @@ pub(super) struct Engine {
     pub(super) mode: Mode,
     pub(super) storage: Storage,
     pub(super) writes: Writes,
+    /// Requests that arrived during a handover of leadership, in order. If the handover fails, this
+    /// member processes them. Otherwise it closes their connections.
+    pub(super) postponed: VecDeque<LeaderRequest>,
     pub(super) sessions: Sessions,
     pub(super) containers: Containers,
     pub(super) measurements: Measurements,
@@ -160,8 +64,8 @@ pub(super) struct Engine {
     /// Cloned for threads that send events to the engine.
     pub(super) events: mpsc::Sender<NodeEvent>,
     pub(super) inbox: Arc<Inbox>,
-    pub(super) started: Instant,
-    pub(super) clock: ClockReading,
+    pub(super) clock: Clock,
+    pub(super) clock_reading: ClockReading,
     /// Outputs of the consensus that are not carried out yet.
     pub(super) outputs: Vec<Output>,
     /// Whether clients are served as part of the ensemble, or by a standalone server. False in
@@ -178,82 +82,20 @@ pub(super) struct Engine {
 }
 
 impl Engine {
-    pub(super) fn member(&self) -> Option<&Member> {
-        match &self.mode {
-            Mode::Standalone(_) => None,
-            Mode::Member(member) => Some(member),
-        }
-    }
-
-    pub(super) fn member_mut(&mut self) -> Option<&mut Member> {
-        match &mut self.mode {
-            Mode::Standalone(_) => None,
-            Mode::Member(member) => Some(member),
-        }
-    }
-
-    pub(super) fn zab(&self) -> Option<&Zab> {
-        self.member().map(|member| &member.zab)
-    }
-
-    pub(super) fn peers(&self) -> Option<&Peers> {
-        self.member().map(|member| &member.peers)
-    }
-
-    pub(super) fn peers_mut(&mut self) -> Option<&mut Peers> {
-        self.member_mut().map(|member| &mut member.peers)
-    }
-
-    /// The connection to the leader.
-    pub(super) fn link(&self) -> Option<&LeaderLink> {
-        self.member()?.link.as_ref()
-    }
-
-    /// The number of the last connection to a leader.
-    pub(super) fn last_link(&self) -> u64 {
-        self.member().map_or(0, |member| member.last_link)
-    }
-
-    pub(super) fn close_link(&mut self) {
-        if let Some(member) = self.member_mut() {
-            member.link = None;
-        }
-    }
-
     /// Runs until [`NodeEvent::Shutdown`] or an unrecoverable error. A full disk, damaged files and
     /// [`NodeError::ReloadDisk`] are recoverable.
     pub(super) fn run(self, events: &mpsc::Receiver<NodeEvent>) -> Result<(), NodeError> {
         let engine = Arc::new(Mutex::new(self));
         let mut this = engine.lock();
         this.inbox.set_engine(&engine);
-        this.report_damage();
+        this.storage.report_damage();
         let result = loop {
-            let mut ended = Engine::run_loop(&mut this, events);
-            if this.is_shutting_down {
+            let error = match Engine::run_loop(&mut this, events) {
+                Err(error) if !this.is_shutting_down => error,
                 // Even if the disk failed: nobody would ask this server to stop a second time.
-                break ended;
-            }
-            if let Err(NodeError::Storage(_)) = ended {
-                METRICS.unrecoverable_error_count.add(1);
-            }
-            let reason = match &ended {
-                Err(NodeError::ReloadDisk(reason)) => Some((*reason).to_owned()),
-                Err(NodeError::Storage(problem)) if problem.is_damage() => {
-                    Some(problem.to_string())
-                }
-                _ => None,
+                ended => break ended,
             };
-            if let Some(reason) = reason {
-                ended = this.rejoin_from_disk(&reason);
-                if ended.is_ok() {
-                    continue;
-                }
-            }
-            let problem = match ended {
-                Err(NodeError::Storage(problem)) if problem.is_disk_full() => problem,
-                result => break result,
-            };
-            match this.wait_for_disk_space(&problem, events) {
+            match this.recover(error, events) {
                 Ok(WaitResult::Resume) => {}
                 // There is no unfinished work: it was discarded when the disk became full.
                 Ok(WaitResult::Shutdown) => return Ok(()),
@@ -264,7 +106,7 @@ impl Engine {
         if let Some(peers) = this.peers() {
             peers.learners.set_leading(false);
         }
-        this.close_link();
+        this.mode.close_link();
         // Keep all appended transactions, even unacknowledged ones.
         let flushed = this.flush().and_then(|()| Ok(this.storage.log.flush()?));
         result.and(flushed)
@@ -278,7 +120,7 @@ impl Engine {
             return Ok(());
         }
         // The consensus starts an election when it is created, so it already has outputs.
-        if this.member().is_some() {
+        if this.mode.member().is_some() {
             this.measurements.note_looking();
         }
         this.carry_out()?;
@@ -305,77 +147,6 @@ impl Engine {
         }
     }
 
-    /// Waits for the next event or deadline. Other threads may run the engine meanwhile.
-    fn wait(
-        this: &mut MutexGuard<'_, Engine>,
-        events: &mpsc::Receiver<NodeEvent>,
-    ) -> Result<Result<NodeEvent, mpsc::RecvTimeoutError>, NodeError> {
-        let now = Instant::now();
-        let wait = this.next_deadline().saturating_duration_since(now);
-        let wait = wait.min(HEARTBEAT);
-        this.wait_deadline = now + wait;
-        this.is_waiting = true;
-        let received = MutexGuard::unlocked(this, || events.recv_timeout(wait));
-        if let Some(failure) = this.failure.take() {
-            if let Ok(event) = received {
-                // Can't fail: the caller has the receiver.
-                let _sent = this.events.send(event);
-            }
-            return Err(failure);
-        }
-        if !mem::take(&mut this.is_waiting) {
-            // Another thread has panicked while it ran the engine.
-            return Err(NodeError::EngineStopped);
-        }
-        Ok(received)
-    }
-
-    /// Processes an event while the engine's thread waits.
-    pub(super) fn process_peer_event(&mut self, event: PeerEvent) -> Result<(), PeerEvent> {
-        self.run_while_waiting(|this| {
-            this.step_down_if_lease_expired()?;
-            this.read_clock();
-            this.handle_peer_event(event)?;
-            this.complete_batch()
-        });
-        Ok(())
-    }
-
-    /// Forwards clients' requests to the leader while the engine's thread waits. Returns the
-    /// requests if this member must do more than forward them: the caller holds its connection's
-    /// lock, which any other processing may need.
-    pub(super) fn forward_requests(
-        &mut self,
-        requests: Vec<WriteRequest>,
-    ) -> Result<(), Vec<WriteRequest>> {
-        if !self.serving || self.link().is_none() || self.sessions.local.is_some() {
-            return Err(requests);
-        }
-        self.run_while_waiting(|this| {
-            for request in requests {
-                this.submit(request)?;
-            }
-            if let Some(link) = this.link() {
-                link.flush_soon();
-            }
-            Ok(())
-        });
-        Ok(())
-    }
-
-    fn run_while_waiting(&mut self, run: impl FnOnce(&mut Self) -> Result<(), NodeError>) {
-        self.is_waiting = false;
-        match run(self) {
-            Ok(()) => self.is_waiting = true,
-            Err(error) => self.failure = Some(error),
-        }
-    }
-
-    /// Whether another thread that has run the engine must wake the engine's thread.
-    pub(super) fn must_wake(&self) -> bool {
-        self.failure.is_some() || self.next_deadline() < self.wait_deadline
-    }
-
     /// Completes a batch of events: runs periodic work that is due, then sends, logs and applies
     /// the results.
     fn complete_batch(&mut self) -> Result<(), NodeError> {
@@ -389,140 +160,13 @@ impl Engine {
         self.append_if_idle()?;
         self.flush()?;
         self.storage.log.sync_watermark_if_due()?;
-        self.update_sendable_end();
-        self.renew_lease();
-        self.start_snapshot_if_due()?;
+        self.storage.update_sendable_end(&self.mode);
+        self.sessions.renew_lease(&self.mode, self.serving);
+        if self.serving {
+            self.storage.start_snapshot_if_due()?;
+        }
         self.update_status();
         Ok(())
-    }
-
-    /// Completes pending writes, so that clients get their results, for at most `PATIENCE`. A
-    /// leader hands over leadership, so that the other members need not wait for a timeout.
-    fn shut_down(&mut self, events: &mpsc::Receiver<NodeEvent>) -> Result<(), NodeError> {
-        const PATIENCE: Duration = Duration::from_secs(2);
-        self.is_shutting_down = true;
-        self.step(Input::HandOver)?;
-        self.flush()?;
-        let deadline = Instant::now() + PATIENCE;
-        while !self.is_idle() && Instant::now() < deadline {
-            let until = deadline.min(self.next_deadline());
-            let event = match events.recv_timeout(until.saturating_duration_since(Instant::now())) {
-                Ok(event) => event,
-                Err(mpsc::RecvTimeoutError::Timeout) => {
-                    self.step(Input::Tick)?;
-                    continue;
-                }
-                Err(mpsc::RecvTimeoutError::Disconnected) => break,
-            };
-            // Accept no new work, only events that complete pending work.
-            let completes = matches!(
-                event,
-                NodeEvent::Persisted { .. } | NodeEvent::Written { .. } | NodeEvent::Peer(_)
-            );
-            if completes {
-                self.handle(event)?;
-                self.flush()?;
-            }
-        }
-        info!("stopped");
-        Ok(())
-    }
-
-    fn is_idle(&self) -> bool {
-        match &self.mode {
-            Mode::Member(member) => {
-                !self.serving
-                    || (member.zab.history().pending().is_empty() && !self.is_handing_over())
-            }
-            Mode::Standalone(standalone) => standalone.is_idle(),
-        }
-    }
-
-    /// Whether this leader is handing over leadership. It proposes nothing new until that has
-    /// ended.
-    fn is_handing_over(&self) -> bool {
-        let Some(zab) = self.zab() else {
-            return false;
-        };
-        self.serving && zab.state() == (ZabState::Leading { serving: false })
-    }
-
-    /// Processes a request, or postpones it until a handover has ended.
-    fn receive_request(&mut self, request: LeaderRequest) -> Result<(), NodeError> {
-        self.process_postponed()?;
-        if self.is_handing_over() {
-            self.writes.postponed.push_back(request);
-            return Ok(());
-        }
-        self.process_request(request)
-    }
-
-    fn process_postponed(&mut self) -> Result<(), NodeError> {
-        while !self.writes.postponed.is_empty()
-            && !self.is_handing_over()
-            && let Some(request) = self.writes.postponed.pop_front()
-        {
-            self.process_request(request)?;
-        }
-        Ok(())
-    }
-
-    fn process_request(&mut self, request: LeaderRequest) -> Result<(), NodeError> {
-        match request {
-            LeaderRequest::Submit(request) => self.submit(request),
-            LeaderRequest::Revalidate {
-                conn,
-                session,
-                timeout_ms,
-                unchecked: None,
-            } => {
-                self.revalidate(conn, session, timeout_ms);
-                Ok(())
-            }
-            LeaderRequest::Revalidate {
-                conn,
-                session,
-                timeout_ms,
-                unchecked: Some(password),
-            } => self.check_password_after_sync(UncheckedPassword {
-                conn,
-                session,
-                timeout_ms,
-                password,
-            }),
-            LeaderRequest::FromLearner { conn, message } => {
-                self.process_learner_message(conn, message)
-            }
-        }
-    }
-
-    pub(super) fn now(&self) -> NowMs {
-        NowMs(u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX))
-    }
-
-    fn read_clock(&mut self) {
-        self.clock = ClockReading::new(self.now());
-    }
-
-    /// The time of [`Engine::now`] in the type that sessions use.
-    pub(super) fn now_ms(&self) -> i64 {
-        i64::try_from(self.now().0).unwrap_or(i64::MAX)
-    }
-
-    fn next_deadline(&self) -> Instant {
-        let consensus = match &self.mode {
-            Mode::Member(member) => {
-                self.started + Duration::from_millis(member.zab.next_deadline().0)
-            }
-            Mode::Standalone(_) => Instant::now() + HEARTBEAT,
-        };
-        let containers = self.containers.next_deadline().unwrap_or(consensus);
-        let read_only = self
-            .member()
-            .and_then(|member| member.read_only.next_deadline());
-        let read_only = read_only.unwrap_or(consensus);
-        let sessions = self.next_session_deadline();
-        consensus.min(sessions).min(containers).min(read_only)
     }
 
     pub(super) fn handle(&mut self, event: NodeEvent) -> Result<(), NodeError> {
@@ -543,22 +187,17 @@ impl Engine {
                 session,
                 timeout_ms,
                 unchecked,
-            } => self.receive_request(LeaderRequest::Revalidate {
-                conn,
-                session,
-                timeout_ms,
-                unchecked,
-            }),
+            } => {
+                let request = Revalidation {
+                    conn,
+                    session,
+                    timeout_ms,
+                };
+                self.receive_request(LeaderRequest::Revalidate(request, unchecked))
+            }
             NodeEvent::Peer(queued) => self.handle_peer_event(queued.content),
             NodeEvent::Wake => Ok(()),
-            NodeEvent::Persisted { generation, zxid } => {
-                if generation == self.storage.log.generation() {
-                    self.measure_durable(zxid);
-                    self.step(Input::Persisted { zxid })
-                } else {
-                    Ok(())
-                }
-            }
+            NodeEvent::Persisted { generation, zxid } => self.note_persisted(generation, zxid),
             NodeEvent::Written { generation }
                 if self.storage.log.is_from_this_thread(generation) =>
             {
@@ -577,8 +216,8 @@ impl Engine {
                 Ok(())
             }
             NodeEvent::DiskMeasured { is_low, wanted } => {
-                self.storage.low_disks.includes_own = is_low;
-                self.publish_syncing_from();
+                self.storage.low_disks.set_own(is_low);
+                self.storage.publish_syncing_from(&self.mode);
                 self.update_write_refusal();
                 if wanted.new_log && self.serving {
                     self.storage.log.roll()?;
@@ -601,9 +240,8 @@ impl Engine {
     }
 
     fn handle_peer_event(&mut self, event: PeerEvent) -> Result<(), NodeError> {
-        if matches!(&event, PeerEvent::FromLeader { link, .. } if self.is_current(*link)) {
-            let now_ms = self.now_ms();
-            self.sessions.lease.note_contact(now_ms);
+        if matches!(&event, PeerEvent::FromLeader { link, .. } if self.mode.is_current(*link)) {
+            self.sessions.note_leader_contact();
         }
         match event {
             PeerEvent::Notification {
@@ -627,7 +265,7 @@ impl Engine {
                 self.remove_learner(conn);
                 self.step(Input::LearnerDisconnected { conn })
             }
-            PeerEvent::LeaderConnected { link, ip } if self.is_current(link) => {
+            PeerEvent::LeaderConnected { link, ip } if self.mode.is_current(link) => {
                 self.service.status.write().leader_ip = ip;
                 self.step(Input::LeaderConnected)
             }
@@ -635,39 +273,41 @@ impl Engine {
                 link,
                 messages,
                 read_ahead,
-            } if self.is_current(link) => {
-                if let Some(member) = self.member_mut() {
+            } if self.mode.is_current(link) => {
+                if let Some(member) = self.mode.member_mut() {
                     member.read_ahead.push(read_ahead);
                 }
                 for message in messages {
                     // The previous message may have closed the connection.
-                    if self.is_current(link) {
+                    if self.mode.is_current(link) {
                         self.receive_from_leader(message)?;
                     }
                 }
                 Ok(())
             }
-            PeerEvent::LeaderActive { link } if self.is_current(link) => {
+            PeerEvent::LeaderActive { link } if self.mode.is_current(link) => {
                 self.step(Input::LeaderActive)
             }
-            PeerEvent::SnapshotStarted { link } if self.is_current(link) => self.release_tree(),
-            PeerEvent::SnapshotReceived { link, snapshot } if self.is_current(link) => {
+            PeerEvent::SnapshotStarted { link } if self.mode.is_current(link) => {
+                self.release_tree()
+            }
+            PeerEvent::SnapshotReceived { link, snapshot } if self.mode.is_current(link) => {
                 let zxid = snapshot.zxid;
-                if let Some(member) = self.member_mut() {
+                if let Some(member) = self.mode.member_mut() {
                     member.received_snapshot = Some(snapshot);
                 }
                 let message = LeaderMessage::Snap { zxid };
                 let stepped = self.step(Input::FromLeader { message });
                 // Free a snapshot that the consensus did not install.
-                if let Some(member) = self.member_mut() {
+                if let Some(member) = self.mode.member_mut() {
                     member.received_snapshot = None;
                 }
                 stepped
             }
-            PeerEvent::SnapshotWriteFailed { link, error } if self.is_current(link) => {
+            PeerEvent::SnapshotWriteFailed { link, error } if self.mode.is_current(link) => {
                 Err(error.into())
             }
-            PeerEvent::LeaderDisconnected { link, reason } if self.is_current(link) => {
+            PeerEvent::LeaderDisconnected { link, reason } if self.mode.is_current(link) => {
                 warn!(reason, "the connection to the leader ended");
                 self.step(Input::LeaderDisconnected)
             }
@@ -726,9 +366,69 @@ impl Engine {
         }
     }
 
-    fn is_current(&self, link: u64) -> bool {
-        let member = self.member();
-        member.is_some_and(|member| member.link.is_some() && member.last_link == link)
+    /// Processes a message of the leader that does not concern the consensus.
+    fn process_leader_message(&mut self, message: FromLeader) -> Result<(), NodeError> {
+        match message {
+            FromLeader::Revalidated { session, valid } => {
+                // The transaction that created the session may be committed, but not applied yet.
+                self.flush()?;
+                self.sessions
+                    .finish_forwarded_revalidation(&self.mode, session, valid);
+            }
+            FromLeader::Sync => {
+                // Everything that was committed before the sync must be applied before the answer.
+                self.flush()?;
+                self.sessions.finish_forwarded_sync(&self.mode);
+            }
+            FromLeader::SessionMoved { session } => {
+                self.sessions.disconnect_moved_session(&self.mode, session)
+            }
+            FromLeader::Zab(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Processes a request, or postpones it until a handover has ended.
+    fn receive_request(&mut self, request: LeaderRequest) -> Result<(), NodeError> {
+        self.process_postponed()?;
+        if self.is_handing_over() {
+            self.postponed.push_back(request);
+            return Ok(());
+        }
+        self.process_request(request)
+    }
+
+    fn process_postponed(&mut self) -> Result<(), NodeError> {
+        while !self.postponed.is_empty()
+            && !self.is_handing_over()
+            && let Some(request) = self.postponed.pop_front()
+        {
+            self.process_request(request)?;
+        }
+        Ok(())
+    }
+
+    fn process_request(&mut self, request: LeaderRequest) -> Result<(), NodeError> {
+        match request {
+            LeaderRequest::Submit(request) => self.submit(request),
+            // A leader accepts revalidations only once this member follows it. Until then, all
+            // client connections are being closed.
+            LeaderRequest::Revalidate(..) if !self.serving => Ok(()),
+            LeaderRequest::Revalidate(request, None) => {
+                self.sessions.revalidate(&self.mode, request);
+                Ok(())
+            }
+            LeaderRequest::Revalidate(request, _) if !self.service.is_connected(request.conn) => {
+                Ok(())
+            }
+            LeaderRequest::Revalidate(request, Some(password)) => {
+                let sync = Request::internal(request.session, OpCode::SYNC, Bytes::new());
+                self.sync(&sync, SyncOrigin::Password(request, password))
+            }
+            LeaderRequest::FromLearner { conn, message } => {
+                self.process_learner_message(conn, message)
+            }
+        }
     }
 
     /// Steps the consensus and carries out its outputs.
@@ -740,14 +440,8 @@ impl Engine {
             } => {}
             _ => self.read_clock(),
         }
-        match &mut self.mode {
-            Mode::Member(member) => member.zab.step(self.clock.now, input, &mut self.outputs),
-            Mode::Standalone(standalone) => match input {
-                Input::Propose { entry } => standalone.propose(entry, &mut self.outputs),
-                Input::Persisted { zxid } => standalone.persisted(zxid, &mut self.outputs),
-                _ => {}
-            },
-        }
+        self.mode
+            .step(self.clock_reading.now, input, &mut self.outputs);
         self.carry_out()
     }
 
@@ -762,5 +456,192 @@ impl Engine {
             self.outputs = outputs;
         }
         Ok(())
+    }
+
+    /// Waits for the next event or deadline. Other threads may run the engine meanwhile.
+    fn wait(
+        this: &mut MutexGuard<'_, Engine>,
+        events: &mpsc::Receiver<NodeEvent>,
+    ) -> Result<Result<NodeEvent, mpsc::RecvTimeoutError>, NodeError> {
+        let now = Instant::now();
+        let wait = this.next_deadline().saturating_duration_since(now);
+        let wait = wait.min(HEARTBEAT);
+        this.wait_deadline = now + wait;
+        this.is_waiting = true;
+        let received = MutexGuard::unlocked(this, || events.recv_timeout(wait));
+        if let Some(failure) = this.failure.take() {
+            if let Ok(event) = received {
+                // Can't fail: the caller has the receiver.
+                let _sent = this.events.send(event);
+            }
+            return Err(failure);
+        }
+        if !mem::take(&mut this.is_waiting) {
+            // Another thread has panicked while it ran the engine.
+            return Err(NodeError::EngineStopped);
+        }
+        Ok(received)
+    }
+
+    fn next_deadline(&self) -> Instant {
+        let consensus = match &self.mode {
+            Mode::Member(member) => self.clock.instant_at(member.zab.next_deadline().0),
+            Mode::Standalone(_) => Instant::now() + HEARTBEAT,
+        };
+        let containers = self.containers.next_deadline().unwrap_or(consensus);
+        let read_only = self
+            .mode
+            .member()
+            .and_then(|member| member.read_only.next_deadline());
+        let read_only = read_only.unwrap_or(consensus);
+        let closes_sessions = self.may_propose() && !self.is_shutting_down;
+        let sessions = self.sessions.next_deadline(closes_sessions);
+        consensus.min(sessions).min(containers).min(read_only)
+    }
+
+    /// Processes an event while the engine's thread waits.
+    pub(super) fn process_peer_event(&mut self, event: PeerEvent) -> Result<(), PeerEvent> {
+        self.run_while_waiting(|this| {
+            this.step_down_if_lease_expired()?;
+            this.read_clock();
+            this.handle_peer_event(event)?;
+            this.complete_batch()
+        });
+        Ok(())
+    }
+
+    /// Forwards clients' requests to the leader while the engine's thread waits. Returns the
+    /// requests if this member must do more than forward them: the caller holds its connection's
+    /// lock, which any other processing may need.
+    pub(super) fn forward_requests(
+        &mut self,
+        requests: Vec<WriteRequest>,
+    ) -> Result<(), Vec<WriteRequest>> {
+        if !self.serving || self.link().is_none() || self.sessions.has_local_sessions() {
+            return Err(requests);
+        }
+        self.run_while_waiting(|this| {
+            for request in requests {
+                this.submit(request)?;
+            }
+            if let Some(link) = this.link() {
+                link.flush_soon();
+            }
+            Ok(())
+        });
+        Ok(())
+    }
+
+    fn run_while_waiting(&mut self, run: impl FnOnce(&mut Self) -> Result<(), NodeError>) {
+        self.is_waiting = false;
+        match run(self) {
+            Ok(()) => self.is_waiting = true,
+            Err(error) => self.failure = Some(error),
+        }
+    }
+
+    /// Whether another thread that has run the engine must wake the engine's thread.
+    pub(super) fn must_wake(&self) -> bool {
+        self.failure.is_some() || self.next_deadline() < self.wait_deadline
+    }
+
+    /// Makes a learner step down if its lease has expired. Call this before processing events:
+    /// after a pause of this process, messages that arrived during the pause must not renew the
+    /// lease.
+    fn step_down_if_lease_expired(&mut self) -> Result<(), NodeError> {
+        let follows = self.serving && self.link().is_some();
+        if follows && self.sessions.is_lease_expired() {
+            let reason = "no message from the leader was processed for syncLimit: check the network, and whether this member was paused or its disk is slow";
+            return self.step(Input::StepDown { reason });
+        }
+        Ok(())
+    }
+
+    /// Completes pending writes, so that clients get their results, for at most `PATIENCE`. A
+    /// leader hands over leadership, so that the other members need not wait for a timeout.
+    fn shut_down(&mut self, events: &mpsc::Receiver<NodeEvent>) -> Result<(), NodeError> {
+        const PATIENCE: Duration = Duration::from_secs(2);
+        self.is_shutting_down = true;
+        self.step(Input::HandOver)?;
+        self.flush()?;
+        let deadline = Instant::now() + PATIENCE;
+        while !self.is_idle() && Instant::now() < deadline {
+            let until = deadline.min(self.next_deadline());
+            let event = match events.recv_timeout(until.saturating_duration_since(Instant::now())) {
+                Ok(event) => event,
+                Err(mpsc::RecvTimeoutError::Timeout) => {
+                    self.step(Input::Tick)?;
+                    continue;
+                }
+                Err(mpsc::RecvTimeoutError::Disconnected) => break,
+            };
+            // Accept no new work, only events that complete pending work.
+            let completes = matches!(
+                event,
+                NodeEvent::Persisted { .. } | NodeEvent::Written { .. } | NodeEvent::Peer(_)
+            );
+            if completes {
+                self.handle(event)?;
+                self.flush()?;
+            }
+        }
+        info!("stopped");
+        Ok(())
+    }
+
+    fn is_idle(&self) -> bool {
+        match &self.mode {
+            Mode::Member(member) => {
+                !self.serving
+                    || (member.zab.history().pending().is_empty() && !self.is_handing_over())
+            }
+            Mode::Standalone(standalone) => standalone.is_idle(),
+        }
+    }
+
+    /// Whether this leader is handing over leadership. It proposes nothing new until that has
+    /// ended.
+    fn is_handing_over(&self) -> bool {
+        let Some(zab) = self.mode.zab() else {
+            return false;
+        };
+        self.serving && zab.state() == (ZabState::Leading { serving: false })
+    }
+
+    /// Updates the heartbeat, and the rest of the status if it may have changed.
+    pub(super) fn update_status(&mut self) {
+        let mut status = self.service.status.write();
+        status.heartbeat = Instant::now();
+        set_clock(status.heartbeat - self.clock.started);
+        if let Some(zab) = self.mode.zab() {
+            status.commit_log_bytes = zab.history().recent_bytes();
+        }
+        if !self.status_is_stale {
+            return;
+        }
+        self.status_is_stale = false;
+        let (queued, removed) = self.writes.preparer.change_counts();
+        METRICS.outstanding_changes_queued.set(queued);
+        METRICS.outstanding_changes_removed.set(removed);
+        self.measurements.record_learner_writes();
+        status.pending_syncs = self.sessions.held_sync_count();
+        publish_role(&mut status, self.me, &self.mode, &mut self.measurements);
+    }
+
+    fn read_clock(&mut self) {
+        self.clock_reading = ClockReading::new(self.clock.now());
+    }
+
+    pub(super) fn measure_queue(&self, sample: Sample, waited: Duration) {
+        record_queue(&self.mode, self.inbox.len(), sample, waited);
+    }
+
+    pub(super) fn peers(&self) -> Option<&Peers> {
+        self.mode.peers()
+    }
+
+    /// The connection to the leader.
+    pub(super) fn link(&self) -> Option<&LeaderLink> {
+        self.mode.link()
     }
 }

@@ -2,9 +2,8 @@
 //! server runs.
 
 use super::NodeEvent;
-use super::disk::run_with_heartbeat;
-use super::engine::{Engine, Mode};
-use super::error::NodeError;
+use super::consensus::Mode;
+use super::engine::Engine;
 use crate::archive::{Committed, Member, Secret};
 use crate::history::{DataDir, Position, now};
 use crate::ids::{WallMs, Zxid};
@@ -18,12 +17,12 @@ use std::fs::File;
 use std::io::Read;
 use std::sync::mpsc;
 use std::time::{Duration, SystemTime};
-use tracing::{info, warn};
+use tracing::info;
 
 /// A snapshot that is to replace the tree.
 pub(crate) struct RestoreRequest {
-    database: Box<Database>,
-    result: mpsc::Sender<Result<Zxid, RestoreError>>,
+    pub(super) database: Box<Database>,
+    pub(super) result: mpsc::Sender<Result<Zxid, RestoreError>>,
 }
 
 /// A function that the engine runs between two events.
@@ -103,11 +102,8 @@ impl Maintenance for DiskMaintenance {
 
     fn session_expiries(&self) -> Option<BTreeMap<i64, Vec<i64>>> {
         let (started_ms, expiries) = self.query(|engine| {
-            let started_ms = jiff::Timestamp::now().as_millisecond() - engine.now_ms();
-            (
-                started_ms,
-                engine.sessions.tracker.expiries().collect::<Vec<_>>(),
-            )
+            let started_ms = jiff::Timestamp::now().as_millisecond() - engine.clock.now_ms();
+            (started_ms, engine.sessions.expiries())
         })?;
         let mut by_second = BTreeMap::<_, Vec<_>>::new();
         for (session, at_ms) in expiries {
@@ -136,7 +132,7 @@ impl Maintenance for DiskMaintenance {
 /// The engine reads the tree for the archiver, whose threads are too slow to hold its lock.
 impl Member for DiskMaintenance {
     fn committed(&self) -> Option<Committed> {
-        self.query(Engine::committed)?
+        self.query(committed)?
     }
 
     fn sync(&self) -> Option<()> {
@@ -156,7 +152,7 @@ impl Member for DiskMaintenance {
     }
 
     fn freeze(&self) -> Option<(Committed, FrozenDatabase)> {
-        self.query(|engine| Some((engine.committed()?, engine.service.database.read().freeze())))?
+        self.query(|engine| Some((committed(engine)?, engine.service.database.read().freeze())))?
     }
 
     fn save(&self, tree: &FrozenDatabase) -> Result<File, StorageError> {
@@ -164,56 +160,22 @@ impl Member for DiskMaintenance {
     }
 }
 
-impl Engine {
-    fn committed(&self) -> Option<Committed> {
-        self.service
-            .serving()
-            .filter(|serving| *serving != Serving::ReadOnly)?;
-        let serving_since = self.service.status.read().serving_since;
-        let database = self.service.database.read();
-        let zxid = database.last_processed();
-        let time = WallMs(now().0 - self.without_contact_ms());
-        Some(Committed {
-            position: Position { zxid, time },
-            digest: database.digest(),
-            durable: self
-                .zab()
-                .map_or(zxid, |zab| zab.history().durable().min(zxid)),
-            serving_since,
-        })
-    }
-
-    /// Replaces the tree of a standalone server. The new tree gets a zxid after all logged ones. So
-    /// neither clients nor a later start take earlier transactions for its history. Java restores
-    /// only the tree in memory, and a restart reverts that.
-    pub(super) fn restore(&mut self, request: RestoreRequest) -> Result<(), NodeError> {
-        let RestoreRequest {
-            mut database,
-            result,
-        } = request;
-        let Mode::Standalone(alone) = &self.mode else {
-            let _receiver_dropped = result.send(Err(RestoreError::InEnsemble));
-            return Ok(());
-        };
-        let zxid = alone.last_proposed().max(database.last_processed()).next();
-        warn!(%zxid, nodes = database.tree.node_count(), "replacing all data with a snapshot");
-        self.stop_serving()?;
-        database.set_last_processed(zxid);
-        let (snapshots, log, tree) = (
-            &self.storage.snapshots,
-            &mut self.storage.log,
-            database.freeze(),
-        );
-        run_with_heartbeat(&self.service, || {
-            log.flush()?;
-            snapshots.dir().mark_gap(zxid)?;
-            snapshots.write_now(zxid, &tree)?;
-            log.continue_after_snapshot(zxid)
-        })?;
-        self.service.replace_database(*database);
-        self.mode = Mode::Standalone(super::standalone::Standalone::new(zxid));
-        self.start_serving()?;
-        let _receiver_dropped = result.send(Ok(zxid));
-        Ok(())
-    }
+fn committed(engine: &Engine) -> Option<Committed> {
+    engine
+        .service
+        .serving()
+        .filter(|serving| *serving != Serving::ReadOnly)?;
+    let serving_since = engine.service.status.read().serving_since;
+    let database = engine.service.database.read();
+    let zxid = database.last_processed();
+    let time = WallMs(now().0 - engine.sessions.without_contact_ms(&engine.mode));
+    Some(Committed {
+        position: Position { zxid, time },
+        digest: database.digest(),
+        durable: engine
+            .mode
+            .zab()
+            .map_or(zxid, |zab| zab.history().durable().min(zxid)),
+        serving_since,
+    })
 }

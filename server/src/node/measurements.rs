@@ -1,7 +1,7 @@
 //! Records the engine's metrics: follows sampled transactions from their proposal to the tree, and
 //! times elections. Nothing here influences the consensus.
 
-use super::engine::{Engine, Mode};
+use super::consensus::Mode;
 use crate::admin::Certificates;
 use crate::audit::path_in_request;
 use crate::ids::{ServerId, WallMs, Zxid};
@@ -11,7 +11,7 @@ use crate::metrics::{
 };
 use crate::proto::ErrorCode;
 use crate::quorum_proto::FromLearner;
-use crate::service::{Lag, Serving};
+use crate::service::{Lag, Service, Serving};
 use crate::storage::SnapshotDir;
 use crate::txn::{Request, Txn, TxnHeader};
 use crate::zab::{
@@ -37,7 +37,7 @@ pub(super) struct Measurements {
     commits: Vec<(Sample, bool)>,
     learners: BTreeMap<LearnerConn, Learner>,
     /// Writes from learners that are not in the metrics yet.
-    pub(super) learner_writes: usize,
+    learner_writes: usize,
     unavailable_since: Option<Instant>,
     looking_since: Option<Instant>,
     elected_at: Option<Instant>,
@@ -198,41 +198,47 @@ impl Measurements {
             .first_key_value()
             .and_then(|_| sample(Site::FromLeader))
     }
-}
 
-impl Engine {
+    /// `has_proposed` is true while this leader has proposals that are not committed.
     #[inline]
-    pub(super) fn measure_output(&mut self, output: &Output) {
+    pub(super) fn note_output(
+        &mut self,
+        output: &Output,
+        mode: &Mode,
+        service: &Service,
+        serving: bool,
+        has_proposed: bool,
+    ) {
         match output {
-            Output::Append(entry) if self.serving => {
+            Output::Append(entry) if serving => {
                 let sample = sample(Site::Append);
-                if !self.writes.proposed.is_empty() {
+                if has_proposed {
                     PROPOSAL_SIZES.add(entry.payload.len(), sample.is_some());
                 }
                 if let Some(sample) = sample {
-                    self.follow_proposal(entry, sample);
+                    self.follow_proposal(service, entry, sample);
                 }
             }
-            Output::Looking { .. } => self.measurements.note_looking(),
+            Output::Looking { .. } => self.note_looking(),
             Output::Lead | Output::ConnectToLeader { .. } => {
-                if let Some(since) = self.measurements.looking_since.take() {
+                if let Some(since) = self.looking_since.take() {
                     METRICS.election_time.add_ms_since(since);
-                    self.measurements.elected_at = Some(Instant::now());
+                    self.elected_at = Some(Instant::now());
                 }
             }
             Output::SnapshotToLearner { .. } => {
                 METRICS.snap_count.add(1);
-                let running = self.zab().map_or(0, |zab| zab.transfer_counts().snapshots);
+                let running = mode.zab().map_or(0, |zab| zab.transfer_counts().snapshots);
                 METRICS.inflight_snap_count.add(running as f64);
             }
             Output::ToLearner { conn, message } => match message {
                 LeaderMessage::Diff { .. } | LeaderMessage::Trunc { .. } => {
                     METRICS.diff_count.add(1);
-                    let running = self.zab().map_or(0, |zab| zab.transfer_counts().logs);
+                    let running = mode.zab().map_or(0, |zab| zab.transfer_counts().logs);
                     // A short synchronisation has been queued completely by now.
                     METRICS.inflight_diff_count.add(running.max(1) as f64);
                 }
-                LeaderMessage::Ping { stamp } => self.follow_ping(*conn, *stamp),
+                LeaderMessage::Ping { stamp } => self.follow_ping(mode, *conn, *stamp),
                 _ => {}
             },
             _ => {}
@@ -240,24 +246,24 @@ impl Engine {
     }
 
     #[cold]
-    fn follow_proposal(&mut self, entry: &Entry, sample: Sample) {
+    fn follow_proposal(&mut self, service: &Service, entry: &Entry, sample: Sample) {
         let Ok(TxnHeader { zxid, time, .. }) = TxnHeader::read(&mut Reader::new(&entry.payload))
         else {
             return;
         };
-        if self.service.serving() == Some(Serving::Follower) {
+        if service.serving() == Some(Serving::Follower) {
             METRICS.proposal_latency.add_sample(sample, age_ms(time));
         }
-        let proposals = &mut self.measurements.proposals;
+        let proposals = &mut self.proposals;
         if proposals.len() == KEPT_MAX {
             proposals.pop_front();
         }
         proposals.push_back(Proposal { zxid, time, sample });
     }
 
-    fn follow_ping(&mut self, conn: LearnerConn, stamp: i64) {
-        if let Mode::Member(member) = &self.mode
-            && let Some(learner) = self.measurements.learners.get_mut(&conn)
+    fn follow_ping(&mut self, mode: &Mode, conn: LearnerConn, stamp: i64) {
+        if let Mode::Member(member) = mode
+            && let Some(learner) = self.learners.get_mut(&conn)
             && learner.pings.len() < KEPT_MAX
         {
             let (after, at) = (
@@ -268,44 +274,10 @@ impl Engine {
         }
     }
 
-    /// Records how long a batch of writes has waited for the engine.
-    pub(super) fn measure_queue(&self, sample: Sample, waited: Duration) {
-        METRICS
-            .request_queue_duration_seconds
-            .add_sample(sample, waited.as_secs_f64());
-        let batches = self.inbox.len() as f64;
-        if self.orders_transactions() {
-            METRICS
-                .prep_processor_queue_time_ms
-                .add_sample(sample, ms(waited));
-            METRICS
-                .prep_processor_queue_size
-                .add_sample(sample, batches);
-        } else {
-            METRICS
-                .learner_request_processor_queue_size
-                .add_sample(sample, batches);
-        }
-    }
-
-    /// Counts the transactions that are passed to the log now.
-    pub(super) fn measure_logged(&self, count: usize) {
-        METRICS.sync_processor_request_queued.add(count);
-        match self.service.serving() {
-            Some(Serving::Leader) => {
-                METRICS.prep_processor_request_queued.add(count);
-                METRICS.proposal_count.add(count);
-            }
-            Some(Serving::Standalone) => METRICS.prep_processor_request_queued.add(count),
-            Some(Serving::Follower) => METRICS.learner_proposal_received_count.add(count),
-            _ => {}
-        }
-    }
-
-    pub(super) fn measure_durable(&mut self, zxid: Zxid) {
+    pub(super) fn note_durable(&mut self, service: &Service, me: ServerId, zxid: Zxid) {
         let Measurements {
             proposals, durable, ..
-        } = &mut self.measurements;
+        } = self;
         for &Proposal { sample, time, .. } in advance(proposals, durable, zxid) {
             METRICS
                 .sync_processor_queue_and_flush_time_ms
@@ -313,35 +285,33 @@ impl Engine {
             METRICS
                 .proposal_ack_creation_latency
                 .add_sample(sample, age_ms(time));
-            if self.service.serving() == Some(Serving::Leader) {
-                record_ack(self.me, sample);
+            if service.serving() == Some(Serving::Leader) {
+                record_ack(me, sample);
             }
         }
     }
 
     #[inline]
-    pub(super) fn measure_commit(&mut self, header: &TxnHeader) {
-        if self.serving
-            && let Some(sample) = sample(Site::Commit)
-        {
-            if self.link().is_some() {
+    pub(super) fn note_commit(&mut self, mode: &Mode, service: &Service, header: &TxnHeader) {
+        if let Some(sample) = sample(Site::Commit) {
+            if mode.link().is_some() {
                 METRICS
                     .commit_propagation_latency
                     .add_sample(sample, age_ms(header.time));
             }
-            let is_local = self.service.has_session(header.client_id);
-            self.measurements.commits.push((sample, is_local));
+            let is_local = service.has_session(header.client_id);
+            self.commits.push((sample, is_local));
         }
     }
 
-    /// Records the commits up to `last`, which are applied next.
-    pub(super) fn measure_committed(&mut self, last: Zxid) {
+    /// Records the `count` commits up to `last`, which are applied next.
+    pub(super) fn record_commits(&mut self, service: &Service, count: usize, last: Zxid) {
         let Measurements {
             proposals,
             committed,
             commits,
             ..
-        } = &mut self.measurements;
+        } = self;
         for (sample, is_local) in commits.drain(..) {
             if is_local {
                 METRICS.local_write_committed_time_ms.add_elapsed_ms(sample);
@@ -351,9 +321,8 @@ impl Engine {
                     .add_elapsed_ms(sample);
             }
         }
-        let count = self.writes.deliveries.len();
         METRICS.request_commit_queued.add(count);
-        match self.service.serving() {
+        match service.serving() {
             Some(Serving::Leader) => METRICS.commit_count.add(count),
             Some(Serving::Standalone) => {}
             Some(_) => return METRICS.learner_commit_received_count.add(count),
@@ -366,6 +335,50 @@ impl Engine {
                 .proposal_commit_duration_seconds
                 .add_sample(sample, took.as_secs_f64());
         }
+    }
+
+    pub(super) fn count_learner_write(&mut self) {
+        self.learner_writes += 1;
+    }
+
+    pub(super) fn record_learner_writes(&mut self) {
+        METRICS
+            .requests_not_forwarded_to_commit_processor
+            .add(mem::take(&mut self.learner_writes));
+    }
+}
+
+/// Records how long a batch of writes has waited for the engine.
+pub(super) fn record_queue(mode: &Mode, batches: usize, sample: Sample, waited: Duration) {
+    METRICS
+        .request_queue_duration_seconds
+        .add_sample(sample, waited.as_secs_f64());
+    let batches = batches as f64;
+    if mode.orders_transactions() {
+        METRICS
+            .prep_processor_queue_time_ms
+            .add_sample(sample, ms(waited));
+        METRICS
+            .prep_processor_queue_size
+            .add_sample(sample, batches);
+    } else {
+        METRICS
+            .learner_request_processor_queue_size
+            .add_sample(sample, batches);
+    }
+}
+
+/// Counts the transactions that are passed to the log now.
+pub(super) fn count_logged(service: &Service, count: usize) {
+    METRICS.sync_processor_request_queued.add(count);
+    match service.serving() {
+        Some(Serving::Leader) => {
+            METRICS.prep_processor_request_queued.add(count);
+            METRICS.proposal_count.add(count);
+        }
+        Some(Serving::Standalone) => METRICS.prep_processor_request_queued.add(count),
+        Some(Serving::Follower) => METRICS.learner_proposal_received_count.add(count),
+        _ => {}
     }
 }
 

@@ -7,62 +7,49 @@
 //!  log thread ──────────────────┘   (Zab)      └──> Service::apply          │
 //!        ^──────────────────────────────────────────────────────────────────┘
 //! ```
+//!
+//! The engine owns the parts below. Each part has its own state and never calls the engine.
+//!
+//! | part | state | work that it returns |
+//! | --- | --- | --- |
+//! | [`consensus`] | Zab, the connection to the leader | outputs to carry out |
+//! | [`sessions`] | expiry, revalidations, syncs, passwords, the lease | requests to propose, reports to send |
+//! | [`storage`] | the log, snapshots, held messages, damage, free space | durable zxids, messages to send |
+//! | [`membership`] | configurations, the connections to other members | a connection to the leader |
+//! | [`containers`] | unused nodes | deletions to propose |
+//!
+//! Four modules connect the parts. Read them in this order:
+//!
+//! 1. [`engine`]: the run loop, and which event goes where.
+//! 2. [`writes`]: one write from the client's request to its reply.
+//! 3. [`outputs`]: the other outputs of the consensus, and changes of the role.
+//! 4. [`recovery`]: a full or damaged disk, truncations, and snapshots that replace the tree.
 
 mod clock;
+mod consensus;
 mod containers;
-#[path = "storage/damage.rs"]
-mod damage;
-#[path = "storage/disk.rs"]
-mod disk;
-#[path = "storage/disk_check.rs"]
-mod disk_check;
-#[path = "storage/disk_monitor.rs"]
-mod disk_monitor;
 mod engine;
 mod error;
-#[path = "recovery.rs"]
-mod full_disk;
-#[path = "storage/held.rs"]
-mod held;
 mod inbox;
 #[cfg(test)]
 mod learning_tests;
-#[path = "sessions/lease.rs"]
-mod lease;
-#[path = "sessions/local_sessions.rs"]
-mod local_sessions;
-#[path = "storage/log_thread.rs"]
-mod log_thread;
-#[path = "storage/low_disks.rs"]
-mod low_disks;
 mod maintenance;
 mod measurements;
-#[path = "membership/mod.rs"]
 mod membership;
-#[path = "membership/observer_masters.rs"]
-mod observer_masters;
 mod outputs;
-#[path = "sessions/passwords.rs"]
-mod passwords;
 #[cfg(test)]
 mod peer_tests;
 mod read_only;
-#[path = "writes.rs"]
-mod requests;
-#[path = "sessions/revalidation.rs"]
-mod revalidation;
-#[path = "sessions/closes.rs"]
-mod session_closes;
+mod recovery;
+mod sessions;
 mod settings;
-#[path = "storage/snapshots.rs"]
-mod snapshots;
 mod standalone;
 mod start;
 mod status;
+mod storage;
 #[cfg(test)]
 mod tests;
-#[path = "storage/transfers.rs"]
-mod transfers;
+mod writes;
 
 pub use error::NodeError;
 use inbox::Queued;
@@ -105,10 +92,10 @@ pub(crate) enum NodeEvent {
     },
     /// A snapshot was written, or writing it failed.
     SnapshotDone(Result<Zxid, StorageError>),
-    /// Sent once a tick by [`disk_monitor`].
+    /// Sent once a tick by [`storage::disk_monitor`].
     DiskMeasured {
         is_low: bool,
-        wanted: disk_monitor::Wanted,
+        wanted: storage::disk_monitor::Wanted,
     },
     /// An administrator sent a snapshot that is to replace the tree.
     Restore(maintenance::RestoreRequest),

@@ -1,41 +1,39 @@
-//! Carries out the outputs of the consensus.
+//! Carries out the outputs of the consensus, and changes this server's role. Transactions continue
+//! in [`super::writes`], truncations and snapshots in [`super::recovery`].
 
 use super::NodeError;
-use super::disk::run_with_heartbeat;
-use super::engine::{Engine, Mode};
-use super::measurements::record_applied_batch;
-use super::requests::wall_now;
+use super::clock::wall_now;
+use super::consensus::Mode;
+use super::engine::Engine;
+use super::sessions::ActivityReport;
 use crate::ids::{ServerId, Zxid};
-use crate::jute::{Reader, Record};
-use crate::metrics::{Site, sample};
-use crate::net::peer::{LeaderLink, LeaderSnapshot, ToLearner};
+use crate::net::peer::{LeaderLink, ToLearner};
 use crate::quorum_proto::{FromLeader, FromLearner};
 use crate::service::Serving;
-use crate::storage::{Damage, StorageError};
-use crate::tree::Database;
-use crate::txn::TxnEntry;
-use crate::zab::{Entry, Input, Output, Role, ZabState};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
-use tracing::{error, info, warn};
-
-/// The reason of [`NodeError::ReloadDisk`] when the tree is needed but was freed.
-pub(super) const TREE_RELEASED: &str =
-    "the leader's snapshot did not arrive, and this member has already freed its own tree";
+use crate::zab::{LearnerConn, Output, Role, ZabState};
+use std::time::Instant;
+use tracing::{info, warn};
 
 impl Engine {
     pub(super) fn perform(&mut self, output: Output) -> Result<(), NodeError> {
-        if self.must_hold(&output) {
-            self.hold(output);
+        if self.storage.held_messages.must_hold(&output) {
+            let link = self.mode.last_link();
+            self.storage.held_messages.hold(link, output);
             return Ok(());
         }
-        let needs_tree = matches!(output, Output::Deliver(_) | Output::Lead | Output::Serve);
-        if needs_tree && self.storage.tree_released {
-            return Err(NodeError::ReloadDisk(TREE_RELEASED));
+        if matches!(output, Output::Deliver(_) | Output::Lead | Output::Serve) {
+            self.storage.ensure_tree()?;
         }
-        self.measure_output(&output);
+        let has_proposed = !self.writes.proposed.is_empty();
+        self.measurements.note_output(
+            &output,
+            &self.mode,
+            &self.service,
+            self.serving,
+            has_proposed,
+        );
         match output {
-            Output::Append(entry) => self.storage.to_log.push(entry),
+            Output::Append(entry) => self.storage.append(entry),
             Output::Deliver(entry) => self.deliver(entry)?,
             Output::ToLearner { conn, message } => {
                 if let Some(peers) = self.peers() {
@@ -48,7 +46,10 @@ impl Engine {
                     link.queue(FromLearner::Zab(message));
                 }
             }
-            Output::AnswerPing { stamp } => self.answer_ping(stamp),
+            Output::AnswerPing { stamp } => {
+                let report = self.sessions.answer_ping(stamp);
+                self.report_to_leader(report);
+            }
             // A member that is shutting down must not vote: if its vote completed a quorum, the new
             // leader would wait for this member until initLimit.
             Output::Notify { .. } if self.is_shutting_down => {}
@@ -60,10 +61,10 @@ impl Engine {
             Output::Looking { reason } => {
                 warn!(reason, "looking for a leader");
                 self.stop_serving()?;
-                if let Some(member) = self.member_mut() {
+                if let Some(member) = self.mode.member_mut() {
                     member.read_only.start_timer(Instant::now());
                 }
-                if self.storage.counts_as_empty && !self.is_shutting_down {
+                if self.storage.counts_as_empty() && !self.is_shutting_down {
                     let reason = "the leader was lost before its snapshot arrived";
                     return Err(NodeError::ReloadDisk(reason));
                 }
@@ -83,18 +84,23 @@ impl Engine {
                 }
                 self.connect_to_leader(leader);
             }
-            Output::SnapshotToLearner { conn, zxid } => self.send_snapshot(conn, zxid)?,
+            Output::SnapshotToLearner { conn, zxid } => {
+                self.flush()?;
+                self.storage.send_snapshot(&self.mode, conn, zxid);
+            }
             Output::SearchLog {
                 conn,
                 end,
                 log_from,
-            } => self.search_log(conn, end, log_from),
+            } => self.storage.search_log(&self.mode, conn, end, log_from),
             Output::LogToLearner {
                 conn,
                 role,
                 after,
                 log_from,
-            } => self.send_log(conn, role, after, log_from),
+            } => self
+                .storage
+                .send_log(&self.mode, conn, role, after, log_from),
             Output::CloseLearner { conn, reason } => {
                 self.status_is_stale = true;
                 self.remove_learner(conn);
@@ -105,140 +111,65 @@ impl Engine {
             Output::WriteAcceptedEpoch(epoch) => {
                 if let Some(peers) = self.peers() {
                     let epochs = peers.epochs.clone();
-                    self.write_before_messages(move || epochs.set_accepted(epoch))?;
+                    self.storage
+                        .write_before_messages(move || epochs.set_accepted(epoch))?;
                 }
                 self.status_is_stale = true;
             }
             Output::WriteCurrentEpoch(epoch) => {
                 if let Some(peers) = self.peers() {
                     let epochs = peers.epochs.clone();
-                    self.write_before_messages(move || epochs.set_current(epoch))?;
+                    self.storage
+                        .write_before_messages(move || epochs.set_current(epoch))?;
                 }
                 self.status_is_stale = true;
             }
             Output::Truncate { to, reload } => self.truncate(to, reload)?,
             Output::InstallSnapshot { zxid } => self.install_snapshot(zxid)?,
-            Output::ConfigProposed(config) => self.store_proposed_config(config.as_deref())?,
-            Output::ConfigReported(config) => self.note_reported_config(config.as_deref()),
-            Output::ConfigActivated(config) => self.activate_config(&config)?,
+            Output::ConfigProposed(config) => {
+                if let Some(peers) = self.mode.peers_mut() {
+                    peers.store_proposed_config(config.as_deref(), &self.storage.log)?;
+                }
+            }
+            Output::ConfigReported(config) => {
+                if let Some(peers) = self.mode.peers_mut() {
+                    peers.note_reported_config(config.as_deref());
+                }
+            }
+            Output::ConfigActivated(config) => {
+                self.status_is_stale = true;
+                if let Some(peers) = self.mode.peers_mut() {
+                    let (address, log) = (&self.client_address, &self.storage.log);
+                    peers.activate_config(&config, self.me, &self.service, address, log)?;
+                }
+            }
             Output::Serve => self.start_serving()?,
         }
         Ok(())
     }
 
-    fn deliver(&mut self, entry: Entry) -> Result<(), NodeError> {
-        let parsed = match self.writes.proposed.front() {
-            Some(first) if first.header.zxid == entry.zxid => self.writes.proposed.pop_front(),
-            _ => None,
-        };
-        let parsed = match parsed {
-            Some(parsed) => parsed,
-            None => {
-                let mut input = Reader::sharing(&entry.payload);
-                TxnEntry::read(&mut input).map_err(|source| NodeError::Undecodable {
-                    zxid: entry.zxid,
-                    source,
-                })?
-            }
-        };
-        self.measure_commit(&parsed.header);
-        self.writes.deliveries.push(parsed);
-        if self.has_sync_after(entry.zxid) {
-            // Answer the sync before later transactions are applied.
-            self.flush()?;
+    /// Notes that a file is durable. After the last one, sends the messages that were held.
+    pub(super) fn note_write_finished(&mut self) -> Result<(), NodeError> {
+        self.storage.held_messages.note_write_finished();
+        let last_link = self.mode.last_link();
+        while let Some(output) = self.storage.held_messages.release_next(last_link) {
+            self.perform(output)?;
         }
         Ok(())
     }
 
-    /// Sends queued messages to other members, passes appended transactions to the log thread and
-    /// applies committed ones.
-    pub(super) fn flush(&mut self) -> Result<(), NodeError> {
-        self.send_queued();
-        let read_ahead = self
-            .member_mut()
-            .map(|member| std::mem::take(&mut member.read_ahead));
-        let read_ahead = read_ahead.unwrap_or_default();
-        if !self.storage.to_log.is_empty() {
-            let entries = std::mem::take(&mut self.storage.to_log);
-            self.storage.snapshots.count_logged(&entries);
-            self.measure_logged(entries.len());
-            self.storage.log.append(entries, read_ahead)?;
-        }
-        self.apply_committed();
-        Ok(())
-    }
-
-    fn send_queued(&self) {
-        if let Some(peers) = self.peers() {
-            peers.learners.flush();
-        }
+    pub(super) fn report_to_leader(&self, report: ActivityReport) {
+        let ActivityReport { stamp, mut touched } = report;
+        touched.extend(self.storage.low_disks.mark(&self.mode));
         if let Some(link) = self.link() {
-            link.flush();
+            link.queue(FromLearner::Ping { stamp, touched });
         }
     }
 
-    /// Writes a few appended transactions to the log on this thread, if the log thread is idle. A
-    /// leader always uses the log thread, because a quorum may be faster than its own disk.
-    pub(super) fn append_if_idle(&mut self) -> Result<(), NodeError> {
-        /// With more transactions, further ones are likely to arrive during the write.
-        const ENTRIES_MAX: usize = 4;
-        const BYTES_MAX: usize = 64 << 10;
-        /// Messages that arrived during a longer write may be old.
-        const WRITE_MAX: Duration = Duration::from_secs(1);
-        let leads = self
-            .zab()
-            .is_some_and(|zab| matches!(zab.state(), ZabState::Leading { .. }));
-        let bytes = self.storage.to_log.iter().map(|entry| entry.payload.len());
-        let is_small =
-            (1..=ENTRIES_MAX).contains(&bytes.len()) && bytes.sum::<usize>() <= BYTES_MAX;
-        if leads || !is_small || !self.serving {
-            return Ok(());
-        }
-        // Messages and replies must not wait for this disk.
-        self.send_queued();
-        self.apply_committed();
-        let Some(mut log) = self.storage.log.lock_if_idle() else {
-            return Ok(());
-        };
-        for entry in &self.storage.to_log {
-            log.append(entry.zxid, &entry.payload)?;
-        }
-        let begun = Instant::now();
-        self.service.set_writing_log(true);
-        let written = log.commit();
-        self.service.set_writing_log(false);
-        written?;
-        let zxid = log.last_durable();
-        drop(log);
-        self.storage.snapshots.count_logged(&self.storage.to_log);
-        self.measure_logged(self.storage.to_log.len());
-        self.measure_durable(zxid);
-        self.storage.to_log.clear();
-        if let Some(member) = self.member_mut() {
-            member.read_ahead.clear();
-        }
-        if begun.elapsed() > WRITE_MAX && self.link().is_some() {
-            self.suspend_lease_renewal()?;
-        }
-        self.step(Input::Persisted { zxid })
-    }
-
-    fn apply_committed(&mut self) {
-        let Some(last) = self.writes.deliveries.last().map(|entry| entry.header.zxid) else {
-            return;
-        };
-        self.update_sessions();
-        self.measure_committed(last);
-        let sample = sample(Site::ApplyBatch);
-        self.service.apply(&self.writes.deliveries);
-        if let Some(sample) = sample {
-            record_applied_batch(sample, self.writes.deliveries.len());
-        }
-        self.writes.deliveries.clear();
-        self.writes.preparer.mark_applied(last);
-        self.answer_syncs(last);
-        self.answer_held_revalidations();
-        self.send_queued();
+    pub(super) fn remove_learner(&mut self, conn: LearnerConn) {
+        self.measurements.remove_learner(conn);
+        self.storage.low_disks.remove_learner(conn);
+        self.sessions.remove_learner(&self.mode, conn);
     }
 
     fn connect_to_leader(&mut self, leader: ServerId) {
@@ -249,49 +180,24 @@ impl Engine {
         self.service.status.write().leader_ip = None;
         member.last_link += 1;
         let observes = member.zab.role() == Role::Observer;
-        let peers = &mut member.peers;
-        let destinations = peers.next_destinations(leader, observes);
-        let sink = Arc::clone(&peers.sink);
-        member.link = Some(if let Some(first) = destinations.first() {
-            info!(%leader, at = %first.address, "following");
-            let settings = peers.link_settings.clone();
-            LeaderLink::start(
-                &peers.runtime,
-                member.last_link,
-                destinations,
-                settings,
-                sink,
-            )
-        } else {
-            error!(%leader, "the elected leader has no address in this member's configuration");
-            LeaderLink::without_address(&peers.runtime, member.last_link, sink)
-        });
+        let (peers, link) = (&mut member.peers, member.last_link);
+        member.link = Some(peers.connect_to_leader(leader, observes, link));
     }
 
     pub(super) fn start_serving(&mut self) -> Result<(), NodeError> {
         self.flush()?;
-        let serving = match &self.mode {
-            Mode::Standalone(_) => Serving::Standalone,
-            Mode::Member(member) => match member.zab.state() {
-                ZabState::Leading { .. } => Serving::Leader,
-                _ => match member.zab.role() {
-                    Role::Participant => Serving::Follower,
-                    Role::Observer => Serving::Observer,
-                },
-            },
-        };
+        let serving = self.mode.serving_role();
         self.writes.preparer.reset();
         self.write_config_node();
         if matches!(serving, Serving::Leader | Serving::Standalone) {
-            self.track_all_sessions();
-            self.load_password_mode();
+            self.sessions.track_all(&self.mode);
+            self.sessions.load_password_mode();
         }
         let link = self.link();
         self.service
             .set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
         self.resume_session_closes()?;
-        let now_ms = self.now_ms();
-        self.sessions.lease.start(now_ms);
+        self.sessions.start_lease();
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
         self.measurements.note_serving(serving);
@@ -299,7 +205,7 @@ impl Engine {
         self.status_is_stale = true;
         self.update_status();
         self.service.start_serving(serving);
-        self.renew_lease();
+        self.sessions.renew_lease(&self.mode, self.serving);
         if let (Serving::Follower, Some(peers)) = (serving, self.peers()) {
             peers.start_observer_master();
         }
@@ -329,101 +235,59 @@ impl Engine {
         if let Some(peers) = self.peers() {
             peers.learners.set_leading(false);
         }
-        self.close_link();
-        self.writes.proposed.clear();
-        self.writes.postponed.clear();
-        self.writes.preparer.reset();
-        self.clear_sessions();
-        self.update_write_refusal();
+        self.mode.close_link();
+        self.discard_requests();
         self.update_status();
         Ok(())
     }
 
-    fn truncate(&mut self, to: Zxid, reload: bool) -> Result<(), NodeError> {
-        self.flush()?;
-        warn!(%to, reload, "truncating the log: the leader does not have the later transactions");
-        let (snapshots, log) = (&self.storage.snapshots, &mut self.storage.log);
-        let truncated = run_with_heartbeat(&self.service, || {
-            snapshots.prepare_truncation(to)?;
-            log.truncate(to)
-        });
-        match truncated {
-            Ok(()) => {}
-            Err(NodeError::Storage(problem))
-                if problem.is_damage() || matches!(problem, StorageError::CantTruncate { .. }) =>
-            {
-                warn!(%to, %problem, "can't truncate the log; requesting a snapshot from the leader");
-                if problem.is_damage() {
-                    self.storage.damage = Some(Damage::new(problem, to));
-                }
-                self.storage.counts_as_empty = true;
-                return self.step(Input::HistoryUnusable);
-            }
-            Err(error) => return Err(error),
-        }
-        if reload || self.storage.tree_released {
-            self.drop_tree();
-            let recovered = run_with_heartbeat(&self.service, || self.storage.disk.recover())?;
-            let database = recovered.ensure_undamaged()?.database;
-            if database.last_processed() > to {
-                return Err(NodeError::TruncationFailed {
-                    to,
-                    at: database.last_processed(),
-                });
-            }
-            self.service.replace_database(database);
-            self.storage.tree_released = false;
-        }
-        Ok(())
+    /// Discards the requests and sessions of a role that has ended.
+    pub(super) fn discard_requests(&mut self) {
+        self.writes.proposed.clear();
+        self.postponed.clear();
+        self.writes.preparer.reset();
+        self.sessions.clear();
+        self.storage.low_disks.clear_learners();
+        self.update_write_refusal();
     }
 
-    /// Frees this member's tree while the leader's snapshot arrives, so that memory holds only one
-    /// of them. If the snapshot does not arrive, the member reads its own tree from the disk again.
-    pub(super) fn release_tree(&mut self) -> Result<(), NodeError> {
-        if self.serving {
-            let reason = "the leader sent a snapshot, but this member is already synchronised";
-            return self.step(Input::StepDown { reason });
-        }
-        self.flush()?;
-        self.drop_tree();
-        Ok(())
+    pub(super) fn update_write_refusal(&mut self) {
+        let low_disks = &self.storage.low_disks;
+        let refuses = low_disks.update_refusal(&self.mode, self.me, self.serving, &self.service);
+        self.writes.preparer.set_refuses_data(refuses);
     }
 
-    /// Frees the tree before another one is read, because there may not be enough memory for both.
-    /// Call it only while not serving.
-    pub(super) fn drop_tree(&mut self) {
-        let last = self.service.database.read().last_processed();
-        let mut empty = Database::new();
-        // Keep a negative zxid: it marks a disk without a usable history.
-        empty.set_last_processed(last.min(Zxid::ZERO));
-        self.service.replace_database(empty);
-        self.storage.tree_released = true;
-    }
-
-    fn install_snapshot(&mut self, zxid: Zxid) -> Result<(), NodeError> {
-        self.flush()?;
-        let received = self
-            .member_mut()
-            .and_then(|member| member.received_snapshot.take());
-        let Some(LeaderSnapshot { database, file, .. }) = received else {
-            return Err(NodeError::MissingSnapshot { zxid });
+    /// Starts read-only mode if the election takes too long.
+    pub(super) fn serve_read_only_if_due(&mut self) -> Result<(), NodeError> {
+        let Some(member) = self.mode.member_mut() else {
+            return Ok(());
         };
-        info!(%zxid, nodes = database.tree.node_count(), "installing the leader's snapshot");
-        let damaged = self
-            .storage
-            .damage
-            .as_ref()
-            .map(|_| self.storage.disk.shared_directories());
-        self.storage
-            .log
-            .install(zxid, file, self.storage.snapshots.dir(), damaged)?;
-        self.note_write_started();
-        self.service.replace_database(*database);
-        self.storage.tree_released = false;
-        self.storage.counts_as_empty = false;
-        if self.storage.damage.take().is_some() {
-            self.report_damage();
+        if !member.read_only.take_due() {
+            return Ok(());
         }
+        let zab = &member.zab;
+        // A member without a history has no data to serve.
+        if zab.state() != ZabState::Looking || zab.history().last_logged().is_none() {
+            return Ok(());
+        }
+        self.storage.ensure_tree()?;
+        self.flush()?;
+        info!("no leader found: serving reads to clients that asked for a read-only server");
+        // `serving` stays false, because it means serving as part of the ensemble.
+        self.service.start_serving(Serving::ReadOnly);
+        self.status_is_stale = true;
         Ok(())
+    }
+
+    /// Ends read-only mode when the election ends. Clients must reconnect, because the ensemble
+    /// does not know their sessions.
+    fn stop_read_only(&mut self) {
+        if let Some(member) = self.mode.member_mut() {
+            member.read_only.cancel_timer();
+        }
+        if self.service.serving() == Some(Serving::ReadOnly) {
+            self.service.stop_serving();
+            self.status_is_stale = true;
+        }
     }
 }

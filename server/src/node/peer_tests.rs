@@ -620,10 +620,10 @@ async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stoppe
     engine
         .service
         .apply(&[session_creation(session, TIMEOUT_MS)]);
-    let start_ms = engine.now_ms();
-    engine.track_all_sessions();
-    let earliest_ms = start_ms + engine.sessions.lease.length_ms() + i64::from(TIMEOUT_MS);
-    let tracker = &mut engine.sessions.tracker;
+    let start_ms = engine.clock.now_ms();
+    engine.sessions.track_all(&engine.mode);
+    let earliest_ms = start_ms + engine.sessions.lease_length_ms() + i64::from(TIMEOUT_MS);
+    let tracker = engine.sessions.tracker_mut();
     assert_eq!(tracker.expired(earliest_ms - 1), []);
     let two_ticks_ms = 2 * i64::from(config.tick_time_ms);
     assert_eq!(tracker.expired(earliest_ms + two_ticks_ms), [session]);

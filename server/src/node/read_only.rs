@@ -1,13 +1,8 @@
 //! Read-only mode (`readonlymode.enabled`): without a quorum, this member serves reads to clients
 //! that accept a read-only server. Source: `QuorumPeer.java` run, `ReadOnlyZooKeeperServer.java`.
 
-use super::NodeError;
-use super::engine::Engine;
 use crate::config::ServerConfig;
-use crate::service::Serving;
-use crate::zab::ZabState;
 use std::time::{Duration, Instant};
-use tracing::info;
 
 /// An election that ends sooner does not start read-only mode. Source: `QuorumPeer.java` run.
 const GRACE_MIN: Duration = Duration::from_secs(2);
@@ -40,51 +35,13 @@ impl ReadOnly {
         self.start_at = None;
     }
 
-    /// When to call [`Engine::serve_read_only_if_due`].
+    /// When to call [`ReadOnly::take_due`].
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.start_at
     }
-}
 
-impl Engine {
-    /// Starts read-only mode if the election takes too long.
-    pub(super) fn serve_read_only_if_due(&mut self) -> Result<(), NodeError> {
-        let Some(member) = self.member_mut() else {
-            return Ok(());
-        };
-        if member
-            .read_only
-            .start_at
-            .is_none_or(|at| Instant::now() < at)
-        {
-            return Ok(());
-        }
-        member.read_only.start_at = None;
-        let zab = &member.zab;
-        // A member without a history has no data to serve.
-        if zab.state() != ZabState::Looking || zab.history().last_logged().is_none() {
-            return Ok(());
-        }
-        if self.storage.tree_released {
-            return Err(NodeError::ReloadDisk(super::outputs::TREE_RELEASED));
-        }
-        self.flush()?;
-        info!("no leader found: serving reads to clients that asked for a read-only server");
-        // `serving` stays false, because it means serving as part of the ensemble.
-        self.service.start_serving(Serving::ReadOnly);
-        self.status_is_stale = true;
-        Ok(())
-    }
-
-    /// Ends read-only mode when the election ends. Clients must reconnect, because the ensemble
-    /// does not know their sessions.
-    pub(super) fn stop_read_only(&mut self) {
-        if let Some(member) = self.member_mut() {
-            member.read_only.cancel_timer();
-        }
-        if self.service.serving() == Some(Serving::ReadOnly) {
-            self.service.stop_serving();
-            self.status_is_stale = true;
-        }
+    /// Returns true once, when the timer has expired.
+    pub(super) fn take_due(&mut self) -> bool {
+        self.start_at.take_if(|at| Instant::now() >= *at).is_some()
     }
 }

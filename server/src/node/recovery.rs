@@ -1,4 +1,7 @@
-//! A full disk. The member discards what it could not write, stops serving and voting, and waits
+//! Recovers from a full or damaged disk, and replaces this server's data by a truncation or a
+//! snapshot.
+//!
+//! On a full disk, the member discards what it could not write, stops serving and voting, and waits
 //! for free space. Then it reads its disk again and rejoins the ensemble as after a restart, with
 //! only what is durable. So a member with a full disk neither leads nor acknowledges anything, and
 //! never votes with transactions that are only in memory. It resumes without a restart.
@@ -6,50 +9,23 @@
 //! A member also rejoins like this, without the wait, whenever its state in memory is no longer
 //! usable: see [`NodeError::ReloadDisk`].
 
-use super::disk::{HEARTBEAT, OpenDisk, durable_state, run_with_heartbeat};
-use super::engine::{Engine, Mode};
-use super::log_thread::LogThread;
+use super::consensus::Mode;
+use super::engine::Engine;
+use super::maintenance::RestoreRequest;
 use super::standalone::Standalone;
+use super::storage::{HEARTBEAT, Truncation};
 use super::{NodeError, NodeEvent};
+use crate::ids::Zxid;
+use crate::metrics::METRICS;
+use crate::service::RestoreError;
 use crate::storage::StorageError;
-use crate::zab::Zab;
+use crate::zab::{Input, Zab};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use tracing::{error, info, warn};
 
-/// Time between two checks for free space. It doubles if the disk is soon full again.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// If the disk fills up later than this after a member resumed, the pause is reset.
-const STABLE_AFTER: Duration = Duration::from_secs(60);
-
-/// Determines how often to check for free space.
-pub(super) struct FullDiskBackoff {
-    pause: Duration,
-    resumed_at: Option<Instant>,
-}
-
-impl FullDiskBackoff {
-    pub(super) fn new() -> Self {
-        FullDiskBackoff {
-            pause: PAUSE_MIN,
-            resumed_at: None,
-        }
-    }
-
-    /// Returns the time between checks for a disk that is full at `now`.
-    fn next_pause(&mut self, now: Instant) -> Duration {
-        let is_soon_full_again = self
-            .resumed_at
-            .is_some_and(|since| now.duration_since(since) < STABLE_AFTER);
-        self.pause = if is_soon_full_again {
-            (self.pause * 2).min(PAUSE_MAX)
-        } else {
-            PAUSE_MIN
-        };
-        self.pause
-    }
-}
+/// How often a standalone server checks whether the loss was accepted.
+const LOSS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why a wait ended.
 #[derive(PartialEq, Eq)]
@@ -61,8 +37,36 @@ pub(super) enum WaitResult {
 }
 
 impl Engine {
+    /// Recovers from the error that ended the run loop. Returns the error if that is not possible.
+    pub(super) fn recover(
+        &mut self,
+        mut error: NodeError,
+        events: &mpsc::Receiver<NodeEvent>,
+    ) -> Result<WaitResult, NodeError> {
+        if let NodeError::Storage(_) = error {
+            METRICS.unrecoverable_error_count.add(1);
+        }
+        let reason = match &error {
+            NodeError::ReloadDisk(reason) => Some((*reason).to_owned()),
+            NodeError::Storage(problem) if problem.is_damage() => Some(problem.to_string()),
+            _ => None,
+        };
+        if let Some(reason) = reason {
+            match self.rejoin_from_disk(&reason) {
+                Ok(()) => return Ok(WaitResult::Resume),
+                Err(next) => error = next,
+            }
+        }
+        match error {
+            NodeError::Storage(problem) if problem.is_disk_full() => {
+                self.wait_for_disk_space(&problem, events)
+            }
+            error => Err(error),
+        }
+    }
+
     /// Stops serving and voting, waits for free disk space, and rejoins from disk.
-    pub(super) fn wait_for_disk_space(
+    fn wait_for_disk_space(
         &mut self,
         problem: &StorageError,
         events: &mpsc::Receiver<NodeEvent>,
@@ -72,21 +76,18 @@ impl Engine {
             "the disk is full: this member stops serving and voting until there is free disk space; no acknowledged write is lost"
         );
         self.stop_participating(format!("the disk is full: {problem}"));
-        if let Err(problem) = run_with_heartbeat(&self.service, || self.storage.disk.purge()) {
-            warn!(%problem, "autopurge failed");
-        }
-        let pause = self.storage.full_disk_backoff.next_pause(Instant::now());
+        let pause = self.storage.purge_full_disk();
         loop {
             if self.discard_events_for(pause, events) == WaitResult::Shutdown {
                 return Ok(WaitResult::Shutdown);
             }
-            if !self.storage.disk.has_free_space()? {
+            if !self.storage.has_free_space()? {
                 continue;
             }
             match self.reload_disk() {
                 Ok(()) => {
                     info!("the disk has free space again: resuming");
-                    self.storage.full_disk_backoff.resumed_at = Some(Instant::now());
+                    self.storage.note_resumed();
                     return Ok(WaitResult::Resume);
                 }
                 Err(NodeError::Storage(problem)) if problem.is_disk_full() => {
@@ -98,7 +99,7 @@ impl Engine {
     }
 
     /// Discards the state in memory, reads the disk and starts an election, as after a restart.
-    pub(super) fn rejoin_from_disk(&mut self, reason: &str) -> Result<(), NodeError> {
+    fn rejoin_from_disk(&mut self, reason: &str) -> Result<(), NodeError> {
         warn!(reason, "reading the disk again, as after a restart");
         self.stop_participating("the member is reading its disk again".to_owned());
         self.reload_disk()
@@ -113,21 +114,16 @@ impl Engine {
             peers.learners.set_leading(false);
             peers.election.discard_notifications();
         }
-        if let Some(member) = self.member_mut() {
+        if let Some(member) = self.mode.member_mut() {
             member.link = None;
             member.received_snapshot = None;
             member.read_ahead.clear();
             member.read_only.cancel_timer();
         }
-        self.writes.proposed.clear();
-        self.writes.postponed.clear();
         self.writes.deliveries.clear();
-        self.storage.to_log.clear();
-        self.storage.held_messages.clear();
+        self.storage.discard_unwritten();
         self.outputs.clear();
-        self.writes.preparer.reset();
-        self.clear_sessions();
-        self.update_write_refusal();
+        self.discard_requests();
         let mut status = self.service.status.write();
         status.fault = Some(fault);
         status.state = crate::service::MemberState::Looking;
@@ -137,7 +133,7 @@ impl Engine {
 
     /// Waits for `pause`. Discards the events of clients and other members: they are meant for a
     /// member that participates.
-    pub(super) fn discard_events_for(
+    fn discard_events_for(
         &mut self,
         pause: Duration,
         events: &mpsc::Receiver<NodeEvent>,
@@ -161,69 +157,103 @@ impl Engine {
 
     /// Replaces the state in memory by the content of the disk, as at the start of the process.
     pub(super) fn reload_disk(&mut self) -> Result<(), NodeError> {
-        // The log thread may still be writing transactions that were appended before the failure.
-        self.storage.log.stop();
-        self.drop_tree();
-        let OpenDisk {
-            log,
-            recovered,
-            epochs,
-        } = run_with_heartbeat(&self.service, || self.storage.disk.open())?;
-        let generation = self.storage.log.generation() + 1;
-        self.storage.log =
-            LogThread::start(log, self.events.clone(), generation).map_err(|source| {
-                NodeError::System {
-                    operation: "start the log's thread",
-                    source,
-                }
-            })?;
-        let last_logged = recovered.last_logged;
-        self.service.replace_database(recovered.database);
-        let now = self.now();
+        let (last_logged, durable) = self.storage.reload()?;
+        let now = self.clock.now();
         match &mut self.mode {
             Mode::Standalone(standalone) => *standalone = Standalone::new(last_logged),
             Mode::Member(member) => {
-                let Some(epochs) = epochs else {
+                let Some((durable, epochs)) = durable else {
                     return Err(NodeError::EngineStopped);
                 };
                 member.peers.epochs = epochs;
-                let durable = durable_state(
-                    &member.peers.epochs,
-                    recovered.initialized,
-                    last_logged,
-                    recovered.log_from,
-                    recovered.epoch_ends,
-                    recovered.recent,
-                );
                 let settings = member.zab.settings();
                 member.zab = Zab::new(settings, durable, now, &mut self.outputs);
             }
         }
-        self.storage.counts_as_empty = false;
-        self.storage.damage = recovered.damage;
-        self.report_damage();
-        self.storage.tree_released = false;
+        self.storage.report_damage();
         self.status_is_stale = true;
         Ok(())
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_disk_that_is_soon_full_again_is_checked_less_often() {
-        let mut backoff = FullDiskBackoff::new();
-        let start = Instant::now();
-        assert_eq!(backoff.next_pause(start), PAUSE_MIN);
-        backoff.resumed_at = Some(start);
-        let soon = start + Duration::from_secs(1);
-        assert_eq!(backoff.next_pause(soon), PAUSE_MIN * 2);
-        for _ in 0..10 {
-            backoff.next_pause(soon);
+    /// Keeps a damaged standalone server from serving until an administrator accepts the loss.
+    /// Returns at once for an undamaged disk and for a member of an ensemble, which a leader can
+    /// sync.
+    pub(super) fn wait_until_loss_accepted(
+        &mut self,
+        events: &mpsc::Receiver<NodeEvent>,
+    ) -> Result<WaitResult, NodeError> {
+        while self.storage.is_damaged() && matches!(self.mode, Mode::Standalone(_)) {
+            self.update_status();
+            if self.discard_events_for(LOSS_CHECK_INTERVAL, events) == WaitResult::Shutdown {
+                return Ok(WaitResult::Shutdown);
+            }
+            if self.storage.is_loss_accepted() {
+                self.reload_disk()?;
+            }
         }
-        assert_eq!(backoff.next_pause(soon), PAUSE_MAX);
-        assert_eq!(backoff.next_pause(start + STABLE_AFTER), PAUSE_MIN);
+        Ok(WaitResult::Resume)
+    }
+
+    /// Lets a damaged member vote after an administrator accepted the loss. It must read its disk
+    /// again for that.
+    pub(super) fn reload_if_loss_accepted(&self) -> Result<(), NodeError> {
+        if self.storage.is_loss_accepted() {
+            let reason = "an administrator accepted the loss of damaged transactions";
+            return Err(NodeError::ReloadDisk(reason));
+        }
+        Ok(())
+    }
+
+    pub(super) fn truncate(&mut self, to: Zxid, reload: bool) -> Result<(), NodeError> {
+        self.flush()?;
+        match self.storage.truncate(to, reload)? {
+            Truncation::Done => Ok(()),
+            Truncation::HistoryUnusable => self.step(Input::HistoryUnusable),
+        }
+    }
+
+    /// Frees this member's tree while the leader's snapshot arrives, so that memory holds only one
+    /// of them. If the snapshot does not arrive, the member reads its own tree from the disk again.
+    pub(super) fn release_tree(&mut self) -> Result<(), NodeError> {
+        if self.serving {
+            let reason = "the leader sent a snapshot, but this member is already synchronised";
+            return self.step(Input::StepDown { reason });
+        }
+        self.flush()?;
+        self.storage.drop_tree();
+        Ok(())
+    }
+
+    pub(super) fn install_snapshot(&mut self, zxid: Zxid) -> Result<(), NodeError> {
+        self.flush()?;
+        let received = self
+            .mode
+            .member_mut()
+            .and_then(|member| member.received_snapshot.take());
+        let snapshot = received.ok_or(NodeError::MissingSnapshot { zxid })?;
+        self.storage.install_snapshot(zxid, snapshot)
+    }
+
+    /// Replaces the tree of a standalone server. The new tree gets a zxid after all logged ones. So
+    /// neither clients nor a later start take earlier transactions for its history. Java restores
+    /// only the tree in memory, and a restart reverts that.
+    pub(super) fn restore(&mut self, request: RestoreRequest) -> Result<(), NodeError> {
+        let RestoreRequest {
+            mut database,
+            result,
+        } = request;
+        let Mode::Standalone(alone) = &self.mode else {
+            let _receiver_dropped = result.send(Err(RestoreError::InEnsemble));
+            return Ok(());
+        };
+        let zxid = alone.last_proposed().max(database.last_processed()).next();
+        warn!(%zxid, nodes = database.tree.node_count(), "replacing all data with a snapshot");
+        self.stop_serving()?;
+        database.set_last_processed(zxid);
+        self.storage.restore(*database)?;
+        self.mode = Mode::Standalone(Standalone::new(zxid));
+        self.start_serving()?;
+        let _receiver_dropped = result.send(Ok(zxid));
+        Ok(())
     }
 }

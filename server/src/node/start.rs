@@ -1,46 +1,34 @@
 //! Starts a server: reads its disk, opens its ports and creates the engine.
 
-use super::NodeEvent;
-use super::clock::ClockReading;
+use super::clock::{Clock, ClockReading, wall_now};
+use super::consensus::{Member, Mode};
 use super::containers::Containers;
-use super::disk::{Disk, OpenDisk, durable_state};
-use super::engine::{Engine, Member, Mode, Peers, Storage, Writes};
+use super::engine::Engine;
 use super::error::NodeError;
-use super::full_disk::FullDiskBackoff;
-use super::held::HeldMessages;
 use super::inbox::Inbox;
-use super::local_sessions::LocalSessions;
-use super::log_thread::LogThread;
-use super::low_disks::LowDisks;
 use super::maintenance::DiskMaintenance;
 use super::measurements::{self, Measurements};
-use super::observer_masters::ObserverMasters;
-use super::passwords::PasswordMode;
+use super::membership::start_peers;
 use super::read_only::ReadOnly;
-use super::requests::{Sessions, wall_now};
-use super::snapshots::Snapshots;
+use super::sessions::Sessions;
 use super::standalone::Standalone;
-use super::transfers::LogSource;
-use super::{disk_monitor, membership, settings};
+use super::storage::{Disk, OpenDisk, Storage, disk_monitor};
+use super::writes::Writes;
+use super::{NodeEvent, settings};
 use crate::admin::{AdminServer, Certificates, serve_metrics};
 use crate::archive::Archiver;
 use crate::audit::AuditLog;
 use crate::config::{AuditConfig, HostPort, MetricsConfig, ServerConfig};
 use crate::ids::ServerId;
-use crate::jute::SharedEncoder;
 use crate::net::client::{Listener, Security, accept_clients, resolve};
-use crate::net::peer::{
-    ElectionNet, LearnerNet, LearnerSettings, LinkSettings, PeerSecurity, PeerSink, listen,
-};
+use crate::net::peer::{PeerSecurity, PeerSink};
 use crate::net::tls::TlsServer;
 use crate::net::{BACKLOG, listen_on};
 use crate::service::{Consensus, Service};
-use crate::storage::{
-    Directories, DynamicConfigFiles, EpochFiles, Recovered, SnapshotDir, read_cluster_id,
-};
+use crate::storage::{Directories, SnapshotDir, read_cluster_id};
 use crate::txn::Preparer;
 use crate::zab::{NowMs, Zab};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -49,10 +37,6 @@ use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
-
-/// The limit for the data of a packet between members is never smaller, whatever `jute.maxbuffer`
-/// is: a transaction that was accepted once must never be refused later (ZOOKEEPER-4306).
-const PACKET_LIMIT_BYTES_MIN: usize = 64 << 20;
 
 /// How long a server that stops waits until the last lines of the audit log are written.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -315,7 +299,6 @@ pub(super) async fn prepare(
     events: &mpsc::Sender<NodeEvent>,
     peers_runtime: &Handle,
 ) -> Result<PreparedNode, NodeError> {
-    let storage = &config.storage;
     let audit_log = start_audit_log(&config.audit)?;
     let security = PeerSecurity::new(
         &config.peer_tls,
@@ -327,20 +310,13 @@ pub(super) async fn prepare(
     let (disk, opened) = open_disk(config).await?;
     let OpenDisk {
         log,
-        recovered,
-        epochs,
-    } = opened;
-    let cluster_id = read_cluster_id(disk.directories().data_dir())?;
-    let Recovered {
         database,
         last_logged,
-        log_from,
-        epoch_ends,
-        recent,
         initialized,
         damage,
-        torn: _,
-    } = recovered;
+        durable,
+    } = opened;
+    let cluster_id = read_cluster_id(disk.directories().data_dir())?;
     info!(
         zxid = %last_logged,
         nodes = database.tree.node_count(),
@@ -364,46 +340,40 @@ pub(super) async fn prepare(
         status.config_version = config.ensemble.version;
         status.config_text = config.ensemble.to_string();
     }
-    let log = LogThread::start(log, events.clone(), 0).map_err(|source| NodeError::System {
-        operation: "start the log's thread",
-        source,
-    })?;
-    let log_source = LogSource::new(disk.directories().logs(), storage.snapshot_size_factor);
     let snapshot_dir = disk.snapshots();
     let directories = disk.shared_directories();
-    let snapshots = Snapshots::new(
-        snapshot_dir.clone(),
-        u64::from(storage.snap_count),
-        storage.snap_size_limit_bytes,
-        me.0.unsigned_abs() ^ last_logged.0.unsigned_abs(),
+    let seed = me.0.unsigned_abs() ^ last_logged.0.unsigned_abs();
+    let storage = Storage::start(
+        config,
+        disk,
+        log,
+        damage,
+        seed,
+        Arc::clone(&service),
         events.clone(),
-    );
+    )?;
     let started = Instant::now();
+    let clock = Clock { started };
     let inbox = Arc::new(Inbox::new(events.clone()));
-    let peers = match epochs {
-        Some(epochs) => {
+    let peers = match durable {
+        Some((durable, epochs)) => {
             let (config, snapshots) = (config.clone(), snapshot_dir.clone());
             let (inbox, security) = (Arc::clone(&inbox), security.clone());
-            let start = start_peers(config, me, epochs, snapshots, inbox, security);
+            let sink: PeerSink = Arc::new(move |event| inbox.send_peer_event(event));
+            let start = start_peers(config, me, epochs, snapshots, sink, security);
             // A socket is served by the runtime on which it was opened.
             let peers = peers_runtime.spawn(start).await;
-            Some(peers.map_err(|error| NodeError::System {
+            let peers = peers.map_err(|error| NodeError::System {
                 operation: "listen for members",
                 source: error.into(),
-            })??)
+            })??;
+            Some((peers, durable))
         }
         None => None,
     };
     let zab_settings = settings::zab_settings(config, me);
     let preparer = Preparer::new(settings::preparer_settings(config));
-    let local_sessions = LocalSessions::new(config);
-    let sessions = Sessions::new(
-        config.tick_time_ms,
-        config.quorum.sync_limit_ticks,
-        local_sessions,
-        PasswordMode::new(settings::keyed_passwords_delay_ms(config), started),
-        started,
-    );
+    let sessions = Sessions::new(config, me, Arc::clone(&service), clock);
     let containers = Containers::new(&config.container, started);
     let read_only = ReadOnly::new(config);
     let events = events.clone();
@@ -414,57 +384,30 @@ pub(super) async fn prepare(
         let mut outputs = Vec::new();
         let mode = match peers {
             None => Mode::Standalone(Standalone::new(last_logged)),
-            Some(peers) => {
-                let durable = durable_state(
-                    &peers.epochs,
-                    initialized,
-                    last_logged,
-                    log_from,
-                    epoch_ends,
-                    recent,
-                );
-                Mode::Member(Box::new(Member {
-                    zab: Zab::new(zab_settings, durable, NowMs(0), &mut outputs),
-                    peers,
-                    link: None,
-                    last_link: 0,
-                    received_snapshot: None,
-                    read_ahead: Vec::new(),
-                    read_only,
-                }))
-            }
+            Some((peers, durable)) => Mode::Member(Box::new(Member {
+                zab: Zab::new(zab_settings, durable, NowMs(0), &mut outputs),
+                peers,
+                link: None,
+                last_link: 0,
+                received_snapshot: None,
+                read_ahead: Vec::new(),
+                read_only,
+            })),
         };
         Engine {
             me,
             service: engine_service,
             mode,
-            storage: Storage {
-                disk,
-                log,
-                log_source,
-                snapshots,
-                full_disk_backoff: FullDiskBackoff::new(),
-                low_disks: LowDisks::default(),
-                damage,
-                to_log: Vec::new(),
-                held_messages: HeldMessages::default(),
-                tree_released: false,
-                counts_as_empty: false,
-            },
-            writes: Writes {
-                preparer,
-                encoder: SharedEncoder::default(),
-                proposed: VecDeque::new(),
-                deliveries: Vec::new(),
-                postponed: VecDeque::new(),
-            },
+            storage,
+            writes: Writes::new(preparer),
+            postponed: VecDeque::new(),
             sessions,
             containers,
             client_address,
             events,
             inbox: engine_inbox,
-            started,
-            clock: ClockReading::new(NowMs(0)),
+            clock,
+            clock_reading: ClockReading::new(NowMs(0)),
             outputs,
             measurements: Measurements::default(),
             serving: false,
@@ -484,100 +427,4 @@ pub(super) async fn prepare(
         inbox,
         build_engine: Box::new(build_engine),
     })
-}
-
-/// Opens the ports for other members. Its caller's runtime serves their connections.
-async fn start_peers(
-    config: ServerConfig,
-    me: ServerId,
-    epochs: EpochFiles,
-    snapshots: SnapshotDir,
-    inbox: Arc<Inbox>,
-    security: PeerSecurity,
-) -> Result<Peers, NodeError> {
-    let own = config
-        .own
-        .as_ref()
-        .ok_or_else(|| NodeError::Unsupported(format!("server.{me} is not in the configuration")))?
-        .address()
-        .clone();
-    let sink: PeerSink = Arc::new(move |event| inbox.send_peer_event(event));
-    let bind = |address| membership::bind_address(config.quorum.listen_on_all_ips, address);
-    let dial_timeout = Duration::from_millis(config.quorum.cnx_timeout_ms.into());
-    let tick_ms = u64::try_from(config.tick_time_ms).unwrap_or(1);
-    let connect_ticks =
-        u64::try_from(config.quorum.connect_to_learner_master_limit_ticks).unwrap_or(1);
-    let handshake_timeout = Duration::from_millis(tick_ms * connect_ticks);
-    let init_ticks = u64::try_from(config.quorum.init_limit_ticks).unwrap_or(1);
-    let data_max =
-        PACKET_LIMIT_BYTES_MIN.max(config.client.jute_buffer_bytes_max.saturating_mul(2));
-
-    let election_bind = bind(own.election());
-    let election = ElectionNet::start(
-        me,
-        own.election().to_string(),
-        &election_bind,
-        [],
-        dial_timeout,
-        security.clone(),
-        Arc::clone(&sink),
-    )
-    .await
-    .map_err(|source| NodeError::Listen {
-        port: "the election port",
-        address: election_bind.to_string(),
-        source,
-    })?;
-    let quorum_bind = bind(own.quorum());
-    let listener = listen(&quorum_bind)
-        .await
-        .map_err(|source| NodeError::Listen {
-            port: "the quorum port",
-            address: quorum_bind.to_string(),
-            source,
-        })?;
-    info!(election = %election_bind, quorum = %quorum_bind, "listening for members");
-    let keyed_passwords = settings::keyed_passwords_delay_ms(&config).is_some();
-    let learner_settings = LearnerSettings {
-        handshake_timeout,
-        data_max,
-        queue_bytes_max: settings::learner_queue_bytes_max(&config),
-        keyed_passwords,
-    };
-    let learners = LearnerNet::start(
-        listener,
-        learner_settings,
-        security.clone(),
-        Arc::clone(&sink),
-    );
-    let mut peers = Peers {
-        election,
-        learners,
-        quorum_addresses: BTreeMap::new(),
-        observer_masters: ObserverMasters::new(&config.quorum),
-        active: config.ensemble.clone(),
-        proposed: config.ensemble_next.clone(),
-        reported: None,
-        files: DynamicConfigFiles::new(config.dynamic.clone(), config.file.clone()),
-        standalone_enabled: config.standalone_enabled,
-        own_address: own,
-        listen_on_all_ips: config.quorum.listen_on_all_ips,
-        link_settings: LinkSettings {
-            security,
-            dial_timeout,
-            total_dial_timeout: handshake_timeout,
-            data_max,
-            extended_types: config.container.extended_types_enabled,
-            snapshots,
-            init_limit: Duration::from_millis(tick_ms * init_ticks),
-            keyed_passwords,
-        },
-        sink,
-        runtime: Handle::current(),
-        epochs,
-    };
-    // Includes the members of a configuration that was proposed before a restart: the quorum may
-    // need them.
-    peers.update_peer_addresses();
-    Ok(peers)
 }

@@ -1,9 +1,9 @@
 //! The engine of a standalone server: how sessions end, and what happens when the disk fails.
 
 use super::engine::Engine;
-use super::log_thread::LogThread;
-use super::session_closes::IN_FLIGHT_MAX;
+use super::sessions::IN_FLIGHT_MAX;
 use super::start::{PreparedNode, prepare};
+use super::storage::LogThread;
 use super::{NodeError, NodeEvent};
 use crate::config::ServerConfig;
 use crate::ids::{ConnId, SessionId, Xid, Zxid};
@@ -249,8 +249,10 @@ async fn activity_is_collected_every_half_tick_even_if_sessions_expire_more_ofte
     registry.bind(SessionId(1), &connection);
     drop(registry);
     connection.note_activity();
-    engine.sessions.next_activity_report = Instant::now() + PATIENCE;
-    engine.sessions.tracker.add(SessionId(2), 0, 0);
+    engine
+        .sessions
+        .set_next_activity_report(Instant::now() + PATIENCE);
+    engine.sessions.tracker_mut().add(SessionId(2), 0, 0);
     engine.expire_sessions().unwrap();
     assert_eq!(
         engine.writes.proposed.len(),
@@ -346,10 +348,10 @@ async fn the_next_leader_refuses_and_closes_a_session_whose_nodes_are_partly_del
     assert!(ephemeral_count(&server) > 0);
     server.engine.stop_serving().unwrap();
     server.engine.start_serving().unwrap();
-    let now_ms = server.engine.now_ms();
-    let tracker = &mut server.engine.sessions.tracker;
+    let now_ms = server.engine.clock.now_ms();
+    let tracker = server.engine.sessions.tracker_mut();
     assert!(!tracker.touch(SessionId(1), 60_000, now_ms));
-    while !server.engine.sessions.tracker.is_empty() {
+    while !server.engine.sessions.tracker_mut().is_empty() {
         server.run_once();
     }
     assert_eq!(ephemeral_count(&server), 0);
@@ -384,7 +386,7 @@ async fn a_sync_holds_its_permit_until_earlier_writes_are_applied_or_sessions_ar
     write_and_sync(&mut server, create_session_request(1, 60_000));
     server.apply_until(|_| permits.available_permits() == 1);
     write_and_sync(&mut server, create_node_request(1, "/a"));
-    server.engine.clear_sessions();
+    server.engine.sessions.clear();
     assert_eq!(permits.available_permits(), 1);
 }
 

@@ -1,121 +1,55 @@
-//! Processes the requests and sessions of this server's clients and, on a leader, of its learners'
-//! clients. Source: `PrepRequestProcessor.java`, `LeaderRequestProcessor.java`, `Leader.java`
-//! revalidateSession and processSync, `FollowerZooKeeperServer.java`.
+//! The path of a write, in reading order. A `setData` passes these steps:
+//!
+//! 1. [`Engine::submit`] takes it from a client's connection. A learner forwards it, and the leader
+//!    takes it in [`Engine::process_learner_message`].
+//! 2. [`Engine::propose`] prepares the transaction and passes it to the consensus.
+//! 3. [`Engine::flush`] sends the proposal and passes it to the log. Followers do the same, or
+//!    write it in [`Engine::append_if_idle`].
+//! 4. [`Engine::note_persisted`] lets the consensus acknowledge it. With a quorum, the consensus
+//!    commits it, and every member calls [`Engine::deliver`].
+//! 5. [`Engine::apply_committed`] changes the tree, and the service writes the reply.
+//!
+//! Syncs and the server's own writes follow. Source: `PrepRequestProcessor.java`,
+//! `LeaderRequestProcessor.java`, `Leader.java` processSync, `FollowerZooKeeperServer.java`.
 
 use super::NodeError;
-use super::engine::{Engine, Mode};
-use super::lease::Lease;
-use super::local_sessions::LocalSessions;
-use super::measurements::count_exceeded_quota;
-use super::passwords::{PasswordMode, UncheckedPassword};
-use super::revalidation::RevalidationOrigin;
-use super::session_closes::CloseQueue;
-use crate::ids::{ConnId, ServerId, SessionId, WallMs, Xid, Zxid};
-use crate::jute::Reader;
+use super::clock::wall_now;
+use super::consensus::Mode;
+use super::engine::Engine;
+use super::measurements::{count_exceeded_quota, record_applied_batch};
+use super::sessions::{ActivityReport, LocalResult, RevalidationOrigin, SyncOrigin};
+use crate::ids::{ServerId, SessionId, Zxid};
+use crate::jute::{Reader, Record, SharedEncoder};
 use crate::metrics::{METRICS, Site, ms, sample};
-use crate::net::peer::ToLearner;
 use crate::proto::OpCode;
-use crate::quorum_proto::{FromLeader, FromLearner};
-use crate::service::{Permit, WriteRequest};
-use crate::sessions::{ObserverSessions, SessionTracker};
-use crate::shrink::ShrinkIfSparse as _;
-use crate::txn::{Request, SessionCheck, Txn, TxnEntry};
+use crate::quorum_proto::FromLearner;
+use crate::service::WriteRequest;
+use crate::txn::{Preparer, Request, TxnEntry};
 use crate::zab::{Entry, Input, LearnerConn, ZabState};
 use bytes::Bytes;
-use hashbrown::HashMap;
 use std::collections::VecDeque;
-use std::sync::{Arc, mpsc};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-/// Where a sync came from.
-pub(super) enum SyncOrigin {
-    Client {
-        conn: ConnId,
-        number: u64,
-        /// See [`WriteRequest::permit`].
-        _permit: Option<Permit>,
-    },
-    Learner(LearnerConn),
-    /// This server follows each large write with a sync, which holds the write's permit until the
-    /// write has been processed. Waiting for the transaction instead could take forever: the leader
-    /// creates none if the session has moved.
-    LargeWrite(#[expect(dead_code, reason = "held, not read")] Permit),
-    /// This server has to know all sessions and passwords before it checks this one.
-    Password(UncheckedPassword),
-    Archiver(mpsc::Sender<()>),
-    /// See [`Engine::suspend_lease_renewal`].
-    Lease {
-        sent_ms: i64,
-    },
+/// Writes between the client's request and the tree.
+pub(super) struct Writes {
+    pub(super) preparer: Preparer,
+    encoder: SharedEncoder,
+    /// This leader's proposals, parsed, oldest first.
+    pub(super) proposed: VecDeque<TxnEntry>,
+    /// Committed transactions that are not applied yet.
+    pub(super) deliveries: Vec<TxnEntry>,
 }
 
-/// The sessions that the engine knows, and pending requests that concern them.
-pub(super) struct Sessions {
-    pub(super) tick_ms: i32,
-    /// Expires sessions. Used only by a leader and a standalone server.
-    pub(super) tracker: SessionTracker,
-    pub(super) close_queue: CloseQueue,
-    /// The server ids of connected learners.
-    pub(super) learners: HashMap<LearnerConn, ServerId>,
-    pub(super) lease: Lease,
-    /// Sessions that only this member knows.
-    pub(super) local: Option<LocalSessions>,
-    /// Revalidations of closing sessions. They are refused only after the closeSession is applied:
-    /// a leader that does not know yet that it was replaced proposes it in vain, and the session
-    /// continues at another member. Java refuses them at once.
-    pub(super) held_revalidations: HashMap<SessionId, Vec<RevalidationOrigin>>,
-    /// Sessions with held revalidations whose closeSession is being applied.
-    pub(super) newly_closed: Vec<SessionId>,
-    /// Revalidations that the leader has not answered yet, oldest first.
-    pub(super) forwarded_revalidations: HashMap<SessionId, VecDeque<RevalidationOrigin>>,
-    /// Syncs that the leader has not returned yet, oldest first.
-    forwarded_syncs: VecDeque<SyncOrigin>,
-    /// Activity of our observers' clients, to be reported to the leader.
-    pub(super) observer_sessions: ObserverSessions<LearnerConn>,
-    /// The observer that each session of our observers' clients is at. For the leader, all of these
-    /// sessions are at this member.
-    pub(super) session_observers: HashMap<SessionId, LearnerConn>,
-    /// Syncs that a leader answers once the transaction with this zxid is applied.
-    pub(super) held_syncs: VecDeque<(Zxid, SyncOrigin)>,
-    pub(super) password_mode: PasswordMode,
-    /// When to collect the activity of this server's sessions again.
-    pub(super) next_activity_report: Instant,
-}
-
-impl Sessions {
-    pub(super) fn new(
-        tick_ms: i32,
-        sync_limit_ticks: i32,
-        local: Option<LocalSessions>,
-        password_mode: PasswordMode,
-        started: Instant,
-    ) -> Self {
-        Sessions {
-            tick_ms,
-            tracker: SessionTracker::new(tick_ms),
-            close_queue: CloseQueue::default(),
-            learners: HashMap::new(),
-            lease: Lease::new(i64::from(tick_ms) * i64::from(sync_limit_ticks)),
-            local,
-            held_revalidations: HashMap::new(),
-            newly_closed: Vec::new(),
-            forwarded_revalidations: HashMap::new(),
-            forwarded_syncs: VecDeque::new(),
-            observer_sessions: ObserverSessions::default(),
-            session_observers: HashMap::new(),
-            held_syncs: VecDeque::new(),
-            password_mode,
-            next_activity_report: started,
+impl Writes {
+    pub(super) fn new(preparer: Preparer) -> Self {
+        Writes {
+            preparer,
+            encoder: SharedEncoder::default(),
+            proposed: VecDeque::new(),
+            deliveries: Vec::new(),
         }
     }
-}
-
-/// The wall-clock time, for transaction headers.
-pub(super) fn wall_now() -> WallMs {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    WallMs(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }
 
 impl Engine {
@@ -125,9 +59,11 @@ impl Engine {
             // The client's connection is closed or about to be.
             return Ok(());
         }
-        let Some(request) = self.submit_local(request)? else {
-            return Ok(());
-        };
+        match self.sessions.submit_local(&self.mode, &request) {
+            LocalResult::Answered => return Ok(()),
+            LocalResult::Submit => {}
+            LocalResult::Upgrade(creation) => self.propose_or_forward(&creation)?,
+        }
         let WriteRequest {
             conn,
             number,
@@ -146,62 +82,24 @@ impl Engine {
         let Some(permit) = permit else {
             return Ok(());
         };
-        let sync = Request {
-            session: request.session,
-            xid: Xid(0),
-            op: OpCode::SYNC,
-            body: Bytes::new(),
-            auth: Arc::from([]),
-        };
+        let sync = Request::internal(request.session, OpCode::SYNC, Bytes::new());
         self.sync(&sync, SyncOrigin::LargeWrite(permit))
     }
 
-    pub(super) fn sync(&mut self, request: &Request, origin: SyncOrigin) -> Result<(), NodeError> {
-        if self.orders_transactions() {
-            return self.hold_sync(origin);
-        }
-        self.propose_or_forward(request)?;
-        if self.link().is_some() {
-            self.sessions.forwarded_syncs.push_back(origin);
-        }
-        Ok(())
-    }
-
-    pub(super) fn sync_without_session(&mut self, origin: SyncOrigin) -> Result<(), NodeError> {
-        if !self.serving {
-            return Ok(());
-        }
-        let sync = Request {
-            session: SessionId(0),
-            xid: Xid(0),
-            op: OpCode::SYNC,
-            body: Bytes::new(),
-            auth: Arc::from([]),
-        };
-        self.sync(&sync, origin)
-    }
-
     /// Proposes a request of this server or its clients, or forwards it to the leader.
-    pub(super) fn propose_or_forward(&mut self, request: &Request) -> Result<(), NodeError> {
-        if self.orders_transactions() {
+    fn propose_or_forward(&mut self, request: &Request) -> Result<(), NodeError> {
+        if self.mode.orders_transactions() {
             return self.propose(request, self.me);
         }
         let Some(link) = self.link() else {
             return Ok(());
         };
-        let Request {
-            session,
-            xid,
-            op,
-            body,
-            auth,
-        } = request;
         link.queue(FromLearner::Request {
-            session: *session,
-            cxid: *xid,
-            op: *op,
-            body: body.clone(),
-            auth: Arc::clone(auth),
+            session: request.session,
+            cxid: request.xid,
+            op: request.op,
+            body: request.body.clone(),
+            auth: Arc::clone(&request.auth),
         });
         Ok(())
     }
@@ -212,27 +110,29 @@ impl Engine {
         conn: LearnerConn,
         message: FromLearner,
     ) -> Result<(), NodeError> {
-        let Some(owner) = self.learner_id(conn) else {
+        let Some(owner) = self.mode.zab().and_then(|zab| zab.learner_id(conn)) else {
             return Ok(());
         };
-        self.sessions.learners.insert(conn, owner);
+        self.sessions.add_learner(conn, owner);
         if self.link().is_some() {
-            self.relay_to_leader(conn, message);
+            if let Some(report) = self.sessions.relay_to_leader(&self.mode, conn, message) {
+                self.report_to_leader(report);
+            }
             return Ok(());
         }
         match message {
             FromLearner::Ping { stamp, touched } => {
                 self.storage.low_disks.note_ping(conn, &touched);
-                let now_ms = self.now_ms();
-                let tracker = &mut self.sessions.tracker;
-                tracker.report(owner, stamp, touched, now_ms);
+                self.sessions
+                    .note_report(owner, ActivityReport { stamp, touched });
             }
             FromLearner::Revalidate {
                 session,
                 timeout_ms,
             } => {
                 let origin = RevalidationOrigin::Learner(conn);
-                self.validate_session(origin, session, timeout_ms, owner);
+                self.sessions
+                    .validate_session(&self.mode, origin, session, timeout_ms, owner);
             }
             FromLearner::Request { op, .. } if op == OpCode::SYNC => {
                 self.hold_sync(SyncOrigin::Learner(conn))?;
@@ -251,7 +151,7 @@ impl Engine {
                     body,
                     auth,
                 };
-                self.measurements.learner_writes += 1;
+                self.measurements.count_learner_write();
                 self.propose(&request, owner)?;
             }
             FromLearner::Zab(_) => {}
@@ -259,176 +159,40 @@ impl Engine {
         Ok(())
     }
 
-    /// Relays an observer's message to the leader, for which the observer's clients are this
-    /// member's own. Source: `ObserverMaster.java`, `FollowerZooKeeperServer.java`
-    /// processObserverRequest.
-    fn relay_to_leader(&mut self, conn: LearnerConn, message: FromLearner) {
-        match message {
-            FromLearner::Ping { stamp, touched } => {
-                self.sessions.observer_sessions.report(conn, stamp, touched);
-                self.report_observer_activity();
-            }
-            FromLearner::Revalidate {
-                session,
-                timeout_ms,
-            } => self.forward_revalidation(RevalidationOrigin::Learner(conn), session, timeout_ms),
-            FromLearner::Request {
-                session,
-                op,
-                ref body,
-                ..
-            } => {
-                match op {
-                    OpCode::SYNC => {
-                        let origin = SyncOrigin::Learner(conn);
-                        self.sessions.forwarded_syncs.push_back(origin);
-                    }
-                    OpCode::CREATE_SESSION => {
-                        self.sessions.session_observers.insert(session, conn);
-                        if let Ok(timeout_ms) = Reader::new(body).int() {
-                            self.sessions
-                                .observer_sessions
-                                .add_session(conn, session, timeout_ms);
-                        }
-                    }
-                    // Sent before the session moved. The leader can't detect that, and would
-                    // process this request after newer ones of the same client.
-                    _ if self.has_moved_from(session, conn) => return,
-                    _ => {}
-                }
-                if let Some(link) = self.link() {
-                    METRICS.skip_learner_request_to_next_processor_count.add(1);
-                    link.queue(message);
-                }
-            }
-            FromLearner::Zab(_) => {}
-        }
-    }
-
-    /// Whether the session has moved from this observer to another one or to this member. A session
-    /// that is not known here has not moved.
-    fn has_moved_from(&self, session: SessionId, conn: LearnerConn) -> bool {
-        match self.sessions.session_observers.get(&session) {
-            Some(observer) => *observer != conn,
-            None => self.service.has_session(session),
-        }
-    }
-
-    /// Processes a message of the leader that does not concern the consensus.
-    pub(super) fn process_leader_message(&mut self, message: FromLeader) -> Result<(), NodeError> {
-        match message {
-            FromLeader::Revalidated { session, valid } => {
-                // The transaction that created the session may be committed, but not applied yet.
-                self.flush()?;
-                self.finish_forwarded_revalidation(session, valid);
-            }
-            FromLeader::Sync => {
-                // Everything that was committed before the sync must be applied before the answer.
-                self.flush()?;
-                if let Some(origin) = self.sessions.forwarded_syncs.pop_front() {
-                    self.answer_sync(origin);
-                }
-            }
-            FromLeader::SessionMoved { session } => self.disconnect_moved_session(session),
-            FromLeader::Zab(_) => {}
-        }
-        Ok(())
-    }
-
-    /// Answers the leader's ping with the sessions that were active.
-    pub(super) fn answer_ping(&mut self, stamp: i64) {
-        let active = self.take_active_sessions();
-        self.sessions.observer_sessions.note_ping(stamp);
-        self.report_to_leader(active);
-    }
-
-    /// Passes on an observer's report immediately, so that the leader learns of these sessions as
-    /// early as of this member's own.
-    fn report_observer_activity(&mut self) {
-        self.report_to_leader(Vec::new());
-    }
-
-    fn report_to_leader(&mut self, mut touched: Vec<(SessionId, i32)>) {
-        let (stamp, relayed) = self.sessions.observer_sessions.take_report();
-        touched.extend(relayed);
-        touched.extend(self.low_disk_mark());
-        if let Some(link) = self.link() {
-            link.queue(FromLearner::Ping { stamp, touched });
-        }
-    }
-
-    /// Removes a disconnected learner. Session activity that it has not reported is lost.
-    pub(super) fn remove_learner(&mut self, conn: LearnerConn) {
-        self.measurements.remove_learner(conn);
-        self.storage.low_disks.learners.remove(&conn);
-        let Some(member) = self.sessions.learners.remove(&conn) else {
-            return;
-        };
-        if self.link().is_some() {
-            self.sessions.observer_sessions.remove_observer(conn);
-        } else {
-            let now_ms = self.now_ms();
-            self.sessions.tracker.note_lost_member(member, now_ms);
-        }
-    }
-
-    /// Whether this server orders transactions: it is a serving leader or a standalone server.
-    pub(super) fn orders_transactions(&self) -> bool {
-        match &self.mode {
-            Mode::Standalone(_) => true,
-            Mode::Member(member) => member.zab.state() == ZabState::Leading { serving: true },
-        }
-    }
-
-    fn learner_id(&self, conn: LearnerConn) -> Option<ServerId> {
-        let zab = self.zab()?;
-        zab.learner_id(conn)
-    }
-
-    pub(super) fn send_to_learner(&self, conn: LearnerConn, message: FromLeader) {
-        if let Some(peers) = self.peers() {
-            peers.learners.queue(conn, ToLearner::Message(message));
-        }
-    }
-
     /// Turns a request into a transaction and proposes it. Queues a closeSession instead.
-    pub(super) fn propose(&mut self, request: &Request, owner: ServerId) -> Result<(), NodeError> {
-        if !self.orders_transactions() {
+    fn propose(&mut self, request: &Request, owner: ServerId) -> Result<(), NodeError> {
+        if !self.mode.orders_transactions() {
             // This member is no longer the leader, so the request's connection is being closed.
             return Ok(());
         }
         if request.op == OpCode::CLOSE_SESSION {
-            return self.request_session_close(request, owner);
+            self.sessions.queue_close(request.clone(), owner);
+            return self.propose_session_closes(self.clock.now_ms());
         }
         self.propose_now(request, owner)
     }
 
-    pub(super) fn propose_now(
-        &mut self,
-        request: &Request,
-        owner: ServerId,
-    ) -> Result<(), NodeError> {
+    fn propose_now(&mut self, request: &Request, owner: ServerId) -> Result<(), NodeError> {
         let Some(zxid) = self.next_zxid()? else {
             return Ok(());
         };
         if request.op == OpCode::RECONFIG
-            && let Some(view) = self.ensemble_view()
+            && let Some(member) = self.mode.member()
+            && let Some(view) = member.peers.ensemble_view(&member.zab, self.me)
         {
             self.writes.preparer.set_ensemble(view);
         }
         let sample = sample(Site::Prepare);
         let close_started = (request.op == OpCode::CLOSE_SESSION).then(Instant::now);
-        let check = self.check_session(request, owner);
+        let check = self.sessions.check(request, owner);
         let entry = self.writes.preparer.prepare(
             &self.service.database.read(),
             request,
             check,
             zxid,
-            self.clock.wall(),
+            self.clock_reading.wall(),
         );
-        self.sessions
-            .close_queue
-            .note_proposed(request, owner, &entry);
+        self.sessions.note_proposed(request, owner, &entry);
         count_exceeded_quota(request, &entry.txn);
         if let Some(started) = close_started {
             METRICS.close_session_prep_time.add_ms_since(started);
@@ -447,7 +211,7 @@ impl Engine {
 
     /// The position of the next proposal. `None` if the epoch has none left: then this leader steps
     /// down.
-    pub(super) fn next_zxid(&mut self) -> Result<Option<Zxid>, NodeError> {
+    fn next_zxid(&mut self) -> Result<Option<Zxid>, NodeError> {
         let zxid = match &self.mode {
             Mode::Standalone(alone) => Some(alone.next_zxid()),
             Mode::Member(member) => member.zab.next_zxid(),
@@ -460,7 +224,7 @@ impl Engine {
     }
 
     /// Proposes a transaction that was prepared for [`Engine::next_zxid`].
-    pub(super) fn propose_entry(&mut self, entry: TxnEntry) -> Result<(), NodeError> {
+    fn propose_entry(&mut self, entry: TxnEntry) -> Result<(), NodeError> {
         let zxid = entry.header.zxid;
         let payload = self.writes.encoder.encode(&entry);
         self.writes.proposed.push_back(entry);
@@ -469,138 +233,204 @@ impl Engine {
         })
     }
 
-    fn check_session(&mut self, request: &Request, owner: ServerId) -> SessionCheck {
-        match request.op {
-            OpCode::CREATE_SESSION => {
-                // `Preparer` refuses a malformed timeout.
-                if let Ok(timeout_ms) = Reader::new(&request.body).int() {
-                    let now_ms = self.now_ms();
-                    let tracker = &mut self.sessions.tracker;
-                    tracker.add(request.session, timeout_ms, now_ms);
-                    tracker.set_owner(request.session, owner);
-                }
-                SessionCheck::Ok
-            }
-            // A closing session would fail the check. Containers are deleted by the server itself.
-            OpCode::CLOSE_SESSION | OpCode::DELETE_CONTAINER => SessionCheck::Ok,
-            _ => match &mut self.sessions.local {
-                Some(local) if !self.sessions.tracker.contains(request.session) => {
-                    local.check(request.session, owner, self.me)
-                }
-                _ => self.sessions.tracker.check(request.session, owner),
-            },
-        }
+    /// Sends queued messages to other members, passes appended transactions to the log thread and
+    /// applies committed ones.
+    pub(super) fn flush(&mut self) -> Result<(), NodeError> {
+        self.mode.send_queued();
+        self.storage.submit_appends(self.mode.take_read_ahead())?;
+        self.apply_committed();
+        Ok(())
     }
 
-    /// Answers a sync when everything that was proposed before it is applied, and nothing later.
-    fn hold_sync(&mut self, origin: SyncOrigin) -> Result<(), NodeError> {
-        let awaited = match &self.mode {
-            Mode::Standalone(alone) => (!alone.is_idle()).then(|| alone.last_proposed()),
-            Mode::Member(member) => {
-                let history = member.zab.history();
-                (!history.pending().is_empty()).then(|| history.end())
+    /// Writes a few appended transactions to the log on this thread, if the log thread is idle. A
+    /// leader always uses the log thread, because a quorum may be faster than its own disk.
+    pub(super) fn append_if_idle(&mut self) -> Result<(), NodeError> {
+        /// Messages that arrived during a longer write may be old.
+        const WRITE_MAX: Duration = Duration::from_secs(1);
+        let leads = self
+            .mode
+            .zab()
+            .is_some_and(|zab| matches!(zab.state(), ZabState::Leading { .. }));
+        if leads || !self.storage.has_few_appends() || !self.serving {
+            return Ok(());
+        }
+        // Messages and replies must not wait for this disk.
+        self.mode.send_queued();
+        self.apply_committed();
+        let Some((zxid, begun)) = self.storage.write_if_idle()? else {
+            return Ok(());
+        };
+        self.measurements.note_durable(&self.service, self.me, zxid);
+        if let Some(member) = self.mode.member_mut() {
+            member.read_ahead.clear();
+        }
+        if begun.elapsed() > WRITE_MAX && self.link().is_some() {
+            let origin = self.sessions.suspend_lease_renewal();
+            self.sync_without_session(origin)?;
+        }
+        self.step(Input::Persisted { zxid })
+    }
+
+    /// The log thread has made the log durable up to `zxid`.
+    pub(super) fn note_persisted(&mut self, generation: u64, zxid: Zxid) -> Result<(), NodeError> {
+        if generation != self.storage.log.generation() {
+            return Ok(());
+        }
+        self.measurements.note_durable(&self.service, self.me, zxid);
+        self.step(Input::Persisted { zxid })
+    }
+
+    /// Queues a committed transaction for [`Engine::apply_committed`].
+    pub(super) fn deliver(&mut self, entry: Entry) -> Result<(), NodeError> {
+        let parsed = match self.writes.proposed.front() {
+            Some(first) if first.header.zxid == entry.zxid => self.writes.proposed.pop_front(),
+            _ => None,
+        };
+        let parsed = match parsed {
+            Some(parsed) => parsed,
+            None => {
+                let mut input = Reader::sharing(&entry.payload);
+                TxnEntry::read(&mut input).map_err(|source| NodeError::Undecodable {
+                    zxid: entry.zxid,
+                    source,
+                })?
             }
         };
-        if let Some(proposed) = awaited {
-            self.sessions.held_syncs.push_back((proposed, origin));
-        } else {
+        if self.serving {
+            self.measurements
+                .note_commit(&self.mode, &self.service, &parsed.header);
+        }
+        self.writes.deliveries.push(parsed);
+        if self.sessions.has_sync_after(entry.zxid) {
+            // Answer the sync before later transactions are applied.
             self.flush()?;
-            self.answer_sync(origin);
         }
         Ok(())
     }
 
-    /// Whether a sync waits for the transaction at `zxid`.
-    pub(super) fn has_sync_after(&self, zxid: Zxid) -> bool {
-        let first = self.sessions.held_syncs.front();
-        first.is_some_and(|(proposed, _)| *proposed <= zxid)
-    }
-
-    fn answer_sync(&mut self, origin: SyncOrigin) {
-        match origin {
-            SyncOrigin::Client { conn, number, .. } => self.service.complete_sync(conn, number),
-            SyncOrigin::Learner(conn) => self.send_to_learner(conn, FromLeader::Sync),
-            SyncOrigin::LargeWrite(_) => {}
-            SyncOrigin::Lease { sent_ms } => self.sessions.lease.confirm(sent_ms),
-            SyncOrigin::Archiver(done) => _ = done.send(()),
-            SyncOrigin::Password(unchecked) => self.finish_password_check(&unchecked),
+    /// Applies the committed transactions to the tree, and answers the requests that wait for them.
+    fn apply_committed(&mut self) {
+        let Some(last) = self.writes.deliveries.last().map(|entry| entry.header.zxid) else {
+            return;
+        };
+        self.sessions
+            .note_committed(&self.mode, &self.writes.deliveries);
+        self.measurements
+            .record_commits(&self.service, self.writes.deliveries.len(), last);
+        let sample = sample(Site::ApplyBatch);
+        self.service.apply(&self.writes.deliveries);
+        if let Some(sample) = sample {
+            record_applied_batch(sample, self.writes.deliveries.len());
         }
+        self.writes.deliveries.clear();
+        self.writes.preparer.mark_applied(last);
+        self.sessions.answer_syncs(&self.mode, last);
+        self.sessions.answer_held_revalidations(&self.mode);
+        self.mode.send_queued();
     }
 
-    /// Answers the syncs that wait for transactions up to `applied`.
-    pub(super) fn answer_syncs(&mut self, applied: Zxid) {
-        while let Some((_, origin)) = self
-            .sessions
-            .held_syncs
-            .pop_front_if(|(zxid, _)| *zxid <= applied)
+    // Syncs.
+
+    pub(super) fn sync(&mut self, request: &Request, origin: SyncOrigin) -> Result<(), NodeError> {
+        if self.mode.orders_transactions() {
+            return self.hold_sync(origin);
+        }
+        self.propose_or_forward(request)?;
+        if self.link().is_some() {
+            self.sessions.note_forwarded_sync(origin);
+        }
+        Ok(())
+    }
+
+    pub(super) fn sync_without_session(&mut self, origin: SyncOrigin) -> Result<(), NodeError> {
+        if !self.serving {
+            return Ok(());
+        }
+        let sync = Request::internal(SessionId(0), OpCode::SYNC, Bytes::new());
+        self.sync(&sync, origin)
+    }
+
+    /// Answers a sync when everything that was proposed before it is applied, and nothing later.
+    fn hold_sync(&mut self, origin: SyncOrigin) -> Result<(), NodeError> {
+        if let Some(proposed) = self.mode.last_uncommitted() {
+            self.sessions.hold_sync(proposed, origin);
+        } else {
+            self.flush()?;
+            self.sessions.answer_sync(&self.mode, origin);
+        }
+        Ok(())
+    }
+
+    // The server's own writes.
+
+    /// Collects the activity of sessions twice a tick, and closes expired sessions as soon as they
+    /// are due.
+    pub(super) fn expire_sessions(&mut self) -> Result<(), NodeError> {
+        let is_report_due = self.sessions.tick(self.serving);
+        self.status_is_stale |= is_report_due;
+        if !self.may_propose() {
+            return Ok(());
+        }
+        let now_ms = self.clock.now_ms();
+        self.sessions.queue_expired(now_ms, is_report_due);
+        self.propose_session_closes(now_ms)
+    }
+
+    fn propose_session_closes(&mut self, now_ms: i64) -> Result<(), NodeError> {
+        while self.mode.orders_transactions()
+            && let Some((request, owner)) = self.sessions.next_close(now_ms)
         {
-            self.answer_sync(origin);
+            self.propose_now(&request, owner)?;
         }
+        Ok(())
     }
 
-    /// Tracks the sessions that committed transactions create, and removes those that they close.
-    pub(super) fn update_sessions(&mut self) {
-        let now_ms = self.now_ms();
-        let orders_transactions = self.orders_transactions();
-        for entry in &self.writes.deliveries {
-            let session = entry.header.client_id;
-            self.sessions.close_queue.note_applied(entry);
-            match &entry.txn {
-                Txn::CreateSession { timeout_ms } => {
-                    if orders_transactions {
-                        self.sessions.tracker.add(session, *timeout_ms, now_ms);
-                    }
-                    if let Some(local) = &mut self.sessions.local {
-                        local.remove(session);
-                    }
-                }
-                Txn::CloseSession { .. } => {
-                    if orders_transactions && entry.header.cxid == Xid(0) {
-                        self.service.record_expired_session(session);
-                    }
-                    self.sessions.observer_sessions.remove_session(session);
-                    if self.sessions.session_observers.remove(&session).is_some() {
-                        self.sessions.session_observers.shrink_if_sparse();
-                    }
-                    self.sessions.tracker.remove(session);
-                    if self.sessions.held_revalidations.contains_key(&session) {
-                        self.sessions.newly_closed.push(session);
-                    }
-                }
-                _ => {}
+    /// Closes the sessions that an earlier leader has begun to close in several transactions. A
+    /// learner asks its leader to do so.
+    pub(super) fn resume_session_closes(&mut self) -> Result<(), NodeError> {
+        for request in self.sessions.unfinished_closes() {
+            if self.link().is_some() {
+                self.propose_or_forward(&request)?;
+            } else {
+                self.sessions.queue_close(request, self.me);
             }
         }
+        Ok(())
     }
 
-    /// Starts to track all sessions. Each gets its full timeout from the time when the previous
-    /// leader has certainly stopped answering clients.
-    pub(super) fn track_all_sessions(&mut self) {
-        let active_ms = match &self.mode {
-            Mode::Standalone(_) => self.now_ms(),
-            Mode::Member(_) => self.now_ms() + self.sessions.lease.length_ms(),
+    /// Deletes empty containers and expired TTL nodes, one at a time.
+    pub(super) fn delete_unused_nodes(&mut self) -> Result<(), NodeError> {
+        if !self.may_propose() {
+            self.containers.stop();
+        } else if let Some(request) = self.containers.next_deletion(&self.service) {
+            self.propose(&request, self.me)?;
+        }
+        Ok(())
+    }
+
+    /// Proposes another mode of session passwords if the members' releases require or allow it.
+    pub(super) fn update_password_mode(&mut self) -> Result<(), NodeError> {
+        if !self.may_propose() {
+            return Ok(());
+        }
+        let (peers, status_is_stale) = (self.mode.peers(), self.status_is_stale);
+        let Some(passwords) = self.sessions.next_passwords(peers, status_is_stale) else {
+            return Ok(());
         };
-        let mut tracker = SessionTracker::new(self.sessions.tick_ms);
-        for (session, timeout_ms) in self.service.database.read().sessions().iter() {
-            tracker.add(*session, *timeout_ms, active_ms);
-        }
-        self.sessions.tracker = tracker;
+        let Some(zxid) = self.next_zxid()? else {
+            return Ok(());
+        };
+        let now = wall_now();
+        let entry = {
+            let database = self.service.database.read();
+            let preparer = &mut self.writes.preparer;
+            preparer.prepare_secret(&database, passwords.encode(), zxid, now)
+        };
+        self.sessions.note_passwords_proposed(passwords, now);
+        self.propose_entry(entry)
     }
 
-    pub(super) fn clear_sessions(&mut self) {
-        self.sessions.tracker = SessionTracker::new(self.sessions.tick_ms);
-        if let Some(local) = &mut self.sessions.local {
-            local.clear();
-        }
-        self.update_local_session_count();
-        self.sessions.held_revalidations.clear();
-        self.sessions.newly_closed.clear();
-        self.sessions.forwarded_revalidations.clear();
-        self.sessions.forwarded_syncs.clear();
-        self.sessions.observer_sessions = ObserverSessions::default();
-        self.sessions.session_observers.clear();
-        self.sessions.learners.clear();
-        self.storage.low_disks.learners.clear();
-        self.sessions.close_queue = CloseQueue::default();
-        self.sessions.held_syncs.clear();
+    pub(super) fn may_propose(&self) -> bool {
+        self.serving && self.mode.orders_transactions()
     }
 }

@@ -1,6 +1,6 @@
 //! Simulates the rule of [`SessionTracker`] with everything that delays or loses reports: a leader,
 //! two followers, an observer of the first one, and clients that ping, fall silent, move and
-//! request other timeouts. Members answer clients by the rules of `net::client` and `node::lease`.
+//! request other timeouts. Members answer clients by the rules of `net::client` and `node::sessions::lease`.
 
 use super::*;
 use std::collections::{HashMap, VecDeque};
@@ -226,7 +226,7 @@ impl World {
             }
             Location::At(member) => {
                 let at = &mut self.members[member];
-                // `node::lease`
+                // `node::sessions::lease`
                 if member != LEADER && now_ms >= at.last_received_ms + SYNC_MS {
                     client.location = Location::Disconnected;
                     return;

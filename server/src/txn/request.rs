@@ -20,6 +20,19 @@ pub struct Request {
     pub auth: Arc<[Id]>,
 }
 
+impl Request {
+    /// A request of a server, not of a client. It has the xid 0 and no identities.
+    pub(crate) fn internal(session: SessionId, op: OpCode, body: Bytes) -> Self {
+        Request {
+            session,
+            xid: Xid(0),
+            op,
+            body,
+            auth: Arc::from([]),
+        }
+    }
+}
+
 /// The state of a request's session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionCheck {

@@ -1,17 +1,25 @@
 //! Changes of the ensemble's configuration: parses it, stores it, and moves the ports and
 //! connections. Source: `QuorumPeer.java` processReconfig.
 
-use super::NodeError;
-use super::engine::{Engine, Member, Mode, Peers};
+mod observer_masters;
+mod start;
+
+pub(super) use start::start_peers;
+
+use super::storage::LogThread;
 use crate::ensemble::{Ensemble, HostPort, PeerAddress};
 use crate::ids::{ServerId, Zxid};
 use crate::jute::Record;
-use crate::net::peer::BindAddress;
+use crate::net::peer::{BindAddress, ElectionNet, LeaderLink, LearnerNet, LinkSettings, PeerSink};
 use crate::proto::OpCode;
+use crate::service::Service;
+use crate::storage::{DynamicConfigFiles, EpochFiles, StorageError};
 use crate::txn::{EnsembleView, Txn, TxnEntry};
-use crate::zab::{Codec, Config, ZabState};
+use crate::zab::{Codec, Config, Zab, ZabState};
+use observer_masters::ObserverMasters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tokio::sync::watch;
 use tracing::{error, info, warn};
 
 /// Offset of the type in an encoded transaction: after session, cxid, zxid and time.
@@ -61,30 +69,63 @@ fn parse_ensemble(config: &Config) -> Ensemble {
     Ensemble::parse(&config.text).unwrap_or_default()
 }
 
-impl Engine {
+/// The connections to other members, and what is known about the members.
+pub(super) struct Peers {
+    pub(super) election: ElectionNet,
+    pub(super) learners: LearnerNet,
+    /// Each member's quorum port, where learners connect to a leader.
+    quorum_addresses: BTreeMap<ServerId, HostPort>,
+    /// Followers that serve observers.
+    observer_masters: ObserverMasters,
+    /// The active configuration.
+    active: Ensemble,
+    /// The proposed configuration.
+    proposed: Option<Ensemble>,
+    /// A newer configuration that a peer reports as proposed.
+    reported: Option<Ensemble>,
+    files: DynamicConfigFiles,
+    standalone_enabled: bool,
+    /// Where this member listens for other members.
+    own_address: PeerAddress,
+    /// `quorumListenOnAllIPs`.
+    listen_on_all_ips: bool,
+    link_settings: LinkSettings,
+    sink: PeerSink,
+    /// The runtime of the connections between members.
+    runtime: tokio::runtime::Handle,
+    pub(super) epochs: EpochFiles,
+}
+
+/// Where a member listens whose configured address is `address`.
+fn bind_address(listen_on_all_ips: bool, address: HostPort) -> BindAddress {
+    if listen_on_all_ips {
+        BindAddress::AllAddresses(address.port)
+    } else {
+        BindAddress::Named(address)
+    }
+}
+
+impl Peers {
     /// Stores the proposed configuration and adds its members to the peers. `None` deletes it.
     pub(super) fn store_proposed_config(
         &mut self,
         proposed: Option<&Config>,
-    ) -> Result<(), NodeError> {
+        log: &LogThread,
+    ) -> Result<(), StorageError> {
         match proposed {
             Some(proposed) => info!(version = %proposed.version, "a new configuration is proposed"),
             None => info!("the proposed configuration was dropped"),
         }
-        let Some(peers) = self.peers_mut() else {
-            return Ok(());
-        };
-        peers.proposed = proposed.map(parse_ensemble);
-        peers.update_peer_addresses();
-        let files = peers.files.clone();
+        self.proposed = proposed.map(parse_ensemble);
+        self.update_peer_addresses();
+        let files = self.files.clone();
         let text = proposed.map(|proposed| proposed.text.clone());
-        self.storage.log.run_after_appends(move || {
+        log.run_after_appends(move || {
             // The log has the configuration, too, so nothing is lost if this fails.
             if let Err(error) = files.set_proposed(text.as_deref()) {
                 error!(%error, "can't store the proposed configuration");
             }
-        })?;
-        Ok(())
+        })
     }
 
     /// Adds the members of a proposed configuration that another member reports to the peers.
@@ -93,52 +134,52 @@ impl Engine {
         if let Some(reported) = reported {
             info!(version = %reported.version, "another member reports a newer configuration, which is not committed");
         }
-        if let Some(peers) = self.peers_mut() {
-            peers.reported = reported.map(parse_ensemble);
-            peers.update_peer_addresses();
-        }
+        self.reported = reported.map(parse_ensemble);
+        self.update_peer_addresses();
     }
 
     /// Stores a configuration that has become active, updates the peers, and moves this member's
     /// ports if their addresses have changed.
-    pub(super) fn activate_config(&mut self, config: &Arc<Config>) -> Result<(), NodeError> {
+    pub(super) fn activate_config(
+        &mut self,
+        config: &Arc<Config>,
+        me: ServerId,
+        service: &Service,
+        client_address: &watch::Sender<Option<HostPort>>,
+        log: &LogThread,
+    ) -> Result<(), StorageError> {
         info!(version = %config.version, members = ?config.membership.voters(), observers = ?config.membership.observers(), "the configuration is active");
-        self.status_is_stale = true;
         {
-            let mut status = self.service.status.write();
+            let mut status = service.status.write();
             status.config_version = config.version.0;
             status.config_text.clone_from(&config.text);
         }
-        let Mode::Member(member) = &mut self.mode else {
-            return Ok(());
-        };
-        let peers = &mut member.peers;
-        let obsolete = peers
+        let obsolete = self
             .proposed
             .take_if(|proposed| proposed.version <= config.version.0);
         let had_proposed = obsolete.is_some();
         let parsed = obsolete.filter(|proposed| proposed.version == config.version.0);
         let ensemble = parsed.unwrap_or_else(|| parse_ensemble(config));
-        let own = ensemble.members.get(&self.me);
+        let own = ensemble.members.get(&me);
         let has_client_address = own.is_some_and(|own| own.client.is_some());
         if let Some(own) = own {
-            peers.move_ports(own.address());
+            self.move_ports(own.address());
             if let Some(client) = &own.client {
-                self.client_address.send_if_modified(|address| {
+                client_address.send_if_modified(|address| {
                     let is_new = address.as_ref() != Some(client);
                     if is_new {
                         *address = Some(client.clone());
                     }
                     is_new
                 });
-                self.service.status.write().client_port = Some(client.port);
+                service.status.write().client_port = Some(client.port);
             }
         }
-        peers.active = ensemble;
-        peers.update_peer_addresses();
-        let files = peers.files.clone();
+        self.active = ensemble;
+        self.update_peer_addresses();
+        let files = self.files.clone();
         let config = Arc::clone(config);
-        self.storage.log.run_after_appends(move || {
+        log.run_after_appends(move || {
             match files.set_active(config.version.0, &config.text, has_client_address) {
                 Ok(true) => {}
                 Ok(false) => {
@@ -151,14 +192,12 @@ impl Engine {
             if had_proposed && let Err(error) = files.set_proposed(None) {
                 warn!(%error, "can't delete the file of the proposed configuration");
             }
-        })?;
-        Ok(())
+        })
     }
 
     /// The state of the ensemble that a reconfig request is checked against. `None` if this member
     /// is not a serving leader.
-    pub(super) fn ensemble_view(&self) -> Option<EnsembleView> {
-        let Member { zab, peers, .. } = self.member()?;
+    pub(super) fn ensemble_view(&self, zab: &Zab, me: ServerId) -> Option<EnsembleView> {
         let ZabState::Leading { serving: true } = zab.state() else {
             return None;
         };
@@ -167,27 +206,38 @@ impl Engine {
             .filter(|learner| learner.synced && learner.role == crate::zab::Role::Participant)
             .map(|learner| learner.id);
         Some(EnsembleView {
-            ensemble: peers
-                .proposed
-                .clone()
-                .unwrap_or_else(|| peers.active.clone()),
+            ensemble: self.proposed.clone().unwrap_or_else(|| self.active.clone()),
             in_progress: zab.proposed_config().is_some(),
-            synced: synced.chain([self.me]).collect(),
-            standalone_enabled: peers.standalone_enabled,
+            synced: synced.chain([me]).collect(),
+            standalone_enabled: self.standalone_enabled,
         })
     }
-}
 
-/// Where a member listens whose configured address is `address`.
-pub(super) fn bind_address(listen_on_all_ips: bool, address: HostPort) -> BindAddress {
-    if listen_on_all_ips {
-        BindAddress::AllAddresses(address.port)
-    } else {
-        BindAddress::Named(address)
+    /// The members of the active and the proposed configuration. An id may occur twice.
+    pub(super) fn member_ids(&self) -> impl Iterator<Item = ServerId> {
+        let configurations = [&self.active].into_iter().chain(&self.proposed);
+        configurations.flat_map(|ensemble| ensemble.members.keys().copied())
     }
-}
 
-impl Peers {
+    /// Starts the connection with the number `link` to the leader, or to a follower that serves
+    /// observers.
+    pub(super) fn connect_to_leader(
+        &mut self,
+        leader: ServerId,
+        observes: bool,
+        link: u64,
+    ) -> LeaderLink {
+        let destinations = self.next_destinations(leader, observes);
+        let sink = Arc::clone(&self.sink);
+        let Some(first) = destinations.first() else {
+            error!(%leader, "the elected leader has no address in this member's configuration");
+            return LeaderLink::without_address(&self.runtime, link, sink);
+        };
+        info!(%leader, at = %first.address, "following");
+        let settings = self.link_settings.clone();
+        LeaderLink::start(&self.runtime, link, destinations, settings, sink)
+    }
+
     /// Moves the election port and the quorum port to their configured addresses.
     fn move_ports(&mut self, own: &PeerAddress) {
         if own.election() != self.own_address.election() {
@@ -203,7 +253,7 @@ impl Peers {
 
     /// Sets the members that this one may connect to: those of the active, proposed and reported
     /// configurations.
-    pub(super) fn update_peer_addresses(&mut self) {
+    fn update_peer_addresses(&mut self) {
         let mut election: BTreeMap<ServerId, HostPort> = BTreeMap::new();
         self.quorum_addresses.clear();
         // The active configuration is last, because its addresses take precedence.

@@ -1,8 +1,7 @@
 //! `observerMasterPort`: observers connect to followers, which relieves the leader.
 //! Source: `QuorumPeer.java` updateObserverMasterList and findLearnerMaster, `ObserverMaster.java`.
 
-use super::engine::Peers;
-use super::membership;
+use super::{Peers, bind_address};
 use crate::config::QuorumConfig;
 use crate::ensemble::HostPort;
 use crate::ids::ServerId;
@@ -115,10 +114,10 @@ impl Peers {
     }
 
     /// Accepts observers on `observerMasterPort`, if it is set, until this member stops following.
-    pub(super) fn start_observer_master(&self) {
+    pub(crate) fn start_observer_master(&self) {
         if let Some(port) = self.observer_masters.port {
             let address = HostPort::new(self.own_address.host.clone(), port);
-            let bind = membership::bind_address(self.listen_on_all_ips, address);
+            let bind = bind_address(self.listen_on_all_ips, address);
             self.learners.accept_observers(&self.runtime, bind);
         }
     }

@@ -15,7 +15,7 @@
 //!   logs a `createSession` that sets the session's timeout to 0 ([`ENDING_TIMEOUT_MS`]).
 //! - If the next leader has any of the deletions, it also has this transaction, which precedes them
 //!   in the log. It refuses the session before it serves clients, and deletes the remaining nodes
-//!   ([`Engine::resume_session_closes`]).
+//!   ([`Sessions::unfinished_closes`]).
 //! - If the leader fails before this transaction is committed, the session still has all of its
 //!   nodes and may continue.
 //!
@@ -26,21 +26,19 @@
 //! even a session that is in use. Only while none of our members follows such a leader does the
 //! session continue.
 
-use super::NodeError;
-use super::engine::Engine;
-use crate::ids::{ServerId, SessionId, Xid};
+use super::Sessions;
+use crate::ids::{ServerId, SessionId};
 use crate::metrics::{METRICS, ms};
-use crate::proto::{Id, OpCode};
+use crate::proto::OpCode;
 use crate::txn::{ENDING_TIMEOUT_MS, Request, Txn, TxnEntry};
 use bytes::Bytes;
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::{debug, info};
 
 /// How many sessions and nodes may be in flight: their deletion is proposed, but not applied. One
 /// commit includes this many at little cost, and a write behind them waits a few milliseconds.
-pub(super) const IN_FLIGHT_MAX: usize = 512;
+pub(crate) const IN_FLIGHT_MAX: usize = 512;
 
 /// A session to close.
 enum PendingClose {
@@ -92,15 +90,6 @@ fn cost(entry: &TxnEntry) -> usize {
 }
 
 impl CloseQueue {
-    /// Notes a proposal. If it is only a step towards closing a session, queues the request again.
-    pub(super) fn note_proposed(&mut self, request: &Request, owner: ServerId, entry: &TxnEntry) {
-        self.in_flight += cost(entry);
-        let is_step = matches!(entry.txn, Txn::CreateSession { .. } | Txn::Multi { .. });
-        if request.op == OpCode::CLOSE_SESSION && is_step {
-            self.requested.push_back((request.clone(), owner));
-        }
-    }
-
     /// Notes that a transaction is being applied.
     pub(super) fn note_applied(&mut self, entry: &TxnEntry) {
         self.in_flight = self.in_flight.saturating_sub(cost(entry));
@@ -125,57 +114,36 @@ impl CloseQueue {
     }
 }
 
-impl Engine {
-    /// When to call [`Engine::expire_sessions`] next.
-    pub(super) fn next_session_deadline(&self) -> Instant {
-        let next_report = self.sessions.next_activity_report;
-        if !self.serving || self.is_shutting_down || !self.orders_transactions() {
+impl Sessions {
+    /// When activity must be collected or a session closed next.
+    pub(crate) fn next_deadline(&self, closes_sessions: bool) -> Instant {
+        let next_report = self.next_activity_report;
+        if !closes_sessions {
             return next_report;
         }
-        if self.sessions.close_queue.is_ready() {
+        if self.close_queue.is_ready() {
             return Instant::now();
         }
-        let next_check_ms = self.sessions.tracker.next_check_ms();
+        let next_check_ms = self.tracker.next_check_ms();
         let next_check_ms = next_check_ms.and_then(|at_ms| u64::try_from(at_ms).ok());
         next_check_ms.map_or(next_report, |at_ms| {
-            next_report.min(self.started + Duration::from_millis(at_ms))
+            next_report.min(self.clock.instant_at(at_ms))
         })
     }
 
-    /// Collects the activity of sessions twice a tick, and closes expired sessions as soon as they
-    /// are due.
-    pub(super) fn expire_sessions(&mut self) -> Result<(), NodeError> {
+    /// Twice a tick, ends expired local sessions and returns true: activity must be collected now.
+    pub(crate) fn tick(&mut self, serving: bool) -> bool {
         let now = Instant::now();
-        let is_report_due = now >= self.sessions.next_activity_report;
-        if is_report_due {
-            let tick = Duration::from_millis(u64::try_from(self.sessions.tick_ms).unwrap_or(1));
-            self.extend_after_pause(now.duration_since(self.sessions.next_activity_report), tick);
-            self.sessions.next_activity_report = now + (tick / 2).max(Duration::from_millis(1));
-            self.status_is_stale = true;
+        if now < self.next_activity_report {
+            return false;
+        }
+        let tick = Duration::from_millis(u64::try_from(self.tick_ms).unwrap_or(1));
+        self.extend_after_pause(now.duration_since(self.next_activity_report), tick);
+        self.next_activity_report = now + (tick / 2).max(Duration::from_millis(1));
+        if serving {
             self.expire_local_sessions();
         }
-        if !self.serving || !self.orders_transactions() {
-            return Ok(());
-        }
-        let now_ms = self.now_ms();
-        if is_report_due {
-            // Not more often than other members report, because this visits every connection.
-            let active = self.take_active_sessions();
-            // Packets that arrived during the collection may be as recent as this.
-            let active_ms = self.now_ms();
-            let tracker = &mut self.sessions.tracker;
-            tracker.report(self.me, now_ms, active, active_ms);
-        }
-        let next_check_ms = self.sessions.tracker.next_check_ms();
-        if next_check_ms.is_some_and(|at_ms| at_ms <= now_ms) {
-            let expired = self.sessions.tracker.expired(now_ms);
-            if !expired.is_empty() {
-                METRICS.stale_sessions_expired.add(expired.len());
-                info!(sessions = expired.len(), "sessions have expired");
-            }
-            self.sessions.close_queue.expired.extend(expired);
-        }
-        self.propose_session_closes(now_ms)
+        true
     }
 
     /// Extends all sessions after a pause of this process, which received nothing meanwhile.
@@ -183,78 +151,76 @@ impl Engine {
         if pause > tick {
             METRICS.jvm_pause_time_ms.add(ms(pause));
             let pause_ms = i64::try_from(pause.as_millis()).unwrap_or(i64::MAX);
-            self.sessions.tracker.postpone(pause_ms);
-            if let Some(local) = &mut self.sessions.local {
+            self.tracker.postpone(pause_ms);
+            if let Some(local) = &mut self.local {
                 local.postpone(pause_ms);
             }
         }
     }
 
-    /// Queues a client's closeSession. From now on, the session's other requests are refused.
-    pub(super) fn request_session_close(
-        &mut self,
-        request: &Request,
-        owner: ServerId,
-    ) -> Result<(), NodeError> {
-        self.sessions.tracker.set_closing(request.session);
-        let close = (request.clone(), owner);
-        self.sessions.close_queue.requested.push_back(close);
-        let now_ms = self.now_ms();
-        self.propose_session_closes(now_ms)
-    }
-
-    /// Closes the sessions that an earlier leader has begun to close in several transactions. A
-    /// learner asks its leader to do so.
-    pub(super) fn resume_session_closes(&mut self) -> Result<(), NodeError> {
-        let unfinished: Vec<_> = {
-            let database = self.service.database.read();
-            let sessions = database.sessions().iter();
-            let ending = sessions.filter(|(_, timeout_ms)| **timeout_ms == ENDING_TIMEOUT_MS);
-            ending.map(|(session, _)| *session).collect()
-        };
-        for session in unfinished {
-            let request = close_request(session);
-            if self.link().is_some() {
-                self.propose_or_forward(&request)?;
-            } else {
-                self.sessions.tracker.set_closing(session);
-                self.sessions
-                    .close_queue
-                    .requested
-                    .push_back((request, self.me));
-            }
+    /// Collects activity if that is due, then queues the sessions that have expired.
+    pub(crate) fn queue_expired(&mut self, now_ms: i64, is_report_due: bool) {
+        if is_report_due {
+            // Not more often than other members report, because this visits every connection.
+            let active = self.take_active_sessions();
+            // Packets that arrived during the collection may be as recent as this.
+            let active_ms = self.clock.now_ms();
+            self.tracker.report(self.me, now_ms, active, active_ms);
         }
-        Ok(())
+        let next_check_ms = self.tracker.next_check_ms();
+        if next_check_ms.is_some_and(|at_ms| at_ms <= now_ms) {
+            let expired = self.tracker.expired(now_ms);
+            if !expired.is_empty() {
+                METRICS.stale_sessions_expired.add(expired.len());
+                info!(sessions = expired.len(), "sessions have expired");
+            }
+            self.close_queue.expired.extend(expired);
+        }
     }
 
-    /// Proposes to close the queued sessions, up to the limit of [`IN_FLIGHT_MAX`].
-    fn propose_session_closes(&mut self, now_ms: i64) -> Result<(), NodeError> {
-        while self.sessions.close_queue.is_ready()
-            && self.orders_transactions()
-            && let Some(close) = self.sessions.close_queue.take_next()
-        {
-            match close {
-                PendingClose::Requested(request, owner) => self.propose_now(&request, owner)?,
+    /// Queues a closeSession. From now on, the session's other requests are refused.
+    pub(crate) fn queue_close(&mut self, request: Request, owner: ServerId) {
+        self.tracker.set_closing(request.session);
+        self.close_queue.requested.push_back((request, owner));
+    }
+
+    /// Requests for the sessions that an earlier leader has begun to close in several transactions.
+    pub(crate) fn unfinished_closes(&self) -> Vec<Request> {
+        let database = self.service.database.read();
+        let sessions = database.sessions().iter();
+        let ending = sessions.filter(|(_, timeout_ms)| **timeout_ms == ENDING_TIMEOUT_MS);
+        ending.map(|(session, _)| close_request(*session)).collect()
+    }
+
+    /// The next closeSession to propose and its member, up to the limit of [`IN_FLIGHT_MAX`].
+    pub(crate) fn next_close(&mut self, now_ms: i64) -> Option<(Request, ServerId)> {
+        while self.close_queue.is_ready() {
+            match self.close_queue.take_next()? {
+                PendingClose::Requested(request, owner) => return Some((request, owner)),
                 PendingClose::Expired(session) => {
-                    if self.sessions.tracker.close_if_expired(session, now_ms) {
+                    if self.tracker.close_if_expired(session, now_ms) {
                         debug!(%session, "session expired");
-                        self.propose_now(&close_request(session), self.me)?;
+                        return Some((close_request(session), self.me));
                     }
                 }
             }
         }
-        Ok(())
+        None
+    }
+
+    /// Notes a proposal. If it is only a step towards closing a session, queues the request again.
+    pub(crate) fn note_proposed(&mut self, request: &Request, owner: ServerId, entry: &TxnEntry) {
+        self.close_queue.in_flight += cost(entry);
+        let is_step = matches!(entry.txn, Txn::CreateSession { .. } | Txn::Multi { .. });
+        if request.op == OpCode::CLOSE_SESSION && is_step {
+            self.close_queue
+                .requested
+                .push_back((request.clone(), owner));
+        }
     }
 }
 
 /// A request of this server, not of a client, to close a session.
 fn close_request(session: SessionId) -> Request {
-    let auth: Arc<[Id]> = Arc::from([]);
-    Request {
-        session,
-        xid: Xid(0),
-        op: OpCode::CLOSE_SESSION,
-        body: Bytes::new(),
-        auth,
-    }
+    Request::internal(session, OpCode::CLOSE_SESSION, Bytes::new())
 }

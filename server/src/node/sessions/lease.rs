@@ -6,11 +6,9 @@
 //! member that is disconnected or paused must stop answering in time. Connections therefore check
 //! the end of the lease themselves ([`crate::service::Service::answer_until`]), without the engine.
 
-use super::NodeError;
-use super::engine::{Engine, Mode};
-use super::requests::SyncOrigin;
-use crate::zab::{Input, Zab, ZabState};
-use std::time::Duration;
+use super::{Sessions, SyncOrigin};
+use crate::node::consensus::Mode;
+use crate::zab::{Zab, ZabState};
 
 /// The last contact to the ensemble, and how long it allows answers.
 pub(super) struct Lease {
@@ -35,6 +33,10 @@ impl Lease {
         self.length_ms
     }
 
+    fn end_ms(&self) -> i64 {
+        self.last_contact_ms + self.length_ms
+    }
+
     /// Renews the lease after a message from the leader.
     pub(super) fn note_contact(&mut self, now_ms: i64) {
         if self.suspended_at_ms.is_none() {
@@ -47,34 +49,37 @@ impl Lease {
         (self.last_contact_ms, self.suspended_at_ms) = (now_ms, None);
     }
 
-    /// The leader has answered the sync of [`Engine::suspend_lease_renewal`].
+    /// The leader has answered the sync of [`Sessions::suspend_lease_renewal`].
     pub(super) fn confirm(&mut self, sent_ms: i64) {
         self.last_contact_ms = self.last_contact_ms.max(sent_ms);
         self.suspended_at_ms.take_if(|at_ms| *at_ms <= sent_ms);
     }
 }
 
-impl Engine {
-    /// The end of the lease on the engine's clock. `None` on a standalone server, whose sessions no
-    /// other server can expire.
-    fn lease_end_ms(&self) -> Option<i64> {
-        let Mode::Member(_) = &self.mode else {
-            return None;
-        };
-        let lease = &self.sessions.lease;
-        Some(lease.last_contact_ms + lease.length_ms)
+impl Sessions {
+    pub(crate) fn start_lease(&mut self) {
+        self.lease.start(self.clock.now_ms());
+    }
+
+    pub(crate) fn note_leader_contact(&mut self) {
+        self.lease.note_contact(self.clock.now_ms());
+    }
+
+    pub(crate) fn is_lease_expired(&self) -> bool {
+        self.lease.end_ms() < self.clock.now_ms()
     }
 
     /// For how long the ensemble may have committed transactions without this member.
-    pub(super) fn without_contact_ms(&self) -> i64 {
-        let last_contact_ms = self.sessions.lease.last_contact_ms;
-        self.zab().map_or(0, |_| self.now_ms() - last_contact_ms)
+    pub(crate) fn without_contact_ms(&self, mode: &Mode) -> i64 {
+        let last_contact_ms = self.lease.last_contact_ms;
+        mode.zab()
+            .map_or(0, |_| self.clock.now_ms() - last_contact_ms)
     }
 
     /// When this leader sent the newest ping that a quorum has answered. Until then, that quorum
     /// did not follow another leader.
     fn last_quorum_contact_ms(&self, zab: &Zab) -> i64 {
-        let tracker = &self.sessions.tracker;
+        let tracker = &self.tracker;
         let membership = &zab.config().membership;
         let has_reported = |at_ms| {
             membership.is_quorum_of(|id| {
@@ -86,7 +91,7 @@ impl Engine {
         };
         let reports = membership.voters().iter().map(|id| {
             if *id == self.me {
-                self.now_ms()
+                self.clock.now_ms()
             } else {
                 tracker.reported_until(*id).unwrap_or(i64::MIN)
             }
@@ -97,45 +102,28 @@ impl Engine {
             .unwrap_or(i64::MIN)
     }
 
-    /// Call this after the disk has blocked a learner's engine. Messages that arrived meanwhile do not
-    /// show that the leader is still there. Those after the answer to a new sync do.
-    pub(super) fn suspend_lease_renewal(&mut self) -> Result<(), NodeError> {
-        let sent_ms = self.now_ms();
-        self.sessions.lease.suspended_at_ms = Some(sent_ms);
-        self.sync_without_session(SyncOrigin::Lease { sent_ms })
+    /// Call this after the disk has blocked a learner's engine. Messages that arrived meanwhile do
+    /// not show that the leader is still there. Those after the answer to the returned sync do.
+    pub(crate) fn suspend_lease_renewal(&mut self) -> SyncOrigin {
+        let sent_ms = self.clock.now_ms();
+        self.lease.suspended_at_ms = Some(sent_ms);
+        SyncOrigin::Lease { sent_ms }
     }
 
     /// Lets connections answer clients until the end of the lease.
-    pub(super) fn renew_lease(&mut self) {
-        if let Some(zab) = self.zab()
+    pub(crate) fn renew_lease(&mut self, mode: &Mode, serving: bool) {
+        if let Some(zab) = mode.zab()
             && matches!(zab.state(), ZabState::Leading { .. })
         {
             let followed_ms = self.last_quorum_contact_ms(zab);
-            let last_contact_ms = &mut self.sessions.lease.last_contact_ms;
+            let last_contact_ms = &mut self.lease.last_contact_ms;
             *last_contact_ms = followed_ms.max(*last_contact_ms);
         }
-        if self.serving
-            && let Some(end_ms) = self.lease_end_ms()
-        {
-            let end = Duration::from_millis(u64::try_from(end_ms).unwrap_or(0));
-            self.service.answer_until(self.started + end);
+        // No other server can expire the sessions of a standalone server.
+        if serving && mode.member().is_some() {
+            let end_ms = u64::try_from(self.lease.end_ms()).unwrap_or(0);
+            self.service.answer_until(self.clock.instant_at(end_ms));
         }
-    }
-
-    /// Makes a learner step down if its lease has expired. Call this before processing events:
-    /// after a pause of this process, messages that arrived during the pause must not renew the
-    /// lease.
-    pub(super) fn step_down_if_lease_expired(&mut self) -> Result<(), NodeError> {
-        let follows = self.serving && self.link().is_some();
-        if follows
-            && self
-                .lease_end_ms()
-                .is_some_and(|end_ms| end_ms < self.now_ms())
-        {
-            let reason = "no message from the leader was processed for syncLimit: check the network, and whether this member was paused or its disk is slow";
-            return self.step(Input::StepDown { reason });
-        }
-        Ok(())
     }
 }
 

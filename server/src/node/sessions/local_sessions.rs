@@ -4,11 +4,11 @@
 //! Source: `UpgradeableSessionTracker.java`, `LeaderSessionTracker.java`,
 //! `LearnerSessionTracker.java`, `QuorumZooKeeperServer.java`.
 
-use super::NodeError;
-use super::engine::Engine;
+use super::Sessions;
 use crate::config::ServerConfig;
-use crate::ids::{ConnId, ServerId, SessionId, Xid};
+use crate::ids::{ConnId, ServerId, SessionId};
 use crate::jute::{Reader, Record};
+use crate::node::consensus::Mode;
 use crate::proto::create::{CreateMode, CreateRequest};
 use crate::proto::multi::{MultiRequest, WriteOp};
 use crate::proto::{ErrorCode, OpCode};
@@ -17,7 +17,6 @@ use crate::sessions::SessionTracker;
 use crate::txn::{Request, SessionCheck};
 use bytes::Bytes;
 use std::collections::HashMap;
-use std::sync::Arc;
 use tracing::{debug, info};
 
 /// This member's local sessions.
@@ -107,74 +106,73 @@ fn creates_ephemeral(op: OpCode, body: &[u8]) -> bool {
     }
 }
 
-impl Engine {
-    /// Processes a request that concerns only a local session. Returns any other request.
-    pub(super) fn submit_local(
-        &mut self,
-        request: WriteRequest,
-    ) -> Result<Option<WriteRequest>, NodeError> {
-        let now_ms = self.now_ms();
-        let orders_transactions = self.orders_transactions();
-        let Some(local) = &mut self.sessions.local else {
-            return Ok(Some(request));
+/// What remains to do with a client's request after [`Sessions::submit_local`].
+pub(crate) enum LocalResult {
+    /// The client has its reply.
+    Answered,
+    /// Propose or forward the request.
+    Submit,
+    /// First propose or forward this createSession, which makes the session global.
+    Upgrade(Request),
+}
+
+impl Sessions {
+    pub(crate) fn has_local_sessions(&self) -> bool {
+        self.local.is_some()
+    }
+
+    /// Processes a request that concerns only a local session.
+    pub(crate) fn submit_local(&mut self, mode: &Mode, request: &WriteRequest) -> LocalResult {
+        let Some(local) = &mut self.local else {
+            return LocalResult::Submit;
         };
+        let now_ms = self.clock.now_ms();
         let Request { session, op, .. } = request.request;
-        let WriteRequest { conn, number, .. } = request;
+        let WriteRequest { conn, number, .. } = *request;
         let body = &request.request.body;
         match op {
             OpCode::CREATE_SESSION => {
                 let Ok(timeout_ms) = Reader::new(body).int() else {
-                    return Ok(Some(request));
+                    return LocalResult::Submit;
                 };
                 local.tracker.add(session, timeout_ms, now_ms);
                 self.update_local_session_count();
                 self.service.complete_revalidation(conn, session, true);
-                Ok(None)
+                LocalResult::Answered
             }
-            _ if !local.tracker.contains(session) => Ok(Some(request)),
+            _ if !local.tracker.contains(session) => LocalResult::Submit,
             OpCode::CLOSE_SESSION => {
                 local.tracker.remove(session);
                 self.update_local_session_count();
                 self.answer_locally(conn, number, ErrorCode::OK)
             }
-            _ if !creates_ephemeral(op, body) => Ok(Some(request)),
+            _ if !creates_ephemeral(op, body) => LocalResult::Submit,
             _ if local.may_upgrade => {
                 let timeout_ms = local.tracker.timeout_ms(session).unwrap_or(0);
                 local.tracker.remove(session);
                 self.update_local_session_count();
                 info!(%session, "upgraded a local session to a global one");
-                self.propose_or_forward(&Request {
-                    session,
-                    xid: Xid(0),
-                    op: OpCode::CREATE_SESSION,
-                    body: Bytes::copy_from_slice(&timeout_ms.to_be_bytes()),
-                    auth: Arc::from([]),
-                })?;
-                Ok(Some(request))
+                let body = Bytes::copy_from_slice(&timeout_ms.to_be_bytes());
+                LocalResult::Upgrade(Request::internal(session, OpCode::CREATE_SESSION, body))
             }
             // A leader refuses requests with an error transaction, as usual. It also refuses the
             // learners' multis: their replies have an error for each operation.
-            _ if orders_transactions || op == OpCode::MULTI => Ok(Some(request)),
+            _ if mode.orders_transactions() || op == OpCode::MULTI => LocalResult::Submit,
             // The leader does not know the session, and would answer that it has expired.
             _ => self.answer_locally(conn, number, ErrorCode::EPHEMERAL_ON_LOCAL_SESSION),
         }
     }
 
-    fn answer_locally(
-        &self,
-        conn: ConnId,
-        number: u64,
-        err: ErrorCode,
-    ) -> Result<Option<WriteRequest>, NodeError> {
+    fn answer_locally(&self, conn: ConnId, number: u64, err: ErrorCode) -> LocalResult {
         self.service.answer_locally(conn, number, err);
-        Ok(None)
+        LocalResult::Answered
     }
 
     /// Returns the global sessions that were active since the last report. Extends the local ones.
     pub(super) fn take_active_sessions(&mut self) -> Vec<(SessionId, i32)> {
         let touched = self.service.drain_touched();
-        let now_ms = self.now_ms();
-        let Some(local) = &mut self.sessions.local else {
+        let now_ms = self.clock.now_ms();
+        let Some(local) = &mut self.local else {
             return touched;
         };
         for (session, timeout_ms) in touched {
@@ -185,12 +183,12 @@ impl Engine {
 
     /// Ends local sessions that have expired. No other member knows them.
     pub(super) fn expire_local_sessions(&mut self) {
-        if self.sessions.local.is_none() || !self.serving {
+        if self.local.is_none() {
             return;
         }
-        let now_ms = self.now_ms();
+        let now_ms = self.clock.now_ms();
         let active = self.take_active_sessions();
-        let Some(local) = &mut self.sessions.local else {
+        let Some(local) = &mut self.local else {
             return;
         };
         local.unreported.extend(active);
@@ -209,7 +207,7 @@ impl Engine {
     /// Updates the metric. Call it before the client gets its reply, so that `mntr` includes every
     /// session that a client knows.
     pub(super) fn update_local_session_count(&self) {
-        if let Some(local) = &self.sessions.local {
+        if let Some(local) = &self.local {
             self.service.set_local_session_count(local.tracker.len());
         }
     }

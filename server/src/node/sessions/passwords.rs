@@ -1,17 +1,12 @@
-//! Session passwords: checks those that this member may not be able to check yet, and changes on the
-//! leader which ones new sessions get. See [`SessionPasswords`].
+//! The leader decides which passwords new sessions get. See [`SessionPasswords`].
 
-use super::NodeError;
-use super::engine::{Engine, Mode};
-use super::requests::{SyncOrigin, wall_now};
-use crate::ids::{ConnId, SessionId, WallMs, Xid, Zxid};
-use crate::proto::OpCode;
+use super::Sessions;
+use crate::ids::{WallMs, Zxid};
+use crate::node::clock::wall_now;
+use crate::node::membership::Peers;
 use crate::service::random_bytes;
-use crate::sessions::{self, Members, Password, SessionPasswords};
-use crate::txn::Request;
-use bytes::Bytes;
+use crate::sessions::{self, Members, SessionPasswords};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
@@ -19,17 +14,9 @@ use tracing::{info, warn};
 /// disconnects.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A client's password that is checked once this member has applied what the leader has committed.
-pub(super) struct UncheckedPassword {
-    pub(super) conn: ConnId,
-    pub(super) session: SessionId,
-    pub(super) timeout_ms: i32,
-    pub(super) password: Password,
-}
-
 /// How new sessions get their passwords, on a leader.
 pub(super) struct PasswordMode {
-    /// See [`keyed_passwords_delay_ms`](super::settings::keyed_passwords_delay_ms).
+    /// See [`keyed_passwords_delay_ms`](crate::node::settings::keyed_passwords_delay_ms).
     delay_ms: Option<i64>,
     /// As of the last proposal.
     proposed: SessionPasswords,
@@ -55,56 +42,29 @@ impl PasswordMode {
     }
 }
 
-impl Engine {
-    /// Checks a password after a sync, then continues with the revalidation.
-    pub(super) fn check_password_after_sync(
-        &mut self,
-        unchecked: UncheckedPassword,
-    ) -> Result<(), NodeError> {
-        if !self.serving || !self.service.is_connected(unchecked.conn) {
-            return Ok(());
-        }
-        let sync = Request {
-            session: unchecked.session,
-            xid: Xid(0),
-            op: OpCode::SYNC,
-            body: Bytes::new(),
-            auth: Arc::from([]),
-        };
-        self.sync(&sync, SyncOrigin::Password(unchecked))
-    }
-
-    pub(super) fn finish_password_check(&mut self, unchecked: &UncheckedPassword) {
-        let UncheckedPassword {
-            conn,
-            session,
-            timeout_ms,
-            password,
-        } = unchecked;
-        if self.service.check_password(*conn, *session, password) {
-            self.revalidate(*conn, *session, *timeout_ms);
-        }
-    }
-
+impl Sessions {
     /// Reads the mode from the tree. To be called when this member starts to order transactions.
-    pub(super) fn load_password_mode(&mut self) {
+    pub(crate) fn load_password_mode(&mut self) {
         let database = self.service.database.read();
-        let mode = &mut self.sessions.password_mode;
+        let mode = &mut self.password_mode;
         mode.proposed = SessionPasswords::of(&database);
         mode.changed = database.tree.secret().map(|(_, changed)| changed);
         mode.is_ensemble_new = database.last_processed() <= Zxid::ZERO;
     }
 
-    /// Proposes another mode if the members' releases require or allow it.
-    pub(super) fn update_password_mode(&mut self) -> Result<(), NodeError> {
+    /// Returns the passwords to propose if the members' releases require or allow another mode.
+    pub(crate) fn next_passwords(
+        &mut self,
+        peers: Option<&Peers>,
+        status_is_stale: bool,
+    ) -> Option<SessionPasswords> {
         let now = Instant::now();
-        let is_due = self.status_is_stale || now >= self.sessions.password_mode.next_check;
-        if !is_due || !self.serving || !self.orders_transactions() {
-            return Ok(());
+        if !status_is_stale && now < self.password_mode.next_check {
+            return None;
         }
-        self.sessions.password_mode.next_check = now + CHECK_INTERVAL;
-        let members = self.password_support();
-        self.sessions.password_mode.was_mixed |= members == Members::SomeNeedApache;
+        self.password_mode.next_check = now + CHECK_INTERVAL;
+        let members = self.password_support(peers);
+        self.password_mode.was_mixed |= members == Members::SomeNeedApache;
         let PasswordMode {
             delay_ms,
             proposed,
@@ -112,7 +72,7 @@ impl Engine {
             is_ensemble_new,
             was_mixed,
             ..
-        } = &self.sessions.password_mode;
+        } = &self.password_mode;
         let mode = proposed.mode();
         // A new ensemble has no earlier release to return to.
         let is_new = *is_ensemble_new && !was_mixed && changed.is_none();
@@ -120,19 +80,17 @@ impl Engine {
         let unchanged_ms = changed.map_or(0, |changed| wall_now().0.saturating_sub(changed.0));
         let next = mode.next(members, unchanged_ms, delay_ms);
         if next == mode {
-            return Ok(());
+            return None;
         }
         let new_key = match random_bytes() {
             Ok(key) => key,
             Err(error) => {
                 warn!(%error, "no random numbers for the key of session passwords; retrying");
-                return Ok(());
+                return None;
             }
         };
-        let sessions = self.sessions.tracker.sessions();
-        let Some(passwords) = proposed.with_mode(next, new_key, sessions) else {
-            return Ok(());
-        };
+        let sessions = self.tracker.sessions();
+        let passwords = proposed.with_mode(next, new_key, sessions)?;
         match next {
             sessions::Mode::Keyed => info!("new sessions get keyed passwords"),
             sessions::Mode::Waiting => info!(
@@ -143,44 +101,29 @@ impl Engine {
                 "new sessions get Apache's passwords: a member is an Apache server or an earlier build, or has keyedPasswordsDelayMs=-1 or observerMasterPort"
             ),
         }
-        self.propose_passwords(passwords)
+        Some(passwords)
     }
 
-    fn propose_passwords(&mut self, passwords: SessionPasswords) -> Result<(), NodeError> {
-        let Some(zxid) = self.next_zxid()? else {
-            return Ok(());
-        };
-        let now = wall_now();
-        let entry = {
-            let database = self.service.database.read();
-            let preparer = &mut self.writes.preparer;
-            preparer.prepare_secret(&database, passwords.encode(), zxid, now)
-        };
-        self.sessions.password_mode.proposed = passwords;
-        self.sessions.password_mode.changed = Some(now);
-        self.propose_entry(entry)
+    pub(crate) fn note_passwords_proposed(&mut self, passwords: SessionPasswords, now: WallMs) {
+        self.password_mode.proposed = passwords;
+        self.password_mode.changed = Some(now);
     }
 
     /// Which members can check keyed passwords.
-    fn password_support(&self) -> Members {
-        if self.sessions.password_mode.delay_ms.is_none() {
+    fn password_support(&self, peers: Option<&Peers>) -> Members {
+        if self.password_mode.delay_ms.is_none() {
             return Members::SomeNeedApache;
         }
-        let Mode::Member(member) = &self.mode else {
+        let Some(peers) = peers else {
             return Members::AllCheckKeyed;
         };
-        let peers = &member.peers;
         let connected = peers.learners.keyed_password_support();
         if connected.iter().any(|(_, checks_keyed)| !checks_keyed) {
             return Members::SomeNeedApache;
         }
         let connected: BTreeSet<_> = connected.into_iter().map(|(id, _)| id).collect();
-        let configurations = [Some(&peers.active), peers.proposed.as_ref()];
-        let mut members = configurations
-            .into_iter()
-            .flatten()
-            .flat_map(|ensemble| ensemble.members.keys());
-        if members.all(|id| *id == self.me || connected.contains(id)) {
+        let mut members = peers.member_ids();
+        if members.all(|id| id == self.me || connected.contains(&id)) {
             Members::AllCheckKeyed
         } else {
             Members::SomeAreMissing

@@ -2,67 +2,77 @@
 //! to another one. Source: `Leader.java` revalidateSession, `Learner.java` revalidate,
 //! `ObserverMaster.java` revalidateLearnerSession.
 
-use super::engine::Engine;
+use super::Sessions;
 use crate::ids::{ConnId, ServerId, SessionId};
+use crate::node::consensus::Mode;
 use crate::quorum_proto::{FromLeader, FromLearner};
 use crate::zab::LearnerConn;
 
+/// A client's request to resume its session on a connection to this server.
+#[derive(Clone, Copy)]
+pub(crate) struct Revalidation {
+    pub(crate) conn: ConnId,
+    pub(crate) session: SessionId,
+    pub(crate) timeout_ms: i32,
+}
+
 /// Where a revalidation came from.
 #[derive(Clone, Copy)]
-pub(super) enum RevalidationOrigin {
+pub(crate) enum RevalidationOrigin {
     Client(ConnId),
     Learner(LearnerConn),
 }
 
-impl Engine {
-    /// One of this server's clients wants to resume its session.
-    pub(super) fn revalidate(&mut self, conn: ConnId, session: SessionId, timeout_ms: i32) {
-        // A leader accepts revalidations only once this member follows it. Until then, all client
-        // connections are being closed.
-        if !self.serving {
-            return;
-        }
+impl Sessions {
+    pub(crate) fn revalidate(&mut self, mode: &Mode, request: Revalidation) {
+        let (conn, session, timeout_ms) = (request.conn, request.session, request.timeout_ms);
         if !self.service.is_connected(conn) {
             // The client may have resumed its session at another member. It must not move back.
             return;
         }
-        let now_ms = self.now_ms();
-        let local = self.sessions.local.as_mut();
+        let now_ms = self.clock.now_ms();
+        let local = self.local.as_mut();
         if local.is_some_and(|local| local.touch(session, timeout_ms, now_ms)) {
             self.service.complete_revalidation(conn, session, true);
-        } else if self.orders_transactions() {
+        } else if mode.orders_transactions() {
             let origin = RevalidationOrigin::Client(conn);
-            self.validate_session(origin, session, timeout_ms, self.me);
+            self.validate_session(mode, origin, session, timeout_ms, self.me);
         } else {
-            self.forward_revalidation(RevalidationOrigin::Client(conn), session, timeout_ms);
+            self.forward_revalidation(mode, RevalidationOrigin::Client(conn), session, timeout_ms);
         }
     }
 
     /// Asks the leader to revalidate a session.
     pub(super) fn forward_revalidation(
         &mut self,
+        mode: &Mode,
         origin: RevalidationOrigin,
         session: SessionId,
         timeout_ms: i32,
     ) {
-        if let Some(link) = self.link() {
+        if let Some(link) = mode.link() {
             link.queue(FromLearner::Revalidate {
                 session,
                 timeout_ms,
             });
-            let forwarded = &mut self.sessions.forwarded_revalidations;
+            let forwarded = &mut self.forwarded_revalidations;
             forwarded.entry(session).or_default().push_back(origin);
         }
     }
 
     /// Processes the leader's answer to the oldest forwarded revalidation of the session.
-    pub(super) fn finish_forwarded_revalidation(&mut self, session: SessionId, valid: bool) {
-        let Some(origins) = self.sessions.forwarded_revalidations.get_mut(&session) else {
+    pub(crate) fn finish_forwarded_revalidation(
+        &mut self,
+        mode: &Mode,
+        session: SessionId,
+        valid: bool,
+    ) {
+        let Some(origins) = self.forwarded_revalidations.get_mut(&session) else {
             return;
         };
         let origin = origins.pop_front();
         if origins.is_empty() {
-            self.sessions.forwarded_revalidations.remove(&session);
+            self.forwarded_revalidations.remove(&session);
         }
         let Some(origin) = origin else {
             return;
@@ -73,86 +83,78 @@ impl Engine {
                 RevalidationOrigin::Client(_) => None,
                 RevalidationOrigin::Learner(conn) => Some(conn),
             };
-            if observer.is_none()
-                || self.sessions.session_observers.get(&session) != observer.as_ref()
-            {
-                self.disconnect_moved_session(session);
+            if observer.is_none() || self.session_observers.get(&session) != observer.as_ref() {
+                self.disconnect_moved_session(mode, session);
             }
             // Without its connection, the observer reports nothing, and the reports to the leader
             // would stay incomplete.
-            if let Some(conn) = observer.filter(|conn| self.sessions.learners.contains_key(conn)) {
-                self.sessions.session_observers.insert(session, conn);
+            if let Some(conn) = observer.filter(|conn| self.learners.contains_key(conn)) {
+                self.session_observers.insert(session, conn);
                 let database = self.service.database.read();
                 if let Some(timeout_ms) = database.sessions().get(&session) {
-                    self.sessions
-                        .observer_sessions
+                    self.observer_sessions
                         .add_session(conn, session, *timeout_ms);
                 }
             }
         }
-        self.answer_revalidation(origin, session, valid);
+        self.answer(mode, origin, session, valid);
     }
 
     /// Closes the connection of a session that has moved, here or at one of our observers, before a
     /// request from its new connection takes effect.
-    pub(super) fn disconnect_moved_session(&mut self, session: SessionId) {
+    pub(crate) fn disconnect_moved_session(&mut self, mode: &Mode, session: SessionId) {
         self.service.close_moved_session(session);
-        if let Some(conn) = self.sessions.session_observers.remove(&session) {
-            self.send_to_learner(conn, FromLeader::SessionMoved { session });
+        if let Some(conn) = self.session_observers.remove(&session) {
+            mode.send_to_learner(conn, FromLeader::SessionMoved { session });
         }
-    }
-
-    /// The connection of a learner that serves clients.
-    fn synced_learner(&self, id: ServerId) -> Option<LearnerConn> {
-        let zab = self.zab()?;
-        zab.synced_learner(id)
     }
 
     /// Revalidates a session on the leader and moves it to `owner`. If the session is closing, the
     /// answer waits until it is closed.
-    pub(super) fn validate_session(
+    pub(crate) fn validate_session(
         &mut self,
+        mode: &Mode,
         origin: RevalidationOrigin,
         session: SessionId,
         timeout_ms: i32,
         owner: ServerId,
     ) {
-        if self.sessions.tracker.is_closing(session) {
-            let held = &mut self.sessions.held_revalidations;
+        if self.tracker.is_closing(session) {
+            let held = &mut self.held_revalidations;
             held.entry(session).or_default().push(origin);
             return;
         }
-        let now_ms = self.now_ms();
-        let former = self.sessions.tracker.owner(session);
-        let valid = self.sessions.tracker.touch(session, timeout_ms, now_ms)
-            && self.sessions.tracker.set_owner(session, owner);
+        let now_ms = self.clock.now_ms();
+        let former = self.tracker.owner(session);
+        let valid = self.tracker.touch(session, timeout_ms, now_ms)
+            && self.tracker.set_owner(session, owner);
         if valid && former != Some(owner) {
             // Java closes the old connection only when its next request or ping arrives.
             self.service.close_moved_session(session);
-            if let Some(conn) = former.and_then(|id| self.synced_learner(id)) {
-                self.send_to_learner(conn, FromLeader::SessionMoved { session });
+            if let Some(conn) = former.and_then(|id| mode.zab()?.synced_learner(id)) {
+                mode.send_to_learner(conn, FromLeader::SessionMoved { session });
             }
         }
-        self.answer_revalidation(origin, session, valid);
+        self.answer(mode, origin, session, valid);
     }
 
-    fn answer_revalidation(&self, origin: RevalidationOrigin, session: SessionId, valid: bool) {
+    fn answer(&self, mode: &Mode, origin: RevalidationOrigin, session: SessionId, valid: bool) {
         match origin {
             RevalidationOrigin::Client(conn) => {
                 self.service.complete_revalidation(conn, session, valid)
             }
             RevalidationOrigin::Learner(conn) => {
-                self.send_to_learner(conn, FromLeader::Revalidated { session, valid })
+                mode.send_to_learner(conn, FromLeader::Revalidated { session, valid })
             }
         }
     }
 
     /// Refuses the held revalidations of sessions that are closed now.
-    pub(super) fn answer_held_revalidations(&mut self) {
-        for session in std::mem::take(&mut self.sessions.newly_closed) {
-            let held = self.sessions.held_revalidations.remove(&session);
+    pub(crate) fn answer_held_revalidations(&mut self, mode: &Mode) {
+        for session in std::mem::take(&mut self.newly_closed) {
+            let held = self.held_revalidations.remove(&session);
             for origin in held.unwrap_or_default() {
-                self.answer_revalidation(origin, session, false);
+                self.answer(mode, origin, session, false);
             }
         }
     }

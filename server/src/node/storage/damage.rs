@@ -3,24 +3,17 @@
 //! administrator accepts the loss. The reported fault names the possible loss and the command that
 //! accepts it.
 
-use super::NodeError;
-use super::engine::{Engine, Mode};
-use super::full_disk::WaitResult;
+use super::Storage;
 use crate::storage::{Damage, has_initialize_marker};
 use std::path::Path;
-use std::sync::mpsc;
-use std::time::Duration;
 use tracing::error;
 
-/// How often a standalone server checks whether the loss was accepted.
-const PAUSE: Duration = Duration::from_secs(1);
-
-impl Engine {
+impl Storage {
     /// Updates the fault in the status and logs it.
-    pub(super) fn report_damage(&self) {
-        let is_member = matches!(self.mode, Mode::Member(_));
-        let data_dir = self.storage.disk.directories().data_dir();
-        let damage = self.storage.damage.as_ref();
+    pub(crate) fn report_damage(&self) {
+        let is_member = self.disk.is_of_member();
+        let data_dir = self.disk.directories().data_dir();
+        let damage = self.damage.as_ref();
         let fault = damage.map(|damage| fault(damage, is_member, data_dir));
         if let Some(fault) = &fault {
             error!("{fault}");
@@ -28,33 +21,13 @@ impl Engine {
         self.service.status.write().fault = fault;
     }
 
-    /// Keeps a damaged standalone server from serving until an administrator accepts the loss.
-    /// Returns at once for an undamaged disk and for a member of an ensemble, which a leader can
-    /// sync.
-    pub(super) fn wait_until_loss_accepted(
-        &mut self,
-        events: &mpsc::Receiver<super::NodeEvent>,
-    ) -> Result<WaitResult, NodeError> {
-        while self.storage.damage.is_some() && matches!(self.mode, Mode::Standalone(_)) {
-            self.update_status();
-            if self.discard_events_for(PAUSE, events) == WaitResult::Shutdown {
-                return Ok(WaitResult::Shutdown);
-            }
-            if has_initialize_marker(self.storage.disk.directories()) {
-                self.reload_disk()?;
-            }
-        }
-        Ok(WaitResult::Resume)
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.damage.is_some()
     }
 
-    /// Lets a damaged member vote after an administrator accepted the loss. It must read its disk
-    /// again for that.
-    pub(super) fn reload_if_loss_accepted(&self) -> Result<(), NodeError> {
-        if self.storage.damage.is_some() && has_initialize_marker(self.storage.disk.directories()) {
-            let reason = "an administrator accepted the loss of damaged transactions";
-            return Err(NodeError::ReloadDisk(reason));
-        }
-        Ok(())
+    /// Whether an administrator has accepted the loss. The server must then read its disk again.
+    pub(crate) fn is_loss_accepted(&self) -> bool {
+        self.is_damaged() && has_initialize_marker(self.disk.directories())
     }
 }
 

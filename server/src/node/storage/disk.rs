@@ -1,40 +1,44 @@
 //! Reads a member's disk at the start, and again when memory and disk may differ. Long operations
 //! run on their own thread, so that the engine's heartbeat continues.
 
-use super::error::NodeError;
 use crate::config::ServerConfig;
 use crate::ids::Zxid;
 use crate::metrics::METRICS;
+use crate::node::NodeError;
 use crate::service::Service;
 use crate::storage::{
-    Directories, EpochFiles, LogOptions, Recovered, SnapshotDir, StorageError, TxnLog,
+    Damage, Directories, EpochFiles, LogOptions, Recovered, SnapshotDir, StorageError, TxnLog,
     delete_quarantined, log_step_bytes, recover, recover_epochs, sync_and_evict_log,
 };
+use crate::tree::Database;
 use crate::zab::{DurableState, Entry};
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// How often a waiting thread updates the heartbeat, which `/live` checks.
-pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
+pub(crate) const HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// A member's directories, and the settings for reading them.
-pub(super) struct Disk {
+pub(crate) struct Disk {
     directories: Arc<Directories>,
     config: ServerConfig,
 }
 
 /// The content of a disk, with the log open for appends.
-pub(super) struct OpenDisk {
-    pub(super) log: TxnLog,
-    pub(super) recovered: Recovered,
-    /// `None` for a standalone server.
-    pub(super) epochs: Option<EpochFiles>,
+pub(crate) struct OpenDisk {
+    pub(crate) log: TxnLog,
+    pub(crate) database: Database,
+    pub(crate) last_logged: Zxid,
+    pub(crate) initialized: bool,
+    pub(crate) damage: Option<Damage>,
+    /// The state from which the consensus starts. `None` for a standalone server.
+    pub(crate) durable: Option<(DurableState, EpochFiles)>,
 }
 
 impl Disk {
     /// Creates the directories, or checks existing ones, and locks them.
-    pub(super) fn new(config: &ServerConfig) -> Result<Self, StorageError> {
+    pub(crate) fn new(config: &ServerConfig) -> Result<Self, StorageError> {
         let directories = Directories::open(
             &config.data_dir,
             &config.data_log_dir,
@@ -46,20 +50,24 @@ impl Disk {
         })
     }
 
-    pub(super) fn directories(&self) -> &Directories {
+    pub(crate) fn directories(&self) -> &Directories {
         &self.directories
     }
 
-    pub(super) fn shared_directories(&self) -> Arc<Directories> {
+    pub(crate) fn shared_directories(&self) -> Arc<Directories> {
         Arc::clone(&self.directories)
     }
 
-    pub(super) fn snapshots(&self) -> SnapshotDir {
+    pub(super) fn is_of_member(&self) -> bool {
+        self.config.is_distributed()
+    }
+
+    pub(crate) fn snapshots(&self) -> SnapshotDir {
         SnapshotDir::of(&self.directories, &self.config)
     }
 
     /// Reads the database and opens the log at its end. Leaves damaged files unchanged.
-    pub(super) fn open(&self) -> Result<OpenDisk, StorageError> {
+    pub(crate) fn open(&self) -> Result<OpenDisk, StorageError> {
         let options = LogOptions {
             pre_alloc_bytes: log_step_bytes(&self.directories, &self.config.storage),
             ..LogOptions::of(&self.config.storage)
@@ -75,10 +83,26 @@ impl Disk {
             (recovered, epochs) = (known, Some(files));
         }
         let log = recovered.open_log(&self.directories, options)?;
+        let recent = recovered.recent.into_iter();
+        let recent = recent.map(|(zxid, payload)| Entry { zxid, payload });
+        let durable = epochs.map(|epochs| {
+            let state = DurableState {
+                accepted_epoch: epochs.accepted(),
+                current_epoch: epochs.current(),
+                last_logged: recovered.initialized.then_some(recovered.last_logged),
+                log_from: recovered.log_from,
+                epoch_ends: recovered.epoch_ends,
+                recent: recent.collect(),
+            };
+            (state, epochs)
+        });
         Ok(OpenDisk {
             log,
-            recovered,
-            epochs,
+            database: recovered.database,
+            last_logged: recovered.last_logged,
+            initialized: recovered.initialized,
+            damage: recovered.damage,
+            durable,
         })
     }
 
@@ -90,7 +114,7 @@ impl Disk {
     }
 
     /// Whether a member that stopped because of a full disk can resume.
-    pub(super) fn has_free_space(&self) -> Result<bool, StorageError> {
+    pub(crate) fn has_free_space(&self) -> Result<bool, StorageError> {
         let step = self.config.storage.pre_alloc_bytes;
         self.directories.have_free_space(step)
     }
@@ -110,28 +134,6 @@ impl Disk {
             delete_quarantined(&self.directories.logs())?;
         }
         Ok(())
-    }
-}
-
-/// The disk's content as the consensus needs it.
-pub(super) fn durable_state(
-    epochs: &EpochFiles,
-    initialized: bool,
-    last_logged: Zxid,
-    log_from: Zxid,
-    epoch_ends: Vec<Zxid>,
-    recent: Vec<(Zxid, bytes::Bytes)>,
-) -> DurableState {
-    DurableState {
-        accepted_epoch: epochs.accepted(),
-        current_epoch: epochs.current(),
-        last_logged: initialized.then_some(last_logged),
-        log_from,
-        epoch_ends,
-        recent: recent
-            .into_iter()
-            .map(|(zxid, payload)| Entry { zxid, payload })
-            .collect(),
     }
 }
 

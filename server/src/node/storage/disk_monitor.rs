@@ -3,14 +3,14 @@
 //! It changes files only while the member serves. At other times, a leader may be truncating or
 //! replacing them, and the tree may be incomplete.
 
-use super::NodeEvent;
 use super::disk_check::{self, CheckEvent};
-use super::requests::wall_now;
 use crate::background;
 use crate::config::ServerConfig;
 use crate::history::Position;
 use crate::ids::{WallMs, Zxid};
 use crate::metrics::METRICS;
+use crate::node::NodeEvent;
+use crate::node::clock::wall_now;
 use crate::retention::{Forecast, Inventory, Plan, Policy, StoredFile};
 use crate::service::{DamageStatus, DiskStatus, Service, Serving};
 use crate::storage::scrub::{Finding, Verified};
@@ -29,8 +29,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 /// The files that the engine should begin.
 #[derive(Default)]
 pub(crate) struct Wanted {
-    pub(super) new_log: bool,
-    pub(super) snapshot: bool,
+    pub(crate) new_log: bool,
+    pub(crate) snapshot: bool,
 }
 
 struct DiskMonitor {
@@ -84,7 +84,7 @@ impl TreeSize {
     }
 }
 
-pub(super) fn start(
+pub(crate) fn start(
     config: &ServerConfig,
     directories: Arc<Directories>,
     service: Arc<Service>,

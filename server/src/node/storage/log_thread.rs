@@ -5,10 +5,10 @@
 //! While the thread is idle, the engine can write to the log itself: see
 //! [`LogThread::lock_if_idle`].
 
-use super::NodeEvent;
 use crate::ids::Zxid;
 use crate::metrics::{METRICS, Sample, Site, sample};
 use crate::net::peer::ReadAheadPermit;
+use crate::node::NodeEvent;
 use crate::storage::log::BATCH_BYTES;
 use crate::storage::{
     Directories, SnapshotDir, StorageError, TxnLog, UnpublishedSnapshot, quarantine_files,
@@ -39,7 +39,7 @@ enum Command {
 }
 
 /// The engine's handle of the log thread.
-pub(super) struct LogThread {
+pub(crate) struct LogThread {
     shared: Arc<Shared>,
     /// Commands sent so far.
     sent: AtomicU64,
@@ -67,7 +67,7 @@ struct Shared {
 
 impl LogThread {
     /// Starts the thread with an open log. Its events have generations from `generation` on.
-    pub(super) fn start(
+    pub(crate) fn start(
         log: TxnLog,
         events: mpsc::Sender<NodeEvent>,
         generation: u64,
@@ -141,7 +141,7 @@ impl LogThread {
     }
 
     /// Has the thread sync the watermark after direct writes.
-    pub(super) fn sync_watermark_if_due(&mut self) -> Result<(), StorageError> {
+    pub(crate) fn sync_watermark_if_due(&mut self) -> Result<(), StorageError> {
         if self
             .direct_since
             .take_if(|since| since.elapsed() >= DIRECT_WRITES_MAX)
@@ -154,12 +154,12 @@ impl LogThread {
     }
 
     /// Starts a new file with the next entry.
-    pub(super) fn roll(&self) -> Result<(), StorageError> {
+    pub(crate) fn roll(&self) -> Result<(), StorageError> {
         self.send(Command::Run(Box::new(TxnLog::roll)))
     }
 
     /// Runs `job` after all earlier appends. `job` must handle its errors itself.
-    pub(super) fn run_after_appends(
+    pub(crate) fn run_after_appends(
         &self,
         job: impl FnOnce() + Send + 'static,
     ) -> Result<(), StorageError> {
@@ -233,7 +233,7 @@ impl LogThread {
     }
 
     /// Waits until everything appended is durable.
-    pub(super) fn flush(&self) -> Result<(), StorageError> {
+    pub(crate) fn flush(&self) -> Result<(), StorageError> {
         let (done, result) = mpsc::channel();
         self.run_after_appends(move || {
             let _engine_ended = done.send(());
@@ -250,18 +250,18 @@ impl LogThread {
     }
 
     /// The generation of [`NodeEvent::Persisted`] events that are not obsolete.
-    pub(super) fn generation(&self) -> u64 {
+    pub(crate) fn generation(&self) -> u64 {
         self.generation
     }
 
     /// Whether a [`NodeEvent::LogFailed`] or [`NodeEvent::Written`] with this generation is from
     /// this thread, not from an earlier one.
-    pub(super) fn is_from_this_thread(&self, generation: u64) -> bool {
+    pub(crate) fn is_from_this_thread(&self, generation: u64) -> bool {
         self.first_generation == generation
     }
 
     /// The error that ended the thread.
-    pub(super) fn failure(&self) -> StorageError {
+    pub(crate) fn failure(&self) -> StorageError {
         let reason = self.failure.lock().take();
         reason.unwrap_or_else(|| StorageError::Poisoned {
             path: self.dir.clone(),

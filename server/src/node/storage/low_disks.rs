@@ -1,7 +1,8 @@
 //! Refuses writes that add data while the quorum depends on a member whose disk is almost full.
 
-use super::engine::Engine;
 use crate::ids::{ServerId, SessionId};
+use crate::node::consensus::Mode;
+use crate::service::Service;
 use crate::zab::{LearnerConn, Role};
 use std::collections::HashSet;
 use tracing::{error, info};
@@ -12,40 +13,49 @@ const LOW_DISK_MARK: (SessionId, i32) = (SessionId(0), i32::from_be_bytes(*b"DIS
 
 /// The members with less free space than their reserve.
 #[derive(Default)]
-pub(super) struct LowDisks {
-    pub(super) includes_own: bool,
-    pub(super) learners: HashSet<LearnerConn>,
+pub(crate) struct LowDisks {
+    includes_own: bool,
+    learners: HashSet<LearnerConn>,
 }
 
 impl LowDisks {
-    pub(super) fn note_ping(&mut self, conn: LearnerConn, touched: &[(SessionId, i32)]) {
+    pub(crate) fn note_ping(&mut self, conn: LearnerConn, touched: &[(SessionId, i32)]) {
         if touched.last() == Some(&LOW_DISK_MARK) {
             self.learners.insert(conn);
         } else {
             self.learners.remove(&conn);
         }
     }
-}
 
-impl Engine {
+    pub(crate) fn set_own(&mut self, is_low: bool) {
+        self.includes_own = is_low;
+    }
+
+    pub(crate) fn remove_learner(&mut self, conn: LearnerConn) {
+        self.learners.remove(&conn);
+    }
+
+    pub(crate) fn clear_learners(&mut self) {
+        self.learners.clear();
+    }
+
     /// Observers send no mark, because a follower would relay it as its own.
-    pub(super) fn low_disk_mark(&self) -> Option<(SessionId, i32)> {
-        let votes = self.zab()?.role() == Role::Participant;
-        (votes && self.storage.low_disks.includes_own).then_some(LOW_DISK_MARK)
+    pub(crate) fn mark(&self, mode: &Mode) -> Option<(SessionId, i32)> {
+        let votes = mode.zab()?.role() == Role::Participant;
+        (votes && self.includes_own).then_some(LOW_DISK_MARK)
     }
 
     /// The voters with low disks, if the other voters in sync are no quorum.
-    fn critical_low_disks(&self) -> Vec<ServerId> {
-        let low = &self.storage.low_disks;
-        let Some(zab) = self.zab() else {
-            return Vec::from_iter(low.includes_own.then_some(self.me));
+    fn critical_low_disks(&self, mode: &Mode, me: ServerId) -> Vec<ServerId> {
+        let Some(zab) = mode.zab() else {
+            return Vec::from_iter(self.includes_own.then_some(me));
         };
         let is_low = |id| {
-            if id == self.me {
-                return Some(low.includes_own);
+            if id == me {
+                return Some(self.includes_own);
             }
             zab.synced_learner(id)
-                .map(|conn| low.learners.contains(&conn))
+                .map(|conn| self.learners.contains(&conn))
         };
         let membership = &zab.config().membership;
         if membership.is_quorum_of(|id| is_low(id) == Some(false)) {
@@ -55,12 +65,22 @@ impl Engine {
         voters.filter(|id| is_low(*id) == Some(true)).collect()
     }
 
-    pub(super) fn update_write_refusal(&mut self) {
-        let members: Vec<_> = self.critical_low_disks().iter().map(|id| id.0).collect();
-        let leads = self.serving && self.link().is_none();
+    /// Publishes and returns whether writes that add data are refused.
+    pub(crate) fn update_refusal(
+        &self,
+        mode: &Mode,
+        me: ServerId,
+        serving: bool,
+        service: &Service,
+    ) -> bool {
+        let members: Vec<_> = self
+            .critical_low_disks(mode, me)
+            .iter()
+            .map(|id| id.0)
+            .collect();
+        let leads = serving && mode.link().is_none();
         let refuses = leads && !members.is_empty();
-        self.writes.preparer.set_refuses_data(refuses);
-        let refused = std::mem::replace(&mut self.service.status.write().refuses_writes, refuses);
+        let refused = std::mem::replace(&mut service.status.write().refuses_writes, refuses);
         if refuses && !refused {
             error!(
                 ?members,
@@ -69,5 +89,6 @@ impl Engine {
         } else if leads && refused && !refuses {
             info!("a quorum has free disk space again: accepting all writes");
         }
+        refuses
     }
 }

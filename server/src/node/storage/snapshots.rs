@@ -1,10 +1,10 @@
 //! Decides when to take a snapshot. A thread writes it from a frozen tree, while the tree keeps
 //! changing.
 
-use super::engine::Engine;
-use super::{NodeError, NodeEvent};
+use super::Storage;
 use crate::ids::Zxid;
 use crate::metrics::METRICS;
+use crate::node::{NodeError, NodeEvent};
 use crate::storage::{SnapshotDir, StorageError};
 use crate::tree::FrozenDatabase;
 use crate::zab::Entry;
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use tracing::{error, info};
 
 /// Counts logged transactions and starts snapshots.
-pub(super) struct Snapshots {
+pub(crate) struct Snapshots {
     dir: SnapshotDir,
     /// The maximum number of transactions between snapshots. Source: `SyncRequestProcessor.java`
     /// shouldSnapshot.
@@ -55,7 +55,7 @@ impl Snapshots {
     }
 
     /// Makes a snapshot due, unless one is being written or has just failed.
-    pub(super) fn request(&mut self) {
+    pub(crate) fn request(&mut self) {
         const RETRY_AFTER: Duration = Duration::from_secs(30);
         let has_failed = self.failed_at.is_some_and(|at| at.elapsed() < RETRY_AFTER);
         self.is_requested = !self.is_writing && !has_failed;
@@ -120,7 +120,7 @@ impl Snapshots {
         }
     }
 
-    pub(super) fn finish(&mut self, result: Result<Zxid, StorageError>) {
+    pub(crate) fn finish(&mut self, result: Result<Zxid, StorageError>) {
         self.is_writing = false;
         match result {
             Ok(zxid) => info!(%zxid, "snapshot written"),
@@ -140,18 +140,16 @@ fn due_fraction(seed: u64) -> f64 {
     0.5 + mixed as f64 / (1_u64 << 53) as f64 / 2.0
 }
 
-impl Engine {
+impl Storage {
     /// The tree has only committed transactions, so no later leader truncates what is in a
     /// snapshot.
-    pub(super) fn start_snapshot_if_due(&mut self) -> Result<(), NodeError> {
-        if !self.serving || !self.storage.snapshots.is_due() {
+    pub(crate) fn start_snapshot_if_due(&mut self) -> Result<(), NodeError> {
+        if !self.snapshots.is_due() {
             return Ok(());
         }
-        self.storage.log.roll()?;
+        self.log.roll()?;
         let frozen = self.service.database.read().freeze();
-        self.storage
-            .snapshots
-            .start(frozen.last_processed(), frozen);
+        self.snapshots.start(frozen.last_processed(), frozen);
         Ok(())
     }
 }

@@ -1,11 +1,12 @@
 //! Synchronises learners with a snapshot of the tree, or with transactions from the log on disk.
 //! Both are encoded while they are sent, so that memory never holds all of them.
 
-use super::engine::Engine;
-use super::{NodeError, NodeEvent};
+use super::Storage;
 use crate::ids::Zxid;
 use crate::jute::{Record, Writer};
 use crate::net::peer::{ToLearner, Transfer};
+use crate::node::NodeEvent;
+use crate::node::consensus::Mode;
 use crate::quorum_proto::{FromLeader, SNAPSHOT_SIGNATURE};
 use crate::storage::{LogCursor, search_log};
 use crate::tree::FrozenDatabase;
@@ -57,75 +58,74 @@ impl LogSource {
     }
 }
 
-impl Engine {
-    pub(super) fn update_sendable_end(&self) {
-        if let Some(zab) = self.zab() {
+impl Storage {
+    pub(crate) fn update_sendable_end(&self, mode: &Mode) {
+        if let Some(zab) = mode.zab() {
             let history = zab.history();
             let end = history.committed().min(history.durable());
-            self.storage
-                .log_source
-                .sendable_end
-                .store(end.0, Ordering::Release);
+            self.log_source.sendable_end.store(end.0, Ordering::Release);
         }
     }
 
     /// Sends a learner a snapshot of the current tree.
-    pub(super) fn send_snapshot(&mut self, conn: LearnerConn, zxid: Zxid) -> Result<(), NodeError> {
-        self.flush()?;
+    pub(crate) fn send_snapshot(&self, mode: &Mode, conn: LearnerConn, zxid: Zxid) {
         let frozen = self.service.database.read().freeze();
         info!(conn = conn.0, %zxid, nodes = frozen.node_count(), "sending a snapshot to a learner");
         self.transfer(
+            mode,
             conn,
             Box::new(move |out| write_snapshot(out, zxid, &frozen)),
         );
-        Ok(())
     }
 
     /// Sends a learner the transactions after `after` from the log.
-    pub(super) fn send_log(&self, conn: LearnerConn, role: Role, after: Zxid, log_from: Zxid) {
+    pub(crate) fn send_log(
+        &self,
+        mode: &Mode,
+        conn: LearnerConn,
+        role: Role,
+        after: Zxid,
+        log_from: Zxid,
+    ) {
         info!(conn = conn.0, %after, "sending transactions from the log to a learner");
-        self.update_sendable_end();
-        let dir = self.storage.log_source.dir.clone();
-        let sendable_end = Arc::clone(&self.storage.log_source.sendable_end);
+        self.update_sendable_end(mode);
+        let dir = self.log_source.dir.clone();
+        let sendable_end = Arc::clone(&self.log_source.sendable_end);
         let range = LogRange {
             dir,
             role,
             after,
             log_from,
-            epoch_ends: self.last_zxid_of_each_epoch(),
+            epoch_ends: last_zxid_of_each_epoch(mode),
         };
         self.transfer(
+            mode,
             conn,
             Box::new(move |out| write_log(out, &range, &sendable_end)),
         );
     }
 
-    fn last_zxid_of_each_epoch(&self) -> Vec<Zxid> {
-        self.zab()
-            .map_or_else(Vec::new, |zab| zab.history().last_zxid_of_each_epoch())
-    }
-
     /// Keeps autopurge from deleting the logs that learners need next.
-    pub(super) fn publish_syncing_from(&self) {
-        self.service.status.write().syncing_from = self.zab().and_then(|zab| zab.syncing_from());
+    pub(crate) fn publish_syncing_from(&self, mode: &Mode) {
+        self.service.status.write().syncing_from = mode.zab().and_then(|zab| zab.syncing_from());
     }
 
-    fn transfer(&self, conn: LearnerConn, transfer: Transfer) {
-        self.publish_syncing_from();
-        if let Some(peers) = self.peers() {
+    fn transfer(&self, mode: &Mode, conn: LearnerConn, transfer: Transfer) {
+        self.publish_syncing_from(mode);
+        if let Some(peers) = mode.peers() {
             peers.learners.queue(conn, ToLearner::Transfer(transfer));
         }
     }
 
     /// Searches the log for a learner's position, on a thread of its own.
-    pub(super) fn search_log(&self, conn: LearnerConn, end: Zxid, log_from: Zxid) {
-        self.update_sendable_end();
+    pub(crate) fn search_log(&self, mode: &Mode, conn: LearnerConn, end: Zxid, log_from: Zxid) {
+        self.update_sendable_end(mode);
         let snapshot_bytes = self.service.database.read().freeze().snapshot_bytes();
-        let bytes_max = self.storage.log_source.bytes_max(snapshot_bytes);
-        let until = Zxid(self.storage.log_source.sendable_end.load(Ordering::Acquire));
-        let dir = self.storage.log_source.dir.clone();
+        let bytes_max = self.log_source.bytes_max(snapshot_bytes);
+        let until = Zxid(self.log_source.sendable_end.load(Ordering::Acquire));
+        let dir = self.log_source.dir.clone();
         let events = self.events.clone();
-        let epoch_ends = self.last_zxid_of_each_epoch();
+        let epoch_ends = last_zxid_of_each_epoch(mode);
         let search = move || {
             let found = bytes_max.map_or(Ok(None), |bytes_max| {
                 search_log(&dir, end, log_from, &epoch_ends, until, bytes_max)
@@ -145,6 +145,11 @@ impl Engine {
             let _engine_ended = self.events.send(NodeEvent::LogSearched { conn, found });
         }
     }
+}
+
+fn last_zxid_of_each_epoch(mode: &Mode) -> Vec<Zxid> {
+    mode.zab()
+        .map_or_else(Vec::new, |zab| zab.history().last_zxid_of_each_epoch())
 }
 
 /// Writes SNAP, the tree and the signature that ends it.

@@ -1,0 +1,124 @@
+//! The sessions of other members' clients: the activity that learners report to the leader, and
+//! the messages that a follower relays for its observers.
+
+use super::{RevalidationOrigin, Sessions, SyncOrigin};
+use crate::ids::{ServerId, SessionId};
+use crate::jute::Reader;
+use crate::metrics::METRICS;
+use crate::node::consensus::Mode;
+use crate::proto::OpCode;
+use crate::quorum_proto::FromLearner;
+use crate::zab::LearnerConn;
+
+/// The active sessions and their timeouts, which a learner sends to its leader in a ping.
+pub(crate) struct ActivityReport {
+    pub(crate) stamp: i64,
+    pub(crate) touched: Vec<(SessionId, i32)>,
+}
+
+impl Sessions {
+    pub(crate) fn add_learner(&mut self, conn: LearnerConn, id: ServerId) {
+        self.learners.insert(conn, id);
+    }
+
+    /// Removes a disconnected learner. Session activity that it has not reported is lost.
+    pub(crate) fn remove_learner(&mut self, mode: &Mode, conn: LearnerConn) {
+        let Some(member) = self.learners.remove(&conn) else {
+            return;
+        };
+        if mode.link().is_some() {
+            self.observer_sessions.remove_observer(conn);
+        } else {
+            let now_ms = self.clock.now_ms();
+            self.tracker.note_lost_member(member, now_ms);
+        }
+    }
+
+    /// Extends the sessions that a learner reports to this leader.
+    pub(crate) fn note_report(&mut self, from: ServerId, report: ActivityReport) {
+        let now_ms = self.clock.now_ms();
+        self.tracker
+            .report(from, report.stamp, report.touched, now_ms);
+    }
+
+    /// Returns the answer to the leader's ping.
+    pub(crate) fn answer_ping(&mut self, stamp: i64) -> ActivityReport {
+        let active = self.take_active_sessions();
+        self.observer_sessions.note_ping(stamp);
+        self.take_report(active)
+    }
+
+    fn take_report(&mut self, mut touched: Vec<(SessionId, i32)>) -> ActivityReport {
+        let (stamp, relayed) = self.observer_sessions.take_report();
+        touched.extend(relayed);
+        ActivityReport { stamp, touched }
+    }
+
+    /// Relays an observer's message to the leader, for which the observer's clients are this
+    /// member's own. Source: `ObserverMaster.java`, `FollowerZooKeeperServer.java`
+    /// processObserverRequest.
+    ///
+    /// Returns a report to send immediately, so that the leader learns of an observer's sessions as
+    /// early as of this member's own.
+    pub(crate) fn relay_to_leader(
+        &mut self,
+        mode: &Mode,
+        conn: LearnerConn,
+        message: FromLearner,
+    ) -> Option<ActivityReport> {
+        match message {
+            FromLearner::Ping { stamp, touched } => {
+                self.observer_sessions.report(conn, stamp, touched);
+                return Some(self.take_report(Vec::new()));
+            }
+            FromLearner::Revalidate {
+                session,
+                timeout_ms,
+            } => self.forward_revalidation(
+                mode,
+                RevalidationOrigin::Learner(conn),
+                session,
+                timeout_ms,
+            ),
+            FromLearner::Request {
+                session,
+                op,
+                ref body,
+                ..
+            } => {
+                match op {
+                    OpCode::SYNC => {
+                        let origin = SyncOrigin::Learner(conn);
+                        self.forwarded_syncs.push_back(origin);
+                    }
+                    OpCode::CREATE_SESSION => {
+                        self.session_observers.insert(session, conn);
+                        if let Ok(timeout_ms) = Reader::new(body).int() {
+                            self.observer_sessions
+                                .add_session(conn, session, timeout_ms);
+                        }
+                    }
+                    // Sent before the session moved. The leader can't detect that, and would
+                    // process this request after newer ones of the same client.
+                    _ if self.has_moved_from(session, conn) => return None,
+                    _ => {}
+                }
+                if let Some(link) = mode.link() {
+                    METRICS.skip_learner_request_to_next_processor_count.add(1);
+                    link.queue(message);
+                }
+            }
+            FromLearner::Zab(_) => {}
+        }
+        None
+    }
+
+    /// Whether the session has moved from this observer to another one or to this member. A session
+    /// that is not known here has not moved.
+    fn has_moved_from(&self, session: SessionId, conn: LearnerConn) -> bool {
+        match self.session_observers.get(&session) {
+            Some(observer) => *observer != conn,
+            None => self.service.has_session(session),
+        }
+    }
+}
