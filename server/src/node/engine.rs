@@ -571,6 +571,7 @@ impl Engine {
                 Ok(event) => event,
                 Err(mpsc::RecvTimeoutError::Timeout) => {
                     self.step(Input::Tick)?;
+                    self.flush()?;
                     continue;
                 }
                 Err(mpsc::RecvTimeoutError::Disconnected) => break,

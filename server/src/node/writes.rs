@@ -25,7 +25,7 @@ use crate::proto::OpCode;
 use crate::quorum_proto::FromLearner;
 use crate::service::WriteRequest;
 use crate::txn::{Preparer, Request, TxnEntry};
-use crate::zab::{Entry, Input, LearnerConn, ZabState};
+use crate::zab::{Entry, Input, LearnerConn, Zab, ZabState};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -243,15 +243,18 @@ impl Engine {
     }
 
     /// Writes a few appended transactions to the log on this thread, if the log thread is idle. A
-    /// leader always uses the log thread, because a quorum may be faster than its own disk.
+    /// leader always uses the log thread, because a quorum may be faster than its own disk. So does
+    /// a follower with observers: after a stall, it would renew their leases with old messages.
     pub(super) fn append_if_idle(&mut self) -> Result<(), NodeError> {
         /// Messages that arrived during a longer write may be old.
         const WRITE_MAX: Duration = Duration::from_secs(1);
-        let leads = self
-            .mode
-            .zab()
-            .is_some_and(|zab| matches!(zab.state(), ZabState::Leading { .. }));
-        if leads || !self.storage.has_few_appends() || !self.serving {
+        let serves_learners = |zab: &Zab| {
+            matches!(zab.state(), ZabState::Leading { .. }) || !zab.learners().is_empty()
+        };
+        if !self.serving
+            || !self.storage.has_few_appends()
+            || self.mode.zab().is_some_and(serves_learners)
+        {
             return Ok(());
         }
         // Messages and replies must not wait for this disk.
