@@ -63,7 +63,7 @@ pub enum CloseReason {
     TooManyConnections,
     /// Too many sessions were opened in a short time.
     RateLimited,
-    /// More long reads than the server can process.
+    /// More long reads or waiting requests than the server can process.
     Overloaded,
 }
 
@@ -94,6 +94,8 @@ pub(crate) enum Queued {
         echo: Option<Bytes>,
         /// Length of the request's body, which is held here or by the ensemble.
         len_bytes: usize,
+        /// The connection's identities, which a follower copies into every write that it forwards.
+        identity_bytes: usize,
         /// The result of a request that the ensemble does not process.
         known: Option<ErrorCode>,
         /// What the audit log needs, if it is on.
@@ -113,6 +115,14 @@ impl Queued {
         match self {
             Queued::Write { len_bytes, .. } => *len_bytes,
             Queued::Read { body, .. } => body.len(),
+        }
+    }
+
+    /// Bytes that count towards the limits on memory.
+    pub(crate) fn held_bytes(&self) -> usize {
+        match self {
+            Queued::Write { identity_bytes, .. } => self.len_bytes() + identity_bytes,
+            Queued::Read { .. } => self.len_bytes(),
         }
     }
 
@@ -173,7 +183,7 @@ pub(crate) struct ConnState {
     pub(crate) out_packets: u64,
     /// In the client's order. Change it only by methods that also update `queued_bytes`.
     pub(crate) queue: VecDeque<Queued>,
-    /// Bytes of the bodies in `queue`.
+    /// The sum of [`Queued::held_bytes`] in `queue`.
     pub(crate) queued_bytes: usize,
     /// Writes and syncs submitted so far.
     pub(crate) submitted: u64,
@@ -215,6 +225,8 @@ pub(crate) struct ConnState {
     pub(crate) progress_bytes: usize,
     /// Memory is held until the client reads or sends more.
     pub(crate) waits_for_client: bool,
+    /// A long reply or request waits until other connections use less memory.
+    pub(crate) waits_for_memory: bool,
     /// How much of the incomplete request had arrived when it was last checked.
     pub(crate) received_bytes: usize,
     pub(crate) is_in_wake_list: bool,
@@ -321,6 +333,7 @@ impl Connection {
                     stall_timer_started: Instant::now(),
                     progress_bytes: 0,
                     waits_for_client: false,
+                    waits_for_memory: false,
                     received_bytes: 0,
                     is_in_wake_list: false,
                     is_in_journal: false,
@@ -410,14 +423,14 @@ impl ConnState {
     }
 
     pub(crate) fn enqueue(&mut self, queued: Queued) {
-        self.queued_bytes += queued.len_bytes();
+        self.queued_bytes += queued.held_bytes();
         self.queue.push_back(queued);
     }
 
     /// Removes the first request. Pass it to [`super::Service::note_finished`] or put it back.
     pub(crate) fn dequeue(&mut self) -> Option<Queued> {
         let queued = self.queue.pop_front()?;
-        self.queued_bytes -= queued.len_bytes();
+        self.queued_bytes -= queued.held_bytes();
         Some(queued)
     }
 
@@ -468,7 +481,7 @@ impl ConnState {
     }
 
     pub(crate) fn put_back(&mut self, queued: Queued) {
-        self.queued_bytes += queued.len_bytes();
+        self.queued_bytes += queued.held_bytes();
         self.queue.push_front(queued);
     }
 
@@ -522,12 +535,6 @@ impl ConnState {
 
     pub(crate) fn outstanding(&self) -> usize {
         self.queue.len()
-    }
-
-    /// Bytes of the outstanding requests. Each counts with the connection's identities, because a
-    /// follower copies them into every write that it forwards.
-    pub(crate) fn outstanding_bytes(&self) -> usize {
-        self.queued_bytes + self.queue.len() * self.identity_bytes
     }
 
     /// Appends a watch event: type, the state `SyncConnected` (3), path.

@@ -341,9 +341,47 @@ fn each_outstanding_write_counts_with_the_identities_of_its_connection() {
     let write = request(1, OpCode::MULTI, &[0; 100]);
     let served = serve(&service, &connection, &write.repeat(100));
     assert_eq!(served.consumed, 32 * write.len());
-    assert!(service.memory.held_bytes() >= bytes_max);
+    let held_bytes = service.memory.held_bytes();
+    assert!(held_bytes >= bytes_max);
+    // A later login does not change what earlier requests hold.
+    connection.state.lock().identity_bytes *= 2;
+    assert_eq!(service.memory.held_bytes(), held_bytes);
     service.remove_connection(&connection);
     assert!(service.orphaned_writes.exceeds_limit());
+}
+
+#[test]
+fn requests_that_hold_the_memory_that_they_wait_for_do_not_block_it_forever() {
+    let mut settings = Settings::default();
+    settings.client.connection_bytes_max = 1 << 20;
+    let service = Service::new(settings, Database::new(), 0);
+    let connect = || {
+        let connection = service.accept((Ipv4Addr::LOCALHOST, 1).into()).unwrap();
+        connection.state.lock().phase = Phase::Open;
+        connection
+    };
+    let long_read = request(1, OpCode::GET_ACL, &watched_read("/"));
+    let (slow, small) = (connect(), connect());
+    slow.state.lock().out.raw(&[0; 1 << 20]);
+    assert!(serve(&service, &small, &long_read).lacks_memory);
+    let hostile: Vec<_> = (0..14).map(|_| connect()).collect();
+    for connection in &hostile {
+        let input = long_read.repeat(60_000 / long_read.len());
+        assert!(serve(&service, connection, &input).lacks_memory);
+    }
+    service.remove_connection(&slow);
+    assert!(serve(&service, &small, &long_read).lacks_memory);
+
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while service.memory.closed_connections() == 0 {
+        assert!(Instant::now() < deadline, "no connection is closed");
+        service.free_memory();
+    }
+    assert_eq!(service.memory.closed_connections(), 6);
+    assert_eq!(
+        serve(&service, &small, &long_read).consumed,
+        long_read.len()
+    );
 }
 
 #[test]

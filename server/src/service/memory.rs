@@ -2,7 +2,8 @@
 //! read, and requests that are incomplete or not answered yet.
 //!
 //! From three quarters of the limit on, long replies and requests wait, and short ones pass. To
-//! free memory for those that wait, the server closes connections of slow clients.
+//! free memory for those that wait, the server closes connections of slow clients. It also closes
+//! waiting connections if their own requests hold that memory.
 
 use super::Service;
 use super::connection::{CloseReason, ConnState, Connection, Phase};
@@ -76,7 +77,11 @@ impl ConnectionMemory {
 
     /// Whether only short replies and requests may be added.
     pub(super) fn is_scarce(&self) -> bool {
-        self.held_bytes() >= self.bytes_max / 4 * 3
+        self.held_bytes() >= self.scarce_from_bytes()
+    }
+
+    fn scarce_from_bytes(&self) -> usize {
+        self.bytes_max / 4 * 3
     }
 
     /// Whether the limit is exceeded, as by events, which can't wait.
@@ -188,7 +193,7 @@ impl Drop for StateGuard<'_> {
 
 impl ConnState {
     fn held_bytes(&self) -> usize {
-        self.unsent_bytes() + self.outstanding_bytes() + self.input_bytes
+        self.unsent_bytes() + self.queued_bytes + self.input_bytes
     }
 
     /// Bytes that are held until the client reads or sends more.
@@ -286,7 +291,9 @@ impl Service {
     /// Closes connections of slow clients if memory is scarce.
     pub(crate) fn free_memory(&self) {
         if self.memory.is_scarce() && self.memory.try_start_check() {
-            self.close_stalled(&self.registry.lock());
+            let registry = self.registry.lock();
+            self.close_stalled(&registry);
+            self.close_deadlocked(&registry);
         }
     }
 
@@ -315,15 +322,51 @@ impl Service {
             if self.memory.held_bytes() <= bytes_max / 2 {
                 return;
             }
-            let mut state = connection.state.lock();
+            let state = connection.state.lock();
             tracing::warn!(peer = %connection.peer, session = %state.session,
                 bytes = state.stalled_bytes(), connectionMemoryMaxBytes = bytes_max,
                 "closing a client's connection: it reads or sends too slowly, and others need the memory");
-            state.close(CloseReason::SlowReader);
-            state.clear_buffers();
-            drop(state);
-            connection.wake();
-            self.memory.closed.fetch_add(1, Ordering::Relaxed);
+            self.close_for_memory(connection, state, CloseReason::SlowReader);
         }
+    }
+
+    /// If the requests that wait for memory keep it scarce by themselves, none would ever continue.
+    /// Then this closes the connections with most of them, until they hold half of the limit.
+    fn close_deadlocked(&self, registry: &Registry) {
+        let waiting = registry.all().filter_map(|connection| {
+            let state = connection.state.lock();
+            let waits = state.phase != Phase::Closed && state.waits_for_memory;
+            waits.then(|| (state.queued_bytes + state.input_bytes, connection))
+        });
+        let mut waiting: Vec<_> = waiting.collect();
+        let mut waiting_bytes: usize = waiting.iter().map(|(bytes, _)| bytes).sum();
+        if waiting_bytes < self.memory.scarce_from_bytes() {
+            return;
+        }
+        waiting.sort_unstable_by_key(|(bytes, _)| *bytes);
+        let bytes_max = self.memory.bytes_max;
+        while waiting_bytes > bytes_max / 2
+            && let Some((bytes, connection)) = waiting.pop()
+        {
+            waiting_bytes -= bytes;
+            let state = connection.state.lock();
+            tracing::warn!(peer = %connection.peer, session = %state.session,
+                bytes, connectionMemoryMaxBytes = bytes_max,
+                "closing a client's connection: waiting requests hold the memory that they wait for");
+            self.close_for_memory(connection, state, CloseReason::Overloaded);
+        }
+    }
+
+    fn close_for_memory(
+        &self,
+        connection: &Connection,
+        mut state: StateGuard<'_>,
+        reason: CloseReason,
+    ) {
+        state.close(reason);
+        state.clear_buffers();
+        drop(state);
+        connection.wake();
+        self.memory.closed.fetch_add(1, Ordering::Relaxed);
     }
 }

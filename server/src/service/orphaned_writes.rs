@@ -37,7 +37,7 @@ impl OrphanedWrites {
             .queue
             .iter()
             .filter(|queued| matches!(queued, Queued::Write { known: None, .. }))
-            .map(|write| write.len_bytes() + state.identity_bytes + WRITE_OVERHEAD_BYTES)
+            .map(|write| write.held_bytes() + WRITE_OVERHEAD_BYTES)
             .sum();
         if bytes == 0 {
             return None;

@@ -253,6 +253,7 @@ impl Service {
             served.held_back = true;
             served.lacks_memory = true;
         }
+        batch.state.waits_for_memory = served.lacks_memory;
         batch.finish();
         // The engine needs these locks for the writes. The connection's lock stays: a connection
         // that takes over the session closes this one first, and so submits its writes later.
@@ -326,7 +327,7 @@ impl Batch<'_> {
             || self.state.watch_restore.is_some()
             || self.state.unsent_bytes() >= OUTPUT_HIGH_WATER
             || mine >= settings.connection_outstanding_limit
-            || self.state.outstanding_bytes() >= settings.connection_outstanding_bytes
+            || self.state.queued_bytes >= settings.connection_outstanding_bytes
         {
             return true;
         }
@@ -368,6 +369,7 @@ impl Batch<'_> {
             number: 0,
             at: self.now,
             len_bytes: 0,
+            identity_bytes: 0,
             echo: None,
             request: None,
         });
@@ -776,6 +778,7 @@ impl Batch<'_> {
             number,
             at: self.now,
             len_bytes: request.body.len(),
+            identity_bytes: state.identity_bytes,
             echo: (op == OpCode::SYNC).then(|| request.body.clone()),
             request: is_audited.then(|| Box::new(request.clone())),
         });
