@@ -83,7 +83,7 @@ impl Mode {
         self.member().map_or(0, |member| member.last_link)
     }
 
-    pub(super) fn is_current(&self, link: u64) -> bool {
+    pub(super) fn is_current_link(&self, link: u64) -> bool {
         let member = self.member();
         member.is_some_and(|member| member.link.is_some() && member.last_link == link)
     }

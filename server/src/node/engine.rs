@@ -5,7 +5,6 @@ use super::consensus::Mode;
 use super::containers::Containers;
 use super::inbox::{Inbox, Queued};
 use super::measurements::{Measurements, record_queue};
-use super::membership::Peers;
 use super::recovery::WaitResult;
 use super::sessions::{Revalidation, Sessions, SyncOrigin};
 use super::status::publish_role;
@@ -15,7 +14,7 @@ use super::{NodeError, NodeEvent};
 use crate::ensemble::HostPort;
 use crate::ids::ServerId;
 use crate::metrics::{METRICS, Sample, set_clock};
-use crate::net::peer::{LeaderLink, PeerEvent};
+use crate::net::peer::PeerEvent;
 use crate::proto::OpCode;
 use crate::quorum_proto::{FromLeader, FromLearner};
 use crate::service::{Service, WriteRequest};
@@ -103,7 +102,7 @@ impl Engine {
             }
         };
         this.service.stop_serving();
-        if let Some(peers) = this.peers() {
+        if let Some(peers) = this.mode.peers() {
             peers.learners.set_leading(false);
         }
         this.mode.close_link();
@@ -201,7 +200,7 @@ impl Engine {
             NodeEvent::Written { generation }
                 if self.storage.log.is_from_this_thread(generation) =>
             {
-                self.note_write_finished()
+                self.note_file_durable()
             }
             NodeEvent::Written { .. } => Ok(()),
             NodeEvent::LogFailed { generation }
@@ -216,7 +215,7 @@ impl Engine {
                 Ok(())
             }
             NodeEvent::DiskMeasured { is_low, wanted } => {
-                self.storage.low_disks.set_own(is_low);
+                self.storage.low_disks.set_own_disk_low(is_low);
                 self.storage.publish_syncing_from(&self.mode);
                 self.update_write_refusal();
                 if wanted.new_log && self.serving {
@@ -240,7 +239,8 @@ impl Engine {
     }
 
     fn handle_peer_event(&mut self, event: PeerEvent) -> Result<(), NodeError> {
-        if matches!(&event, PeerEvent::FromLeader { link, .. } if self.mode.is_current(*link)) {
+        if matches!(&event, PeerEvent::FromLeader { link, .. } if self.mode.is_current_link(*link))
+        {
             self.sessions.note_leader_contact();
         }
         match event {
@@ -265,7 +265,7 @@ impl Engine {
                 self.remove_learner(conn);
                 self.step(Input::LearnerDisconnected { conn })
             }
-            PeerEvent::LeaderConnected { link, ip } if self.mode.is_current(link) => {
+            PeerEvent::LeaderConnected { link, ip } if self.mode.is_current_link(link) => {
                 self.service.status.write().leader_ip = ip;
                 self.step(Input::LeaderConnected)
             }
@@ -273,25 +273,25 @@ impl Engine {
                 link,
                 messages,
                 read_ahead,
-            } if self.mode.is_current(link) => {
+            } if self.mode.is_current_link(link) => {
                 if let Some(member) = self.mode.member_mut() {
                     member.read_ahead.push(read_ahead);
                 }
                 for message in messages {
                     // The previous message may have closed the connection.
-                    if self.mode.is_current(link) {
+                    if self.mode.is_current_link(link) {
                         self.receive_from_leader(message)?;
                     }
                 }
                 Ok(())
             }
-            PeerEvent::LeaderActive { link } if self.mode.is_current(link) => {
+            PeerEvent::LeaderActive { link } if self.mode.is_current_link(link) => {
                 self.step(Input::LeaderActive)
             }
-            PeerEvent::SnapshotStarted { link } if self.mode.is_current(link) => {
+            PeerEvent::SnapshotStarted { link } if self.mode.is_current_link(link) => {
                 self.release_tree()
             }
-            PeerEvent::SnapshotReceived { link, snapshot } if self.mode.is_current(link) => {
+            PeerEvent::SnapshotReceived { link, snapshot } if self.mode.is_current_link(link) => {
                 let zxid = snapshot.zxid;
                 if let Some(member) = self.mode.member_mut() {
                     member.received_snapshot = Some(snapshot);
@@ -304,10 +304,10 @@ impl Engine {
                 }
                 stepped
             }
-            PeerEvent::SnapshotWriteFailed { link, error } if self.mode.is_current(link) => {
+            PeerEvent::SnapshotWriteFailed { link, error } if self.mode.is_current_link(link) => {
                 Err(error.into())
             }
-            PeerEvent::LeaderDisconnected { link, reason } if self.mode.is_current(link) => {
+            PeerEvent::LeaderDisconnected { link, reason } if self.mode.is_current_link(link) => {
                 warn!(reason, "the connection to the leader ended");
                 self.step(Input::LeaderDisconnected)
             }
@@ -517,14 +517,14 @@ impl Engine {
         &mut self,
         requests: Vec<WriteRequest>,
     ) -> Result<(), Vec<WriteRequest>> {
-        if !self.serving || self.link().is_none() || self.sessions.has_local_sessions() {
+        if !self.serving || self.mode.link().is_none() || self.sessions.has_local_sessions() {
             return Err(requests);
         }
         self.run_while_waiting(|this| {
             for request in requests {
                 this.submit(request)?;
             }
-            if let Some(link) = this.link() {
+            if let Some(link) = this.mode.link() {
                 link.flush_soon();
             }
             Ok(())
@@ -549,7 +549,7 @@ impl Engine {
     /// after a pause of this process, messages that arrived during the pause must not renew the
     /// lease.
     fn step_down_if_lease_expired(&mut self) -> Result<(), NodeError> {
-        let follows = self.serving && self.link().is_some();
+        let follows = self.serving && self.mode.link().is_some();
         if follows && self.sessions.is_lease_expired() {
             let reason = "no message from the leader was processed for syncLimit: check the network, and whether this member was paused or its disk is slow";
             return self.step(Input::StepDown { reason });
@@ -635,14 +635,5 @@ impl Engine {
 
     pub(super) fn measure_queue(&self, sample: Sample, waited: Duration) {
         record_queue(&self.mode, self.inbox.len(), sample, waited);
-    }
-
-    pub(super) fn peers(&self) -> Option<&Peers> {
-        self.mode.peers()
-    }
-
-    /// The connection to the leader.
-    pub(super) fn link(&self) -> Option<&LeaderLink> {
-        self.mode.link()
     }
 }

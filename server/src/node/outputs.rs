@@ -7,7 +7,7 @@ use super::consensus::Mode;
 use super::engine::Engine;
 use super::sessions::ActivityReport;
 use crate::ids::{ServerId, Zxid};
-use crate::net::peer::{LeaderLink, ToLearner};
+use crate::net::peer::LeaderLink;
 use crate::quorum_proto::{FromLeader, FromLearner};
 use crate::service::Serving;
 use crate::zab::{LearnerConn, Output, Role, ZabState};
@@ -22,7 +22,7 @@ impl Engine {
             return Ok(());
         }
         if matches!(output, Output::Deliver(_) | Output::Lead | Output::Serve) {
-            self.storage.ensure_tree()?;
+            self.storage.fail_if_tree_released()?;
         }
         let has_proposed = !self.writes.proposed.is_empty();
         self.measurements.note_output(
@@ -36,13 +36,10 @@ impl Engine {
             Output::Append(entry) => self.storage.append(entry),
             Output::Deliver(entry) => self.deliver(entry)?,
             Output::ToLearner { conn, message } => {
-                if let Some(peers) = self.peers() {
-                    let message = ToLearner::Message(FromLeader::Zab(message));
-                    peers.learners.queue(conn, message);
-                }
+                self.mode.send_to_learner(conn, FromLeader::Zab(message));
             }
             Output::ToLeader(message) => {
-                if let Some(link) = self.link() {
+                if let Some(link) = self.mode.link() {
                     link.queue(FromLearner::Zab(message));
                 }
             }
@@ -54,7 +51,7 @@ impl Engine {
             // leader would wait for this member until initLimit.
             Output::Notify { .. } if self.is_shutting_down => {}
             Output::Notify { to, notification } => {
-                if let Some(peers) = self.peers() {
+                if let Some(peers) = self.mode.peers() {
                     peers.election.send(to, &notification);
                 }
             }
@@ -73,13 +70,13 @@ impl Engine {
                 self.stop_read_only();
                 info!("elected; waiting for a quorum to synchronise");
                 self.status_is_stale = true;
-                if let Some(peers) = self.peers() {
+                if let Some(peers) = self.mode.peers() {
                     peers.learners.set_leading(true);
                 }
             }
             Output::ConnectToLeader { leader } => {
                 self.stop_read_only();
-                if let Some(peers) = self.peers() {
+                if let Some(peers) = self.mode.peers() {
                     peers.learners.set_following();
                 }
                 self.connect_to_leader(leader);
@@ -104,12 +101,12 @@ impl Engine {
             Output::CloseLearner { conn, reason } => {
                 self.status_is_stale = true;
                 self.remove_learner(conn);
-                if let Some(peers) = self.peers() {
+                if let Some(peers) = self.mode.peers() {
                     peers.learners.close(conn, reason);
                 }
             }
             Output::WriteAcceptedEpoch(epoch) => {
-                if let Some(peers) = self.peers() {
+                if let Some(peers) = self.mode.peers() {
                     let epochs = peers.epochs.clone();
                     self.storage
                         .write_before_messages(move || epochs.set_accepted(epoch))?;
@@ -117,7 +114,7 @@ impl Engine {
                 self.status_is_stale = true;
             }
             Output::WriteCurrentEpoch(epoch) => {
-                if let Some(peers) = self.peers() {
+                if let Some(peers) = self.mode.peers() {
                     let epochs = peers.epochs.clone();
                     self.storage
                         .write_before_messages(move || epochs.set_current(epoch))?;
@@ -149,8 +146,8 @@ impl Engine {
     }
 
     /// Notes that a file is durable. After the last one, sends the messages that were held.
-    pub(super) fn note_write_finished(&mut self) -> Result<(), NodeError> {
-        self.storage.held_messages.note_write_finished();
+    pub(super) fn note_file_durable(&mut self) -> Result<(), NodeError> {
+        self.storage.held_messages.note_file_durable();
         let last_link = self.mode.last_link();
         while let Some(output) = self.storage.held_messages.release_next(last_link) {
             self.perform(output)?;
@@ -160,8 +157,8 @@ impl Engine {
 
     pub(super) fn report_to_leader(&self, report: ActivityReport) {
         let ActivityReport { stamp, mut touched } = report;
-        touched.extend(self.storage.low_disks.mark(&self.mode));
-        if let Some(link) = self.link() {
+        touched.extend(self.storage.low_disks.ping_mark(&self.mode));
+        if let Some(link) = self.mode.link() {
             link.queue(FromLearner::Ping { stamp, touched });
         }
     }
@@ -193,7 +190,7 @@ impl Engine {
             self.sessions.track_all(&self.mode);
             self.sessions.load_password_mode();
         }
-        let link = self.link();
+        let link = self.mode.link();
         self.service
             .set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
         self.resume_session_closes()?;
@@ -206,7 +203,7 @@ impl Engine {
         self.update_status();
         self.service.start_serving(serving);
         self.sessions.renew_lease(&self.mode, self.serving);
-        if let (Serving::Follower, Some(peers)) = (serving, self.peers()) {
+        if let (Serving::Follower, Some(peers)) = (serving, self.mode.peers()) {
             peers.start_observer_master();
         }
         Ok(())
@@ -232,7 +229,7 @@ impl Engine {
         self.measurements.note_not_serving();
         self.status_is_stale = true;
         self.service.stop_serving();
-        if let Some(peers) = self.peers() {
+        if let Some(peers) = self.mode.peers() {
             peers.learners.set_leading(false);
         }
         self.mode.close_link();
@@ -270,7 +267,7 @@ impl Engine {
         if zab.state() != ZabState::Looking || zab.history().last_logged().is_none() {
             return Ok(());
         }
-        self.storage.ensure_tree()?;
+        self.storage.fail_if_tree_released()?;
         self.flush()?;
         info!("no leader found: serving reads to clients that asked for a read-only server");
         // `serving` stays false, because it means serving as part of the ensemble.

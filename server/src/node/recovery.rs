@@ -110,7 +110,7 @@ impl Engine {
         self.serving = false;
         self.measurements.note_not_serving();
         self.service.stop_serving();
-        if let Some(peers) = self.peers() {
+        if let Some(peers) = self.mode.peers() {
             peers.learners.set_leading(false);
             peers.election.discard_notifications();
         }

@@ -9,8 +9,9 @@
 //!    commits it, and every member calls [`Engine::deliver`].
 //! 5. [`Engine::apply_committed`] changes the tree, and the service writes the reply.
 //!
-//! Syncs and the server's own writes follow. Source: `PrepRequestProcessor.java`,
-//! `LeaderRequestProcessor.java`, `Leader.java` processSync, `FollowerZooKeeperServer.java`.
+//! The rest of this file handles syncs and the server's own writes. Source:
+//! `PrepRequestProcessor.java`, `LeaderRequestProcessor.java`, `Leader.java` processSync,
+//! `FollowerZooKeeperServer.java`.
 
 use super::NodeError;
 use super::clock::wall_now;
@@ -91,7 +92,7 @@ impl Engine {
         if self.mode.orders_transactions() {
             return self.propose(request, self.me);
         }
-        let Some(link) = self.link() else {
+        let Some(link) = self.mode.link() else {
             return Ok(());
         };
         link.queue(FromLearner::Request {
@@ -114,7 +115,7 @@ impl Engine {
             return Ok(());
         };
         self.sessions.add_learner(conn, owner);
-        if self.link().is_some() {
+        if self.mode.link().is_some() {
             if let Some(report) = self.sessions.relay_to_leader(&self.mode, conn, message) {
                 self.report_to_leader(report);
             }
@@ -184,7 +185,7 @@ impl Engine {
         }
         let sample = sample(Site::Prepare);
         let close_started = (request.op == OpCode::CLOSE_SESSION).then(Instant::now);
-        let check = self.sessions.check(request, owner);
+        let check = self.sessions.check_or_add(request, owner);
         let entry = self.writes.preparer.prepare(
             &self.service.database.read(),
             request,
@@ -267,7 +268,7 @@ impl Engine {
         if let Some(member) = self.mode.member_mut() {
             member.read_ahead.clear();
         }
-        if begun.elapsed() > WRITE_MAX && self.link().is_some() {
+        if begun.elapsed() > WRITE_MAX && self.mode.link().is_some() {
             let origin = self.sessions.suspend_lease_renewal();
             self.sync_without_session(origin)?;
         }
@@ -339,7 +340,7 @@ impl Engine {
             return self.hold_sync(origin);
         }
         self.propose_or_forward(request)?;
-        if self.link().is_some() {
+        if self.mode.link().is_some() {
             self.sessions.note_forwarded_sync(origin);
         }
         Ok(())
@@ -369,7 +370,7 @@ impl Engine {
     /// Collects the activity of sessions twice a tick, and closes expired sessions as soon as they
     /// are due.
     pub(super) fn expire_sessions(&mut self) -> Result<(), NodeError> {
-        let is_report_due = self.sessions.tick(self.serving);
+        let is_report_due = self.sessions.start_report_if_due(self.serving);
         self.status_is_stale |= is_report_due;
         if !self.may_propose() {
             return Ok(());
@@ -392,7 +393,7 @@ impl Engine {
     /// learner asks its leader to do so.
     pub(super) fn resume_session_closes(&mut self) -> Result<(), NodeError> {
         for request in self.sessions.unfinished_closes() {
-            if self.link().is_some() {
+            if self.mode.link().is_some() {
                 self.propose_or_forward(&request)?;
             } else {
                 self.sessions.queue_close(request, self.me);

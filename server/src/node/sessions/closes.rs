@@ -132,7 +132,7 @@ impl Sessions {
     }
 
     /// Twice a tick, ends expired local sessions and returns true: activity must be collected now.
-    pub(crate) fn tick(&mut self, serving: bool) -> bool {
+    pub(crate) fn start_report_if_due(&mut self, serving: bool) -> bool {
         let now = Instant::now();
         if now < self.next_activity_report {
             return false;

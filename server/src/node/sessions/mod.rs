@@ -121,7 +121,7 @@ impl Sessions {
     }
 
     /// Checks the session of a request that is prepared next. Starts to track a new session.
-    pub(super) fn check(&mut self, request: &Request, owner: ServerId) -> SessionCheck {
+    pub(super) fn check_or_add(&mut self, request: &Request, owner: ServerId) -> SessionCheck {
         match request.op {
             OpCode::CREATE_SESSION => {
                 // `Preparer` refuses a malformed timeout.

@@ -56,10 +56,10 @@ impl Sessions {
     pub(crate) fn next_passwords(
         &mut self,
         peers: Option<&Peers>,
-        status_is_stale: bool,
+        checks_now: bool,
     ) -> Option<SessionPasswords> {
         let now = Instant::now();
-        if !status_is_stale && now < self.password_mode.next_check {
+        if !checks_now && now < self.password_mode.next_check {
             return None;
         }
         self.password_mode.next_check = now + CHECK_INTERVAL;

@@ -97,7 +97,7 @@ impl Sessions {
                 }
             }
         }
-        self.answer(mode, origin, session, valid);
+        self.answer_revalidation(mode, origin, session, valid);
     }
 
     /// Closes the connection of a session that has moved, here or at one of our observers, before a
@@ -135,10 +135,16 @@ impl Sessions {
                 mode.send_to_learner(conn, FromLeader::SessionMoved { session });
             }
         }
-        self.answer(mode, origin, session, valid);
+        self.answer_revalidation(mode, origin, session, valid);
     }
 
-    fn answer(&self, mode: &Mode, origin: RevalidationOrigin, session: SessionId, valid: bool) {
+    fn answer_revalidation(
+        &self,
+        mode: &Mode,
+        origin: RevalidationOrigin,
+        session: SessionId,
+        valid: bool,
+    ) {
         match origin {
             RevalidationOrigin::Client(conn) => {
                 self.service.complete_revalidation(conn, session, valid)
@@ -154,7 +160,7 @@ impl Sessions {
         for session in std::mem::take(&mut self.newly_closed) {
             let held = self.held_revalidations.remove(&session);
             for origin in held.unwrap_or_default() {
-                self.answer(mode, origin, session, false);
+                self.answer_revalidation(mode, origin, session, false);
             }
         }
     }

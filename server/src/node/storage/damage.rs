@@ -11,7 +11,7 @@ use tracing::error;
 impl Storage {
     /// Updates the fault in the status and logs it.
     pub(crate) fn report_damage(&self) {
-        let is_member = self.disk.is_of_member();
+        let is_member = self.disk.is_in_ensemble();
         let data_dir = self.disk.directories().data_dir();
         let damage = self.damage.as_ref();
         let fault = damage.map(|damage| fault(damage, is_member, data_dir));

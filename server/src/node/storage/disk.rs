@@ -58,7 +58,7 @@ impl Disk {
         Arc::clone(&self.directories)
     }
 
-    pub(super) fn is_of_member(&self) -> bool {
+    pub(super) fn is_in_ensemble(&self) -> bool {
         self.config.is_distributed()
     }
 

@@ -14,12 +14,12 @@ pub(crate) struct HeldMessages {
 }
 
 impl HeldMessages {
-    /// Holds later messages until [`HeldMessages::note_write_finished`].
-    pub(super) fn note_write_started(&mut self) {
+    /// Holds later messages until [`HeldMessages::note_file_durable`].
+    pub(super) fn note_file_pending(&mut self) {
         self.pending_writes += 1;
     }
 
-    pub(crate) fn note_write_finished(&mut self) {
+    pub(crate) fn note_file_durable(&mut self) {
         self.pending_writes = self.pending_writes.saturating_sub(1);
     }
 

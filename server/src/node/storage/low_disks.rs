@@ -27,7 +27,7 @@ impl LowDisks {
         }
     }
 
-    pub(crate) fn set_own(&mut self, is_low: bool) {
+    pub(crate) fn set_own_disk_low(&mut self, is_low: bool) {
         self.includes_own = is_low;
     }
 
@@ -40,7 +40,7 @@ impl LowDisks {
     }
 
     /// Observers send no mark, because a follower would relay it as its own.
-    pub(crate) fn mark(&self, mode: &Mode) -> Option<(SessionId, i32)> {
+    pub(crate) fn ping_mark(&self, mode: &Mode) -> Option<(SessionId, i32)> {
         let votes = mode.zab()?.role() == Role::Participant;
         (votes && self.includes_own).then_some(LOW_DISK_MARK)
     }

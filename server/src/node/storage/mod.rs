@@ -150,7 +150,7 @@ impl Storage {
         &mut self,
         write: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
     ) -> Result<(), NodeError> {
-        self.held_messages.note_write_started();
+        self.held_messages.note_file_pending();
         Ok(self.log.write_and_notify(write)?)
     }
 

@@ -1,5 +1,5 @@
 //! Replaces the tree or the end of the log: by a truncation, by a snapshot, or by the content of
-//! the disk. Call these functions only while the server does not serve.
+//! the disk. Replace nothing while the server serves.
 
 use super::disk::run_with_heartbeat;
 use super::{Storage, start_log_thread};
@@ -20,7 +20,7 @@ pub(crate) enum Truncation {
 
 impl Storage {
     /// Fails if the tree was freed, so that the engine reads the disk again.
-    pub(crate) fn ensure_tree(&self) -> Result<(), NodeError> {
+    pub(crate) fn fail_if_tree_released(&self) -> Result<(), NodeError> {
         if self.tree_released {
             return Err(NodeError::ReloadDisk(
                 "the leader's snapshot did not arrive, and this member has already freed its own tree",
@@ -90,7 +90,7 @@ impl Storage {
         let damaged = self.damage.as_ref().map(|_| self.disk.shared_directories());
         self.log
             .install(zxid, file, self.snapshots.dir(), damaged)?;
-        self.held_messages.note_write_started();
+        self.held_messages.note_file_pending();
         self.service.replace_database(*database);
         self.tree_released = false;
         self.counts_as_empty = false;

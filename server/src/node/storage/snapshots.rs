@@ -141,8 +141,8 @@ fn due_fraction(seed: u64) -> f64 {
 }
 
 impl Storage {
-    /// The tree has only committed transactions, so no later leader truncates what is in a
-    /// snapshot.
+    /// Call this only while serving. Then the tree has only committed transactions, so no later
+    /// leader truncates what is in a snapshot.
     pub(crate) fn start_snapshot_if_due(&mut self) -> Result<(), NodeError> {
         if !self.snapshots.is_due() {
             return Ok(());

@@ -67,7 +67,7 @@ impl Storage {
         }
     }
 
-    /// Sends a learner a snapshot of the current tree.
+    /// Sends a learner a snapshot of the current tree. Apply all committed transactions first.
     pub(crate) fn send_snapshot(&self, mode: &Mode, conn: LearnerConn, zxid: Zxid) {
         let frozen = self.service.database.read().freeze();
         info!(conn = conn.0, %zxid, nodes = frozen.node_count(), "sending a snapshot to a learner");
