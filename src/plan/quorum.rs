@@ -114,6 +114,7 @@ impl Ensemble {
     }
 
     /// Whether clients are served, by the members' reports or their readiness probes.
+    /// Members of terminating pods count, too.
     pub fn serves(&self) -> bool {
         self.has_quorum()
             || self.has_quorum_with_terminating

@@ -448,13 +448,7 @@ impl ConnState {
         WriteRequest {
             conn,
             number: self.next_number(),
-            request: Request {
-                session: self.session,
-                xid: Xid(0),
-                op: OpCode::SYNC,
-                body: Bytes::new(),
-                auth: Arc::from([]),
-            },
+            request: Request::internal(self.session, OpCode::SYNC, Bytes::new()),
             permit: None,
         }
     }

@@ -7,7 +7,7 @@ use super::serve::WATCHES_AT_ONCE;
 use super::status::Serving;
 use super::{Service, WriteRequest};
 use crate::audit::{Event, Login, Outcome};
-use crate::ids::{ConnId, SessionId, Xid};
+use crate::ids::{ConnId, SessionId};
 use crate::jute::{Reader, Record};
 use crate::metrics::METRICS;
 use crate::proto::OpCode;
@@ -202,13 +202,11 @@ impl Service {
             let request = WriteRequest {
                 conn: connection.id,
                 number: 0,
-                request: Request {
+                request: Request::internal(
                     session,
-                    xid: Xid(0),
-                    op: OpCode::CREATE_SESSION,
-                    body: Bytes::copy_from_slice(&timeout_ms.to_be_bytes()),
-                    auth: Arc::from([]),
-                },
+                    OpCode::CREATE_SESSION,
+                    Bytes::copy_from_slice(&timeout_ms.to_be_bytes()),
+                ),
                 permit: None,
             };
             self.submit(vec![request]);
