@@ -50,7 +50,7 @@ KAZOO_SLOW_FILES = (
 FILE_TIMEOUT = 240
 TEST_TIMEOUT = 60
 
-# How much is printed of the output of a failed test.
+# How much is printed of the end of a failed test's output.
 FAILURE_CHARACTERS_MAX = 2000
 
 
@@ -92,23 +92,37 @@ def write_commands(directory, server):
         "done\n"
         f'exec "{server}" run "$@" "$configuration"\n',
     )
-    write_script(
-        directory / "zkServer.sh",
-        "#!/bin/sh\n"
-        '[ "$1" = start-foreground ] || { echo "$0: cannot $1" >&2; exit 2; }\n'
-        "set -f\n"
-        f'exec "{server}" run $SERVER_JVMFLAGS "$2"\n',
-    )
+    write_go_command(directory, f'"{server}" run $SERVER_JVMFLAGS')
 
 
 def write_java_command(directory, classpath):
     """Writes the command that starts Java for go-zookeeper; kazoo starts `java` itself."""
     directory.mkdir()
+    main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
+    write_go_command(directory, f'java -cp "{classpath}" $SERVER_JVMFLAGS {main_class}')
+
+
+def write_go_command(directory, command):
+    """Writes the `zkServer.sh` of go-zookeeper's tests, which runs `command` with a configuration.
+
+    A test kills a server, waits for the end of its output, and sends the next request. That request
+    fails if the client has not yet noticed that its connection is closed. So the output stays open
+    until no connection to the client port is in the state ESTABLISHED (01) or CLOSE_WAIT (08).
+    The wait ends after 3 s, because `TestIntegration_ExpiringWatch` never closes one connection.
+    """
     write_script(
         directory / "zkServer.sh",
-        "#!/bin/sh\n"
-        f'exec java -cp "{classpath}" $SERVER_JVMFLAGS '
-        'org.apache.zookeeper.server.quorum.QuorumPeerMain "$2"\n',
+        f"""#!/bin/bash
+[ "$1" = start-foreground ] || {{ echo "$0: cannot $1" >&2; exit 2; }}
+set -f
+printf -v port %04X "$(sed -n 's/^clientPort=//p' "$2")"
+copy_output() {{
+  cat >&2
+  SECONDS=0
+  while ((SECONDS < 3)) && grep -qs ":$port 0[18] " /proc/net/tcp /proc/net/tcp6; do sleep 0.01; done
+}}
+exec {command} "$2" &> >(copy_output)
+""",
     )
 
 
@@ -167,6 +181,7 @@ def run_kazoo_file(python, file, port, timeout_factor, environment, scratch):
                 results.setdefault(test, "passed")
     else:
         results[f"{name}.the-whole-file"] = "failed"
+        print(log.read_text(errors="replace")[-FAILURE_CHARACTERS_MAX:], flush=True)
     print(f"  kazoo {name}: {len(results)} tests, {time.monotonic() - began:.0f} s", flush=True)
     return results
 
@@ -197,6 +212,7 @@ def run_kazoo(arguments, environment, scratch):
     environment = dict(
         environment, ZOOKEEPER_VERSION="3.9.5", CI="true",
         ZOOKEEPER_CLASSPATH=arguments.java or "unused", ZOOKEEPER_CLUSTER_SIZE="3",
+        PYTHONPATH=str(HERE), PYTEST_PLUGINS="kazoo_races",
     )
     results = {}
     with concurrent.futures.ThreadPoolExecutor(arguments.jobs) as pool:
@@ -268,7 +284,7 @@ def run_go(arguments, environment, scratch):
             results[test] = "skipped"
         else:
             results[test] = "failed"
-            print(text[:FAILURE_CHARACTERS_MAX], flush=True)
+            print(text[-FAILURE_CHARACTERS_MAX:], flush=True)
         seconds = time.monotonic() - began
         if seconds > 5 or results[test] == "failed":
             print(f"  go {test}: {results[test]}, {seconds:.0f} s", flush=True)

@@ -34,6 +34,14 @@ const KERNEL_SETTINGS: [(&str, &str); 6] = [
     ("kernel/keys/root_maxbytes", "25000000"),
 ];
 
+/// Directories that kubelet and containerd use whatever their settings say. Each node has its own in their place.
+/// Otherwise the kubelets would compete for the socket in `device-plugins`, and one of them could fail to start.
+const FIXED_DIRECTORIES: [&str; 3] = [
+    "var/lib/kubelet/device-plugins",
+    "var/lib/cni",
+    "var/log/containers",
+];
+
 impl Cluster {
     /// Starts all programs of the control plane that do not run, and the nodes' container runtimes. Waits until the
     /// API server is ready.
@@ -148,6 +156,12 @@ impl Cluster {
                 write(&file, &format!("{value}\n"))?;
                 binds.push((file, setting));
             }
+        }
+        for name in FIXED_DIRECTORIES {
+            let (own, fixed) = (dir.join(name), Path::new("/").join(name));
+            fs::create_dir_all(&own)?;
+            fs::create_dir_all(&fixed)?;
+            binds.push((own, fixed));
         }
         let holder = self.start_holder(&machine, &self.network.node(node), binds)?;
         let containerd =

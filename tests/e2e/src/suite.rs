@@ -157,6 +157,8 @@ impl Suite {
         command
             .args(["--instance", &self.environment.instance])
             .args(["node", action, number])
+            // Otherwise xtask uses the checkout in which it was built, which may be gone.
+            .env("CARGO_MANIFEST_DIR", self.environment.project.join("xtask"))
             .current_dir(&self.environment.project);
         run_command(&mut command).map(drop)
     }
