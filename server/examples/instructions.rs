@@ -8,16 +8,18 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use zookeeper_server::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Zxid};
-use zookeeper_server::jute::{Reader, Record, SharedEncoder, Writer};
+use zookeeper_server::jute::{Reader, Record, Writer};
 use zookeeper_server::proto::OpCode;
 use zookeeper_server::proto::change::SetDataRequest;
 use zookeeper_server::proto::connect::ConnectRequest;
 use zookeeper_server::proto::create::CreateRequest;
+use zookeeper_server::quorum_proto::BatchEncoder;
 use zookeeper_server::service::{Connection, Consensus, Service, Serving, Settings, WriteRequest};
 use zookeeper_server::sessions::Password;
 use zookeeper_server::storage::{LogOptions, TxnLog};
 use zookeeper_server::tree::{Database, open_unsafe};
 use zookeeper_server::txn::{PrepareSettings, Preparer, SessionCheck, TxnEntry};
+use zookeeper_server::zab::Batch;
 
 /// Requests of which `COUNT` go through the step. The server stops reading from a client with 1,000
 /// outstanding requests or 256 KiB of unread replies.
@@ -85,7 +87,7 @@ impl Server {
         std::mem::take(&mut self.submitted.0.lock().unwrap())
     }
 
-    fn prepare(&mut self, write: &WriteRequest) -> TxnEntry {
+    fn prepare<'a>(&mut self, write: &'a WriteRequest) -> TxnEntry<'a> {
         self.last = self.last.next();
         let db = self.service.database.read();
         let (check, now) = (SessionCheck::Ok, WallMs(1));
@@ -189,18 +191,19 @@ fn main() {
     for write in writes.iter().take(count_at(1)) {
         entries.push(server.prepare(write));
     }
-    let mut payloads = Vec::with_capacity(REQUESTS);
-    let mut encoder = SharedEncoder::default();
+    let mut batches = Vec::with_capacity(REQUESTS);
+    let mut encoder = BatchEncoder::default();
     for entry in entries.iter().take(count_at(2)) {
-        let payload = encoder.encode(entry);
-        assert_eq!(
-            &TxnEntry::read(&mut Reader::sharing(&payload)).unwrap(),
-            entry
-        );
-        payloads.push(payload);
+        encoder.push(entry.header.zxid, entry);
+        let batch = encoder.take().unwrap();
+        for (_, payload) in batch.payloads() {
+            let decoded = TxnEntry::read_borrowed(&mut Reader::new(payload)).unwrap();
+            assert_eq!(&decoded, entry);
+        }
+        batches.push(batch);
     }
-    for (entry, payload) in entries.iter().zip(&payloads).take(count_at(3)) {
-        log.append(entry.header.zxid, payload).unwrap();
+    for (zxid, payload) in batches.iter().flat_map(Batch::payloads).take(count_at(3)) {
+        log.append(zxid, payload).unwrap();
         log.commit().unwrap();
     }
     for entry in entries.iter().take(count_at(4)) {

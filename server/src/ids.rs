@@ -37,7 +37,13 @@ impl Zxid {
     /// The next position in the same epoch.
     #[must_use]
     pub fn next(self) -> Self {
-        Zxid(self.0.wrapping_add(1))
+        self.plus(1)
+    }
+
+    /// The position `count` transactions later.
+    #[must_use]
+    pub fn plus(self, count: usize) -> Self {
+        Zxid(self.0.wrapping_add_unsigned(count as u64))
     }
 }
 

@@ -73,7 +73,7 @@ struct Run {
     db: Database,
     preparer: Preparer,
     watches: Watches,
-    queue: std::collections::VecDeque<(TxnEntry, OpCode)>,
+    queue: std::collections::VecDeque<(TxnEntry<'static>, OpCode)>,
     counts: BTreeMap<&'static str, usize>,
 }
 

@@ -234,7 +234,11 @@ fn run(inputs: &[Input], mut after: impl FnMut(&TxnEntry, &Database)) -> Databas
         let request = input.request(number, &inputs[number + 1..]);
         let zxid = Zxid(i64::try_from(number).expect("runs are short") + 1);
         let now = WallMs(1000 + zxid.0);
-        waiting.push_back(preparer.prepare(&db, &request, SessionCheck::Ok, zxid, now));
+        waiting.push_back(
+            preparer
+                .prepare(&db, &request, SessionCheck::Ok, zxid, now)
+                .into_owned(),
+        );
         while waiting.len() > input.lag {
             let entry = waiting.pop_front().expect("more than the lag");
             let check = apply(&mut db, &entry);
@@ -309,7 +313,7 @@ proptest! {
             if log.len() == at {
                 snapshot = bytes(&db.freeze());
             }
-            log.push(entry.clone());
+            log.push(entry.clone().into_owned());
         });
         let mut replayed = read_snapshot(&mut &snapshot[..]).expect("it was just written");
         for entry in &log[at.saturating_sub(back)..] {

@@ -346,15 +346,20 @@ impl Session<'_> {
         let cargo = |arguments: &[&str]| command::run_logged(&mut self.cargo(arguments), log);
         match stage {
             Stage::Fmt => cargo(&["fmt", "--all", "--check", "--", "--color=never"]),
-            Stage::Clippy => cargo(&[
-                "clippy",
-                "--workspace",
-                "--all-targets",
-                "--locked",
-                "--",
-                "-D",
-                "warnings",
-            ]),
+            // `--all-targets` skips the tests that only their own stages run.
+            Stage::Clippy => ["--all-targets", "--test=*"]
+                .iter()
+                .try_for_each(|targets| {
+                    cargo(&[
+                        "clippy",
+                        "--workspace",
+                        targets,
+                        "--locked",
+                        "--",
+                        "-D",
+                        "warnings",
+                    ])
+                }),
             Stage::Unit => self.unit(log),
             Stage::Ensembles => cargo(&[
                 "test",

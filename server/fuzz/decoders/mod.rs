@@ -25,9 +25,11 @@ use zookeeper_server::proto::watches::{SetWatches, WatchedRead};
 use zookeeper_server::proto::{Acl, Id, OpCode, Stat};
 use zookeeper_server::quorum_proto::{
     FromLeader, FromLearner, Hello, QuorumPacket, decode_notification, encode_notification,
+    read_proposals,
 };
 use zookeeper_server::tree::{Database, Watches};
 use zookeeper_server::txn::{PrepareSettings, Preparer, Request, SessionCheck, TxnEntry};
+use zookeeper_server::zab::{Batch, LeaderMessage};
 
 fn round_trip<R: Record + PartialEq + Debug>(bytes: &[u8]) {
     if let Ok(decoded) = R::from_slice(bytes) {
@@ -154,9 +156,18 @@ pub(crate) fn quorum(input: &[u8]) {
             if let Ok(packet) = QuorumPacket::from_slice(bytes)
                 && let Ok(decoded) = FromLeader::decode(packet)
             {
-                let again = FromLeader::decode(decoded.clone().encode());
-                assert_eq!(again.as_ref(), Ok(&decoded));
+                let again = |packet| assert_eq!(FromLeader::decode(packet).as_ref(), Ok(&decoded));
+                decoded.clone().encode(again);
             }
+            // A batch has the same proposals as its packets have one by one.
+            let (mut input, mut packets) = (Reader::new(bytes), Reader::new(bytes));
+            let batch = read_proposals(&mut input, usize::MAX);
+            for entry in batch.iter().flat_map(Batch::entries) {
+                let single = QuorumPacket::read(&mut packets).map(FromLeader::decode);
+                let expected = FromLeader::Zab(LeaderMessage::Proposals(entry.into()));
+                assert_eq!(single, Ok(Ok(expected)));
+            }
+            assert_eq!(input.rest(), packets.rest());
         }
         2 => {
             if let Ok(packet) = QuorumPacket::from_slice(bytes)

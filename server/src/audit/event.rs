@@ -393,7 +393,12 @@ mod tests {
         let error = |err| (OpCode::ERROR, Txn::Error { err });
         let refused = |err| Txn::Multi {
             txns: vec![
-                (OpCode::DELETE, Txn::Delete { path: path.clone() }),
+                (
+                    OpCode::DELETE,
+                    Txn::Delete {
+                        path: path.clone().into(),
+                    },
+                ),
                 error(err),
                 error(ErrorCode::RUNTIME_INCONSISTENCY),
             ],

@@ -49,7 +49,7 @@ pub(crate) enum Item {
     Snapshot(Position),
     Node(String, Node),
     /// A committed change of one node.
-    Change(TxnEntry),
+    Change(TxnEntry<'static>),
     /// A node's sequence counter after a create that is not sent.
     Counter(String, i32),
     /// The last transaction up to the requested moment, and the one after it, or 0.

@@ -94,8 +94,8 @@ impl Transaction {
     }
 
     /// Decodes all of it.
-    pub fn decode(&self) -> Result<TxnEntry, HistoryError> {
-        TxnEntry::from_slice(&self.payload)
+    pub fn decode(&self) -> Result<TxnEntry<'_>, HistoryError> {
+        TxnEntry::read_borrowed(&mut Reader::new(&self.payload))
             .map_err(|error| HistoryError::damaged(format!("transaction {}", self.zxid), error))
     }
 

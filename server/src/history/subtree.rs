@@ -226,7 +226,7 @@ impl SubtreeReader<'_> {
             }
             Txn::CloseSession { paths_to_delete } => {
                 for path in paths_to_delete.into_iter().flatten() {
-                    self.send_parts(header, Txn::Delete { path }, is_included);
+                    self.send_parts(header, Txn::Delete { path: path.into() }, is_included);
                 }
             }
             Txn::Check { .. } => {}
@@ -238,7 +238,7 @@ impl SubtreeReader<'_> {
                 let (header, digest) = (TxnHeader { op, ..header }, None);
                 self.sink.send(&Item::Change(TxnEntry {
                     header,
-                    txn,
+                    txn: txn.into_owned(),
                     digest,
                 }));
             }

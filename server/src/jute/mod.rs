@@ -5,12 +5,10 @@
 //! Reading never panics or recurses, and its allocations are bounded by the input's length.
 
 mod read;
-mod shared;
 mod text;
 mod write;
 
 pub use read::{JuteError, Reader};
-pub use shared::SharedEncoder;
 pub use text::text;
 pub use write::Writer;
 

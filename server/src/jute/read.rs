@@ -2,6 +2,7 @@
 
 use super::{Record, text};
 use bytes::Bytes;
+use std::borrow::Cow;
 
 /// Why a record can't be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -71,6 +72,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`JuteError::EndOfInput`] if fewer are left.
+    #[inline]
     pub fn take(&mut self, len: usize) -> Result<&'a [u8], JuteError> {
         let Some((head, rest)) = self.rest.split_at_checked(len) else {
             return Err(JuteError::EndOfInput {
@@ -108,6 +110,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`JuteError::EndOfInput`].
+    #[inline]
     pub fn int(&mut self) -> Result<i32, JuteError> {
         Ok(i32::from_be_bytes(self.array()?))
     }
@@ -116,6 +119,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`JuteError::EndOfInput`].
+    #[inline]
     pub fn long(&mut self) -> Result<i64, JuteError> {
         Ok(i64::from_be_bytes(self.array()?))
     }
@@ -124,6 +128,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`JuteError`] if the length is below -1 or exceeds the rest.
+    #[inline]
     pub fn buffer_or_null(&mut self) -> Result<Option<&'a [u8]>, JuteError> {
         match self.int()? {
             -1 => Ok(None),
@@ -139,10 +144,24 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// As [`Reader::buffer_or_null`].
     pub fn bytes_or_null(&mut self) -> Result<Option<Bytes>, JuteError> {
-        Ok(self.buffer_or_null()?.map(|bytes| match self.shared {
+        Ok(self
+            .buffer_or_null()?
+            .map(|bytes| self.share_or_copy(bytes)))
+    }
+
+    /// As [`Reader::take`], without a copy if the reader is [`Reader::sharing`].
+    ///
+    /// # Errors
+    /// [`JuteError::EndOfInput`].
+    pub fn take_bytes(&mut self, len: usize) -> Result<Bytes, JuteError> {
+        self.take(len).map(|bytes| self.share_or_copy(bytes))
+    }
+
+    fn share_or_copy(&self, bytes: &[u8]) -> Bytes {
+        match self.shared {
             Some(shared) => shared.slice_ref(bytes),
             None => Bytes::copy_from_slice(bytes),
-        }))
+        }
     }
 
     /// A cursor over the content of a buffer.
@@ -150,26 +169,34 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// As [`Reader::buffer_or_null`].
     pub fn nested(&mut self) -> Result<Self, JuteError> {
-        Ok(Reader {
-            rest: self.buffer()?,
-            shared: self.shared,
-        })
+        Ok(Reader::new(self.buffer()?))
     }
 
     /// A buffer, empty for null.
     ///
     /// # Errors
     /// As [`Reader::buffer_or_null`].
+    #[inline]
     pub fn buffer(&mut self) -> Result<&'a [u8], JuteError> {
         Ok(self.buffer_or_null()?.unwrap_or_default())
     }
 
-    /// A string, empty for null. Bytes that are not UTF-8 become U+FFFD, as in Java.
+    /// A string, empty for null. It is copied only if it is not UTF-8: invalid bytes become U+FFFD,
+    /// as in Java.
+    ///
+    /// # Errors
+    /// As [`Reader::buffer_or_null`].
+    #[inline]
+    pub fn text(&mut self) -> Result<Cow<'a, str>, JuteError> {
+        Ok(text(self.buffer()?))
+    }
+
+    /// A copy of [`Reader::text`].
     ///
     /// # Errors
     /// As [`Reader::buffer_or_null`].
     pub fn string(&mut self) -> Result<String, JuteError> {
-        Ok(text(self.buffer()?).into_owned())
+        Ok(self.text()?.into_owned())
     }
 
     /// A string, `None` for null.

@@ -8,13 +8,20 @@ const REPLACEMENT: char = char::REPLACEMENT_CHARACTER;
 /// [`String::from_utf8_lossy`] has three.
 /// Source: `java.lang.String` of OpenJDK 17, UTF-8 decoding; `BinaryInputArchive.java` readString.
 #[must_use]
+#[inline]
 pub fn text(bytes: &[u8]) -> Cow<'_, str> {
+    // For a usual path, this takes about half of the instructions of `from_utf8`.
+    if bytes.is_ascii() {
+        // SAFETY: ASCII is valid UTF-8.
+        return Cow::Borrowed(unsafe { std::str::from_utf8_unchecked(bytes) });
+    }
     match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
         Err(_) => Cow::Owned(decode_lossy(bytes)),
     }
 }
 
+#[cold]
 fn decode_lossy(mut rest: &[u8]) -> String {
     let mut text = String::with_capacity(rest.len());
     while !rest.is_empty() {

@@ -55,6 +55,16 @@ impl Writer {
         self.bytes.truncate(len);
     }
 
+    /// Allocates memory for `len` more bytes.
+    pub fn reserve(&mut self, len: usize) {
+        self.bytes.reserve(len);
+    }
+
+    /// Removes the first `len` bytes, or all if there are fewer.
+    pub fn remove_first(&mut self, len: usize) {
+        self.bytes.drain(..len.min(self.bytes.len()));
+    }
+
     /// Overwrites the four bytes at `at`, for a length that is known only afterwards.
     ///
     /// # Panics
@@ -64,6 +74,7 @@ impl Writer {
     }
 
     /// Bytes without a length.
+    #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
@@ -79,16 +90,19 @@ impl Writer {
     }
 
     /// Four bytes.
+    #[inline]
     pub fn int(&mut self, value: i32) {
         self.raw(&value.to_be_bytes());
     }
 
     /// Eight bytes.
+    #[inline]
     pub fn long(&mut self, value: i64) {
         self.raw(&value.to_be_bytes());
     }
 
     /// A buffer, after its length.
+    #[inline]
     pub fn buffer(&mut self, bytes: &[u8]) {
         self.int(length(bytes.len()));
         self.raw(bytes);
@@ -104,6 +118,7 @@ impl Writer {
     }
 
     /// A buffer, or -1 for null.
+    #[inline]
     pub fn buffer_or_null(&mut self, bytes: Option<&[u8]>) {
         match bytes {
             Some(bytes) => self.buffer(bytes),
@@ -112,6 +127,7 @@ impl Writer {
     }
 
     /// A string, after its length in bytes.
+    #[inline]
     pub fn string(&mut self, text: &str) {
         self.buffer(text.as_bytes());
     }

@@ -182,7 +182,7 @@ metrics! {
         close_session_prep_time: Series(Quantiles)
             "Milliseconds to turn a closeSession into a transaction."
         proposal_process_time: Series(Summary)
-            "Milliseconds to encode a transaction and queue it for the log and the followers."
+            "Milliseconds to encode a transaction."
         outstanding_changes_queued: Number(Counter) "Changes of nodes that were proposed."
         outstanding_changes_removed: Number(Counter)
             "Proposed changes of nodes that were applied or discarded."
@@ -203,7 +203,7 @@ metrics! {
         quorum_ack_latency: Series(Quantiles)
             "Milliseconds from a proposal until a quorum has acknowledged it."
         om_proposal_process_time_ms: Series(Quantiles)
-            "Time that a follower with observers takes for a proposal."
+            "Time that a follower with observers takes for the proposals that it has read together."
     }
     "Commits" {
         commit_count: Number(Counter) "Transactions that this member committed as the leader."
@@ -224,7 +224,7 @@ metrics! {
         commit_commit_proc_req_queued: Series(Summary)
             "Committed transactions that wait when a batch is applied."
         commit_process_time: Series(Summary)
-            "Milliseconds to apply a batch and pass on its replies."
+            "Milliseconds to decode and apply a batch and pass on its replies."
         time_waiting_empty_pool_in_commit_processor_read_ms: Series(Summary)
             "Time that transactions wait until reads release the tree's lock."
         write_batch_time_in_commit_processor: Series(Summary)
@@ -320,7 +320,7 @@ metrics! {
         request_queue_duration_seconds: Series(Histogram(SECONDS))
             "Time that a batch of writes waits until it is prepared or forwarded."
         apply_duration_seconds: Series(Histogram(SECONDS))
-            "Time to apply a batch and pass on its replies."
+            "Time to decode and apply a batch and pass on its replies."
         fsync_batch_transactions: Series(Histogram(COUNTS)) "Transactions in one write to the log."
         apply_batch_transactions: Series(Histogram(COUNTS)) "Transactions applied in one batch."
         learner_lag_transactions: Polled(Gauge, "learner")

@@ -25,23 +25,6 @@ impl Clock {
     }
 }
 
-/// The clocks at the start of the current event, or at a later step of the consensus.
-pub(super) struct ClockReading {
-    pub(super) now: NowMs,
-    wall: Option<WallMs>,
-}
-
-impl ClockReading {
-    pub(super) fn new(now: NowMs) -> Self {
-        ClockReading { now, wall: None }
-    }
-
-    /// The wall-clock time of the first call.
-    pub(super) fn wall(&mut self) -> WallMs {
-        *self.wall.get_or_insert_with(wall_now)
-    }
-}
-
 /// The wall-clock time, for transaction headers.
 pub(super) fn wall_now() -> WallMs {
     let since = SystemTime::now()

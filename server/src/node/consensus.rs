@@ -35,12 +35,11 @@ pub(super) struct Member {
 
 impl Mode {
     /// Steps the consensus, which appends its work to `outputs`.
-    #[inline]
     pub(super) fn step(&mut self, now: NowMs, input: Input, outputs: &mut Vec<Output>) {
         match self {
             Mode::Member(member) => member.zab.step(now, input, outputs),
             Mode::Standalone(standalone) => match input {
-                Input::Propose { entry } => standalone.propose(entry, outputs),
+                Input::Propose(batch) => standalone.propose(batch, outputs),
                 Input::Persisted { zxid } => standalone.persisted(zxid, outputs),
                 _ => {}
             },

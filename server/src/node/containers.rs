@@ -195,29 +195,29 @@ mod tests {
         database
     }
 
-    fn container(path: &str) -> (OpCode, Txn) {
+    fn container(path: &str) -> (OpCode, Txn<'static>) {
         let txn = Txn::CreateContainer {
-            path: path.to_owned(),
+            path: path.to_owned().into(),
             data: None,
-            acl: open_unsafe(),
+            acl: open_unsafe().into(),
             parent_cversion: 1,
         };
         (OpCode::CREATE_CONTAINER, txn)
     }
 
-    fn ttl_node(path: &str, ttl_ms: i64) -> (OpCode, Txn) {
+    fn ttl_node(path: &str, ttl_ms: i64) -> (OpCode, Txn<'static>) {
         let txn = Txn::CreateTtl {
-            path: path.to_owned(),
+            path: path.to_owned().into(),
             data: None,
-            acl: open_unsafe(),
+            acl: open_unsafe().into(),
             parent_cversion: 1,
             ttl_ms,
         };
         (OpCode::CREATE_TTL, txn)
     }
 
-    fn delete(path: &str) -> (OpCode, Txn) {
-        let path = path.to_owned();
+    fn delete(path: &str) -> (OpCode, Txn<'static>) {
+        let path = path.to_owned().into();
         (OpCode::DELETE, Txn::Delete { path })
     }
 

@@ -1,6 +1,6 @@
 //! The engine's loop: it takes events in order, steps the consensus and carries out its outputs.
 
-use super::clock::{Clock, ClockReading};
+use super::clock::Clock;
 use super::consensus::Mode;
 use super::containers::Containers;
 use super::inbox::{Inbox, Queued};
@@ -53,7 +53,7 @@ pub(super) struct Engine {
     pub(super) storage: Storage,
     pub(super) writes: Writes,
     /// Requests that arrived during a handover of leadership, in order. If the handover fails, this
-    /// member processes them. Otherwise it closes their connections.
+    /// member processes them. Otherwise [`Service::stop_serving`] interrupts their connections.
     pub(super) postponed: VecDeque<LeaderRequest>,
     pub(super) sessions: Sessions,
     pub(super) containers: Containers,
@@ -64,7 +64,6 @@ pub(super) struct Engine {
     pub(super) events: mpsc::Sender<NodeEvent>,
     pub(super) inbox: Arc<Inbox>,
     pub(super) clock: Clock,
-    pub(super) clock_reading: ClockReading,
     /// Outputs of the consensus that are not carried out yet.
     pub(super) outputs: Vec<Output>,
     /// Whether clients are served as part of the ensemble, or by a standalone server. False in
@@ -169,12 +168,14 @@ impl Engine {
     }
 
     pub(super) fn handle(&mut self, event: NodeEvent) -> Result<(), NodeError> {
-        self.read_clock();
         if let NodeEvent::Submit(Queued { sample, .. }) | NodeEvent::Peer(Queued { sample, .. }) =
             event
             && let Some(sample) = sample
         {
             self.measure_queue(sample, sample.at.elapsed());
+        }
+        if !matches!(event, NodeEvent::Submit(_)) {
+            self.propose_prepared()?;
         }
         match event {
             NodeEvent::Submit(queued) => queued
@@ -348,7 +349,7 @@ impl Engine {
                     info!(leader_at = %zxid, "synchronising with the leader");
                 }
                 let metric = match message {
-                    LeaderMessage::Proposal { .. } => &METRICS.om_proposal_process_time_ms,
+                    LeaderMessage::Proposals(_) => &METRICS.om_proposal_process_time_ms,
                     LeaderMessage::Commit { .. } => &METRICS.om_commit_process_time_ms,
                     _ => return self.step(Input::FromLeader { message }),
                 };
@@ -411,8 +412,8 @@ impl Engine {
     fn process_request(&mut self, request: LeaderRequest) -> Result<(), NodeError> {
         match request {
             LeaderRequest::Submit(request) => self.submit(request),
-            // A leader accepts revalidations only once this member follows it. Until then, all
-            // client connections are being closed.
+            // A leader accepts revalidations only once this member follows it. The connection's
+            // task repeats its request then.
             LeaderRequest::Revalidate(..) if !self.serving => Ok(()),
             LeaderRequest::Revalidate(request, None) => {
                 self.sessions.revalidate(&self.mode, request);
@@ -433,15 +434,8 @@ impl Engine {
 
     /// Steps the consensus and carries out its outputs.
     pub(super) fn step(&mut self, input: Input) -> Result<(), NodeError> {
-        match input {
-            Input::Propose { .. }
-            | Input::FromLeader {
-                message: LeaderMessage::Proposal { .. },
-            } => {}
-            _ => self.read_clock(),
-        }
-        self.mode
-            .step(self.clock_reading.now, input, &mut self.outputs);
+        self.propose_prepared()?;
+        self.mode.step(self.clock.now(), input, &mut self.outputs);
         self.carry_out()
     }
 
@@ -503,7 +497,6 @@ impl Engine {
     pub(super) fn process_peer_event(&mut self, event: PeerEvent) -> Result<(), PeerEvent> {
         self.run_while_waiting(|this| {
             this.step_down_if_lease_expired()?;
-            this.read_clock();
             this.handle_peer_event(event)?;
             this.complete_batch()
         });
@@ -562,6 +555,10 @@ impl Engine {
     fn shut_down(&mut self, events: &mpsc::Receiver<NodeEvent>) -> Result<(), NodeError> {
         const PATIENCE: Duration = Duration::from_secs(2);
         self.is_shutting_down = true;
+        if let Some(peers) = self.mode.peers() {
+            // After an old vote on a new connection, the next election would wait for this member.
+            peers.election.discard_notifications();
+        }
         self.step(Input::HandOver)?;
         self.flush()?;
         let deadline = Instant::now() + PATIENCE;
@@ -627,10 +624,6 @@ impl Engine {
         self.measurements.record_learner_writes();
         status.pending_syncs = self.sessions.held_sync_count();
         publish_role(&mut status, self.me, &self.mode, &mut self.measurements);
-    }
-
-    fn read_clock(&mut self) {
-        self.clock_reading = ClockReading::new(self.clock.now());
     }
 
     pub(super) fn measure_queue(&self, sample: Sample, waited: Duration) {

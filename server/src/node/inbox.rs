@@ -20,7 +20,9 @@ use std::sync::{Arc, OnceLock, Weak, mpsc};
 
 /// More requests or messages than this are queued, so that the engine's thread processes them while
 /// this thread receives the next ones.
-const DIRECT_MAX: usize = 128;
+const DIRECT_MAX: usize = 256;
+/// The same for a leader's proposals and commits. They take much less work than requests.
+const DIRECT_PROPOSALS_MAX: usize = 1_024;
 
 /// Receives events from the connections of clients and other members.
 pub(super) struct Inbox {
@@ -191,15 +193,13 @@ fn is_small(event: &PeerEvent) -> bool {
                 })
         }
         PeerEvent::FromLeader { messages, .. } => {
-            messages.len() <= DIRECT_MAX
-                && messages.iter().all(|message| {
-                    matches!(
-                        message,
-                        FromLeader::Zab(
-                            LeaderMessage::Proposal { .. } | LeaderMessage::Commit { .. }
-                        )
-                    )
-                })
+            let counts = messages.iter().map(|message| match message {
+                FromLeader::Zab(LeaderMessage::Proposals(batch)) => Some(batch.count()),
+                FromLeader::Zab(LeaderMessage::Commit { .. }) => Some(1),
+                _ => None,
+            });
+            let count = counts.sum::<Option<usize>>();
+            count.is_some_and(|count| count <= DIRECT_PROPOSALS_MAX)
         }
         _ => false,
     }

@@ -4,7 +4,6 @@ use super::start::{PreparedNode, prepare};
 use super::{NodeError, NodeEvent};
 use crate::config::{IdNeed, read_config};
 use crate::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
-use crate::jute::Record;
 use crate::net::peer::PeerEvent;
 use crate::proto::OpCode;
 use crate::quorum_proto::FromLeader;
@@ -38,7 +37,7 @@ fn tree(path: &str, zxid: Zxid) -> Database {
     let txn = Txn::Create {
         path: path.into(),
         data: None,
-        acl: open_unsafe(),
+        acl: open_unsafe().into(),
         ephemeral: false,
         parent_cversion: -1,
     };
@@ -52,7 +51,7 @@ fn tree(path: &str, zxid: Zxid) -> Database {
 }
 
 fn send(leader: &mut TcpStream, message: LeaderMessage) {
-    let bytes = FromLeader::Zab(message).encode().to_vec();
+    let bytes = FromLeader::Zab(message).into_vec();
     leader.write_all(&bytes).unwrap();
 }
 
@@ -110,7 +109,13 @@ impl Learner {
         leader.read_exact(&mut packet).expect("FOLLOWERINFO");
         // A leader closes the connection if the first message is any other.
         assert_eq!(packet[..4], FOLLOWERINFO.to_be_bytes());
-        send(&mut leader, LeaderMessage::Info { epoch: EPOCH });
+        send(
+            &mut leader,
+            LeaderMessage::Info {
+                epoch: EPOCH,
+                is_cumulative: true,
+            },
+        );
         leader.read_exact(&mut packet[..24]).expect("ACKEPOCH");
         leader
     }

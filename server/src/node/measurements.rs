@@ -15,7 +15,7 @@ use crate::service::{Lag, Service, Serving};
 use crate::storage::SnapshotDir;
 use crate::txn::{Request, Txn, TxnHeader};
 use crate::zab::{
-    Entry, History, LeaderMessage, LearnerConn, LearnerMessage, LearnerView, Output, Role,
+    Batch, History, LeaderMessage, LearnerConn, LearnerMessage, LearnerView, Output, Role,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
@@ -199,26 +199,22 @@ impl Measurements {
             .and_then(|_| sample(Site::FromLeader))
     }
 
-    /// `has_proposed` is true while this leader has proposals that are not committed.
-    #[inline]
-    pub(super) fn note_output(
-        &mut self,
-        output: &Output,
-        mode: &Mode,
-        service: &Service,
-        serving: bool,
-        has_proposed: bool,
-    ) {
-        match output {
-            Output::Append(entry) if serving => {
-                let sample = sample(Site::Append);
-                if has_proposed {
-                    PROPOSAL_SIZES.add(entry.payload.len(), sample.is_some());
-                }
-                if let Some(sample) = sample {
-                    self.follow_proposal(service, entry, sample);
-                }
+    /// Notes transactions that this server appends while it serves.
+    pub(super) fn note_append(&mut self, mode: &Mode, service: &Service, batch: &Batch) {
+        let is_proposer = mode.link().is_none();
+        for (_, payload) in batch.payloads() {
+            let sample = sample(Site::Append);
+            if is_proposer {
+                PROPOSAL_SIZES.add(payload.len(), sample.is_some());
             }
+            if let Some(sample) = sample {
+                self.follow_proposal(service, payload, sample);
+            }
+        }
+    }
+
+    pub(super) fn note_output(&mut self, output: &Output, mode: &Mode) {
+        match output {
             Output::Looking { .. } => self.note_looking(),
             Output::Lead | Output::ConnectToLeader { .. } => {
                 if let Some(since) = self.looking_since.take() {
@@ -246,9 +242,8 @@ impl Measurements {
     }
 
     #[cold]
-    fn follow_proposal(&mut self, service: &Service, entry: &Entry, sample: Sample) {
-        let Ok(TxnHeader { zxid, time, .. }) = TxnHeader::read(&mut Reader::new(&entry.payload))
-        else {
+    fn follow_proposal(&mut self, service: &Service, payload: &[u8], sample: Sample) {
+        let Ok(TxnHeader { zxid, time, .. }) = TxnHeader::read(&mut Reader::new(payload)) else {
             return;
         };
         if service.serving() == Some(Serving::Follower) {
@@ -291,16 +286,19 @@ impl Measurements {
         }
     }
 
-    #[inline]
-    pub(super) fn note_commit(&mut self, mode: &Mode, service: &Service, header: &TxnHeader) {
-        if let Some(sample) = sample(Site::Commit) {
-            if mode.link().is_some() {
-                METRICS
-                    .commit_propagation_latency
-                    .add_sample(sample, age_ms(header.time));
+    pub(super) fn note_commit(&mut self, mode: &Mode, service: &Service, batch: &Batch) {
+        for (_, payload) in batch.payloads() {
+            if let Some(sample) = sample(Site::Commit)
+                && let Ok(header) = TxnHeader::from_slice(payload)
+            {
+                if mode.link().is_some() {
+                    METRICS
+                        .commit_propagation_latency
+                        .add_sample(sample, age_ms(header.time));
+                }
+                let is_local = service.has_session(header.client_id);
+                self.commits.push((sample, is_local));
             }
-            let is_local = service.has_session(header.client_id);
-            self.commits.push((sample, is_local));
         }
     }
 

@@ -8,33 +8,33 @@ use super::engine::Engine;
 use super::sessions::ActivityReport;
 use crate::ids::{ServerId, Zxid};
 use crate::net::peer::LeaderLink;
-use crate::quorum_proto::{FromLeader, FromLearner};
+use crate::quorum_proto::{BatchEncoder, FromLeader, FromLearner};
 use crate::service::Serving;
 use crate::zab::{LearnerConn, Output, Role, ZabState};
 use std::time::Instant;
 use tracing::{info, warn};
 
 impl Engine {
+    /// Carries out an output.
     pub(super) fn perform(&mut self, output: Output) -> Result<(), NodeError> {
         if self.storage.held_messages.must_hold(&output) {
             let link = self.mode.last_link();
             self.storage.held_messages.hold(link, output);
             return Ok(());
         }
-        if matches!(output, Output::Deliver(_) | Output::Lead | Output::Serve) {
+        if matches!(output, Output::Lead | Output::Serve | Output::Deliver(_)) {
             self.storage.fail_if_tree_released()?;
         }
-        let has_proposed = !self.writes.proposed.is_empty();
-        self.measurements.note_output(
-            &output,
-            &self.mode,
-            &self.service,
-            self.serving,
-            has_proposed,
-        );
+        self.measurements.note_output(&output, &self.mode);
         match output {
-            Output::Append(entry) => self.storage.append(entry),
-            Output::Deliver(entry) => self.deliver(entry)?,
+            Output::Append(batch) => {
+                if self.serving {
+                    self.measurements
+                        .note_append(&self.mode, &self.service, &batch);
+                }
+                self.storage.append(batch);
+            }
+            Output::Deliver(batch) => self.deliver(batch)?,
             Output::ToLearner { conn, message } => {
                 self.mode.send_to_learner(conn, FromLeader::Zab(message));
             }
@@ -240,8 +240,8 @@ impl Engine {
 
     /// Discards the requests and sessions of a role that has ended.
     pub(super) fn discard_requests(&mut self) {
-        self.writes.proposed.clear();
         self.postponed.clear();
+        self.writes.prepared = BatchEncoder::default();
         self.writes.preparer.reset();
         self.sessions.clear();
         self.storage.low_disks.clear_learners();

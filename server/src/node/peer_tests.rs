@@ -8,13 +8,14 @@ use crate::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use crate::jute::Record;
 use crate::net::peer::{Destination, LeaderLink, LinkSettings, PeerEvent, PeerSink};
 use crate::net::peer::{LearnerNet, LearnerSettings, PeerSecurity, ToLearner};
+use crate::proto::change::ReconfigRequest;
 use crate::proto::{ErrorCode, OpCode};
 use crate::quorum_proto::{FromLeader, FromLearner, Hello};
 use crate::service::test_client::{Client, create, sync};
 use crate::service::{CloseReason, Service, WriteRequest};
 use crate::storage::{Directories, SnapshotDir, SnapshotOptions};
 use crate::txn::{ENDING_TIMEOUT_MS, Request, Txn, TxnEntry, TxnHeader};
-use crate::zab::{LeaderMessage, LearnerConn, LearnerMessage};
+use crate::zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage};
 use crate::zab::{Notification, PeerState, Role, Vote};
 use harness::free_ports;
 use std::cell::RefCell;
@@ -62,7 +63,7 @@ fn event_channel() -> (PeerSink, mpsc::Receiver<PeerEvent>) {
     (sink, events)
 }
 
-fn config(dir: &Path, ports: &[u16]) -> ServerConfig {
+fn config(dir: &Path, ports: &[u16], more: &[(&str, &str)]) -> ServerConfig {
     let mut settings = [
         ("dataDir", dir.display().to_string()),
         ("tickTime", "60000".to_owned()),
@@ -72,6 +73,7 @@ fn config(dir: &Path, ports: &[u16]) -> ServerConfig {
     ]
     .map(|(key, value)| (key.to_owned(), value))
     .to_vec();
+    settings.extend(more.iter().map(|&(key, value)| (key.into(), value.into())));
     for (id, ports) in (1..=3).zip(ports.chunks(2)) {
         let address = format!("127.0.0.1:{}:{}", ports[0], ports[1]);
         settings.push((format!("server.{id}"), address));
@@ -84,9 +86,9 @@ fn config(dir: &Path, ports: &[u16]) -> ServerConfig {
 
 impl Member {
     /// Starts one of three members. The two others have elected `leader`, or vote for it.
-    async fn start(leader: ServerId, ports: &[u16]) -> Self {
+    async fn start(leader: ServerId, ports: &[u16], settings: &[(&str, &str)]) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let config = config(dir.path(), ports);
+        let config = config(dir.path(), ports, settings);
         let (events, receiver) = mpsc::channel();
         let prepared = prepare(&config, &events, &Handle::current()).await;
         let prepared = prepared.unwrap();
@@ -128,7 +130,11 @@ impl Member {
 
     /// Starts a leader and its two followers.
     async fn leading() -> (Self, [Learner; 2]) {
-        let member = Self::start(ME, &free_ports(7)).await;
+        Self::leading_with(&[]).await
+    }
+
+    async fn leading_with(settings: &[(&str, &str)]) -> (Self, [Learner; 2]) {
+        let member = Self::start(ME, &free_ports(7), settings).await;
         let learners = [1, 2].map(|id| Learner::join(&member, ServerId(id), Role::Participant));
         (member, learners)
     }
@@ -139,7 +145,7 @@ impl Member {
     }
 
     /// Starts a follower of the first member, which synchronises it with this transaction.
-    async fn following_with(entry: Option<TxnEntry>) -> (Self, Leader) {
+    async fn following_with(entry: Option<TxnEntry<'_>>) -> (Self, Leader) {
         let ports = free_ports(7);
         let port = tokio::net::TcpListener::bind(("127.0.0.1", ports[0])).await;
         let (sink, events) = event_channel();
@@ -151,7 +157,7 @@ impl Member {
         };
         let net = LearnerNet::start(port.unwrap(), settings, PeerSecurity::plain(), sink);
         net.set_leading(true);
-        let member = Self::start(ServerId(1), &ports).await;
+        let member = Self::start(ServerId(1), &ports, &[]).await;
         let mut leader = Leader {
             net,
             events,
@@ -165,7 +171,7 @@ impl Member {
         if let Some(entry) = entry {
             let zxid = entry.header.zxid;
             let payload = entry.to_vec().into();
-            history.push(LeaderMessage::Proposal { zxid, payload });
+            history.push(LeaderMessage::Proposals(Entry { zxid, payload }.into()));
             history.push(LeaderMessage::Commit { zxid });
         }
         history.push(LeaderMessage::NewLeader {
@@ -173,7 +179,10 @@ impl Member {
             config_text: String::new(),
         });
         for answer in [
-            vec![LeaderMessage::Info { epoch: Epoch(1) }],
+            vec![LeaderMessage::Info {
+                epoch: Epoch(1),
+                is_cumulative: true,
+            }],
             history,
             vec![LeaderMessage::UpToDate],
         ] {
@@ -284,6 +293,7 @@ impl Learner {
             role,
             accepted_epoch: Epoch(0),
             config_version: 0,
+            is_cumulative: true,
         });
         learner.receive_zab(|message| matches!(message, LeaderMessage::Info { .. }).then_some(()));
         learner.send_zab(LearnerMessage::AckEpoch {
@@ -323,7 +333,7 @@ impl Learner {
         });
     }
 
-    /// Waits for the next message, and skips pings.
+    /// Waits for the message of the next packet, and skips pings.
     fn next(&self) -> FromLeader {
         let is_ping =
             |message: &FromLeader| matches!(message, FromLeader::Zab(LeaderMessage::Ping { .. }));
@@ -337,8 +347,11 @@ impl Learner {
                 .expect("a message from the leader")
             {
                 PeerEvent::FromLeader { messages, .. } => {
-                    let messages = messages.into_iter().filter(|message| !is_ping(message));
-                    self.unread.borrow_mut().extend(messages);
+                    let mut unread = self.unread.borrow_mut();
+                    for message in messages.into_iter().filter(|message| !is_ping(message)) {
+                        message
+                            .encode(|packet| unread.push_back(FromLeader::decode(packet).unwrap()));
+                    }
                 }
                 PeerEvent::LeaderDisconnected { reason, .. } => {
                     panic!("the leader disconnected: {reason}")
@@ -371,14 +384,60 @@ impl Learner {
 
     /// Waits for a proposal. Returns its zxid and cxid.
     fn next_proposal(&self) -> (Zxid, i32) {
+        let header = self.next_transaction().header;
+        (header.zxid, header.cxid.0)
+    }
+
+    fn next_transaction(&self) -> TxnEntry<'static> {
         self.receive_zab(|message| match message {
-            LeaderMessage::Proposal { zxid, payload } => {
-                let entry = TxnEntry::from_slice(payload).unwrap();
-                Some((*zxid, entry.header.cxid.0))
-            }
+            LeaderMessage::Proposals(batch) => Some(only_proposal(batch)),
             _ => None,
         })
     }
+}
+
+/// The transaction of a single PROPOSAL.
+fn only_proposal(batch: &Batch) -> TxnEntry<'static> {
+    assert_eq!(batch.count(), 1);
+    TxnEntry::from_slice(batch.payloads().next().unwrap().1).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_second_of_two_reconfigurations_that_arrive_together_is_refused() {
+    let settings = [("reconfigEnabled", "true"), ("skipACL", "yes")];
+    let (leader, learners) = Member::leading_with(&settings).await;
+    let client = leader.client(&learners);
+    let remove = |id: i32| {
+        let request = ReconfigRequest {
+            joining_servers: None,
+            leaving_servers: Some(id.to_string()),
+            new_members: None,
+            current_config_id: -1,
+        };
+        (id, OpCode::RECONFIG, request.to_vec())
+    };
+    client.send(&[remove(1), remove(2)]);
+    assert_eq!(learners[0].next_transaction().header.op, OpCode::RECONFIG);
+    let err = ErrorCode::RECONFIG_IN_PROGRESS;
+    assert_eq!(learners[0].next_transaction().txn, Txn::Error { err });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_shuts_down_repeats_no_vote_on_a_new_election_connection() {
+    let ports = free_ports(7);
+    drop(Member::start(ME, &ports, &[]).await);
+    // The member's tasks still run, and still try to reach the first member.
+    let listener = std::net::TcpListener::bind(("127.0.0.1", ports[1])).unwrap();
+    let (mut stream, _) = listener.accept().unwrap();
+    let mut received = Vec::new();
+    while Hello::decode(&received).unwrap().is_none() {
+        let mut byte = [0];
+        stream.read_exact(&mut byte).unwrap();
+        received.extend(byte);
+    }
+    let silence = Duration::from_millis(200);
+    stream.set_read_timeout(Some(silence)).unwrap();
+    assert!(stream.read(&mut [0]).is_err());
 }
 
 #[test]
@@ -389,7 +448,7 @@ fn members_are_served_while_all_client_threads_are_busy() {
     };
     let (clients, peers) = (runtime(), runtime());
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports(7));
-    let config = config(dir.path(), &ports);
+    let config = config(dir.path(), &ports, &[]);
     let (events, _received) = mpsc::channel();
     let prepared = clients.block_on(prepare(&config, &events, peers.handle()));
     let _member = prepared.unwrap();
@@ -436,9 +495,10 @@ async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
     let (mut numbers, mut answers) = (Vec::new(), Vec::new());
     while numbers.len() < 2 || answers.len() < 2 {
         match one.next() {
-            FromLeader::Zab(LeaderMessage::Proposal { zxid, payload }) => {
-                numbers.push(TxnEntry::from_slice(&payload).unwrap().header.cxid.0);
-                one.ack(zxid);
+            FromLeader::Zab(LeaderMessage::Proposals(batch)) => {
+                let header = only_proposal(&batch).header;
+                numbers.push(header.cxid.0);
+                one.ack(header.zxid);
             }
             FromLeader::Zab(_) => {}
             answer => answers.push(answer),
@@ -581,7 +641,7 @@ async fn a_follower_notices_sessions_that_move_between_its_observers() {
     assert_eq!(forwarded, OpCode::SYNC);
 }
 
-fn session_creation(session: SessionId, timeout_ms: i32) -> TxnEntry {
+fn session_creation(session: SessionId, timeout_ms: i32) -> TxnEntry<'static> {
     TxnEntry {
         header: TxnHeader {
             client_id: session,
@@ -612,7 +672,7 @@ async fn a_follower_asks_its_leader_to_finish_closing_a_session() {
 async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stopped_answering() {
     const TIMEOUT_MS: i32 = 4_000;
     let dir = tempfile::tempdir().unwrap();
-    let config = config(dir.path(), &free_ports(7));
+    let config = config(dir.path(), &free_ports(7), &[]);
     let (events, _received) = mpsc::channel();
     let prepared = prepare(&config, &events, &Handle::current()).await;
     let mut engine = (prepared.unwrap().build_engine)();

@@ -2,13 +2,13 @@
 //! The epoch files stay as they are. Source: `ZooKeeperServer.java` setupRequestProcessors.
 
 use crate::ids::Zxid;
-use crate::zab::{Entry, Output};
+use crate::zab::{Batch, Output};
 use std::collections::VecDeque;
 
 /// Numbers a standalone server's transactions and commits them in order.
 pub(super) struct Standalone {
     last_proposed: Zxid,
-    pending: VecDeque<Entry>,
+    pending: VecDeque<Batch>,
 }
 
 impl Standalone {
@@ -20,8 +20,8 @@ impl Standalone {
         }
     }
 
-    pub(super) fn next_zxid(&self) -> Zxid {
-        self.last_proposed.next()
+    pub(super) fn next_zxid(&self, prepared: usize) -> Zxid {
+        self.last_proposed.plus(prepared + 1)
     }
 
     pub(super) fn last_proposed(&self) -> Zxid {
@@ -32,15 +32,15 @@ impl Standalone {
         self.pending.is_empty()
     }
 
-    pub(super) fn propose(&mut self, entry: Entry, out: &mut Vec<Output>) {
-        self.last_proposed = entry.zxid;
-        self.pending.push_back(entry.clone());
-        out.push(Output::Append(entry));
+    pub(super) fn propose(&mut self, batch: Batch, out: &mut Vec<Output>) {
+        self.last_proposed = batch.last();
+        self.pending.push_back(batch.clone());
+        out.push(Output::Append(batch));
     }
 
     pub(super) fn persisted(&mut self, zxid: Zxid, out: &mut Vec<Output>) {
-        while let Some(entry) = self.pending.pop_front_if(|entry| entry.zxid <= zxid) {
-            out.push(Output::Deliver(entry));
+        while let Some(batch) = Batch::pop_up_to(&mut self.pending, zxid) {
+            out.push(Output::Deliver(batch));
         }
     }
 }

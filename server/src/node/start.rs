@@ -1,6 +1,6 @@
 //! Starts a server: reads its disk, opens its ports and creates the engine.
 
-use super::clock::{Clock, ClockReading, wall_now};
+use super::clock::{Clock, wall_now};
 use super::consensus::{Member, Mode};
 use super::containers::Containers;
 use super::engine::Engine;
@@ -407,7 +407,6 @@ pub(super) async fn prepare(
             events,
             inbox: engine_inbox,
             clock,
-            clock_reading: ClockReading::new(NowMs(0)),
             outputs,
             measurements: Measurements::default(),
             serving: false,

@@ -6,7 +6,7 @@ use super::start::{PreparedNode, prepare};
 use super::storage::LogThread;
 use super::{NodeError, NodeEvent};
 use crate::config::ServerConfig;
-use crate::ids::{ConnId, SessionId, Xid, Zxid};
+use crate::ids::{ConnId, SessionId, WallMs, Xid, Zxid};
 use crate::jute::{Record as _, Writer};
 use crate::proto::create::CreateRequest;
 use crate::proto::multi::{MultiRequest, WriteOp};
@@ -15,8 +15,8 @@ use crate::service::{Service, WriteRequest};
 use crate::storage::log::faulty::{Faults, faulty_log};
 use crate::storage::{LogOptions, StorageError};
 use crate::tree::open_unsafe;
-use crate::txn::Request;
-use crate::zab::Output;
+use crate::txn::{Request, Txn, TxnEntry, TxnHeader};
+use crate::zab::{Entry, Output};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, mpsc};
@@ -168,6 +168,24 @@ impl SteppedServer {
     }
 }
 
+/// The number of transactions that are prepared but not applied.
+fn uncommitted(engine: &Engine) -> usize {
+    let applied = engine.service.database.read().last_processed();
+    let proposed = engine.mode.last_uncommitted().unwrap_or(applied);
+    (proposed.0 - applied.0) as usize + engine.writes.prepared.count()
+}
+
+#[tokio::test]
+async fn prepared_transactions_are_discarded_with_the_other_requests() {
+    let mut server = SteppedServer::start().await;
+    let engine = &mut server.engine;
+    engine.submit(create_session_request(1, 60_000)).unwrap();
+    assert_eq!(engine.writes.prepared.count(), 1);
+    engine.discard_requests();
+    engine.flush().unwrap();
+    assert_eq!(uncommitted(engine), 0);
+}
+
 #[tokio::test]
 async fn other_requests_are_processed_while_thousands_of_sessions_are_closed() {
     const SESSIONS: i64 = 3 * IN_FLIGHT_MAX as i64;
@@ -190,7 +208,7 @@ async fn other_requests_are_processed_while_thousands_of_sessions_are_closed() {
                 server.engine.submit(end).unwrap();
             }
         } else {
-            while server.engine.writes.proposed.len() < IN_FLIGHT_MAX {
+            while uncommitted(&server.engine) < IN_FLIGHT_MAX {
                 server.engine.expire_sessions().unwrap();
             }
         }
@@ -207,11 +225,50 @@ async fn other_requests_are_processed_while_thousands_of_sessions_are_closed() {
             let left = sessions(&server.engine.service);
             server.engine.expire_sessions().unwrap();
             // On a slow machine, they may not have expired yet.
-            if !server.engine.writes.proposed.is_empty() {
+            if uncommitted(&server.engine) > 0 {
                 server.apply_until(|service| sessions(service) < left);
             }
         }
     }
+}
+
+#[tokio::test]
+async fn nothing_is_applied_after_an_undecodable_transaction() {
+    const UNDECODABLE: Zxid = Zxid(71);
+    let mut server = SteppedServer::start().await;
+    let engine = &mut server.engine;
+    for zxid in (1..=200).map(Zxid) {
+        let header = TxnHeader {
+            client_id: SessionId(zxid.0),
+            cxid: Xid(0),
+            zxid,
+            time: WallMs(1),
+            op: OpCode::CREATE_SESSION,
+        };
+        let (txn, digest) = (Txn::CreateSession { timeout_ms: 60_000 }, None);
+        let mut payload = TxnEntry {
+            header,
+            txn,
+            digest,
+        }
+        .to_vec();
+        if zxid == UNDECODABLE {
+            payload.pop();
+        }
+        let payload = payload.into();
+        engine.deliver(Entry { zxid, payload }.into()).unwrap();
+    }
+    let flushed = engine.flush();
+    assert!(matches!(
+        flushed,
+        Err(NodeError::Undecodable {
+            zxid: UNDECODABLE,
+            ..
+        })
+    ));
+    // The engine flushes again before it ends.
+    engine.flush().unwrap();
+    assert!(engine.service.database.read().last_processed() < UNDECODABLE);
 }
 
 #[tokio::test]
@@ -227,7 +284,7 @@ async fn a_client_that_closes_its_session_does_not_wait_for_thousands_that_have_
     server.engine.submit(creation).unwrap();
     let has_session = |service: &Service| service.database.read().sessions().contains_key(&closed);
     server.apply_until(has_session);
-    while server.engine.writes.proposed.len() < IN_FLIGHT_MAX {
+    while uncommitted(&server.engine) < IN_FLIGHT_MAX {
         server.engine.expire_sessions().unwrap();
     }
     let end = request(closed.0, OpCode::CLOSE_SESSION, Vec::new());
@@ -254,11 +311,7 @@ async fn activity_is_collected_every_half_tick_even_if_sessions_expire_more_ofte
         .set_next_activity_report(Instant::now() + PATIENCE);
     engine.sessions.tracker_mut().add(SessionId(2), 0, 0);
     engine.expire_sessions().unwrap();
-    assert_eq!(
-        engine.writes.proposed.len(),
-        1,
-        "the second session is closed"
-    );
+    assert_eq!(uncommitted(engine), 1, "the second session is closed");
     assert!(
         connection.take_activity(),
         "its activity was already collected"

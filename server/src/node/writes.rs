@@ -2,7 +2,8 @@
 //!
 //! 1. [`Engine::submit`] takes it from a client's connection. A learner forwards it, and the leader
 //!    takes it in [`Engine::process_learner_message`].
-//! 2. [`Engine::propose`] prepares the transaction and passes it to the consensus.
+//! 2. [`Engine::propose`] prepares the transaction. [`Engine::propose_prepared`] passes it to the
+//!    consensus, in a batch of consecutive transactions.
 //! 3. [`Engine::flush`] sends the proposal and passes it to the log. Followers do the same, or
 //!    write it in [`Engine::append_if_idle`].
 //! 4. [`Engine::note_persisted`] lets the consensus acknowledge it. With a quorum, the consensus
@@ -19,35 +20,35 @@ use super::consensus::Mode;
 use super::engine::Engine;
 use super::measurements::{count_exceeded_quota, record_applied_batch};
 use super::sessions::{ActivityReport, LocalResult, RevalidationOrigin, SyncOrigin};
-use crate::ids::{ServerId, SessionId, Zxid};
-use crate::jute::{Reader, Record, SharedEncoder};
+use crate::ids::{ServerId, SessionId, WallMs, Zxid};
+use crate::jute::Reader;
 use crate::metrics::{METRICS, Site, ms, sample};
 use crate::proto::OpCode;
-use crate::quorum_proto::FromLearner;
-use crate::service::WriteRequest;
+use crate::quorum_proto::{BatchEncoder, FromLearner};
+use crate::service::{OPERATIONS_PER_LOCK, WriteRequest};
 use crate::txn::{Preparer, Request, TxnEntry};
-use crate::zab::{Entry, Input, LearnerConn, Zab, ZabState};
+use crate::zab::{Batch, Input, LearnerConn, Zab, ZabState};
 use bytes::Bytes;
-use std::collections::VecDeque;
-use std::sync::Arc;
+use std::mem;
 use std::time::{Duration, Instant};
 
 /// Writes between the client's request and the tree.
 pub(super) struct Writes {
     pub(super) preparer: Preparer,
-    encoder: SharedEncoder,
-    /// This leader's proposals, parsed, oldest first.
-    pub(super) proposed: VecDeque<TxnEntry>,
+    /// Transactions that the consensus does not know yet. See [`Engine::propose_prepared`].
+    pub(super) prepared: BatchEncoder,
+    /// The time of the prepared transactions. The clock is read once for each batch.
+    batch_time: WallMs,
     /// Committed transactions that are not applied yet.
-    pub(super) deliveries: Vec<TxnEntry>,
+    pub(super) deliveries: Vec<Batch>,
 }
 
 impl Writes {
     pub(super) fn new(preparer: Preparer) -> Self {
         Writes {
             preparer,
-            encoder: SharedEncoder::default(),
-            proposed: VecDeque::new(),
+            prepared: BatchEncoder::default(),
+            batch_time: WallMs(0),
             deliveries: Vec::new(),
         }
     }
@@ -57,7 +58,7 @@ impl Engine {
     /// Processes a write or sync of one of this server's clients.
     pub(super) fn submit(&mut self, request: WriteRequest) -> Result<(), NodeError> {
         if !self.serving {
-            // The client's connection is closed or about to be.
+            // The connection is being closed, or repeats its connect request.
             return Ok(());
         }
         match self.sessions.submit_local(&self.mode, &request) {
@@ -92,16 +93,9 @@ impl Engine {
         if self.mode.orders_transactions() {
             return self.propose(request, self.me);
         }
-        let Some(link) = self.mode.link() else {
-            return Ok(());
-        };
-        link.queue(FromLearner::Request {
-            session: request.session,
-            cxid: request.xid,
-            op: request.op,
-            body: request.body.clone(),
-            auth: Arc::clone(&request.auth),
-        });
+        if let Some(link) = self.mode.link() {
+            link.forward(request);
+        }
         Ok(())
     }
 
@@ -160,28 +154,31 @@ impl Engine {
         Ok(())
     }
 
-    /// Turns a request into a transaction and proposes it. Queues a closeSession instead.
+    /// Turns a request into a transaction of the next batch. Queues a closeSession instead.
     fn propose(&mut self, request: &Request, owner: ServerId) -> Result<(), NodeError> {
         if !self.mode.orders_transactions() {
-            // This member is no longer the leader, so the request's connection is being closed.
+            // This member is no longer the leader, so it stops serving the request's connection.
             return Ok(());
         }
         if request.op == OpCode::CLOSE_SESSION {
             self.sessions.queue_close(request.clone(), owner);
             return self.propose_session_closes(self.clock.now_ms());
         }
-        self.propose_now(request, owner)
-    }
-
-    fn propose_now(&mut self, request: &Request, owner: ServerId) -> Result<(), NodeError> {
-        let Some(zxid) = self.next_zxid()? else {
-            return Ok(());
-        };
         if request.op == OpCode::RECONFIG
             && let Some(member) = self.mode.member()
             && let Some(view) = member.peers.ensemble_view(&member.zab, self.me)
         {
             self.writes.preparer.set_ensemble(view);
+        }
+        self.prepare(request, owner)
+    }
+
+    fn prepare(&mut self, request: &Request, owner: ServerId) -> Result<(), NodeError> {
+        let Some(zxid) = self.next_zxid()? else {
+            return Ok(());
+        };
+        if self.writes.prepared.count() == 0 {
+            self.writes.batch_time = wall_now();
         }
         let sample = sample(Site::Prepare);
         let close_started = (request.op == OpCode::CLOSE_SESSION).then(Instant::now);
@@ -191,31 +188,36 @@ impl Engine {
             request,
             check,
             zxid,
-            self.clock_reading.wall(),
+            self.writes.batch_time,
         );
         self.sessions.note_proposed(request, owner, &entry);
         count_exceeded_quota(request, &entry.txn);
         if let Some(started) = close_started {
             METRICS.close_session_prep_time.add_ms_since(started);
         }
-        let Some(sample) = sample else {
-            return self.propose_entry(entry);
-        };
-        METRICS.prep_process_time.add_elapsed_ms(sample);
-        let prepared = Instant::now();
-        self.propose_entry(entry)?;
-        METRICS
-            .proposal_process_time
-            .add_sample(sample, ms(prepared.elapsed()));
+        let encoding_started = sample.map(|sample| {
+            METRICS.prep_process_time.add_elapsed_ms(sample);
+            Instant::now()
+        });
+        self.writes.prepared.push(zxid, &entry);
+        if let Some((sample, started)) = sample.zip(encoding_started) {
+            let took = ms(started.elapsed());
+            METRICS.proposal_process_time.add_sample(sample, took);
+        }
+        // The next reconfiguration is checked against this one, so the consensus must know it.
+        if self.writes.prepared.is_full() || request.op == OpCode::RECONFIG {
+            self.propose_prepared()?;
+        }
         Ok(())
     }
 
     /// The position of the next proposal. `None` if the epoch has none left: then this leader steps
     /// down.
     fn next_zxid(&mut self) -> Result<Option<Zxid>, NodeError> {
+        let prepared = self.writes.prepared.count();
         let zxid = match &self.mode {
-            Mode::Standalone(alone) => Some(alone.next_zxid()),
-            Mode::Member(member) => member.zab.next_zxid(),
+            Mode::Standalone(alone) => Some(alone.next_zxid(prepared)),
+            Mode::Member(member) => member.zab.next_zxid(prepared),
         };
         if zxid.is_none() {
             let reason = "the epoch's counter is used up (ZOOKEEPER-1277)";
@@ -224,23 +226,22 @@ impl Engine {
         Ok(zxid)
     }
 
-    /// Proposes a transaction that was prepared for [`Engine::next_zxid`].
-    fn propose_entry(&mut self, entry: TxnEntry) -> Result<(), NodeError> {
-        let zxid = entry.header.zxid;
-        let payload = self.writes.encoder.encode(&entry);
-        self.writes.proposed.push_back(entry);
-        self.step(Input::Propose {
-            entry: Entry { zxid, payload },
-        })
+    /// Passes the prepared transactions to the consensus. Call this before any other step, because
+    /// a step can end the leader's role. Also call it before reading the last proposed zxid.
+    pub(super) fn propose_prepared(&mut self) -> Result<(), NodeError> {
+        match self.writes.prepared.take() {
+            Some(batch) => self.step(Input::Propose(batch)),
+            None => Ok(()),
+        }
     }
 
     /// Sends queued messages to other members, passes appended transactions to the log thread and
     /// applies committed ones.
     pub(super) fn flush(&mut self) -> Result<(), NodeError> {
+        self.propose_prepared()?;
         self.mode.send_queued();
         self.storage.submit_appends(self.mode.take_read_ahead())?;
-        self.apply_committed();
-        Ok(())
+        self.apply_committed()
     }
 
     /// Writes a few appended transactions to the log on this thread, if the log thread is idle. A
@@ -252,6 +253,7 @@ impl Engine {
         let serves_learners = |zab: &Zab| {
             matches!(zab.state(), ZabState::Leading { .. }) || !zab.learners().is_empty()
         };
+        self.propose_prepared()?;
         if !self.serving
             || !self.storage.has_few_appends()
             || self.mode.zab().is_some_and(serves_learners)
@@ -260,7 +262,7 @@ impl Engine {
         }
         // Messages and replies must not wait for this disk.
         self.mode.send_queued();
-        self.apply_committed();
+        self.apply_committed()?;
         let Some((zxid, begun)) = self.storage.write_if_idle()? else {
             return Ok(());
         };
@@ -284,28 +286,15 @@ impl Engine {
         self.step(Input::Persisted { zxid })
     }
 
-    /// Queues a committed transaction for [`Engine::apply_committed`].
-    pub(super) fn deliver(&mut self, entry: Entry) -> Result<(), NodeError> {
-        let parsed = match self.writes.proposed.front() {
-            Some(first) if first.header.zxid == entry.zxid => self.writes.proposed.pop_front(),
-            _ => None,
-        };
-        let parsed = match parsed {
-            Some(parsed) => parsed,
-            None => {
-                let mut input = Reader::sharing(&entry.payload);
-                TxnEntry::read(&mut input).map_err(|source| NodeError::Undecodable {
-                    zxid: entry.zxid,
-                    source,
-                })?
-            }
-        };
+    /// Queues committed transactions for [`Engine::apply_committed`].
+    pub(super) fn deliver(&mut self, batch: Batch) -> Result<(), NodeError> {
         if self.serving {
             self.measurements
-                .note_commit(&self.mode, &self.service, &parsed.header);
+                .note_commit(&self.mode, &self.service, &batch);
         }
-        self.writes.deliveries.push(parsed);
-        if self.sessions.has_sync_after(entry.zxid) {
+        let last = batch.last();
+        self.writes.deliveries.push(batch);
+        if self.sessions.has_sync_after(last) {
             // Answer the sync before later transactions are applied.
             self.flush()?;
         }
@@ -313,24 +302,37 @@ impl Engine {
     }
 
     /// Applies the committed transactions to the tree, and answers the requests that wait for them.
-    fn apply_committed(&mut self) {
-        let Some(last) = self.writes.deliveries.last().map(|entry| entry.header.zxid) else {
-            return;
+    fn apply_committed(&mut self) -> Result<(), NodeError> {
+        let Some(last) = self.writes.deliveries.last().map(Batch::last) else {
+            return Ok(());
         };
-        self.sessions
-            .note_committed(&self.mode, &self.writes.deliveries);
-        self.measurements
-            .record_commits(&self.service, self.writes.deliveries.len(), last);
+        // Taken, so that nothing is applied twice after an undecodable transaction, which is fatal.
+        let mut deliveries = mem::take(&mut self.writes.deliveries);
+        let count = deliveries.iter().map(Batch::count).sum();
+        self.measurements.record_commits(&self.service, count, last);
         let sample = sample(Site::ApplyBatch);
-        self.service.apply(&self.writes.deliveries);
-        if let Some(sample) = sample {
-            record_applied_batch(sample, self.writes.deliveries.len());
+        // Only a few at a time, so that they are still in the CPU's cache when they are applied.
+        let mut decoded = Vec::with_capacity(OPERATIONS_PER_LOCK.min(count));
+        for (zxid, payload) in deliveries.iter().flat_map(Batch::payloads) {
+            let entry = TxnEntry::read_borrowed(&mut Reader::new(payload));
+            decoded.push(entry.map_err(|source| NodeError::Undecodable { zxid, source })?);
+            if decoded.len() == OPERATIONS_PER_LOCK || zxid == last {
+                self.sessions.note_committed(&self.mode, &decoded);
+                self.service.apply_part(&decoded, decoded.len() == count);
+                decoded.clear();
+            }
         }
-        self.writes.deliveries.clear();
+        drop(decoded);
+        if let Some(sample) = sample {
+            record_applied_batch(sample, count);
+        }
+        deliveries.clear();
+        self.writes.deliveries = deliveries;
         self.writes.preparer.mark_applied(last);
         self.sessions.answer_syncs(&self.mode, last);
         self.sessions.answer_held_revalidations(&self.mode);
         self.mode.send_queued();
+        Ok(())
     }
 
     // Syncs.
@@ -356,8 +358,10 @@ impl Engine {
 
     /// Answers a sync when everything that was proposed before it is applied, and nothing later.
     fn hold_sync(&mut self, origin: SyncOrigin) -> Result<(), NodeError> {
+        self.propose_prepared()?;
         if let Some(proposed) = self.mode.last_uncommitted() {
             self.sessions.hold_sync(proposed, origin);
+            self.step(Input::Sync)?;
         } else {
             self.flush()?;
             self.sessions.answer_sync(&self.mode, origin);
@@ -384,7 +388,7 @@ impl Engine {
         while self.mode.orders_transactions()
             && let Some((request, owner)) = self.sessions.next_close(now_ms)
         {
-            self.propose_now(&request, owner)?;
+            self.prepare(&request, owner)?;
         }
         Ok(())
     }
@@ -431,7 +435,8 @@ impl Engine {
             preparer.prepare_secret(&database, passwords.encode(), zxid, now)
         };
         self.sessions.note_passwords_proposed(passwords, now);
-        self.propose_entry(entry)
+        self.writes.prepared.push(zxid, &entry);
+        self.propose_prepared()
     }
 
     pub(super) fn may_propose(&self) -> bool {

@@ -1,11 +1,20 @@
 //! An access list that is not decoded yet. Decoding a list of a megabyte takes milliseconds, which
 //! a refused request must not cost.
 
-use super::{Acl, record};
-use crate::jute::{JuteError, Reader, text};
+use super::{Acl, Id, Perms, record};
+use crate::jute::{JuteError, Reader};
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
-/// A complete access list, as encoded in a request.
+/// All permissions for `world:anyone`, encoded. Most nodes have this list.
+const OPEN_BYTES: &[u8] = b"\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone";
+/// The list of [`OPEN_BYTES`].
+pub(crate) static OPEN: LazyLock<[Acl; 1]> = LazyLock::new(|| {
+    let (perms, id) = (Perms::ALL, Id::new("world", "anyone"));
+    [Acl { perms, id }]
+});
+
+/// A complete access list, as encoded in a request or a transaction.
 #[derive(Clone, Debug)]
 pub struct AclBytes<'a>(Reader<'a>);
 
@@ -26,13 +35,38 @@ impl<'a> AclBytes<'a> {
         let count = input.count().unwrap_or(0);
         (0..count).map_while(move |_| {
             input.int().ok()?;
-            Some((text(input.buffer().ok()?), text(input.buffer().ok()?)))
+            Some((input.text().ok()?, input.text().ok()?))
         })
     }
 
-    /// Decodes the list.
+    /// Decodes the list. The open list needs no allocation.
     #[must_use]
-    pub fn to_vec(&self) -> Vec<Acl> {
-        self.0.clone().vector().unwrap_or_default()
+    pub fn decode(&self) -> Cow<'static, [Acl]> {
+        if self.0.rest().starts_with(OPEN_BYTES) {
+            return Cow::Borrowed(&*OPEN);
+        }
+        Cow::Owned(self.0.clone().vector().unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::jute::Writer;
+
+    #[test]
+    fn only_the_open_list_is_decoded_without_a_copy() {
+        let open = OPEN[0].clone();
+        let readable = Acl {
+            perms: Perms::READ,
+            ..open.clone()
+        };
+        for list in [vec![open.clone()], vec![readable], vec![open; 2], vec![]] {
+            let mut out = Writer::new();
+            out.vector(&list);
+            let bytes = AclBytes::read(&mut Reader::new(out.as_slice())).unwrap();
+            assert_eq!(bytes.decode(), list);
+            assert_eq!(matches!(bytes.decode(), Cow::Borrowed(_)), list == *OPEN);
+        }
     }
 }

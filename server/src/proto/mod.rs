@@ -3,6 +3,7 @@
 
 mod acl_bytes;
 pub mod auth;
+pub(crate) mod borrowed;
 pub mod change;
 pub mod connect;
 pub mod create;
@@ -16,6 +17,7 @@ pub(crate) mod restore;
 pub mod watches;
 
 pub use acl_bytes::AclBytes;
+pub(crate) use acl_bytes::OPEN as OPEN_ACL;
 pub use data::{Acl, Id, Perms, Stat};
 pub use error_code::ErrorCode;
 pub use op_code::OpCode;

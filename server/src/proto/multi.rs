@@ -2,11 +2,13 @@
 //! MultiHeader.
 
 use super::OpCode;
+use super::borrowed::Operation;
 use super::change::{PathVersion, SetDataRequest};
-use super::create::{CreateMode, CreateRequest, CreateTtlRequest};
+use super::create::{CreateRequest, CreateTtlRequest};
 use super::record;
 use super::watches::read_path;
 use crate::jute::{JuteError, Reader, Record, Writer, text};
+use bytes::Bytes;
 use std::borrow::Cow;
 
 /// A multiRead request. Source: `MultiOperationRecord.java` deserialize.
@@ -37,7 +39,7 @@ impl<'a> MultiRead<'a> {
                 reads.push((header.op, path));
             } else {
                 if read_path(&mut input.clone()).is_ok() {
-                    read_op(header.op, input)?;
+                    Operation::read(header.op, input)?;
                 } else {
                     // These writes are not carried out, so their paths may be null.
                     record::skip_multi_op(header.op, input)?;
@@ -133,14 +135,8 @@ pub struct MultiRequest {
 
 impl Record for MultiRequest {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        let mut ops = Vec::new();
-        loop {
-            let header = MultiHeader::read(input)?;
-            if header.done {
-                return Ok(MultiRequest { ops });
-            }
-            ops.push(read_op(header.op, input)?);
-        }
+        let ops = Operation::read_all(input)?.into_iter().map(WriteOp::from);
+        Ok(MultiRequest { ops: ops.collect() })
     }
 
     fn write(&self, out: &mut Writer) {
@@ -162,48 +158,28 @@ impl Record for MultiRequest {
     }
 }
 
-fn read_op(op: OpCode, input: &mut Reader<'_>) -> Result<WriteOp, JuteError> {
-    // Every operation starts with its path. Outside a multi, Java refuses the null path of a
-    // setData as an invalid path. In a multi, a null path makes the whole request malformed.
-    read_path(&mut input.clone())?;
-    Ok(match op {
-        OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER => {
-            let create = CreateRequest::read(input)?;
-            // These records have no field for a time to live. Source: `CreateOptions.java`.
-            let mode = CreateMode::from_flags(create.flags)
-                .filter(|mode| !mode.is_ttl())
-                .ok_or(JuteError::BadValue {
-                    what: "a create's flags",
-                    value: i64::from(create.flags),
-                })?;
-            // The flags determine the type. Source: `Op.java` Create getOpcode.
-            let op = if mode == CreateMode::Container {
-                OpCode::CREATE_CONTAINER
-            } else {
-                op
-            };
-            WriteOp::Create(op, create)
+/// The server prepares [`Operation`]s. Through this, tests and the fuzzer check their decoder.
+impl From<Operation<'_>> for WriteOp {
+    fn from(operation: Operation<'_>) -> Self {
+        let path_version = |path: Cow<'_, str>, version| PathVersion {
+            path: path.into_owned(),
+            version,
+        };
+        match operation {
+            Operation::Create(OpCode::CREATE_TTL, create) => WriteOp::CreateTtl(CreateTtlRequest {
+                ttl_ms: create.ttl_ms,
+                create: create.into_request(),
+            }),
+            Operation::Create(op, create) => WriteOp::Create(op, create.into_request()),
+            Operation::Delete(path, version) => WriteOp::Delete(path_version(path, version)),
+            Operation::SetData(set) => WriteOp::SetData(SetDataRequest {
+                path: set.path.into_owned(),
+                data: set.data.map(Bytes::copy_from_slice),
+                version: set.version,
+            }),
+            Operation::Check(path, version) => WriteOp::Check(path_version(path, version)),
         }
-        OpCode::CREATE_TTL => {
-            let create = CreateTtlRequest::read(input)?;
-            match CreateMode::from_flags(create.create.flags) {
-                Some(mode) if mode.is_ttl() => WriteOp::CreateTtl(create),
-                Some(CreateMode::Container) => {
-                    WriteOp::Create(OpCode::CREATE_CONTAINER, create.create)
-                }
-                _ => WriteOp::Create(OpCode::CREATE, create.create),
-            }
-        }
-        OpCode::DELETE => WriteOp::Delete(PathVersion::read(input)?),
-        OpCode::SET_DATA => WriteOp::SetData(SetDataRequest::read(input)?),
-        OpCode::CHECK => WriteOp::Check(PathVersion::read(input)?),
-        OpCode(other) => {
-            return Err(JuteError::BadValue {
-                what: "an operation of a multi",
-                value: i64::from(other),
-            });
-        }
-    })
+    }
 }
 
 #[cfg(test)]

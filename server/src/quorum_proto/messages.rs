@@ -5,8 +5,8 @@ use super::packet::{CUMULATIVE_MARK, PacketType, QuorumPacket};
 use crate::ids::{Epoch, ServerId, SessionId, Xid, Zxid};
 use crate::jute::{JuteError, Reader, Writer};
 use crate::proto::{Id, OpCode};
-use crate::zab::{LeaderMessage, LearnerMessage, Role};
-use bytes::Bytes;
+use crate::zab::{Entry, LeaderMessage, LearnerMessage, Role};
+use bytes::{Buf as _, Bytes};
 use std::sync::Arc;
 
 /// Why a packet is invalid. The receiver closes the connection.
@@ -91,7 +91,41 @@ fn packet(kind: PacketType, zxid: i64, data: Option<Vec<u8>>) -> QuorumPacket {
     }
 }
 
+fn cumulative_mark(is_cumulative: bool) -> &'static [u8] {
+    if is_cumulative {
+        &[CUMULATIVE_MARK]
+    } else {
+        &[]
+    }
+}
+
+fn write_request_data(session: SessionId, cxid: Xid, op: OpCode, body: &[u8], out: &mut Writer) {
+    out.long(session.0);
+    out.int(cxid.0);
+    out.int(op.0);
+    out.raw(body);
+}
+
 impl FromLearner {
+    /// Appends the packet of a [`FromLearner::Request`], without a copy in between.
+    pub(crate) fn write_request(
+        session: SessionId,
+        cxid: Xid,
+        op: OpCode,
+        body: &[u8],
+        auth: &[Id],
+        out: &mut Writer,
+    ) {
+        /// The other fields, with the identities of a usual client.
+        const OTHER_BYTES: usize = 256;
+        // Otherwise the identities would double the buffer after a large body.
+        out.reserve(body.len() + OTHER_BYTES);
+        out.int(PacketType::REQUEST.0);
+        out.long(-1);
+        out.nested(|data| write_request_data(session, cxid, op, body, data));
+        out.vector(auth);
+    }
+
     /// Encodes the message.
     #[must_use]
     pub fn encode(self) -> QuorumPacket {
@@ -101,12 +135,13 @@ impl FromLearner {
                 role,
                 accepted_epoch,
                 config_version,
+                is_cumulative,
             }) => {
                 let mut data = Writer::new();
                 data.long(id.0);
                 data.int(ZAB_PROTOCOL_VERSION);
                 data.long(config_version);
-                data.byte(CUMULATIVE_MARK);
+                data.raw(cumulative_mark(is_cumulative));
                 let kind = match role {
                     Role::Participant => PacketType::FOLLOWER_INFO,
                     Role::Observer => PacketType::OBSERVER_INFO,
@@ -153,10 +188,7 @@ impl FromLearner {
             } => {
                 let length = size_of_val(&(session, cxid, op)) + body.len();
                 let mut data = Writer::append_to(Vec::with_capacity(length));
-                data.long(session.0);
-                data.int(cxid.0);
-                data.int(op.0);
-                data.raw(&body);
+                write_request_data(session, cxid, op, &body, &mut data);
                 QuorumPacket {
                     auth: Some(auth),
                     ..packet(PacketType::REQUEST, -1, Some(data.into_vec()))
@@ -177,7 +209,8 @@ impl FromLearner {
     }
 
     fn decode_content(packet: QuorumPacket) -> Result<Option<Self>, JuteError> {
-        let data = packet.data.unwrap_or_default();
+        let is_cumulative = packet.is_marked_cumulative();
+        let mut data = packet.data.unwrap_or_default();
         let mut input = Reader::new(&data);
         Ok(Some(match packet.kind {
             PacketType::FOLLOWER_INFO | PacketType::OBSERVER_INFO => {
@@ -198,6 +231,7 @@ impl FromLearner {
                     },
                     accepted_epoch: Zxid(packet.zxid).epoch(),
                     config_version: if input.is_empty() { 0 } else { input.long()? },
+                    is_cumulative,
                 })
             }
             PacketType::ACK_EPOCH => {
@@ -228,12 +262,12 @@ impl FromLearner {
                 let session = SessionId(input.long()?);
                 let cxid = Xid(input.int()?);
                 let op = OpCode(input.int()?);
-                let body = data.slice(data.len() - input.rest().len()..);
+                data.advance(data.len() - input.rest().len());
                 FromLearner::Request {
                     session,
                     cxid,
                     op,
-                    body,
+                    body: data,
                     auth: packet.auth.unwrap_or_else(|| Arc::from([])),
                 }
             }
@@ -243,11 +277,19 @@ impl FromLearner {
 }
 
 impl FromLeader {
-    /// Encodes the message.
-    #[must_use]
-    pub fn encode(self) -> QuorumPacket {
-        match self {
-            FromLeader::Zab(message) => encode_zab(message),
+    /// The bytes of the message's packets.
+    #[cfg(test)]
+    pub(crate) fn into_vec(self) -> Vec<u8> {
+        use crate::jute::Record as _;
+        let mut out = Writer::new();
+        self.encode(|packet| packet.write(&mut out));
+        out.into_vec()
+    }
+
+    /// Passes the message's packets to `send`. Only proposals can have more than one.
+    pub fn encode(self, mut send: impl FnMut(QuorumPacket)) {
+        let packet = match self {
+            FromLeader::Zab(message) => return encode_zab(message, send),
             FromLeader::Revalidated { session, valid } => {
                 let mut data = Writer::new();
                 data.long(session.0);
@@ -259,7 +301,8 @@ impl FromLeader {
                 let data = session.0.to_be_bytes().to_vec();
                 packet(PacketType::PING, 0, Some(data))
             }
-        }
+        };
+        send(packet);
     }
 
     /// Decodes a leader's packet.
@@ -274,20 +317,21 @@ impl FromLeader {
     }
 
     fn decode_content(packet: QuorumPacket) -> Result<Option<Self>, JuteError> {
-        let zxid = Zxid(packet.zxid);
+        let (zxid, is_cumulative) = (Zxid(packet.zxid), packet.is_marked_cumulative());
         let data = packet.data.unwrap_or_default();
         let mut input = Reader::new(&data);
         Ok(Some(FromLeader::Zab(match packet.kind {
             PacketType::LEADER_INFO => LeaderMessage::Info {
                 epoch: zxid.epoch(),
+                is_cumulative,
             },
             PacketType::DIFF => LeaderMessage::Diff { zxid },
             PacketType::TRUNC => LeaderMessage::Trunc { zxid },
             PacketType::SNAP => LeaderMessage::Snap { zxid },
-            PacketType::PROPOSAL => LeaderMessage::Proposal {
-                zxid,
-                payload: data,
-            },
+            PacketType::PROPOSAL => {
+                let payload = data;
+                LeaderMessage::Proposals(Entry { zxid, payload }.into())
+            }
             PacketType::COMMIT => LeaderMessage::Commit { zxid },
             PacketType::INFORM => LeaderMessage::Inform {
                 zxid,
@@ -327,20 +371,26 @@ impl FromLeader {
     }
 }
 
-fn encode_zab(message: LeaderMessage) -> QuorumPacket {
-    match message {
-        LeaderMessage::Info { epoch } => {
+fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
+    let packet = match message {
+        LeaderMessage::Info {
+            epoch,
+            is_cumulative,
+        } => {
             let version = ZAB_PROTOCOL_VERSION.to_be_bytes();
-            let data = [&version[..], &[CUMULATIVE_MARK]].concat();
+            let data = [&version[..], cumulative_mark(is_cumulative)].concat();
             packet(PacketType::LEADER_INFO, epoch.start().0, Some(data))
         }
         LeaderMessage::Diff { zxid } => packet(PacketType::DIFF, zxid.0, None),
         LeaderMessage::Trunc { zxid } => packet(PacketType::TRUNC, zxid.0, None),
         LeaderMessage::Snap { zxid } => packet(PacketType::SNAP, zxid.0, None),
-        LeaderMessage::Proposal { zxid, payload } => QuorumPacket {
-            data: Some(payload),
-            ..packet(PacketType::PROPOSAL, zxid.0, None)
-        },
+        LeaderMessage::Proposals(batch) => {
+            let packets = batch.entries().map(|Entry { zxid, payload }| QuorumPacket {
+                data: Some(payload),
+                ..packet(PacketType::PROPOSAL, zxid.0, None)
+            });
+            return packets.for_each(send);
+        }
         LeaderMessage::Commit { zxid } => packet(PacketType::COMMIT, zxid.0, None),
         LeaderMessage::Inform { zxid, payload } => QuorumPacket {
             data: Some(payload),
@@ -367,7 +417,8 @@ fn encode_zab(message: LeaderMessage) -> QuorumPacket {
         ),
         LeaderMessage::UpToDate => packet(PacketType::UP_TO_DATE, -1, None),
         LeaderMessage::Ping { stamp } => packet(PacketType::PING, stamp, None),
-    }
+    };
+    send(packet);
 }
 
 #[cfg(test)]
@@ -383,6 +434,7 @@ mod tests {
                 role: Role::Observer,
                 accepted_epoch: Epoch(7),
                 config_version: 0x1_0000_0000,
+                is_cumulative: true,
             }),
             FromLearner::Zab(LearnerMessage::AckEpoch {
                 last_logged: None,
@@ -418,6 +470,43 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_request_that_is_written_directly_has_the_bytes_of_its_packet() {
+        let (session, cxid, op) = (SessionId(5), Xid(6), OpCode::CREATE);
+        let (body, auth) = (Bytes::from_static(b"body"), [Id::new("ip", "127.0.0.1")]);
+        let mut out = Writer::new();
+        FromLearner::write_request(session, cxid, op, &body, &auth, &mut out);
+        let request = FromLearner::Request {
+            session,
+            cxid,
+            op,
+            body,
+            auth: auth.into(),
+        };
+        assert_eq!(out.into_vec(), request.encode().to_vec());
+    }
+
+    #[test]
+    fn apaches_first_packets_are_not_cumulative() {
+        let info = [&[0; 8][..], &ZAB_PROTOCOL_VERSION.to_be_bytes(), &[0; 8]].concat();
+        let leader = packet(PacketType::LEADER_INFO, 0, Some(info[8..12].to_vec()));
+        let follower = packet(PacketType::FOLLOWER_INFO, 0, Some(info));
+        assert!(matches!(
+            FromLeader::decode(leader),
+            Ok(FromLeader::Zab(LeaderMessage::Info {
+                is_cumulative: false,
+                ..
+            }))
+        ));
+        assert!(matches!(
+            FromLearner::decode(follower),
+            Ok(FromLearner::Zab(LearnerMessage::Info {
+                is_cumulative: false,
+                ..
+            }))
+        ));
+    }
+
     /// The mark for cumulative messages, and that for keyed passwords before and after it is added.
     fn marks(mut packet: QuorumPacket) -> [bool; 3] {
         let before = packet.is_marked_keyed_passwords();
@@ -430,15 +519,19 @@ mod tests {
     fn every_leader_packet_is_read_back_as_written() {
         let zxid = Zxid(0x2_0000_0001);
         let payload = Bytes::from_static(b"txn");
+        let entry = Entry {
+            zxid,
+            payload: payload.clone(),
+        };
         let all = [
-            FromLeader::Zab(LeaderMessage::Info { epoch: Epoch(2) }),
+            FromLeader::Zab(LeaderMessage::Info {
+                epoch: Epoch(2),
+                is_cumulative: true,
+            }),
             FromLeader::Zab(LeaderMessage::Diff { zxid }),
             FromLeader::Zab(LeaderMessage::Trunc { zxid }),
             FromLeader::Zab(LeaderMessage::Snap { zxid }),
-            FromLeader::Zab(LeaderMessage::Proposal {
-                zxid,
-                payload: payload.clone(),
-            }),
+            FromLeader::Zab(LeaderMessage::Proposals(entry.into())),
             FromLeader::Zab(LeaderMessage::Commit { zxid }),
             FromLeader::Zab(LeaderMessage::Inform {
                 zxid,
@@ -469,7 +562,7 @@ mod tests {
             },
         ];
         for said in all {
-            let bytes = said.clone().encode().to_vec();
+            let bytes = said.clone().into_vec();
             let packet = QuorumPacket::from_slice(&bytes).expect("a packet");
             let is_info = matches!(said, FromLeader::Zab(LeaderMessage::Info { .. }));
             assert_eq!(marks(packet.clone()), [is_info, false, is_info]);

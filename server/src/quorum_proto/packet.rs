@@ -70,6 +70,7 @@ impl QuorumPacket {
 
     /// Adds to FOLLOWERINFO, OBSERVERINFO and LEADERINFO that the sender can check keyed session
     /// passwords. Other packets stay unchanged.
+    #[inline]
     pub fn mark_keyed_passwords(&mut self) {
         if self.is_marked_cumulative() {
             let data = self.data.as_deref().unwrap_or_default();
@@ -88,23 +89,21 @@ impl QuorumPacket {
         data.get(apaches_len + at).copied()
     }
 
-    /// Gives an `encoded` packet the zxid of this one.
-    pub(crate) fn overwrite_zxid(&self, encoded: &mut [u8]) {
-        let zxid = self.zxid.to_be_bytes();
-        encoded[size_of::<PacketType>()..][..zxid.len()].copy_from_slice(&zxid);
-    }
-
-    /// Reads a packet. It shares the identities of the `previous` one if they are the same, as in
+    /// Reads a packet. It shares the `previous` identities if it has the same ones, as in
     /// consecutive requests of one client.
     ///
     /// # Errors
     /// As [`Record::read`].
-    pub fn read_after(previous: Option<&Self>, input: &mut Reader<'_>) -> Result<Self, JuteError> {
+    #[inline]
+    pub fn read_after(
+        previous: Option<&Arc<[Id]>>,
+        input: &mut Reader<'_>,
+    ) -> Result<Self, JuteError> {
         let kind = PacketType(input.int()?);
         let zxid = input.long()?;
         let data = input.bytes_or_null()?;
         let count = input.int()?;
-        let auth = match previous.and_then(|packet| packet.auth.as_ref()) {
+        let auth = match previous {
             _ if count == -1 => None,
             Some(ids) if usize::try_from(count) == Ok(ids.len()) && skip_identities(input, ids) => {
                 Some(Arc::clone(ids))
@@ -147,6 +146,7 @@ impl Record for QuorumPacket {
         size_of::<Self>() + self.data.as_ref().map_or(0, Bytes::len)
     }
 
+    #[inline]
     fn write(&self, out: &mut Writer) {
         out.int(self.kind.0);
         out.long(self.zxid);

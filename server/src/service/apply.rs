@@ -7,9 +7,10 @@ use super::measurements::record_applied;
 use super::reads::WatchAccess;
 use super::registry::Registry;
 use super::stats::Latency;
+use super::status::Serving;
 use super::usage::{LARGE_BYTES, Sample};
 use super::{Service, WriteRequest};
-use crate::ids::{ConnId, Xid};
+use crate::ids::ConnId;
 use crate::jute::Reader;
 use crate::metrics::{self, METRICS, RESPONSE_SIZES, Site, ms};
 use crate::proto::reply::{FRAME_PREFIX, Frame, write_bare_reply};
@@ -18,17 +19,18 @@ use crate::sessions::SessionPasswords;
 use crate::tree::{Applied, Database, EventKind, EventSink, FiredEvent, write_reply};
 use crate::txn::{Txn, TxnEntry};
 use crate::usage::Counts;
-use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Instant;
 
 /// Operations applied before the locks are released, unless a single transaction has more.
-const OPERATIONS_PER_LOCK: usize = 64;
+pub(crate) const OPERATIONS_PER_LOCK: usize = 64;
 /// After this many watch events, the locks are released before the next transaction.
 pub(super) const EVENTS_PER_LOCK: usize = 4_096;
 /// Connections that the engine writes to itself, besides one for each transaction. More of them are
 /// served by their tasks in parallel.
 const EXTRA_SENDS_MAX: usize = 3;
+/// A write to a socket takes about as long as applying this many small transactions.
+const TRANSACTIONS_PER_SEND: usize = 16;
 /// This many bytes of data, or entries of an access list, take as long as one more operation.
 const DATA_BYTES_PER_OPERATION: usize = 16 << 10;
 const ACL_ENTRIES_PER_OPERATION: usize = 256;
@@ -37,6 +39,11 @@ impl Service {
     /// Applies committed transactions in order. Replies to this server's clients and their watch
     /// events are in the connections' buffers before any later read is answered.
     pub fn apply(&self, batch: &[TxnEntry]) {
+        self.apply_part(batch, true);
+    }
+
+    /// As [`Service::apply`], for a batch that may be one of several that are applied in a row.
+    pub(crate) fn apply_part(&self, batch: &[TxnEntry], is_only_part: bool) {
         let mut wake: Vec<Arc<Connection>> = Vec::new();
         let mut finished = Vec::new();
         // Thousands of sessions may end in one batch. Other threads get the locks between pieces.
@@ -45,8 +52,15 @@ impl Service {
             let (count, barriers) = self.apply_piece(rest, &mut wake, &mut finished);
             rest = &rest[count..];
             self.submit(barriers);
-            // With several pieces, sending here would delay the later ones.
-            let sends_directly = count == batch.len() && wake.len() <= count + EXTRA_SENDS_MAX;
+            // With several pieces, sending here delays the later ones. A learner can afford a few
+            // sends, because it prepares no transactions.
+            let is_only_piece = is_only_part && count == batch.len();
+            let sends_max = match self.serving() {
+                _ if is_only_piece => count + EXTRA_SENDS_MAX,
+                Some(Serving::Follower | Serving::Observer) => count / TRANSACTIONS_PER_SEND,
+                _ => 0,
+            };
+            let sends_directly = wake.len() <= sends_max;
             for connection in wake.drain(..) {
                 connection.state.lock().is_in_wake_list = false;
                 if sends_directly {
@@ -75,6 +89,7 @@ impl Service {
         let registry = self.registry.lock();
         self.free_memory_for_events(&registry);
         let now = Instant::now();
+        let mut answers = Answers::new(now);
         for entry in first_piece(batch) {
             if events >= EVENTS_PER_LOCK {
                 break;
@@ -104,13 +119,20 @@ impl Service {
                 if entry.header.op == OpCode::CREATE_SESSION {
                     self.complete_session(connection, &db);
                 } else {
-                    barriers.extend(self.reply(connection, entry, &applied, now, wake, finished));
+                    let answers = &mut answers;
+                    if let Some(sync) =
+                        self.reply(connection, entry, &applied, answers, wake, finished)
+                    {
+                        barriers.push(sync);
+                    }
                 }
             }
             if let Some(sample) = measured {
                 record_applied(sample, entry);
             }
         }
+        self.stats.answered(&answers.latency);
+        self.note_finished_writes(answers.writes);
         if let Some(sample) = piece_sample {
             METRICS
                 .write_batch_time_in_commit_processor
@@ -220,7 +242,7 @@ impl Service {
         connection: &Arc<Connection>,
         entry: &'a TxnEntry,
         applied: &Applied,
-        now: Instant,
+        answers: &mut Answers,
         wake: &mut Vec<Arc<Connection>>,
         finished: &mut Vec<FinishedWrite<'a>>,
     ) -> Option<WriteRequest> {
@@ -253,13 +275,15 @@ impl Service {
                 txn: &entry.txn,
             });
         }
-        let (xid, op, at) = self.note_finished_write(write);
+        self.request_throttle.release(write.len_bytes());
+        answers.writes += 1;
         if state.phase != Phase::Open {
             return None;
         }
-        let mut latency = Latency::default();
-        latency.add(1, now.duration_since(at));
-        self.stats.answered(&latency);
+        let ((xid, op, at), now) = (write.xid_op_and_arrival(), answers.now);
+        let (mut latency, took) = (Latency::default(), now.duration_since(at));
+        latency.add(1, took);
+        answers.latency.add(1, took);
         state.note_answered(&latency, now);
         state.info.last_op = short_name(op);
         state.info.last_cxid = i64::from(xid.0);
@@ -283,17 +307,6 @@ impl Service {
             state.close(CloseReason::SessionClosed);
         }
         None
-    }
-
-    /// Counts a write as finished. Returns its xid, its type and when it arrived.
-    fn note_finished_write(&self, write: Queued) -> (Xid, OpCode, Instant) {
-        let what = match &write {
-            Queued::Write { xid, op, at, .. } | Queued::Read { xid, op, at, .. } => {
-                (*xid, *op, *at)
-            }
-        };
-        self.note_finished(&[write]);
-        what
     }
 
     pub(super) fn finish_locally(&self, conn: ConnId, number: u64, err: ErrorCode) {
@@ -354,7 +367,8 @@ impl Service {
             connection.wake();
             return;
         };
-        let (xid, op, at) = self.note_finished_write(write);
+        let (xid, op, at) = write.xid_op_and_arrival();
+        self.note_finished(&[write]);
         if state.phase == Phase::Open {
             let mut latency = Latency::default();
             latency.add(1, at.elapsed());
@@ -379,6 +393,24 @@ impl Service {
         }
         drop(state);
         connection.wake();
+    }
+}
+
+/// Counters for the writes that one [`Service::apply_piece`] answers. They are added to the shared
+/// counters once, to avoid contention.
+struct Answers {
+    now: Instant,
+    writes: i64,
+    latency: Latency,
+}
+
+impl Answers {
+    fn new(now: Instant) -> Self {
+        Answers {
+            now,
+            writes: 0,
+            latency: Latency::default(),
+        }
     }
 }
 
@@ -409,7 +441,7 @@ impl EventSink for Delivery<'_> {
 }
 
 /// The first transactions of a batch, up to [`OPERATIONS_PER_LOCK`], but at least one.
-fn first_piece(batch: &[TxnEntry]) -> impl Iterator<Item = &TxnEntry> {
+fn first_piece<'a>(batch: &'a [TxnEntry]) -> impl Iterator<Item = &'a TxnEntry<'a>> {
     let mut operations = 0;
     batch.iter().take_while(move |entry| {
         let is_first = operations == 0;
@@ -419,8 +451,15 @@ fn first_piece(batch: &[TxnEntry]) -> impl Iterator<Item = &TxnEntry> {
 }
 
 fn operations_of(txn: &Txn) -> usize {
+    match txn {
+        Txn::Multi { txns } => txns.iter().map(|(_, it)| operations_of_single(it)).sum(),
+        txn => operations_of_single(txn),
+    }
+}
+
+#[inline]
+fn operations_of_single(txn: &Txn) -> usize {
     let (data, acl) = match txn {
-        Txn::Multi { txns } => return txns.iter().map(|(_, txn)| operations_of(txn)).sum(),
         Txn::CloseSession { paths_to_delete } => {
             // Apache's leader may omit the list (`closeSessionTxn.enabled`).
             return paths_to_delete
@@ -434,7 +473,7 @@ fn operations_of(txn: &Txn) -> usize {
         Txn::SetAcl { acl, .. } => (None, &acl[..]),
         _ => (None, &[][..]),
     };
-    let data_bytes = data.map_or(0, Bytes::len);
+    let data_bytes = data.map_or(0, |data| data.len());
     1 + data_bytes / DATA_BYTES_PER_OPERATION + acl.len() / ACL_ENTRIES_PER_OPERATION
 }
 
@@ -452,7 +491,7 @@ fn add_to_wake_list(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{SessionId, WallMs, Zxid};
+    use crate::ids::{SessionId, WallMs, Xid, Zxid};
     use crate::txn::TxnHeader;
 
     #[test]
@@ -468,14 +507,12 @@ mod tests {
             txn,
             digest: None,
         };
-        let small = || Txn::Delete {
-            path: "/a".to_owned(),
-        };
+        let small = || Txn::Delete { path: "/a".into() };
         let multi = Txn::Multi {
             txns: vec![(OpCode::DELETE, small()); 45_000],
         };
         let set_data = Txn::SetData {
-            path: "/a".to_owned(),
+            path: "/a".into(),
             data: Some(vec![0; 1_000_000].into()),
             version: 1,
         };

@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub(super) struct FinishedWrite<'a> {
     pub(super) request: Box<Request>,
     pub(super) ip: IpAddr,
-    pub(super) txn: &'a Txn,
+    pub(super) txn: &'a Txn<'a>,
 }
 
 impl Service {

@@ -69,7 +69,7 @@ pub enum CloseReason {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// No packet has arrived.
+    /// The connect request has not arrived, or waits until the member is ready for it.
     New,
     /// The session is being created or validated; nothing is read from the connection meanwhile.
     Opening,
@@ -116,6 +116,11 @@ impl Queued {
             Queued::Write { len_bytes, .. } => *len_bytes,
             Queued::Read { body, .. } => body.len(),
         }
+    }
+
+    pub(crate) fn xid_op_and_arrival(&self) -> (Xid, OpCode, Instant) {
+        let (Queued::Write { xid, op, at, .. } | Queued::Read { xid, op, at, .. }) = *self;
+        (xid, op, at)
     }
 
     /// Bytes that count towards the limits on memory.
@@ -495,6 +500,10 @@ impl ConnState {
             };
             self.pending_replies.pop_front();
             return reply;
+        }
+        if self.out.is_empty() && spare.capacity() == 0 {
+            // Keep its buffer for the next replies.
+            return None;
         }
         let out = mem::replace(&mut self.out, Writer::append_to(spare));
         (!out.is_empty()).then(|| out.into_vec())

@@ -23,7 +23,7 @@ const SESSION: SessionId = SessionId(7);
 /// More than one budget allows.
 const CHILDREN: i64 = ReadBudget::NODES as i64 + 1;
 
-fn create(zxid: i64, path: &str) -> TxnEntry {
+fn create(zxid: i64, path: &str) -> TxnEntry<'static> {
     let header = TxnHeader {
         client_id: SESSION,
         cxid: Xid(1),
@@ -32,9 +32,9 @@ fn create(zxid: i64, path: &str) -> TxnEntry {
         op: OpCode::CREATE,
     };
     let txn = Txn::Create {
-        path: path.to_owned(),
+        path: path.to_owned().into(),
         data: None,
-        acl: open_unsafe(),
+        acl: open_unsafe().into(),
         ephemeral: false,
         parent_cversion: -1,
     };

@@ -99,7 +99,19 @@ impl Service {
         METRICS.dead_watchers_cleaner_latency.add_ms_since(started);
     }
 
-    /// Processes the connection's first packet.
+    /// Whether this member serves, and has applied every transaction that the client of this connect
+    /// request has seen. Otherwise [`Service::connect`] refuses the request now, but may accept it
+    /// soon.
+    pub(crate) fn is_ready_for(&self, packet: &[u8]) -> bool {
+        let Ok(request) = ConnectRequest::read(&mut Reader::new(packet)) else {
+            // Waiting does not help an invalid request.
+            return true;
+        };
+        self.serving().is_some() && request.last_zxid_seen <= self.applied()
+    }
+
+    /// Processes the connection's first packet. Call it again whenever the phase is
+    /// `New` afterwards: the member has lost its leader before the session was open.
     pub fn connect(&self, connection: &Arc<Connection>, packet: &[u8]) {
         match ConnectRequest::read(&mut Reader::new(packet)) {
             Ok(request) => self.process_connect_request(connection, &request),
@@ -171,7 +183,8 @@ impl Service {
             .min(self.settings.client.max_session_timeout_ms);
         {
             let mut state = connection.state.lock();
-            if state.phase != Phase::New {
+            // If the member has stopped serving since the first check, the task repeats the request.
+            if state.phase != Phase::New || self.serving() != Some(serving) {
                 return;
             }
             state.phase = Phase::Opening;
@@ -231,13 +244,11 @@ impl Service {
     }
 
     /// Assigns the session to the connection, and closes the session's previous connection. Returns
-    /// false if this member does not serve any more.
+    /// false if the connection was closed, or if [`Service::stop_serving`] has interrupted it.
     fn bind(&self, connection: &Arc<Connection>, session: SessionId) -> bool {
         let older = {
             let mut registry = self.registry.lock();
-            if registry.serving.is_none() {
-                drop(registry);
-                connection.close(CloseReason::NotServing);
+            if registry.serving.is_none() || connection.state.lock().phase != Phase::Opening {
                 return false;
             }
             registry.bind(session, connection)
@@ -290,7 +301,12 @@ impl Service {
             let created_with_ms = db.sessions().get(&session).copied();
             (created_with_ms, SessionPasswords::of(&db).password(session))
         };
-        let connection = self.registry.lock().get(conn).cloned();
+        let connection = {
+            let registry = self.registry.lock();
+            // The answer may belong to an attempt that `stop_serving` has interrupted.
+            let is_bound = registry.by_session(session).is_some_and(|it| it.id == conn);
+            registry.get(conn).filter(|_| is_bound || !valid).cloned()
+        };
         let Some(connection) = connection else {
             return;
         };

@@ -145,21 +145,24 @@ pub(super) fn parse(frame: &[u8]) -> Option<(Xid, OpCode, &[u8])> {
 /// How many requests [`needs_tree`] checks. Later ones are checked at the next call.
 const LOOK_AHEAD: usize = 64;
 
-/// Whether any of the next requests in `input` is answered from the tree.
+/// Whether any of the next requests in `input` is answered from the tree. Only the first one is
+/// checked for being a malformed write: `serve` retries with the lock for a later one.
 pub(super) fn needs_tree(mut input: &[u8], jute_max_buffer: usize, read_only: bool) -> bool {
-    for _ in 0..LOOK_AHEAD {
+    for at in 0..LOOK_AHEAD {
         let NextFrame::Complete(frame) = next_frame(input, jute_max_buffer) else {
             return false;
         };
-        match parse(frame) {
-            Some((_, op, body))
-                if class_of_request(op, body, read_only) == Class::Read && op != OpCode::PING =>
-            {
-                return true;
-            }
-            Some(_) => input = &input[FRAME_PREFIX + frame.len()..],
-            None => return false,
+        let Some((_, op, body)) = parse(frame) else {
+            return false;
+        };
+        let class = match at {
+            0 => class_of_request(op, body, read_only),
+            _ => class_of_op(op),
+        };
+        if class == Class::Read && op != OpCode::PING {
+            return true;
         }
+        input = &input[FRAME_PREFIX + frame.len()..];
     }
     false
 }

@@ -6,7 +6,6 @@ use crate::metrics::{METRICS, Sample, age_ms, ms, namespace};
 use crate::proto::OpCode;
 use crate::proto::watches::WatchedRead;
 use crate::txn::{Txn, TxnEntry};
-use bytes::Bytes;
 use std::time::Instant;
 
 /// A reply's xid, zxid and error.
@@ -68,7 +67,7 @@ fn record_written_bytes(sample: Sample, txn: &Txn) {
         _ => return,
     };
     if let Some(label) = namespace(path) {
-        let bytes = (path.len() + data.map_or(0, Bytes::len)) as f64;
+        let bytes = (path.len() + data.map_or(0, |data| data.len())) as f64;
         METRICS
             .write_per_namespace
             .add_labelled(label, sample.weight, bytes);

@@ -39,27 +39,27 @@ fn watcher(service: &Service, path: &str) -> Arc<Connection> {
     connection
 }
 
-fn create(path: &str) -> (OpCode, Txn) {
+fn create(path: &str) -> (OpCode, Txn<'static>) {
     let txn = Txn::Create {
-        path: path.to_owned(),
+        path: path.to_owned().into(),
         data: None,
-        acl: open_unsafe(),
+        acl: open_unsafe().into(),
         ephemeral: false,
         parent_cversion: -1,
     };
     (OpCode::CREATE, txn)
 }
 
-fn set(path: &str) -> (OpCode, Txn) {
+fn set(path: &str) -> (OpCode, Txn<'static>) {
     let txn = Txn::SetData {
-        path: path.to_owned(),
+        path: path.to_owned().into(),
         data: None,
         version: 1,
     };
     (OpCode::SET_DATA, txn)
 }
 
-fn multi(txns: Vec<(OpCode, Txn)>) -> TxnEntry {
+fn multi(txns: Vec<(OpCode, Txn<'static>)>) -> TxnEntry<'static> {
     let header = TxnHeader {
         client_id: SessionId(7),
         cxid: Xid(1),

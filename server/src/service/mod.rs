@@ -43,6 +43,7 @@ mod status;
 pub(crate) mod test_client;
 mod usage;
 
+pub(crate) use apply::OPERATIONS_PER_LOCK;
 pub(crate) use auth::{identities, random_bytes, random_nonce};
 pub use connection::{CloseReason, Connection};
 pub(crate) use connection::{IDLE_CAPACITY, Phase, Queued, TryWrite};
@@ -309,8 +310,8 @@ impl Service {
         self.serving_code.store(serving.code(), Ordering::Release);
     }
 
-    /// Closes all client connections and drops their requests and watches: the member has lost its
-    /// leader, or stops.
+    /// Closes the connections of all open sessions and drops their requests and watches: the member
+    /// has lost its leader, or stops. Other connections may wait for the next leader.
     pub fn stop_serving(&self) {
         let dropped = {
             let mut registry = self.registry.lock();
@@ -319,7 +320,13 @@ impl Service {
             registry.unbind_all()
         };
         for connection in dropped {
-            connection.close(CloseReason::NotServing);
+            let mut state = connection.state.lock();
+            match state.phase {
+                Phase::New | Phase::Opening => state.phase = Phase::New,
+                Phase::Open | Phase::Closed => state.close(CloseReason::NotServing),
+            }
+            drop(state);
+            connection.wake();
         }
         *self.watches.lock() = self.settings.empty_watches();
     }
@@ -439,8 +446,12 @@ impl Service {
             self.request_throttle.release(queued.len_bytes());
             changes += i64::from(matches!(queued, Queued::Write { number: 1.., .. }));
         }
-        if changes > 0 {
-            self.stats.add_outstanding(-changes);
+        self.note_finished_writes(changes);
+    }
+
+    fn note_finished_writes(&self, count: i64) {
+        if count > 0 {
+            self.stats.add_outstanding(-count);
             self.request_throttle.wake(self.stats.outstanding());
         }
     }

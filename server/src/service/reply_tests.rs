@@ -50,12 +50,18 @@ impl Member {
         submitted.iter().map(|it| it.request.op).collect()
     }
 
-    fn commit(&mut self, session: SessionId, xid: i32, op: OpCode, txn: Txn) {
+    fn commit(&mut self, session: SessionId, xid: i32, op: OpCode, txn: Txn<'static>) {
         let entry = self.next_entry(session, xid, op, txn);
         self.service.apply(&[entry]);
     }
 
-    fn next_entry(&mut self, session: SessionId, xid: i32, op: OpCode, txn: Txn) -> TxnEntry {
+    fn next_entry(
+        &mut self,
+        session: SessionId,
+        xid: i32,
+        op: OpCode,
+        txn: Txn<'static>,
+    ) -> TxnEntry<'static> {
         self.zxid = self.zxid.next();
         let header = TxnHeader {
             client_id: session,
@@ -73,9 +79,9 @@ impl Member {
 
     fn commit_create(&mut self, session: SessionId, xid: i32) {
         let txn = Txn::Create {
-            path: format!("/{}", self.zxid.0),
+            path: format!("/{}", self.zxid.0).into(),
             data: None,
-            acl: open_unsafe(),
+            acl: open_unsafe().into(),
             ephemeral: false,
             parent_cversion: 1,
         };
@@ -197,6 +203,16 @@ fn a_session_resumes_only_after_the_leader_has_validated_it() {
 }
 
 #[test]
+fn a_validation_opens_no_connection_that_does_not_have_the_session_yet() {
+    let member = Member::new();
+    let client = Client::connect(&member.service, SessionId(5));
+    member
+        .service
+        .complete_revalidation(client.conn(), SessionId(5), true);
+    assert_eq!(client.replies(), []);
+}
+
+#[test]
 fn a_closed_session_answers_the_close_request_and_is_refused_to_returning_clients() {
     let mut member = Member::new();
     let end = || Txn::CloseSession {
@@ -279,6 +295,29 @@ fn the_engine_sends_a_reply_and_leaves_the_connections_task_only_what_it_could_n
     // The first reply waits for the task, and the next one goes behind it.
     connection.state.lock().out.truncate(0);
     assert_eq!(unsent_bytes(10), reply_bytes - 10);
+}
+
+#[test]
+fn of_a_large_batch_only_a_learner_sends_replies_itself_and_only_a_few() {
+    for (serving, count, is_sent) in [
+        (Serving::Follower, 16, true),
+        (Serving::Follower, 15, false),
+        (Serving::Leader, 16, false),
+    ] {
+        let mut member = Member::new();
+        member.service.start_serving(serving);
+        let client = member.open();
+        let socket = Arc::new(Socket(Mutex::new(usize::MAX)));
+        client.connection.set_socket(Arc::downgrade(&socket));
+        let part = (1..=count).map(|xid| {
+            client.send(&[create(xid, "/a/b")]);
+            let err = ErrorCode::NO_NODE;
+            member.next_entry(client.session(), xid, OpCode::ERROR, Txn::Error { err })
+        });
+        let part = part.collect::<Vec<_>>();
+        member.service.apply_part(&part, false);
+        assert_eq!(client.connection.state.lock().out.is_empty(), is_sent);
+    }
 }
 
 #[test]

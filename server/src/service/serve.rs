@@ -34,6 +34,9 @@ use std::time::{Duration, Instant};
 /// it, since its size is known only once it is written.
 const OUTPUT_HIGH_WATER: usize = 256 << 10;
 
+/// Writes of one input for which memory is allocated in advance.
+const RESERVED_WRITES_MAX: usize = 64;
+
 /// Watches that are set again or removed while the locks are held once.
 pub(super) const WATCHES_AT_ONCE: usize = 1_000;
 
@@ -163,7 +166,8 @@ impl Service {
                 Class::Read if batch.state.queue.is_empty() => {
                     let Some(db) = &db else {
                         // The read is behind those that `needs_tree` checked, or behind an
-                        // authentication, which released the lock: retry with the lock.
+                        // authentication, which released the lock. Or it is a malformed write.
+                        // Retry with the lock.
                         batch.received -= 1;
                         served.consumed -= len;
                         served.held_back = true;
@@ -191,6 +195,11 @@ impl Service {
                     let is_admitted = self.admit(connection, batch.state, op, body);
                     if is_admitted {
                         self.charge(connection, &batch.state.auth, op, body, len);
+                        if writes.is_empty() && served.consumed < input.len() {
+                            // The other requests are probably writes of the same length.
+                            let others = (input.len() - served.consumed) / len;
+                            writes.reserve_exact(1 + others.min(RESERVED_WRITES_MAX));
+                        }
                         let body =
                             write_bodies.copy(input, served.consumed - body.len()..served.consumed);
                         batch.enqueue_write(serving, xid, op, body, place, &mut writes);

@@ -20,6 +20,7 @@ pub struct Latency {
 
 impl Latency {
     /// Adds `count` requests with this latency each.
+    #[inline]
     pub fn add(&mut self, count: u64, took: Duration) {
         if count == 0 {
             return;

@@ -9,7 +9,7 @@ use super::quarantine::quarantine_files;
 use super::snapshot::{self, LoadedSnapshot, SnapshotOptions, list_snapshots, save_snapshot};
 use crate::config::{ServerConfig, StorageConfig};
 use crate::ids::Zxid;
-use crate::jute::Record;
+use crate::jute::Reader;
 use crate::metrics::METRICS;
 use crate::tree::{Database, DigestCheck, Watches};
 use crate::txn::TxnEntry;
@@ -470,10 +470,12 @@ fn replay(
             changed_epoch = Some((last, zxid, path.clone()));
             epoch_ends.push(last);
         }
-        let entry = TxnEntry::from_slice(&payload).map_err(|error| StorageError::LogDamaged {
-            path,
-            offset,
-            problem: format!("the transaction that ends here can't be decoded: {error}"),
+        let entry = TxnEntry::read_borrowed(&mut Reader::new(&payload)).map_err(|error| {
+            StorageError::LogDamaged {
+                path,
+                offset,
+                problem: format!("the transaction that ends here can't be decoded: {error}"),
+            }
         })?;
         match database.apply(&entry, &mut fired, &mut watches).digest {
             DigestCheck::NotCompared => {}

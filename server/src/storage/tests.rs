@@ -31,7 +31,7 @@ pub(super) const RECOVER: RecoverOptions = RecoverOptions {
     },
 };
 
-fn create(zxid: Zxid) -> TxnEntry {
+fn create(zxid: Zxid) -> TxnEntry<'static> {
     TxnEntry {
         header: TxnHeader {
             client_id: SessionId(1),
@@ -41,9 +41,9 @@ fn create(zxid: Zxid) -> TxnEntry {
             op: OpCode::CREATE,
         },
         txn: Txn::Create {
-            path: format!("/n{:x}", zxid.0),
+            path: format!("/n{:x}", zxid.0).into(),
             data: Some(zxid.0.to_be_bytes().to_vec().into()),
-            acl: open_unsafe(),
+            acl: open_unsafe().into(),
             ephemeral: false,
             parent_cversion: -1,
         },

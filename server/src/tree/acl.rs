@@ -4,6 +4,7 @@
 use crate::auth::x509;
 use crate::proto::{Acl, Id};
 use hashbrown::HashSet;
+use std::borrow::Cow;
 
 /// Every access list allows such an identity.
 pub(crate) fn is_super(id: &Id) -> bool {
@@ -135,15 +136,18 @@ pub fn is_valid<S: AsRef<str>>(
 /// Removes duplicates from a valid list and replaces `auth` by the connection's identities. `None`
 /// if these take more bytes than `left` allows. Source: `PrepRequestProcessor.java` fixupACL.
 #[must_use]
-pub fn fix_up(
-    list: &[Acl],
+pub fn fix_up<'a>(
+    list: Cow<'a, [Acl]>,
     ids: &[Id],
     schemes: Schemes,
     left: &mut AuthExpansionLimit,
-) -> Option<Vec<Acl>> {
+) -> Option<Cow<'a, [Acl]>> {
+    if matches!(&*list, [only] if only.id.scheme != "auth") {
+        return Some(list);
+    }
     let mut seen = HashSet::new();
     let mut fixed = Vec::with_capacity(list.len());
-    for acl in list {
+    for acl in list.iter() {
         if list.len() > 1 && !seen.insert(acl) {
             continue;
         }
@@ -158,7 +162,7 @@ pub fn fix_up(
             fixed.push(acl.clone());
         }
     }
-    Some(fixed)
+    Some(fixed.into())
 }
 
 /// A range of IP addresses. Source: `IPAuthenticationProvider.java` isValid.
@@ -364,7 +368,7 @@ mod tests {
         let named = list.iter().map(|acl| (&acl.id.scheme, &acl.id.id));
         let left = &mut AuthExpansionLimit::for_request(100);
         is_valid(named, ids, schemes)
-            .then(|| fix_up(list, ids, schemes, left))
+            .then(|| fix_up(list.into(), ids, schemes, left).map(Cow::into_owned))
             .flatten()
     }
 

@@ -4,7 +4,7 @@
 use super::access_list::AccessList;
 use super::index::spread;
 use super::shared::SharedVec;
-use crate::proto::{Acl, Id, Perms};
+use crate::proto::{Acl, Id, OPEN_ACL, Perms};
 use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
@@ -17,10 +17,7 @@ pub(crate) const OPEN_UNSAFE_INDEX: u32 = 0;
 /// Everyone has all permissions. Source: `ZooDefs.java` Ids.OPEN_ACL_UNSAFE.
 #[must_use]
 pub fn open_unsafe() -> Vec<Acl> {
-    vec![Acl {
-        perms: Perms::ALL,
-        id: Id::new("world", "anyone"),
-    }]
+    OPEN_ACL.to_vec()
 }
 
 /// Everyone may read. Source: `ZooDefs.java` Ids.READ_ACL_UNSAFE.

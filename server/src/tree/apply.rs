@@ -129,17 +129,17 @@ impl Database {
             fired,
             watches,
         };
-        let (err, outcome) = match txn {
-            Txn::Multi { txns } => (ErrorCode::OK, Outcome::Multi(context.apply_multi(txns))),
+        let result = match txn {
+            Txn::Multi { txns } => Ok(Outcome::Multi(context.apply_multi(txns))),
             Txn::CreateSession { timeout_ms } => {
                 self.sessions.insert(header.client_id, *timeout_ms);
                 let timeout_ms = *timeout_ms;
-                (ErrorCode::OK, Outcome::SessionCreated { timeout_ms })
+                Ok(Outcome::SessionCreated { timeout_ms })
             }
             Txn::CloseSession { paths_to_delete } => {
                 context.kill_session(header.client_id, paths_to_delete.as_deref());
                 self.sessions.remove(header.client_id);
-                (ErrorCode::OK, Outcome::SessionClosed)
+                Ok(Outcome::SessionClosed)
             }
             txn => context.apply_one(header.op, txn),
         };
@@ -150,8 +150,8 @@ impl Database {
             self.digest_mismatches += 1;
         }
         Applied {
-            err,
-            outcome,
+            err: result.as_ref().err().copied().unwrap_or(ErrorCode::OK),
+            outcome: result.unwrap_or(Outcome::Failed),
             digest,
         }
     }
@@ -185,15 +185,15 @@ struct ApplyContext<'a> {
     watches: &'a mut Watches,
 }
 
-type ApplyResult = (ErrorCode, Outcome);
+/// `Err(ErrorCode::OK)` means success without a changed node, as for the ensemble's secret.
+type ApplyResult = Result<Outcome, ErrorCode>;
 
 impl ApplyContext<'_> {
     fn apply_one(&mut self, op: OpCode, txn: &Txn) -> ApplyResult {
         if txn.path().is_some_and(is_reserved) {
-            let err = self.tree.apply_reserved(self.header, txn);
-            return (err, Outcome::Failed);
+            return Err(self.tree.apply_reserved(self.header, txn));
         }
-        let done = match txn {
+        match txn {
             Txn::Create {
                 path,
                 data,
@@ -206,7 +206,7 @@ impl ApplyContext<'_> {
                 } else {
                     SessionId(0)
                 };
-                self.create(path, data.as_ref(), acl, owner, *parent_cversion, op)
+                self.create(path, data.as_deref(), acl, owner, *parent_cversion, op)
             }
             Txn::CreateContainer {
                 path,
@@ -215,7 +215,7 @@ impl ApplyContext<'_> {
                 parent_cversion,
             } => self.create(
                 path,
-                data.as_ref(),
+                data.as_deref(),
                 acl,
                 CONTAINER_OWNER,
                 *parent_cversion,
@@ -228,7 +228,7 @@ impl ApplyContext<'_> {
                 parent_cversion,
                 ttl_ms,
             } => match ttl_owner(*ttl_ms) {
-                Some(owner) => self.create(path, data.as_ref(), acl, owner, *parent_cversion, op),
+                Some(owner) => self.create(path, data.as_deref(), acl, owner, *parent_cversion, op),
                 // Java throws here. No leader prepares such a transaction.
                 None => Err(ErrorCode::BAD_ARGUMENTS),
             },
@@ -237,45 +237,33 @@ impl ApplyContext<'_> {
                 path,
                 data,
                 version,
-            } => self
-                .set_data(path, data.as_ref(), *version)
-                .map(|stat| match op {
-                    OpCode::RECONFIG => Outcome::Reconfigured {
-                        config: data.clone(),
-                        stat,
-                    },
-                    _ => Outcome::SetData(stat),
-                }),
+            } => self.set_data(path, data.as_deref(), *version, op),
             Txn::SetAcl { path, acl, version } => self
                 .tree
                 .set_acl(path, acl, *version)
                 .map(|slot| Outcome::SetAcl(self.tree.at(slot).stat())),
             Txn::Check { .. } => Ok(Outcome::Checked),
-            Txn::Error { err } => return (*err, Outcome::Failed),
+            Txn::Error { err } => Err(*err),
             // [`Database::apply`] handles these, and a multi never contains them.
             Txn::CreateSession { .. } | Txn::CloseSession { .. } | Txn::Multi { .. } => {
                 Err(ErrorCode::UNIMPLEMENTED)
             }
-        };
-        match done {
-            Ok(outcome) => (ErrorCode::OK, outcome),
-            Err(err) => (err, Outcome::Failed),
         }
     }
 
     fn create(
         &mut self,
         path: &str,
-        data: Option<&Bytes>,
+        data: Option<&[u8]>,
         acl: &[Acl],
         owner: SessionId,
         parent_cversion: i32,
         op: OpCode,
-    ) -> Result<Outcome, ErrorCode> {
+    ) -> ApplyResult {
         let TxnHeader { zxid, time, .. } = *self.header;
         let made = self.tree.create(NewNode {
             path,
-            data: data.map(|data| &data[..]),
+            data,
             acl,
             owner,
             parent_cversion,
@@ -325,11 +313,11 @@ impl ApplyContext<'_> {
     fn set_data(
         &mut self,
         path: &str,
-        data: Option<&Bytes>,
+        data: Option<&[u8]>,
         version: i32,
-    ) -> Result<Stat, ErrorCode> {
+        op: OpCode,
+    ) -> ApplyResult {
         let TxnHeader { zxid, time, .. } = *self.header;
-        let data = data.map(|data| &data[..]);
         let (slot, stat) = self.tree.set_data(path, data, version, zxid, time)?;
         if !self.watches.is_empty() {
             let (acl, parent_acl) = self.acls_of(slot);
@@ -341,7 +329,11 @@ impl ApplyContext<'_> {
             };
             self.watches.trigger_data_changed(&at, self.fired);
         }
-        Ok(stat)
+        if op == OpCode::RECONFIG {
+            let config = data.map(Bytes::copy_from_slice);
+            return Ok(Outcome::Reconfigured { config, stat });
+        }
+        Ok(Outcome::SetData(stat))
     }
 
     fn acls_of(&self, slot: Slot) -> (Arc<AccessList>, Arc<AccessList>) {
@@ -373,10 +365,10 @@ impl ApplyContext<'_> {
                     };
                     (OpCode::ERROR, err, Outcome::Failed)
                 }
-                txn => {
-                    let (err, outcome) = self.apply_one(*op, txn);
-                    (*op, err, outcome)
-                }
+                txn => match self.apply_one(*op, txn) {
+                    Ok(outcome) => (*op, ErrorCode::OK, outcome),
+                    Err(err) => (*op, err, Outcome::Failed),
+                },
             };
             parts.push(OpResult { op, err, outcome });
         }

@@ -3,8 +3,10 @@
 //! A node's digest is the CRC-32 of its path, data and stat. The tree's digest is the wrapping sum
 //! of its nodes' digests. Each node stores its digest, so that a change computes only the new one.
 
+use super::joined::with_joined;
 use super::node::StatPersisted;
 use crc32fast::Hasher;
+use std::sync::LazyLock;
 
 /// The version of the algorithm. Source: `DigestCalculator.java` DIGEST_VERSION.
 pub const DIGEST_VERSION: i32 = 2;
@@ -23,21 +25,15 @@ const STAT_BYTES: usize = 60;
 /// 0 for a node that digests exclude. `path` is "" for the root.
 #[must_use]
 pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
-    /// Up to this length, copying the parts together is faster than hashing each of them.
-    const JOINED_BYTES_MAX: usize = 384;
     if is_outside_digest(path) {
         return 0;
     }
     let parts = [path.as_bytes(), data.unwrap_or_default(), &encode(stat)];
-    let mut crc = Hasher::new();
-    if parts.iter().map(|part| part.len()).sum::<usize>() <= JOINED_BYTES_MAX {
-        let (mut joined, mut end) = ([0; JOINED_BYTES_MAX], 0);
-        for part in parts {
-            joined[end..end + part.len()].copy_from_slice(part);
-            end += part.len();
-        }
-        crc.update(&joined[..end]);
-    } else {
+    // `Hasher::new` checks the CPU's features each time.
+    static EMPTY: LazyLock<Hasher> = LazyLock::new(Hasher::new);
+    let mut crc = EMPTY.clone();
+    // Copying short parts together is faster than hashing each of them.
+    if with_joined(parts, |joined| crc.update(joined)).is_none() {
         parts.iter().for_each(|part| crc.update(part));
     }
     crc.finalize()

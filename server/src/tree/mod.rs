@@ -14,6 +14,7 @@ mod digest;
 mod ephemeral;
 mod frozen;
 mod index;
+mod joined;
 mod node;
 mod path_set;
 pub mod paths;

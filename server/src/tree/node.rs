@@ -1,5 +1,6 @@
 //! A node in few bytes, because nodes take most of the server's memory.
 
+use super::joined::with_joined;
 use crate::ids::{SessionId, WallMs, Zxid};
 use crate::proto::Stat;
 use triomphe::ThinArc;
@@ -195,10 +196,9 @@ impl Node {
     fn set_body(&mut self, name: &[u8], data: Option<&[u8]>) {
         debug_assert!(name.len() <= NAME_BYTES_MAX);
         let bytes = data.unwrap_or_default();
-        let mut body = Vec::with_capacity(name.len() + bytes.len());
-        body.extend_from_slice(name);
-        body.extend_from_slice(bytes);
-        let body = Body::from_header_and_slice((), &body);
+        let new_body = |joined: &[u8]| Body::from_header_and_slice((), joined);
+        let body = with_joined([name, bytes], new_body)
+            .unwrap_or_else(|| new_body(&[name, bytes].concat()));
         let null = if data.is_none() { NULL_DATA } else { 0 };
         #[allow(clippy::cast_possible_truncation)] // Bounded by NAME_BYTES_MAX.
         let length = name.len() as u32;

@@ -44,6 +44,15 @@ pub fn validate(path: &str) -> Result<(), PathError> {
     if rest.ends_with('/') {
         return Err(PathError::TrailingSlash);
     }
+    // Without branches, so that the compiler checks many bytes at once.
+    let pairs = path.bytes().zip(rest.bytes());
+    let is_plain = pairs.fold(true, |is_plain, (before, byte)| {
+        let is_empty_or_dot_name = (before == b'/') & matches!(byte, b'/' | b'.');
+        is_plain & matches!(byte, b' '..=b'~') & !is_empty_or_dot_name
+    });
+    if is_plain {
+        return Ok(());
+    }
     for name in rest.as_bytes().split(|byte| *byte == b'/') {
         match name {
             b"" => return Err(PathError::EmptyName),
@@ -52,8 +61,7 @@ pub fn validate(path: &str) -> Result<(), PathError> {
         }
     }
     let refused = |c: char| matches!(u32::from(c), 0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..=0x0010_ffff);
-    let is_printable_ascii = path.bytes().all(|byte| matches!(byte, b' '..=b'~'));
-    if !is_printable_ascii && path.chars().any(refused) {
+    if path.chars().any(refused) {
         return Err(PathError::Character);
     }
     Ok(())
@@ -62,7 +70,9 @@ pub fn validate(path: &str) -> Result<(), PathError> {
 /// The parent's path ("" for the root's children) and the last name; `None` without a slash.
 #[must_use]
 pub fn split(path: &str) -> Option<(&str, &str)> {
-    path.rsplit_once('/')
+    // Names are short, so this is faster than `rsplit_once`.
+    let at = path.bytes().rposition(|byte| byte == b'/')?;
+    Some((&path[..at], &path[at + 1..]))
 }
 
 /// The parent's path, with `/` for the root and its children.

@@ -206,7 +206,6 @@ mod tests {
     use crate::proto::OpCode;
     use crate::tree::{Watches, open_unsafe};
     use crate::txn::{Txn, TxnEntry, TxnHeader};
-    use bytes::Bytes;
 
     const STATS: &str = "/zookeeper/quota/a/zookeeper_stats";
 
@@ -228,9 +227,9 @@ mod tests {
 
     fn create(db: &mut Database, path: &str) {
         let txn = Txn::Create {
-            path: path.to_owned(),
-            data: Some(Bytes::from_static(b"x")),
-            acl: open_unsafe(),
+            path: path.into(),
+            data: Some(b"x".into()),
+            acl: open_unsafe().into(),
             ephemeral: false,
             parent_cversion: -1,
         };
@@ -239,7 +238,7 @@ mod tests {
 
     fn delete(db: &mut Database, path: &str) {
         let path = path.to_owned();
-        apply(db, OpCode::DELETE, Txn::Delete { path });
+        apply(db, OpCode::DELETE, Txn::Delete { path: path.into() });
     }
 
     fn counts(db: &Database) -> String {

@@ -70,7 +70,7 @@ impl Tree {
             Txn::Create { data, .. } | Txn::SetData { data, .. }
                 if header.client_id == SessionId(0) =>
             {
-                data.clone()
+                data.as_deref()
             }
             _ => {
                 self.update_parent_of_reserved(header.zxid, txn);
@@ -84,7 +84,7 @@ impl Tree {
         if let Txn::SetData { version, .. } = txn {
             stat.version = *version;
         }
-        let data = data.unwrap_or_default();
+        let data = Bytes::copy_from_slice(data.unwrap_or_default());
         self.secret = Some(Secret { data, stat });
         ErrorCode::OK
     }
@@ -147,11 +147,11 @@ mod tests {
         assert!(events.is_empty());
     }
 
-    fn create(path: &str, data: &'static [u8]) -> Txn {
+    fn create(path: &str, data: &'static [u8]) -> Txn<'static> {
         Txn::Create {
-            path: path.to_owned(),
-            data: Some(Bytes::from_static(data)),
-            acl: access_list(),
+            path: path.to_owned().into(),
+            data: Some(data.into()),
+            acl: access_list().into(),
             ephemeral: false,
             parent_cversion: 0,
         }
@@ -172,10 +172,10 @@ mod tests {
     #[test]
     fn a_secret_is_in_snapshots_but_not_in_the_tree() {
         let mut database = with_secret();
-        let path = SECRET_NODE.to_owned();
+        let path = SECRET_NODE.into();
         let change = Txn::SetData {
             path,
-            data: Some(Bytes::from_static(b"changed")),
+            data: Some(b"changed".into()),
             version: 1,
         };
         apply(&mut database, 0, change);
@@ -197,7 +197,7 @@ mod tests {
     fn clients_of_apaches_servers_can_neither_change_nor_replace_a_secret() {
         let mut database = with_secret();
         let nodes = database.tree.node_count();
-        let path = SECRET_NODE.to_owned();
+        let path = SECRET_NODE.into();
         apply(&mut database, 7, Txn::Delete { path });
         apply(&mut database, 7, create(SECRET_NODE, b"known"));
         let child = format!("{SECRET_NODE}/child");
@@ -221,13 +221,12 @@ mod tests {
             let mut database = Database::new();
             apply(&mut database, 0, create(path, DATA));
             let created = database.digest();
-            let path = path.to_owned();
-            apply(&mut database, 7, Txn::Delete { path: path.clone() });
+            apply(&mut database, 7, Txn::Delete { path: path.into() });
             let deleted = database.digest();
             let create_again = Txn::CreateContainer {
-                path,
+                path: path.into(),
                 data: None,
-                acl: access_list(),
+                acl: access_list().into(),
                 parent_cversion: 2,
             };
             apply(&mut database, 7, create_again);
@@ -247,9 +246,9 @@ mod tests {
         let replaced = SECRET_NODE.replace('s', "S");
         for path in ["/zookeeper/other", &replaced] {
             let txn = Txn::Create {
-                path: path.to_owned(),
+                path: path.to_owned().into(),
                 data: None,
-                acl: list.clone(),
+                acl: list.clone().into(),
                 ephemeral: false,
                 parent_cversion: 0,
             };

@@ -379,6 +379,8 @@ impl Tree {
     }
 
     /// Source: `DataTree.java` setData.
+    // Inlined, because copying a stat that was just written field by field stalls the CPU.
+    #[inline(always)]
     pub(super) fn set_data(
         &mut self,
         path: &str,
@@ -394,12 +396,14 @@ impl Tree {
         node.mtime = time;
         node.mzxid = zxid;
         node.version = version;
-        let new = digest::node_digest(canonical(path), data, &node.stat());
+        let stored = node.stat();
+        let new = digest::node_digest(canonical(path), data, &stored);
         self.digest = digest::replace_in_sum(self.digest, node.digest, new);
         node.digest = new;
         let more = bytes_of(data) - before;
         self.data_size += more;
-        let stat = self.at(slot).stat();
+        let is_owned = EphemeralKind::of(stored.ephemeral_owner, self.extended_types).is_session();
+        let stat = stored.to_client(is_owned, node.data_length(), node.num_children());
         self.add_to_quota_counts(path, 0, more);
         Ok((slot, stat))
     }

@@ -6,11 +6,10 @@ use crate::ids::{ConnId, SessionId, Xid};
 use crate::jute::Writer;
 use crate::proto::{ErrorCode, OpCode};
 use crate::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
-use bytes::Bytes;
 
 const OWNER: SessionId = SessionId(0x100_0000_0000_0001);
 
-fn entry(zxid: i64, op: OpCode, txn: Txn) -> TxnEntry {
+fn entry(zxid: i64, op: OpCode, txn: Txn<'static>) -> TxnEntry<'static> {
     TxnEntry {
         header: TxnHeader {
             client_id: OWNER,
@@ -24,25 +23,25 @@ fn entry(zxid: i64, op: OpCode, txn: Txn) -> TxnEntry {
     }
 }
 
-fn create(zxid: i64, path: &str, ephemeral: bool, parent_cversion: i32) -> TxnEntry {
+fn create(zxid: i64, path: &str, ephemeral: bool, parent_cversion: i32) -> TxnEntry<'static> {
     let txn = Txn::Create {
-        path: path.to_owned(),
-        data: Some(Bytes::from_static(b"x")),
-        acl: open_unsafe(),
+        path: path.to_owned().into(),
+        data: Some(b"x".into()),
+        acl: open_unsafe().into(),
         ephemeral,
         parent_cversion,
     };
     entry(zxid, OpCode::CREATE, txn)
 }
 
-fn delete(zxid: i64, path: &str) -> TxnEntry {
-    let path = path.to_owned();
+fn delete(zxid: i64, path: &str) -> TxnEntry<'static> {
+    let path = path.to_owned().into();
     entry(zxid, OpCode::DELETE, Txn::Delete { path })
 }
 
-fn set_data(zxid: i64, path: &str, version: i32) -> TxnEntry {
+fn set_data(zxid: i64, path: &str, version: i32) -> TxnEntry<'static> {
     let txn = Txn::SetData {
-        path: path.to_owned(),
+        path: path.to_owned().into(),
         data: None,
         version,
     };

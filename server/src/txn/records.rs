@@ -3,8 +3,11 @@
 
 use crate::ids::{SessionId, WallMs, Xid, Zxid};
 use crate::jute::{JuteError, Reader, Record, Writer};
-use crate::proto::{Acl, ErrorCode, OpCode};
-use bytes::Bytes;
+use crate::proto::{Acl, AclBytes, ErrorCode, OpCode};
+use std::borrow::Cow;
+
+/// Parts of a multi for which memory is allocated before they are read.
+const RESERVED_PARTS_MAX: usize = 64;
 
 /// The header of every transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +25,7 @@ pub struct TxnHeader {
 }
 
 impl Record for TxnHeader {
+    #[inline]
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
         Ok(TxnHeader {
             client_id: SessionId(input.long()?),
@@ -64,17 +68,18 @@ impl Record for TxnDigest {
     }
 }
 
-/// A change to the tree or the sessions, as decided by the leader: members never refuse it.
+/// A change to the tree or the sessions, as decided by the leader: members never refuse it. It
+/// borrows from the request or the payload that it was read from.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Txn {
+pub enum Txn<'a> {
     /// An ordinary node (create and create2).
     Create {
         /// Its path, with the sequence number.
-        path: String,
+        path: Cow<'a, str>,
         /// Its data; null and empty are different.
-        data: Option<Bytes>,
+        data: Option<Cow<'a, [u8]>>,
         /// Its access list.
-        acl: Vec<Acl>,
+        acl: Cow<'a, [Acl]>,
         /// Whether it is deleted with its session.
         ephemeral: bool,
         /// The parent's stored cversion after the transaction. In logs from before 3.4 it is -1,
@@ -84,22 +89,22 @@ pub enum Txn {
     /// A node that is deleted a while after its last child.
     CreateContainer {
         /// As in `Create`.
-        path: String,
+        path: Cow<'a, str>,
         /// As in `Create`.
-        data: Option<Bytes>,
+        data: Option<Cow<'a, [u8]>>,
         /// As in `Create`.
-        acl: Vec<Acl>,
+        acl: Cow<'a, [Acl]>,
         /// As in `Create`.
         parent_cversion: i32,
     },
     /// A node that is deleted when it has not changed for a while.
     CreateTtl {
         /// As in `Create`.
-        path: String,
+        path: Cow<'a, str>,
         /// As in `Create`.
-        data: Option<Bytes>,
+        data: Option<Cow<'a, [u8]>>,
         /// As in `Create`.
-        acl: Vec<Acl>,
+        acl: Cow<'a, [Acl]>,
         /// As in `Create`.
         parent_cversion: i32,
         /// The time to live in milliseconds.
@@ -108,30 +113,30 @@ pub enum Txn {
     /// Deletes a node (delete and deleteContainer).
     Delete {
         /// The node's path.
-        path: String,
+        path: Cow<'a, str>,
     },
     /// Sets a node's data (setData and reconfig).
     SetData {
         /// The node's path.
-        path: String,
+        path: Cow<'a, str>,
         /// The data.
-        data: Option<Bytes>,
+        data: Option<Cow<'a, [u8]>>,
         /// The node's version after the transaction.
         version: i32,
     },
     /// Sets a node's access list.
     SetAcl {
         /// The node's path.
-        path: String,
+        path: Cow<'a, str>,
         /// The list.
-        acl: Vec<Acl>,
+        acl: Cow<'a, [Acl]>,
         /// The node's aversion after the transaction.
         version: i32,
     },
     /// A successful version check inside a multi.
     Check {
         /// The node's path.
-        path: String,
+        path: Cow<'a, str>,
         /// The node's version plus one, as in Java.
         version: i32,
     },
@@ -153,25 +158,42 @@ pub enum Txn {
     /// Several transactions with one zxid, all or none: a single `Error` refuses all.
     Multi {
         /// Each with its own type.
-        txns: Vec<(OpCode, Txn)>,
+        txns: Vec<(OpCode, Txn<'a>)>,
     },
 }
 
-impl Txn {
+impl<'a> Txn<'a> {
     /// Reads the body of a transaction of type `op`.
     ///
     /// # Errors
     /// [`JuteError`] where the bytes are not such a transaction.
-    pub fn read(op: OpCode, input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        Self::read_at_depth(op, input, 0)
+    #[inline(always)]
+    pub fn read(op: OpCode, input: &mut Reader<'a>) -> Result<Self, JuteError> {
+        match op {
+            OpCode::MULTI => Self::read_multi(input),
+            _ => Self::read_single(op, input),
+        }
     }
 
-    fn read_at_depth(op: OpCode, input: &mut Reader<'_>, depth: u8) -> Result<Self, JuteError> {
+    fn read_multi(input: &mut Reader<'a>) -> Result<Self, JuteError> {
+        let count = input.count()?;
+        // The count may exceed the input.
+        let mut txns = Vec::with_capacity(count.min(RESERVED_PARTS_MAX));
+        for _ in 0..count {
+            let op = OpCode(input.int()?);
+            txns.push((op, Self::read_single(op, &mut input.nested()?)?));
+        }
+        Ok(Txn::Multi { txns })
+    }
+
+    // Inlined, because copying a transaction that was just written field by field stalls the CPU.
+    #[inline(always)]
+    fn read_single(op: OpCode, input: &mut Reader<'a>) -> Result<Self, JuteError> {
         Ok(match op {
             OpCode::CREATE | OpCode::CREATE2 => {
-                let path = input.string()?;
-                let data = input.bytes_or_null()?;
-                let acl = input.vector()?;
+                let path = input.text()?;
+                let data = input.buffer_or_null()?.map(Cow::Borrowed);
+                let acl = AclBytes::read(input)?.decode();
                 let ephemeral = input.boolean()?;
                 // CreateTxnV0, written before 3.4, ends here.
                 let parent_cversion = if input.is_empty() { -1 } else { input.int()? };
@@ -184,33 +206,33 @@ impl Txn {
                 }
             }
             OpCode::CREATE_CONTAINER => Txn::CreateContainer {
-                path: input.string()?,
-                data: input.bytes_or_null()?,
-                acl: input.vector()?,
+                path: input.text()?,
+                data: input.buffer_or_null()?.map(Cow::Borrowed),
+                acl: AclBytes::read(input)?.decode(),
                 parent_cversion: input.int()?,
             },
             OpCode::CREATE_TTL => Txn::CreateTtl {
-                path: input.string()?,
-                data: input.bytes_or_null()?,
-                acl: input.vector()?,
+                path: input.text()?,
+                data: input.buffer_or_null()?.map(Cow::Borrowed),
+                acl: AclBytes::read(input)?.decode(),
                 parent_cversion: input.int()?,
                 ttl_ms: input.long()?,
             },
             OpCode::DELETE | OpCode::DELETE_CONTAINER => Txn::Delete {
-                path: input.string()?,
+                path: input.text()?,
             },
             OpCode::SET_DATA | OpCode::RECONFIG => Txn::SetData {
-                path: input.string()?,
-                data: input.bytes_or_null()?,
+                path: input.text()?,
+                data: input.buffer_or_null()?.map(Cow::Borrowed),
                 version: input.int()?,
             },
             OpCode::SET_ACL => Txn::SetAcl {
-                path: input.string()?,
-                acl: input.vector()?,
+                path: input.text()?,
+                acl: AclBytes::read(input)?.decode(),
                 version: input.int()?,
             },
             OpCode::CHECK => Txn::Check {
-                path: input.string()?,
+                path: input.text()?,
                 version: input.int()?,
             },
             OpCode::CREATE_SESSION => Txn::CreateSession {
@@ -226,16 +248,6 @@ impl Txn {
             OpCode::ERROR => Txn::Error {
                 err: ErrorCode(input.int()?),
             },
-            OpCode::MULTI if depth == 0 => {
-                let count = input.count()?;
-                let mut txns = Vec::new();
-                for _ in 0..count {
-                    let op = OpCode(input.int()?);
-                    let mut body = input.nested()?;
-                    txns.push((op, Self::read_at_depth(op, &mut body, depth + 1)?));
-                }
-                Txn::Multi { txns }
-            }
             OpCode(other) => {
                 return Err(JuteError::BadValue {
                     what: "a transaction's type",
@@ -243,6 +255,81 @@ impl Txn {
                 });
             }
         })
+    }
+
+    /// Copies everything that is borrowed.
+    #[must_use]
+    pub fn into_owned(self) -> Txn<'static> {
+        fn own<T: ToOwned + ?Sized>(value: Cow<'_, T>) -> Cow<'static, T> {
+            Cow::Owned(value.into_owned())
+        }
+        match self {
+            Txn::Create {
+                path,
+                data,
+                acl,
+                ephemeral,
+                parent_cversion,
+            } => Txn::Create {
+                path: own(path),
+                data: data.map(own),
+                acl: own(acl),
+                ephemeral,
+                parent_cversion,
+            },
+            Txn::CreateContainer {
+                path,
+                data,
+                acl,
+                parent_cversion,
+            } => Txn::CreateContainer {
+                path: own(path),
+                data: data.map(own),
+                acl: own(acl),
+                parent_cversion,
+            },
+            Txn::CreateTtl {
+                path,
+                data,
+                acl,
+                parent_cversion,
+                ttl_ms,
+            } => Txn::CreateTtl {
+                path: own(path),
+                data: data.map(own),
+                acl: own(acl),
+                parent_cversion,
+                ttl_ms,
+            },
+            Txn::Delete { path } => Txn::Delete { path: own(path) },
+            Txn::SetData {
+                path,
+                data,
+                version,
+            } => Txn::SetData {
+                path: own(path),
+                data: data.map(own),
+                version,
+            },
+            Txn::SetAcl { path, acl, version } => Txn::SetAcl {
+                path: own(path),
+                acl: own(acl),
+                version,
+            },
+            Txn::Check { path, version } => Txn::Check {
+                path: own(path),
+                version,
+            },
+            Txn::CreateSession { timeout_ms } => Txn::CreateSession { timeout_ms },
+            Txn::CloseSession { paths_to_delete } => Txn::CloseSession { paths_to_delete },
+            Txn::Error { err } => Txn::Error { err },
+            Txn::Multi { txns } => {
+                let txns = txns.into_iter().map(|(op, txn)| (op, txn.into_owned()));
+                Txn::Multi {
+                    txns: txns.collect(),
+                }
+            }
+        }
     }
 
     /// The node that the transaction creates, changes or checks. `None` if it concerns no single
@@ -281,7 +368,7 @@ impl Txn {
                 path,
                 parent_cversion,
                 ..
-            } => Some((path.as_str(), *parent_cversion)),
+            } => Some((path, *parent_cversion)),
             _ => None,
         }
     }
@@ -294,7 +381,7 @@ impl Txn {
             Txn::Create { data, .. }
             | Txn::CreateContainer { data, .. }
             | Txn::CreateTtl { data, .. }
-            | Txn::SetData { data, .. } => data.as_ref().map_or(0, Bytes::len),
+            | Txn::SetData { data, .. } => data.as_ref().map_or(0, |data| data.len()),
             Txn::Multi { txns } => txns.iter().map(|(_, txn)| txn.size_hint()).sum(),
             _ => 0,
         };
@@ -380,17 +467,22 @@ impl Txn {
 
 /// A whole transaction: a proposal's data, a log record's payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TxnEntry {
+pub struct TxnEntry<'a> {
     /// Position, time, type and origin.
     pub header: TxnHeader,
     /// The change.
-    pub txn: Txn,
+    pub txn: Txn<'a>,
     /// The tree's digest after the transaction, if the leader computed one.
     pub digest: Option<TxnDigest>,
 }
 
-impl Record for TxnEntry {
-    fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+impl<'a> TxnEntry<'a> {
+    /// Reads a transaction without copying its paths and data, unlike [`Record::read`].
+    ///
+    /// # Errors
+    /// [`JuteError`] if the bytes are not a transaction.
+    #[inline(always)]
+    pub fn read_borrowed(input: &mut Reader<'a>) -> Result<Self, JuteError> {
         let header = TxnHeader::read(input)?;
         let txn = Txn::read(header.op, input)?;
         let digest = if input.is_empty() {
@@ -403,6 +495,22 @@ impl Record for TxnEntry {
             txn,
             digest,
         })
+    }
+
+    /// Copies everything that is borrowed.
+    #[must_use]
+    pub fn into_owned(self) -> TxnEntry<'static> {
+        TxnEntry {
+            header: self.header,
+            txn: self.txn.into_owned(),
+            digest: self.digest,
+        }
+    }
+}
+
+impl Record for TxnEntry<'_> {
+    fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+        TxnEntry::read_borrowed(input).map(TxnEntry::into_owned)
     }
 
     fn size_hint(&self) -> usize {

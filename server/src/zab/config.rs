@@ -2,6 +2,7 @@
 //! Sources: `QuorumPeer.java` quorumVerifier and lastSeenQuorumVerifier, `Leader.java`
 //! getDesignatedLeader.
 
+use super::batch::Batch;
 use super::membership::{Membership, Role};
 use super::{Core, Output};
 use crate::ids::{ServerId, Zxid};
@@ -190,6 +191,15 @@ impl Core {
         }
     }
 
+    /// Makes the configurations in a batch the proposed ones, before it is appended.
+    pub(super) fn set_proposed_configs(&mut self, batch: &Batch, out: &mut Vec<Output>) {
+        for (_, payload) in batch.payloads() {
+            if let Some(config) = self.config_of_proposal(payload) {
+                self.set_proposed_config(config, out);
+            }
+        }
+    }
+
     /// Parses the configuration of a leader or peer. `None` unless reconfiguration is enabled and
     /// it is newer than the active one.
     pub(super) fn newer_config_of(&self, text: &str) -> Option<Config> {
@@ -264,10 +274,10 @@ impl Core {
         if seen.is_some_and(|seen| seen.counter() > 0 && seen > self.history.end()) {
             self.clear_proposed_config(out);
         }
-        let logged = self.history.recent().iter().rev();
+        let logged = self.history.recent().iter().flat_map(Batch::payloads);
         let newest = logged
-            .filter_map(|entry| self.config_of_proposal(&entry.payload))
-            .next();
+            .rev()
+            .find_map(|(_, payload)| self.config_of_proposal(payload));
         if let Some(newest) = newest
             && newest.version > self.configs.newest().version
         {

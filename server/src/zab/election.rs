@@ -193,7 +193,7 @@ impl Election {
             if to != core.settings.me {
                 out.push(Output::Notify {
                     to,
-                    notification: self.own_notification(core, PeerState::Looking),
+                    notification: Box::new(self.own_notification(core, PeerState::Looking)),
                 });
             }
         }
@@ -246,7 +246,7 @@ impl Election {
             if notification.state == PeerState::Looking && tells {
                 out.push(Output::Notify {
                     to: from,
-                    notification: self.own_notification(core, PeerState::Looking),
+                    notification: Box::new(self.own_notification(core, PeerState::Looking)),
                 });
             }
             return;
@@ -262,7 +262,7 @@ impl Election {
                 if lags {
                     out.push(Output::Notify {
                         to: from,
-                        notification: self.own_notification(core, PeerState::Looking),
+                        notification: Box::new(self.own_notification(core, PeerState::Looking)),
                     });
                 }
                 // A member on an uninitialised disk neither votes nor can be elected.
@@ -449,7 +449,7 @@ impl Election {
         if notification.state == PeerState::Looking {
             out.push(Output::Notify {
                 to: from,
-                notification: self.own_notification(core, state),
+                notification: Box::new(self.own_notification(core, state)),
             });
         }
     }

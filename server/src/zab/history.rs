@@ -1,8 +1,8 @@
 //! A member's log: where it ends, and what of it is committed and durable.
 
+use super::batch::{Batch, Entry};
 use super::settings::DurableState;
 use crate::ids::Zxid;
-use bytes::Bytes;
 use std::collections::VecDeque;
 
 /// Bytes of committed transactions that may wait for our disk even if `recent_bytes_max` is lower.
@@ -11,17 +11,11 @@ const UNDURABLE_BYTES_MIN: usize = 16 << 20;
 /// Estimated memory of a transaction that waits for our disk, besides its payload.
 const ENTRY_OVERHEAD_BYTES: usize = 192;
 
+/// Memory of a batch besides its payloads. It matters if most batches have one transaction.
+const BATCH_OVERHEAD_BYTES: usize = 128;
+
 /// The queue of recent transactions never shrinks below this capacity.
 const RECENT_CAPACITY_MIN: usize = 512;
-
-/// An opaque transaction and its position.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// Its position.
-    pub zxid: Zxid,
-    /// Header, transaction and digest, as in a proposal and in the log.
-    pub payload: Bytes,
-}
 
 /// The log's positions and newest transactions.
 #[derive(Debug)]
@@ -29,13 +23,14 @@ pub struct History {
     /// Committed and delivered, oldest first: everything after `recent_from`. Limited by
     /// `recent_max` and `recent_bytes_max`, but transactions that are not durable always stay. All
     /// others can be read from the disk.
-    recent: VecDeque<Entry>,
+    recent: VecDeque<Batch>,
     recent_from: Zxid,
+    recent_count: usize,
     recent_bytes: usize,
     recent_max: usize,
     recent_bytes_max: usize,
     /// Logged after `committed`, oldest first.
-    pending: VecDeque<Entry>,
+    pending: VecDeque<Batch>,
     /// The end of the log; `None` for a disk never initialised.
     last_logged: Option<Zxid>,
     /// Everything up to here has been delivered.
@@ -57,7 +52,8 @@ impl History {
             epoch_ends: durable.epoch_ends,
             recent_from: durable.recent.first().map_or(end, |entry| entry.zxid),
             recent_bytes: durable.recent.iter().map(|it| it.payload.len()).sum(),
-            recent: durable.recent.into(),
+            recent_count: durable.recent.len(),
+            recent: durable.recent.into_iter().map(Batch::from).collect(),
             recent_max,
             recent_bytes_max,
             pending: VecDeque::new(),
@@ -101,7 +97,7 @@ impl History {
 
     /// Committed transactions in memory, oldest first.
     #[must_use]
-    pub fn recent(&self) -> &VecDeque<Entry> {
+    pub fn recent(&self) -> &VecDeque<Batch> {
         &self.recent
     }
 
@@ -111,32 +107,43 @@ impl History {
         self.recent_bytes
     }
 
+    fn recent_memory_bytes(&self) -> usize {
+        self.recent_bytes + self.recent.len() * BATCH_OVERHEAD_BYTES
+    }
+
     /// Whether too many committed transactions in memory wait for our disk.
     pub(super) fn disk_lags(&self) -> bool {
         // A durable transaction is kept only while `recent` is within its limits.
-        let is_durable = |entry: &Entry| entry.zxid <= self.persisted;
+        let is_durable = |batch: &Batch| batch.first() <= self.persisted;
         if self.recent.front().is_some_and(is_durable) {
             return false;
         }
-        let bytes = self.recent_bytes + self.recent.len() * ENTRY_OVERHEAD_BYTES;
+        let bytes = self.recent_memory_bytes() + self.recent_count * ENTRY_OVERHEAD_BYTES;
         let bytes_max = self.recent_bytes_max.max(UNDURABLE_BYTES_MIN);
-        let lengths = || self.recent.iter().map(|entry| entry.payload.len());
+        let payloads = self.recent.iter().flat_map(Batch::payloads);
+        let lengths = payloads.map(|(_, payload)| payload.len());
         // A single transaction may be larger than the limit, even with a fast disk.
-        bytes > bytes_max && bytes - lengths().max().unwrap_or(0) > bytes_max
+        bytes > bytes_max && bytes - lengths.max().unwrap_or(0) > bytes_max
     }
 
     /// Logged and not committed yet, oldest first.
     #[must_use]
-    pub fn pending(&self) -> &VecDeque<Entry> {
+    pub fn pending(&self) -> &VecDeque<Batch> {
         &self.pending
     }
 
-    pub(super) fn append(&mut self, entry: Entry) {
-        if entry.zxid.epoch() > self.end().epoch() {
+    /// Whether the transaction at `zxid` is logged and not committed yet.
+    pub(super) fn is_pending(&self, zxid: Zxid) -> bool {
+        let at = self.pending.partition_point(|batch| batch.last() < zxid);
+        self.pending.get(at).is_some_and(|it| it.first() <= zxid)
+    }
+
+    pub(super) fn append(&mut self, batch: Batch) {
+        if batch.first().epoch() > self.end().epoch() {
             self.epoch_ends.push(self.end());
         }
-        self.last_logged = Some(entry.zxid);
-        self.pending.push_back(entry);
+        self.last_logged = Some(batch.last());
+        self.pending.push_back(batch);
     }
 
     pub(super) fn persisted(&mut self, zxid: Zxid) {
@@ -150,16 +157,17 @@ impl History {
     }
 
     /// Committed transactions after `position`, oldest first; `None` if some are only on disk.
-    pub(super) fn committed_after(&self, position: Zxid) -> Option<impl Iterator<Item = &Entry>> {
-        let split = self.recent.partition_point(|entry| entry.zxid <= position);
-        (position >= self.recent_from).then(|| self.recent.iter().skip(split))
+    pub(super) fn committed_after(&self, position: Zxid) -> Option<impl Iterator<Item = Entry>> {
+        let split = self.recent.partition_point(|it| it.last() <= position);
+        let entries = self.recent.range(split..).flat_map(Batch::entries);
+        (position >= self.recent_from).then(|| entries.skip_while(move |it| it.zxid <= position))
     }
 
     /// The last committed position up to `end`; `None` if it is only on disk.
     pub(super) fn last_committed_up_to(&self, end: Zxid) -> Option<Zxid> {
-        let split = self.recent.partition_point(|entry| entry.zxid <= end);
+        let split = self.recent.partition_point(|batch| batch.first() <= end);
         let last = split.checked_sub(1).and_then(|last| self.recent.get(last));
-        (end >= self.recent_from).then(|| last.map_or(self.recent_from, |entry| entry.zxid))
+        (end >= self.recent_from).then(|| last.map_or(self.recent_from, |it| it.last().min(end)))
     }
 
     pub(super) fn log_from(&self) -> Zxid {
@@ -174,24 +182,26 @@ impl History {
         ends.filter(|end| end.counter() > 0).collect()
     }
 
-    /// Commits the oldest pending entry and returns it.
-    pub(super) fn commit_next(&mut self) -> Option<Entry> {
-        let entry = self.pending.pop_front()?;
-        self.committed = entry.zxid;
-        self.recent_bytes += entry.payload.len();
-        self.recent.push_back(entry.clone());
+    /// Commits and returns the transactions of the oldest pending batch, up to `end`.
+    pub(super) fn commit_next(&mut self, end: Zxid) -> Option<Batch> {
+        let batch = Batch::pop_up_to(&mut self.pending, end)?;
+        self.committed = batch.last();
+        self.recent_count += batch.count();
+        self.recent_bytes += batch.payload_bytes();
+        self.recent.push_back(batch.clone());
         self.trim_recent();
-        Some(entry)
+        Some(batch)
     }
 
     /// Removes everything after `to`. Returns whether delivered transactions were removed.
     pub(super) fn truncate(&mut self, to: Zxid) -> bool {
-        while self.pending.back().is_some_and(|entry| entry.zxid > to) {
-            self.pending.pop_back();
+        for batches in [&mut self.pending, &mut self.recent] {
+            while let Some(batch) = batches.pop_back_if(|batch| batch.last() > to) {
+                batches.extend(batch.split_after(to).0);
+            }
         }
-        while let Some(entry) = self.recent.pop_back_if(|entry| entry.zxid > to) {
-            self.recent_bytes -= entry.payload.len();
-        }
+        self.recent_count = self.recent.iter().map(Batch::count).sum();
+        self.recent_bytes = self.recent.iter().map(Batch::payload_bytes).sum();
         let undelivers = self.committed > to;
         self.last_logged = Some(to.min(self.end()));
         self.committed = self.committed.min(to);
@@ -210,6 +220,7 @@ impl History {
     /// Restarts the history at a snapshot.
     pub(super) fn reset(&mut self, zxid: Zxid) {
         self.recent.clear();
+        self.recent_count = 0;
         self.recent_bytes = 0;
         self.pending.clear();
         self.last_logged = Some(zxid);
@@ -221,13 +232,18 @@ impl History {
     }
 
     fn trim_recent(&mut self) {
-        while (self.recent.len() > self.recent_max || self.recent_bytes > self.recent_bytes_max)
-            && let Some(oldest) = self
-                .recent
-                .pop_front_if(|oldest| oldest.zxid <= self.persisted)
+        while (self.recent_count > self.recent_max
+            || self.recent_memory_bytes() > self.recent_bytes_max)
+            && let Some(oldest) = self.recent.front().map(Batch::first)
         {
-            self.recent_from = oldest.zxid;
-            self.recent_bytes -= oldest.payload.len();
+            let excess = self.recent_count.saturating_sub(self.recent_max).max(1);
+            let end = oldest.plus(excess - 1).min(self.persisted);
+            let Some(removed) = Batch::pop_up_to(&mut self.recent, end) else {
+                return;
+            };
+            self.recent_from = removed.last();
+            self.recent_count -= removed.count();
+            self.recent_bytes -= removed.payload_bytes();
         }
     }
 
@@ -240,11 +256,12 @@ impl History {
             ));
         }
         if let Some(front) = self.pending.front()
-            && front.zxid <= self.committed
+            && front.first() <= self.committed
         {
             return Err(format!(
                 "pending {} is committed already ({})",
-                front.zxid, self.committed
+                front.first(),
+                self.committed
             ));
         }
         Ok(())
@@ -255,6 +272,7 @@ impl History {
 mod tests {
     use super::*;
     use crate::ids::Epoch;
+    use bytes::Bytes;
 
     #[test]
     fn durable_transactions_leave_memory_above_the_byte_limit() {
@@ -267,19 +285,20 @@ mod tests {
             epoch_ends: Vec::new(),
         };
         let mut history = History::new(durable, 500, 2_500);
-        for zxid in (1..=10).map(Zxid) {
-            let payload = Bytes::from(vec![0; 1_000]);
-            history.append(Entry { zxid, payload });
-            history.commit_next();
+        for first in [1, 6].map(Zxid) {
+            let ranges = (0..5).map(|at| at * 1_000..(at + 1) * 1_000).collect();
+            history.append(Batch::new(first, vec![0; 5_000].into(), ranges).unwrap());
+            history.commit_next(history.end());
         }
         assert_eq!(history.recent_bytes(), 10_000, "none of them is durable");
         history.persisted(Zxid(10));
-        assert_eq!((history.recent().len(), history.recent_bytes()), (2, 2_000));
+        assert_eq!((history.recent_count, history.recent_bytes()), (2, 2_000));
         assert!(history.committed_after(Zxid(7)).is_none());
         assert_eq!(
             history.committed_after(Zxid(8)).map(Iterator::count),
             Some(2)
         );
+        assert_eq!(history.last_committed_up_to(Zxid(9)), Some(Zxid(9)));
         history.truncate(Zxid(9));
         assert_eq!(history.recent_bytes(), 1_000);
     }
@@ -297,19 +316,20 @@ mod tests {
         let mut history = History::new(durable, recent_max, UNDURABLE_BYTES_MIN);
         for zxid in (1..=100_000).map(Zxid) {
             let payload = Bytes::from_static(&[0; 60]);
-            history.append(Entry { zxid, payload });
-            history.commit_next();
+            history.append(Entry { zxid, payload }.into());
+            history.commit_next(zxid);
         }
         history
     }
 
     #[test]
-    fn small_transactions_count_with_their_overhead_until_they_are_durable() {
+    fn small_transactions_count_with_their_overhead() {
         let mut history = small_transactions(usize::MAX);
         assert!(history.disk_lags());
         history.persisted(Zxid(99_000));
         assert!(!history.disk_lags());
-        assert_eq!(history.recent_bytes(), 6_000_000);
+        let kept = UNDURABLE_BYTES_MIN / (60 + BATCH_OVERHEAD_BYTES);
+        assert_eq!(history.recent_bytes(), kept * 60);
     }
 
     #[test]
@@ -323,9 +343,9 @@ mod tests {
     #[test]
     fn epoch_ends_follow_appends_truncations_and_snapshots() {
         let at = |epoch, counter| Zxid::new(Epoch(epoch), counter);
-        let entry = |zxid| Entry {
-            zxid,
-            payload: Bytes::new(),
+        let entry = |zxid| {
+            let payload = Bytes::new();
+            Batch::from(Entry { zxid, payload })
         };
         let durable = DurableState {
             accepted_epoch: Epoch(2),

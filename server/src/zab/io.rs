@@ -1,7 +1,7 @@
 //! Inputs and outputs of the state machine.
 
+use super::batch::Batch;
 use super::config::Config;
-use super::history::Entry;
 use super::membership::Role;
 use super::message::{LeaderMessage, LearnerMessage};
 use super::{LearnerConn, Notification};
@@ -71,12 +71,12 @@ pub enum Input {
         /// The last durable transaction.
         zxid: Zxid,
     },
-    /// A transaction to broadcast, at [`Zab::next_zxid`](super::Zab::next_zxid); only while leading
-    /// and serving.
-    Propose {
-        /// Its position and bytes.
-        entry: Entry,
-    },
+    /// Transactions to broadcast, at the positions that [`Zab::next_zxid`](super::Zab::next_zxid)
+    /// has returned since the last step.
+    Propose(Batch),
+    /// A sync waits for the last proposal. That proposal gets its own COMMIT, because the sync's
+    /// answer must follow this COMMIT and precede the next.
+    Sync,
     /// Hand over leadership: commit what is proposed, then vote for the follower that has most of
     /// it. Ignored if the other members could not continue.
     HandOver,
@@ -97,8 +97,8 @@ pub enum Output {
     Notify {
         /// The receiver.
         to: ServerId,
-        /// The message.
-        notification: Notification,
+        /// The message. Boxed, because every output takes as much memory as the largest one.
+        notification: Box<Notification>,
     },
     /// The current role ends: stop serving, close all connections to learners and the leader. An
     /// election starts, or a reconfiguration names the next leader.
@@ -169,7 +169,7 @@ pub enum Output {
     /// Make `currentEpoch` durable before sending any later message.
     WriteCurrentEpoch(Epoch),
     /// Append to the log and report [`Input::Persisted`] once durable.
-    Append(Entry),
+    Append(Batch),
     /// Truncate the log and make the rest durable before any later output. Report no more
     /// [`Input::Persisted`] for earlier appends: the same positions may be appended again and would
     /// count as durable.
@@ -185,8 +185,9 @@ pub enum Output {
         /// Its position.
         zxid: Zxid,
     },
-    /// Apply a committed transaction to the tree.
-    Deliver(Entry),
+    /// Apply committed transactions to the tree. A proposal that was followed by [`Input::Sync`] is
+    /// the last of its batch.
+    Deliver(Batch),
     /// The proposed configuration, or `None` if there is none any more. Store it before later
     /// appends and writes, and keep it until it is active.
     ConfigProposed(Option<Arc<Config>>),

@@ -1,8 +1,8 @@
 //! A learner accepts the leader's epoch, synchronises its history, then follows. Source:
 //! `Learner.java` registerWithLeader and syncWithLeader, `Follower.java`, `Observer.java`.
 
+use super::batch::{Batch, Entry};
 use super::config::Config;
-use super::history::Entry;
 use super::membership::Role;
 use super::message::{LeaderMessage, LearnerMessage};
 use super::observer_master::{NOT_LEADING, ObserverMaster};
@@ -37,6 +37,8 @@ pub(super) struct Learner {
     role: Role,
     stage: Stage,
     epoch: Epoch,
+    /// Whether the leader needs only the last of consecutive ACKs.
+    is_leader_cumulative: bool,
     /// Proposals to acknowledge, oldest first. Committed ones are acknowledged too: the leader
     /// disconnects a member that owes acknowledgements for too long.
     unacked: VecDeque<Zxid>,
@@ -56,6 +58,7 @@ impl Learner {
             role: core.configs.role(core.settings.me),
             stage: Stage::Connecting,
             epoch: core.accepted_epoch,
+            is_leader_cumulative: false,
             unacked: VecDeque::new(),
             snapshot_end: None,
             new_leader_config: None,
@@ -144,6 +147,7 @@ impl Learner {
             role: self.role,
             accepted_epoch: core.accepted_epoch,
             config_version: core.configs.active().version.0,
+            is_cumulative: true,
         }));
         Next::Stay
     }
@@ -157,13 +161,20 @@ impl Learner {
     ) -> Next {
         self.last_activity = now;
         match (self.stage, message) {
-            (Stage::AwaitingEpoch, LeaderMessage::Info { epoch }) => {
+            (
+                Stage::AwaitingEpoch,
+                LeaderMessage::Info {
+                    epoch,
+                    is_cumulative,
+                },
+            ) => {
+                self.is_leader_cumulative = is_cumulative;
                 self.acknowledge_epoch(core, epoch, out)
             }
             (Stage::AwaitingSync, LeaderMessage::Diff { .. }) => {
                 // The leader has found the end of our log in its own history, so all of our log is
                 // committed.
-                deliver_pending(core, out);
+                core.deliver_pending(out);
                 self.stage = Stage::Syncing;
                 Next::Stay
             }
@@ -177,7 +188,7 @@ impl Learner {
                 let reload = core.history.truncate(zxid);
                 core.clear_proposed_config_after(zxid, out);
                 out.push(Output::Truncate { to: zxid, reload });
-                deliver_pending(core, out);
+                core.deliver_pending(out);
                 self.stage = Stage::Syncing;
                 Next::Stay
             }
@@ -199,8 +210,7 @@ impl Learner {
             // Without the payload, which may be a megabyte of a client's data.
             (
                 stage,
-                LeaderMessage::Proposal { zxid, payload }
-                | LeaderMessage::Inform { zxid, payload }
+                LeaderMessage::Inform { zxid, payload }
                 | LeaderMessage::InformAndActivate { zxid, payload, .. },
             ) => Next::Look(format!(
                 "leader {} sent transaction {zxid} of {} bytes while {stage:?}",
@@ -251,13 +261,11 @@ impl Learner {
 
     fn follow(&mut self, core: &mut Core, message: LeaderMessage, out: &mut Vec<Output>) -> Next {
         match message {
-            LeaderMessage::Proposal { zxid, payload } => {
-                self.append(core, Entry { zxid, payload }, out)
-            }
+            LeaderMessage::Proposals(batch) => self.append(core, batch, out),
             LeaderMessage::Inform { zxid, payload } => {
-                let next = self.append(core, Entry { zxid, payload }, out);
+                let next = self.append(core, Entry { zxid, payload }.into(), out);
                 if matches!(next, Next::Stay) {
-                    deliver_pending(core, out);
+                    core.deliver_pending(out);
                 }
                 next
             }
@@ -282,7 +290,7 @@ impl Learner {
                 zxid,
                 payload,
                 leader,
-            } => match self.append(core, Entry { zxid, payload }, out) {
+            } => match self.append(core, Entry { zxid, payload }.into(), out) {
                 Next::Stay => self.commit_and_activate(core, zxid, leader, out),
                 next => next,
             },
@@ -297,7 +305,7 @@ impl Learner {
                 }
                 self.apply_new_leader_config(core, &config_text, out);
                 // The acknowledgement of NEWLEADER covers what is committed by now; the rest is
-                // acknowledged one by one.
+                // acknowledged after UPTODATE.
                 let committed = core.history.committed();
                 self.unacked.retain(|zxid| *zxid > committed);
                 let end = core.history.end();
@@ -340,10 +348,7 @@ impl Learner {
     /// acknowledgement. Drops a proposed configuration that is not in the leader's log: it came
     /// from an earlier leader and is lost.
     fn apply_new_leader_config(&mut self, core: &mut Core, text: &str, out: &mut Vec<Output>) {
-        let pending = |version| {
-            let mut pending = core.history.pending().iter();
-            pending.any(|entry| entry.zxid == version)
-        };
+        let pending = |version| core.history.is_pending(version);
         let seen = core.configs.proposed();
         let is_proposed = seen.is_some_and(|seen| pending(seen.version));
         // Its transaction has not arrived yet: an observer receives it once it is committed.
@@ -368,27 +373,29 @@ impl Learner {
         }
     }
 
-    /// Appends a proposal that directly follows the log, or is the first of a later epoch. A gap
-    /// would be lost committed data (ZOOKEEPER-4925).
-    fn append(&mut self, core: &mut Core, entry: Entry, out: &mut Vec<Output>) -> Next {
-        if self.is_in_snapshot(entry.zxid) {
+    /// Appends proposals that directly follow the log, or begin a later epoch. A gap would be lost
+    /// committed data (ZOOKEEPER-4925).
+    fn append(&mut self, core: &mut Core, batch: Batch, out: &mut Vec<Output>) -> Next {
+        let after_snapshot = match self.snapshot_end {
+            Some(end) => batch.split_after(end).1,
+            None => Some(batch),
+        };
+        let Some(batch) = after_snapshot else {
             return Next::Stay;
-        }
-        let end = core.history.end();
-        let begins_epoch = entry.zxid.epoch() > end.epoch() && entry.zxid.counter() == 1;
-        let continues = entry.zxid == end.next() || begins_epoch;
-        if !continues {
+        };
+        let (first, end) = (batch.first(), core.history.end());
+        let begins_epoch = first.epoch() > end.epoch() && first.counter() == 1;
+        if first != end.next() && !begins_epoch {
             return Next::Look(format!(
-                "leader {} sent proposal {}, but our log ends at {end}",
-                self.leader, entry.zxid
+                "leader {} sent proposal {first}, but our log ends at {end}",
+                self.leader
             ));
         }
-        if let Some(config) = core.config_of_proposal(&entry.payload) {
-            core.set_proposed_config(config, out);
-        }
-        self.unacked.push_back(entry.zxid);
-        core.history.append(entry.clone());
-        out.push(Output::Append(entry));
+        core.set_proposed_configs(&batch, out);
+        let zxids = (0..batch.count()).map(|at| first.plus(at));
+        self.unacked.extend(zxids);
+        core.history.append(batch.clone());
+        out.push(Output::Append(batch));
         Next::Stay
     }
 
@@ -407,25 +414,29 @@ impl Learner {
         if self.is_in_snapshot(zxid) {
             return Ok(None);
         }
-        let pending = core.history.pending();
-        if pending
-            .binary_search_by_key(&zxid, |entry| entry.zxid)
-            .is_err()
-        {
-            let next = pending.front().map(|entry| entry.zxid);
+        if !core.history.is_pending(zxid) {
+            let next = core.history.pending().front().map(Batch::first);
             return Err(Next::Look(format!(
                 "leader {} committed {zxid}, which we lack: our next proposal is {next:?}",
                 self.leader
             )));
         }
-        while let Some(entry) = core.history.commit_next() {
-            out.push(Output::Deliver(entry.clone()));
-            if entry.zxid == zxid {
-                return Ok(Some(entry));
+        // An observer that is ahead is synchronised exactly when its last transaction is committed,
+        // so observers need one transaction at a time.
+        let has_observers = !self.observer_master.observers().is_empty();
+        while let Some(next) = core.history.pending().front().map(Batch::first)
+            && let Some(batch) = (core.history).commit_next(if has_observers { next } else { zxid })
+        {
+            let last = batch.entries().next_back();
+            out.push(Output::Deliver(batch));
+            match last {
+                Some(entry) if entry.zxid != zxid => {
+                    let now = self.last_activity;
+                    self.observer_master
+                        .send_committed(core, now, &entry, None, out);
+                }
+                last => return Ok(last),
             }
-            let now = self.last_activity;
-            self.observer_master
-                .send_committed(core, now, &entry, None, out);
         }
         Ok(None)
     }
@@ -471,18 +482,14 @@ impl Learner {
         }
         if self.stage == Stage::Serving {
             let durable = core.history.durable();
-            while let Some(zxid) = self.unacked.pop_front_if(|zxid| *zxid <= durable) {
-                if self.role == Role::Participant {
-                    out.push(Output::ToLeader(LearnerMessage::Ack { zxid }));
-                }
-            }
+            let count = self.unacked.partition_point(|zxid| *zxid <= durable);
+            let skipped = match self.role {
+                Role::Observer => count,
+                Role::Participant if self.is_leader_cumulative => count.saturating_sub(1),
+                Role::Participant => 0,
+            };
+            let acks = self.unacked.drain(..count).skip(skipped);
+            out.extend(acks.map(|zxid| Output::ToLeader(LearnerMessage::Ack { zxid })));
         }
-    }
-}
-
-/// Commits and delivers the whole log.
-fn deliver_pending(core: &mut Core, out: &mut Vec<Output>) {
-    while let Some(entry) = core.history.commit_next() {
-        out.push(Output::Deliver(entry));
     }
 }

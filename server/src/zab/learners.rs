@@ -66,6 +66,8 @@ pub(super) struct LearnerState {
     pub(super) id: ServerId,
     pub(super) role: Role,
     pub(super) stage: Stage,
+    /// Whether it needs only the last of consecutive COMMITs.
+    pub(super) is_cumulative: bool,
     /// The kind of transfer that synchronises it; `None` before and after.
     pub(super) transfer: Option<Transfer>,
     /// It was sent everything committed up to here, or is being sent the snapshot of it.
@@ -91,6 +93,7 @@ impl LearnerState {
             id,
             role,
             stage,
+            is_cumulative: false,
             transfer: None,
             sent: Zxid::ZERO,
             has_acked_new_leader: false,

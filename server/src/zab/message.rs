@@ -2,6 +2,7 @@
 //! about clients (REQUEST, REVALIDATE, SYNC). Source: `Leader.java` packet types, `Learner.java`,
 //! `LearnerHandler.java`.
 
+use super::batch::Batch;
 use super::membership::Role;
 use crate::ids::{Epoch, ServerId, Zxid};
 use bytes::Bytes;
@@ -19,6 +20,8 @@ pub enum LearnerMessage {
         accepted_epoch: Epoch,
         /// The version of its configuration.
         config_version: i64,
+        /// Whether it accepts one COMMIT for several proposals. Apache's learners don't.
+        is_cumulative: bool,
     },
     /// ACKEPOCH.
     AckEpoch {
@@ -43,6 +46,8 @@ pub enum LeaderMessage {
     Info {
         /// The new epoch.
         epoch: Epoch,
+        /// Whether the leader accepts one ACK for several proposals. Apache's leader doesn't.
+        is_cumulative: bool,
     },
     /// DIFF: the transactions that follow continue the learner's log.
     Diff {
@@ -59,13 +64,8 @@ pub enum LeaderMessage {
         /// The tree's position.
         zxid: Zxid,
     },
-    /// PROPOSAL: append this.
-    Proposal {
-        /// Its position.
-        zxid: Zxid,
-        /// Its bytes.
-        payload: Bytes,
-    },
+    /// A PROPOSAL for each of these transactions: append them.
+    Proposals(Batch),
     /// COMMIT: this proposal and all before it are on a quorum's disks.
     Commit {
         /// The proposal.

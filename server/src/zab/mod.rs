@@ -20,6 +20,7 @@
 //! - A follower acknowledges a proposal, or NEWLEADER, only once its log up to there is durable
 //!   (ZOOKEEPER-3911, 4643, 4646, 4785).
 
+mod batch;
 mod config;
 mod election;
 mod history;
@@ -36,9 +37,10 @@ mod sync;
 mod tests;
 mod view;
 
+pub use batch::{Batch, Entry};
 pub use config::{Codec, Config};
 pub use election::{Notification, PeerState, Vote};
-pub use history::{Entry, History};
+pub use history::History;
 pub use io::{Input, Output};
 pub use learners::LearnerView;
 pub use membership::{Membership, Role};
@@ -114,6 +116,13 @@ impl Core {
     /// with epoch 0 and could help to elect a member without that history.
     fn history_epoch(&self) -> Epoch {
         self.current_epoch.max(self.history.end().epoch())
+    }
+
+    /// Commits and delivers the whole log.
+    fn deliver_pending(&mut self, out: &mut Vec<Output>) {
+        while let Some(batch) = self.history.commit_next(self.history.end()) {
+            out.push(Output::Deliver(batch));
+        }
     }
 
     fn accept_epoch(&mut self, epoch: Epoch, out: &mut Vec<Output>) {
@@ -255,10 +264,16 @@ impl Zab {
                     Phase::Looking => Next::Stay,
                 }
             }
-            Input::Propose { entry } => match &mut self.phase {
-                Phase::Leading(leader) => leader.propose(&mut self.core, now, entry, out),
+            Input::Propose(batch) => match &mut self.phase {
+                Phase::Leading(leader) => leader.propose(&mut self.core, now, batch, out),
                 Phase::Looking | Phase::Learning(_) => Next::Stay,
             },
+            Input::Sync => {
+                if let Phase::Leading(leader) = &mut self.phase {
+                    leader.note_sync(&self.core);
+                }
+                Next::Stay
+            }
             Input::HandOver => match &mut self.phase {
                 Phase::Leading(leader) => leader.hand_over(&self.core, now),
                 Phase::Looking | Phase::Learning(_) => Next::Stay,

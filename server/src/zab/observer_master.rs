@@ -1,7 +1,7 @@
 //! A follower that serves observers in place of the leader, with the leader's epoch and only
 //! committed transactions. Source: `ObserverMaster.java`, `LearnerHandler.java` run.
 
-use super::history::Entry;
+use super::batch::Entry;
 use super::learners::{LearnerState, Learners, Stage};
 use super::membership::Role;
 use super::message::{LeaderMessage, LearnerMessage};
@@ -54,6 +54,8 @@ impl ObserverMaster {
                 role,
                 accepted_epoch,
                 config_version,
+                // Observers get no COMMITs.
+                is_cumulative: _,
             } => {
                 if role != Role::Observer {
                     Some(NOT_LEADING)
@@ -113,7 +115,10 @@ impl ObserverMaster {
         self.observers.admit(conn, observer, out);
         out.push(Output::ToLearner {
             conn,
-            message: LeaderMessage::Info { epoch },
+            message: LeaderMessage::Info {
+                epoch,
+                is_cumulative: true,
+            },
         });
     }
 

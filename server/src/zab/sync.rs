@@ -6,8 +6,9 @@
 //! the previous one, and a learner receives new proposals only when it has all older ones. The
 //! engine reads from disk what is no longer in memory.
 
+use super::batch::Entry;
 use super::config::Config;
-use super::history::{Entry, History};
+use super::history::History;
 use super::learners::{LearnerState, Learners, Stage, Transfer, TransferCounts};
 use super::membership::Role;
 use super::message::LeaderMessage;
@@ -179,7 +180,7 @@ impl LearnerSync<'_> {
             return Ok(());
         };
         for entry in missing {
-            self.send_committed(entry, out);
+            self.send_committed(&entry, out);
         }
         self.learner.sent = core.history.committed();
         if self.learner.has_acked_new_leader {
@@ -199,9 +200,8 @@ impl LearnerSync<'_> {
 
     fn finish(&mut self, out: &mut Vec<Output>) {
         if self.learner.role == Role::Participant {
-            for Entry { zxid, payload } in self.core.history.pending() {
-                let (zxid, payload) = (*zxid, payload.clone());
-                self.send(LeaderMessage::Proposal { zxid, payload }, out);
+            for batch in self.core.history.pending() {
+                self.send(LeaderMessage::Proposals(batch.clone()), out);
             }
         }
         self.learner.stage = Stage::Synced;
@@ -214,15 +214,13 @@ impl LearnerSync<'_> {
     }
 
     fn send_committed(&self, entry: &Entry, out: &mut Vec<Output>) {
-        let zxid = entry.zxid;
         // UPTODATE activates the configuration that NEWLEADER contained. Later ones are activated
         // by their commits.
         let is_activated = self.learner.has_acked_new_leader
             && self.core.config_of_proposal(&entry.payload).is_some();
         let leader = is_activated.then_some(self.terms.leader);
         if self.learner.role == Role::Participant {
-            let payload = entry.payload.clone();
-            self.send(LeaderMessage::Proposal { zxid, payload }, out);
+            self.send(LeaderMessage::Proposals(entry.clone().into()), out);
         }
         self.send(commit_message(self.learner.role, entry, leader), out);
     }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::ids::Zxid;
 use bytes::Bytes;
+use std::ops::RangeInclusive;
 
 const ME: ServerId = ServerId(1);
 const LEADER: ServerId = ServerId(2);
@@ -13,6 +14,8 @@ const CONN: LearnerConn = LearnerConn(7);
 struct Member {
     zab: Zab,
     now: NowMs,
+    /// What the next leader says in LEADERINFO.
+    is_leader_cumulative: bool,
 }
 
 fn zxid(epoch: i64, counter: u32) -> Zxid {
@@ -27,8 +30,17 @@ fn entry(epoch: i64, counter: u32) -> Entry {
 }
 
 fn proposal(epoch: i64, counter: u32) -> LeaderMessage {
-    let Entry { zxid, payload } = entry(epoch, counter);
-    LeaderMessage::Proposal { zxid, payload }
+    LeaderMessage::Proposals(entry(epoch, counter).into())
+}
+
+fn batch(epoch: i64, counters: RangeInclusive<u32>) -> Batch {
+    let (mut buffer, mut ranges) = (Vec::new(), Vec::new());
+    for counter in counters.clone() {
+        let start = buffer.len();
+        buffer.extend(entry(epoch, counter).payload);
+        ranges.push(start..buffer.len());
+    }
+    Batch::new(zxid(epoch, *counters.start()), buffer.into(), ranges).unwrap()
 }
 
 fn inform(epoch: i64, counter: u32) -> LeaderMessage {
@@ -48,12 +60,14 @@ fn new_leader(epoch: i64) -> LeaderMessage {
     }
 }
 
+/// Only `OTHER` accepts one COMMIT for several proposals.
 fn info(id: ServerId, role: Role, accepted_epoch: i64) -> LearnerMessage {
     LearnerMessage::Info {
         id,
         role,
         accepted_epoch: Epoch(accepted_epoch),
         config_version: 0,
+        is_cumulative: id == OTHER,
     }
 }
 
@@ -121,7 +135,14 @@ impl Member {
         let now = NowMs(1000);
         let mut out = Vec::new();
         let zab = Zab::new(settings, durable, now, &mut out);
-        (Member { zab, now }, out)
+        (
+            Member {
+                zab,
+                now,
+                is_leader_cumulative: false,
+            },
+            out,
+        )
     }
 
     fn step(&mut self, input: Input) -> Vec<Output> {
@@ -153,8 +174,8 @@ impl Member {
         self.step(Input::Persisted { zxid })
     }
 
-    fn propose(&mut self, entry: Entry) -> Vec<Output> {
-        self.step(Input::Propose { entry })
+    fn propose(&mut self, batch: impl Into<Batch>) -> Vec<Output> {
+        self.step(Input::Propose(batch.into()))
     }
 
     /// Joins `LEADER`, which proposes `epoch`. Returns the outputs for the epoch.
@@ -165,7 +186,10 @@ impl Member {
         let out = self.notify(LEADER, PeerState::Leading, vote);
         assert_eq!(out, [Output::ConnectToLeader { leader: LEADER }]);
         self.step(Input::LeaderConnected);
-        self.receive(LeaderMessage::Info { epoch })
+        self.receive(LeaderMessage::Info {
+            epoch,
+            is_cumulative: self.is_leader_cumulative,
+        })
     }
 
     /// A follower in synchronisation with the leader of `epoch`.
@@ -268,7 +292,10 @@ fn commits_between_new_leader_and_up_to_date_are_delivered_and_acknowledged() {
     let mut member = Member::following(2, vec![entry(1, 1)]);
     member.receive(new_leader(2));
     member.receive(proposal(2, 1));
-    assert_eq!(member.receive(commit(2, 1)), [Output::Deliver(entry(2, 1))]);
+    assert_eq!(
+        member.receive(commit(2, 1)),
+        [Output::Deliver(entry(2, 1).into())]
+    );
     assert_eq!(member.persisted(zxid(2, 1)), []);
     let [epoch, first] = [0, 1].map(|counter| Output::ToLeader(ack(zxid(2, counter))));
     assert_eq!(
@@ -291,20 +318,23 @@ fn a_follower_leaves_its_leader_after_a_gap_in_the_proposals() {
 fn a_commit_covers_all_earlier_proposals_and_ends_the_role_if_the_proposal_is_missing() {
     let mut member = Member::following(2, vec![entry(1, 1)]);
     member.receive(proposal(1, 2));
-    member.receive(proposal(1, 3));
-    member.receive(proposal(1, 4));
-    let delivered = [2, 3].map(|counter| Output::Deliver(entry(1, counter)));
-    assert_eq!(member.receive(commit(1, 3)), delivered);
-    assert!(starts_election(&member.receive(commit(1, 5))));
+    member.receive(LeaderMessage::Proposals(batch(1, 3..=5)));
+    let delivered = [2..=2, 3..=4].map(|counters| Output::Deliver(batch(1, counters)));
+    assert_eq!(member.receive(commit(1, 4)), delivered);
+    assert!(starts_election(&member.receive(commit(1, 6))));
 }
 
 #[test]
 fn the_reason_for_leaving_a_leader_has_no_data_of_a_proposal_that_came_too_early() {
-    let (mut member, _) = Member::start(durable(1, vec![entry(1, 1)]));
-    member.join(2);
-    let out = member.receive(proposal(1, 2));
-    let expected = "leader 2 sent transaction 0x100000002 of 3 bytes while AwaitingSync";
-    assert!(matches!(&out[0], Output::Looking { reason, .. } if reason == expected));
+    let batch = "Proposals(transactions 0x100000002 to 0x100000002 of 3 bytes)";
+    let single = "transaction 0x100000002 of 3 bytes";
+    for (message, text) in [(proposal(1, 2), batch), (inform(1, 2), single)] {
+        let (mut member, _) = Member::start(durable(1, vec![entry(1, 1)]));
+        member.join(2);
+        let out = member.receive(message);
+        let expected = format!("leader 2 sent {text} while AwaitingSync");
+        assert!(matches!(&out[0], Output::Looking { reason, .. } if *reason == expected));
+    }
 }
 
 #[test]
@@ -313,13 +343,14 @@ fn proposals_that_the_snapshot_contains_are_skipped() {
     member.join(2);
     let zxid = zxid(2, 10);
     member.receive(LeaderMessage::Snap { zxid });
-    for contained in [proposal(2, 9), proposal(2, 10), commit(2, 9)] {
+    for contained in [proposal(2, 8), commit(2, 8)] {
         assert_eq!(member.receive(contained), []);
     }
-    let appended = Output::Append(entry(2, 11));
-    assert_eq!(member.receive(proposal(2, 11)), [appended]);
+    let appended = Output::Append(entry(2, 11).into());
+    let overlapping = LeaderMessage::Proposals(batch(2, 9..=11));
+    assert_eq!(member.receive(overlapping), [appended]);
     assert_eq!(member.receive(commit(2, 10)), []);
-    let delivered = Output::Deliver(entry(2, 11));
+    let delivered = Output::Deliver(entry(2, 11).into());
     assert_eq!(member.receive(commit(2, 11)), [delivered]);
 }
 
@@ -338,7 +369,10 @@ fn a_learner_that_cannot_truncate_requests_a_snapshot_from_the_same_leader() {
     assert_eq!(out, [Output::ConnectToLeader { leader: LEADER }]);
     member.step(Input::LeaderConnected);
     // It reports an empty disk.
-    let out = member.receive(LeaderMessage::Info { epoch: Epoch(2) });
+    let out = member.receive(LeaderMessage::Info {
+        epoch: Epoch(2),
+        is_cumulative: true,
+    });
     assert_eq!(out, [Output::ToLeader(ack_epoch(None))]);
 }
 
@@ -403,7 +437,50 @@ fn a_leader_commits_only_what_is_durable_on_a_quorum() {
     member.propose(entry(2, 1));
     assert_eq!(member.persisted(zxid(2, 1)), []);
     let out = member.receive_from(CONN, ack(zxid(2, 1)));
-    assert!(out.contains(&Output::Deliver(entry(2, 1))));
+    assert!(out.contains(&Output::Deliver(entry(2, 1).into())));
+}
+
+#[test]
+fn one_commit_covers_the_proposals_up_to_a_sync_for_learners_that_accept_this() {
+    const APACHE: LearnerConn = LearnerConn(8);
+    let mut member = Member::leading();
+    member.add_follower(APACHE, LEADER);
+    member.propose(batch(2, 1..=2));
+    member.step(Input::Sync);
+    member.step(Input::Sync);
+    member.propose(batch(2, 3..=4));
+    member.propose(batch(2, 5..=7));
+    member.persisted(zxid(2, 7));
+    let out = member.receive_from(CONN, ack(zxid(2, 6)));
+    let to = |conn, counter| Output::ToLearner {
+        conn,
+        message: commit(2, counter),
+    };
+    let deliver = |counters| Output::Deliver(batch(2, counters));
+    let expected = [
+        vec![to(CONN, 2), to(APACHE, 1), to(APACHE, 2), deliver(1..=2)],
+        vec![to(APACHE, 3), to(APACHE, 4), deliver(3..=4)],
+        vec![to(CONN, 6), to(APACHE, 5), to(APACHE, 6), deliver(5..=6)],
+    ];
+    assert!(out.iter().eq(expected.iter().flatten()), "{out:?}");
+}
+
+#[test]
+fn one_acknowledgement_covers_the_durable_proposals_for_a_leader_that_accepts_this() {
+    for (is_cumulative, acked) in [(true, 3..=3), (false, 1..=3)] {
+        let (mut member, _) = Member::start(durable(1, vec![entry(1, 1)]));
+        member.is_leader_cumulative = is_cumulative;
+        member.join(2);
+        member.receive(LeaderMessage::Diff { zxid: zxid(1, 1) });
+        member.receive(new_leader(2));
+        member.receive(LeaderMessage::UpToDate);
+        for counter in 1..=4 {
+            member.receive(proposal(2, counter));
+        }
+        let acks = acked.map(|counter| Output::ToLeader(ack(zxid(2, counter))));
+        assert_eq!(member.persisted(zxid(2, 3)), acks.collect::<Vec<_>>());
+        assert_eq!(member.persisted(zxid(2, 3)), []);
+    }
 }
 
 #[test]
@@ -481,13 +558,14 @@ fn a_leader_whose_counter_is_used_up_steps_down_once_all_is_committed() {
     };
     leader.set_last_proposed(zxid(2, u32::MAX - 1));
     let last = entry(2, u32::MAX);
-    assert_eq!(member.zab.next_zxid(), Some(last.zxid));
+    assert_eq!(member.zab.next_zxid(0), Some(last.zxid));
+    assert_eq!(member.zab.next_zxid(1), None);
     member.propose(last.clone());
-    assert_eq!(member.zab.next_zxid(), None);
+    assert_eq!(member.zab.next_zxid(0), None);
     assert_eq!(member.state(), ZabState::Leading { serving: true });
     member.persisted(last.zxid);
     let out = member.receive_from(CONN, ack(last.zxid));
-    assert!(out.contains(&Output::Deliver(last)));
+    assert!(out.contains(&Output::Deliver(last.into())));
     assert_eq!(member.state(), ZabState::Looking);
 }
 
@@ -536,7 +614,10 @@ fn a_follower_sends_only_committed_transactions_to_its_observers() {
     let epoch = Epoch(2);
     assert_eq!(
         member.receive_from(CONN, info(OBSERVER, Role::Observer, 1)),
-        [to_observer(LeaderMessage::Info { epoch })]
+        [to_observer(LeaderMessage::Info {
+            epoch,
+            is_cumulative: true
+        })]
     );
     let diff = LeaderMessage::Diff { zxid: zxid(1, 2) };
     assert_eq!(
@@ -550,7 +631,10 @@ fn a_follower_sends_only_committed_transactions_to_its_observers() {
     assert_eq!(member.receive_from(CONN, ack(epoch.start())), []);
     assert_eq!(
         member.receive(commit(2, 1)),
-        [Output::Deliver(entry(2, 1)), to_observer(inform(2, 1))]
+        [
+            Output::Deliver(entry(2, 1).into()),
+            to_observer(inform(2, 1))
+        ]
     );
     assert_eq!(member.zab.learner_id(CONN), Some(OBSERVER));
     // The observer receives pings, and is disconnected if it does not answer them.
@@ -570,13 +654,16 @@ fn an_observer_ahead_of_its_follower_waits_until_the_follower_has_caught_up() {
     let out = member.receive_from(CONN, ack_epoch(Some(zxid(2, 2))));
     assert_eq!(out, []);
     // The observer already has this transaction.
-    assert_eq!(member.receive(commit(2, 1)), [Output::Deliver(entry(2, 1))]);
+    assert_eq!(
+        member.receive(commit(2, 1)),
+        [Output::Deliver(entry(2, 1).into())]
+    );
     member.receive(proposal(2, 2));
     let diff = LeaderMessage::Diff { zxid: zxid(2, 2) };
     assert_eq!(
         member.receive(commit(2, 2)),
         [
-            Output::Deliver(entry(2, 2)),
+            Output::Deliver(entry(2, 2).into()),
             to_observer(diff),
             to_observer(new_leader(2)),
         ]

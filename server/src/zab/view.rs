@@ -21,12 +21,12 @@ impl Zab {
         }
     }
 
-    /// The position for the next proposal, while leading and serving. Also `None` once the epoch's
-    /// counter is used up: propose nothing then, the leader steps down.
+    /// The position for a transaction that follows `prepared` others in the next batch, while
+    /// leading and serving. Also `None` once the epoch's counter is used up: the leader steps down.
     #[must_use]
-    pub fn next_zxid(&self) -> Option<Zxid> {
+    pub fn next_zxid(&self, prepared: usize) -> Option<Zxid> {
         match &self.phase {
-            Phase::Leading(leader) => leader.next_zxid(),
+            Phase::Leading(leader) => leader.next_zxid(prepared),
             Phase::Looking | Phase::Learning(_) => None,
         }
     }

@@ -122,7 +122,7 @@ fn archived_paths(s3: &S3, after: Zxid) -> Vec<String> {
     let entries = archive
         .transactions(after)
         .unwrap()
-        .map(|next| next.unwrap().decode().unwrap());
+        .map(|next| next.unwrap().decode().unwrap().into_owned());
     let paths = entries.filter_map(|entry| entry.txn.path().map(str::to_owned));
     paths
         .filter(|path| !path.starts_with("/zookeeper"))

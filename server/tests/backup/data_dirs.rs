@@ -72,9 +72,9 @@ impl Disk {
                     op: OpCode::CREATE_TTL,
                 },
                 txn: Txn::CreateTtl {
-                    path: format!("/{zxid}"),
+                    path: format!("/{zxid}").into(),
                     data: Some(vec![b'x'; 1000].into()),
-                    acl: open_unsafe().to_vec(),
+                    acl: open_unsafe().into(),
                     parent_cversion: children_and_counter(&self.database).1 + 1,
                     ttl_ms: 1000,
                 },

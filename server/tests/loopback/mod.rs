@@ -58,7 +58,7 @@ struct Engine {
     tracker: SessionTracker,
     zxid: Zxid,
     started: Instant,
-    batch: Vec<TxnEntry>,
+    batch: Vec<TxnEntry<'static>>,
     removed: Vec<SessionId>,
 }
 
@@ -159,7 +159,7 @@ impl Engine {
         let db = self.service.database.read();
         let now = WallMs(wall_ms());
         let entry = self.preparer.prepare(&db, request, check, self.zxid, now);
-        self.batch.push(entry);
+        self.batch.push(entry.into_owned());
     }
 
     fn flush(&mut self) {

@@ -34,6 +34,8 @@ counters! {
     observer_master_connections: "connections to observer masters",
     steps: "steps",
     proposals: "proposals",
+    proposed_batches: "batches of several proposals",
+    received_batches: "batches of several proposals received",
     acknowledged: "transactions acknowledged",
     elections: "elections",
     snapshots: "snapshots sent",
@@ -52,6 +54,8 @@ pub(crate) struct Totals {
     pub(crate) counters: Counters,
     /// Runs that ended in a deadlock which only an administrator can resolve.
     pub(crate) deadlocks: u64,
+    /// Runs whose faults left too few disks for a quorum, so that no leader may be elected.
+    pub(crate) lost_quorums: u64,
     pub(crate) faults: BTreeMap<&'static str, u64>,
     /// How long each ensemble needed to converge after the last fault, in simulated milliseconds.
     pub(crate) recovery_ms: Vec<u64>,
@@ -61,6 +65,7 @@ impl Totals {
     pub(crate) fn add(&mut self, other: Totals) {
         self.counters.add(&other.counters);
         self.deadlocks += other.deadlocks;
+        self.lost_quorums += other.lost_quorums;
         for (kind, count) in other.faults {
             *self.faults.entry(kind).or_default() += count;
         }
@@ -83,6 +88,8 @@ impl fmt::Display for Totals {
         for (label, count) in self.counters.with_labels() {
             writeln!(f, "{count:>10} {label}")?;
         }
+        writeln!(f, "{:>10} deadlocks", self.deadlocks)?;
+        writeln!(f, "{:>10} lost quorums of disks", self.lost_quorums)?;
         let mut recovery_ms = self.recovery_ms.clone();
         recovery_ms.sort_unstable();
         let percentile = |of: usize| recovery_ms[(recovery_ms.len() - 1) * of / 100];

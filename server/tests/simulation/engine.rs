@@ -182,6 +182,7 @@ impl Simulation {
     }
 
     fn execute(&mut self, id: usize, outputs: Vec<Output>) {
+        self.check_commit_messages(id, &outputs);
         for output in outputs {
             if !self.members[id].is_up() {
                 break;
@@ -227,7 +228,7 @@ impl Simulation {
         let member = &mut self.members[id];
         match output {
             Output::Notify { to, notification } => {
-                self.send_notification(id, member_of(to), notification);
+                self.send_notification(id, member_of(to), *notification);
             }
             Output::Looking { reason } => {
                 self.counters.exhausted_epochs += u64::from(reason.contains("used up"));
@@ -244,6 +245,16 @@ impl Simulation {
                 self.send_to_leader(id, Packet::FromLearner(message));
             }
             Output::AnswerPing { .. } => self.send_to_leader(id, Packet::PingAnswer),
+            // Each proposal is a packet of its own. The learner may group them differently.
+            Output::ToLearner {
+                conn,
+                message: LeaderMessage::Proposals(batch),
+            } => {
+                for entry in batch.entries() {
+                    let message = LeaderMessage::Proposals(entry.into());
+                    self.send(conn, End::Learner, Packet::FromLeader(message, None));
+                }
+            }
             Output::ToLearner { conn, message } => {
                 self.send(conn, End::Learner, Packet::FromLeader(message, None));
             }
@@ -283,8 +294,8 @@ impl Simulation {
             }
             Output::WriteAcceptedEpoch(epoch) => member.disk.write_accepted_epoch(epoch),
             Output::WriteCurrentEpoch(epoch) => self.enter_epoch(id, epoch),
-            Output::Append(entry) => {
-                member.disk.append(entry);
+            Output::Append(batch) => {
+                batch.entries().for_each(|entry| member.disk.append(entry));
                 self.start_fsync(id);
             }
             Output::Truncate { to, reload } => self.truncate(id, to, reload),
@@ -295,7 +306,7 @@ impl Simulation {
                 member.history_unusable = false;
                 member.disk.install_snapshot(zxid, tree);
             }
-            Output::Deliver(entry) => self.deliver(id, &entry),
+            Output::Deliver(batch) => batch.entries().for_each(|it| self.deliver(id, &it)),
             Output::ConfigProposed(config) => member.disk.write_proposed_config(config),
             // Members need no configuration to reach each other here.
             Output::ConfigReported(_) => {}
@@ -350,7 +361,7 @@ impl Simulation {
         for Entry { zxid, payload } in entries {
             let messages = match role {
                 Role::Participant => vec![
-                    LeaderMessage::Proposal { zxid, payload },
+                    LeaderMessage::Proposals(Entry { zxid, payload }.into()),
                     LeaderMessage::Commit { zxid },
                 ],
                 Role::Observer => vec![LeaderMessage::Inform { zxid, payload }],

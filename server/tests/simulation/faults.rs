@@ -157,9 +157,8 @@ impl Run {
         for id in 0..sim.members.len() {
             let member = &sim.members[id];
             if member.leading_epoch.is_some() && member.paused_until <= sim.now {
-                for _ in 0..sim.random.between(0, 2) {
-                    sim.propose_at(id);
-                }
+                let count = sim.random.below(4);
+                sim.propose_several_at(id, count);
             }
         }
     }
@@ -192,12 +191,16 @@ impl Run {
         // A wrong decision costs one initLimit. A few of them are acceptable.
         let timeout_ms = 5 * sim.params.tick_ms * sim.params.init_limit + 10_000;
         if !sim.wait_for(timeout_ms, Simulation::has_converged) {
-            assert!(
-                sim.is_deadlocked(),
-                "no convergence {timeout_ms} ms after the last fault: {}",
-                sim.describe()
-            );
-            self.totals.deadlocks = 1;
+            if sim.has_lost_quorum_of_disks() {
+                self.totals.lost_quorums = 1;
+            } else {
+                assert!(
+                    sim.is_deadlocked(),
+                    "no convergence {timeout_ms} ms after the last fault: {}",
+                    sim.describe()
+                );
+                self.totals.deadlocks = 1;
+            }
             self.totals.recovery_ms = vec![timeout_ms];
             return sim.checker.evaluate();
         }

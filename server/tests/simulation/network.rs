@@ -2,7 +2,7 @@
 //! Election notifications can be lost and duplicated.
 
 use super::disk::Tree;
-use crate::zab::{LeaderMessage, LearnerConn, LearnerMessage, Notification};
+use crate::zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage, Notification};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
@@ -17,21 +17,14 @@ pub(crate) enum Packet {
     Fin,
 }
 
-impl Packet {
-    /// Whether both are acknowledgements, or both are commits, of proposals.
-    fn is_covered_by(&self, later: &Packet) -> bool {
-        match (self, later) {
-            (
-                Packet::FromLearner(LearnerMessage::Ack { zxid }),
-                Packet::FromLearner(LearnerMessage::Ack { zxid: later }),
-            ) => zxid.counter() > 0 && later.counter() > 0,
-            (
-                Packet::FromLeader(LeaderMessage::Commit { .. }, _),
-                Packet::FromLeader(LeaderMessage::Commit { .. }, _),
-            ) => true,
-            _ => false,
-        }
+/// Joins consecutive transactions. `None` if there is none.
+pub(crate) fn batch_of(entries: &[Entry]) -> Option<Batch> {
+    let (mut buffer, mut ranges) = (Vec::new(), Vec::new());
+    for entry in entries {
+        ranges.push(buffer.len()..buffer.len() + entry.payload.len());
+        buffer.extend_from_slice(&entry.payload);
     }
+    Batch::new(entries.first()?.zxid, buffer.into(), ranges)
 }
 
 /// One end of a learner's connection. The leader's end can also be at an observer master.
@@ -72,15 +65,28 @@ impl Endpoint {
         }
     }
 
-    /// Appends a packet. Returns its arrival time if the caller must schedule it. Like the server, it
-    /// merges an acknowledgement or a commit with the one before it, if that is still in flight.
-    pub(crate) fn push(&mut self, at: u64, packet: Packet) -> Option<u64> {
-        if let Some((_, last)) = self.incoming.back_mut()
-            && last.is_covered_by(&packet)
+    /// Removes the first packet if it has arrived. Consecutive proposals that have arrived become
+    /// one batch, as in one read of a socket.
+    pub(crate) fn pop(&mut self, now: u64) -> Option<Packet> {
+        let mut entries = Vec::<Entry>::new();
+        while let Some((at, Packet::FromLeader(LeaderMessage::Proposals(next), _))) =
+            self.incoming.front()
+            && *at <= now
+            && entries
+                .last()
+                .is_none_or(|it| it.zxid.next() == next.first())
         {
-            *last = packet;
-            return None;
+            entries.extend(next.entries());
+            self.incoming.pop_front();
         }
+        match batch_of(&entries) {
+            Some(batch) => Some(Packet::FromLeader(LeaderMessage::Proposals(batch), None)),
+            None => Some(self.incoming.pop_front_if(|(at, _)| *at <= now)?.1),
+        }
+    }
+
+    /// Appends a packet. Returns its arrival time if the caller must schedule it.
+    pub(crate) fn push(&mut self, at: u64, packet: Packet) -> Option<u64> {
         self.last_arrival = self.last_arrival.max(at);
         self.incoming.push_back((self.last_arrival, packet));
         (!std::mem::replace(&mut self.is_scheduled, true)).then_some(self.last_arrival)
@@ -153,10 +159,7 @@ impl Network {
     /// Removes a proposal that is in flight. False if there is none.
     pub(crate) fn skip_proposal(&mut self) -> bool {
         let is_proposal = |packet: &(u64, Packet)| {
-            matches!(
-                packet.1,
-                Packet::FromLeader(LeaderMessage::Proposal { .. }, _)
-            )
+            matches!(packet.1, Packet::FromLeader(LeaderMessage::Proposals(_), _))
         };
         self.connections.values_mut().any(|connection| {
             let packets = &mut connection[End::Learner].incoming;

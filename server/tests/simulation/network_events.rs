@@ -4,7 +4,7 @@ use super::disk::Tree;
 use super::network::{End, Network, Packet};
 use super::simulation::{Simulation, server_id};
 use crate::ids::Zxid;
-use crate::zab::{Input, LearnerConn, LearnerMessage, Notification, Role, ZabState};
+use crate::zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Notification, Role, ZabState};
 
 impl Simulation {
     /// Sends an election notification. It replaces an earlier one that has not arrived.
@@ -47,7 +47,13 @@ impl Simulation {
         self.send_after(0, conn, to, packet);
     }
 
-    fn send_after(&mut self, ms: u64, conn: LearnerConn, to: End, packet: Packet) {
+    fn send_after(&mut self, ms: u64, conn: LearnerConn, to: End, mut packet: Packet) {
+        // Some connections have an ACK and a COMMIT for every proposal, as those with Apache's members.
+        if let Packet::FromLearner(LearnerMessage::Info { is_cumulative, .. })
+        | Packet::FromLeader(LeaderMessage::Info { is_cumulative, .. }, _) = &mut packet
+        {
+            *is_cumulative = !conn.0.is_multiple_of(3);
+        }
         let mut at = self.now + ms + self.delay();
         if let Packet::FromLeader(_, Some(tree)) = &packet {
             at += self.transfer_ms(tree);
@@ -121,13 +127,13 @@ impl Simulation {
         let is_tampered = connection.is_tampered;
         let endpoint = &mut connection[to];
         let is_open = endpoint.is_open;
-        let packet = endpoint.incoming.pop_front_if(|(at, _)| *at <= now);
+        let packet = endpoint.pop(now);
         let next = endpoint.incoming.front().map(|(at, _)| (*at).max(now));
         endpoint.is_scheduled = next.is_some();
         if let Some(next) = next {
             self.schedule(next, receiver, arrives);
         }
-        let Some((_, packet)) = packet else {
+        let Some(packet) = packet else {
             return;
         };
         if !is_open {
@@ -144,6 +150,9 @@ impl Simulation {
             }
             Packet::PingAnswer => self.input(receiver, Input::LearnerActive { conn }),
             Packet::FromLeader(message, tree) => {
+                if let LeaderMessage::Proposals(batch) = &message {
+                    self.counters.received_batches += u64::from(batch.count() > 1);
+                }
                 if tree.is_some() {
                     self.members[receiver].received_tree = tree;
                 }
@@ -282,6 +291,7 @@ impl Simulation {
             role: zab.role(),
             accepted_epoch: zab.accepted_epoch(),
             config_version: zab.config().version.0,
+            is_cumulative: true,
         };
         let conn = self.network.open(id, leader);
         let connection = self.network.connections.get_mut(&conn).expect("open");

@@ -3,10 +3,53 @@
 use super::simulation::{Simulation, server_id};
 use super::spec::IllegalStep;
 use crate::ids::{Epoch, ServerId, Zxid};
-use crate::zab::{Config, Input, LeaderMessage, LearnerMessage, ZabState};
+use crate::zab::{Config, Input, LeaderMessage, LearnerMessage, Output, Role, ZabState};
 use std::fmt;
 
+/// Whether a sync follows this proposal.
+pub(crate) fn has_sync(zxid: Zxid) -> bool {
+    zxid.counter().rem_euclid(4) == 0
+}
+
 impl Simulation {
+    /// Before a leader delivers a transaction that a sync waits for, or the last one of a step, it
+    /// sends every synchronised follower the COMMIT of exactly this transaction.
+    pub(crate) fn check_commit_messages(&self, id: usize, outputs: &[Output]) {
+        let member = &self.members[id];
+        let (Some(zab), Some(epoch)) = (&member.zab, member.leading_epoch) else {
+            return;
+        };
+        let last = outputs
+            .iter()
+            .rposition(|it| matches!(it, Output::Deliver(_)));
+        for (at, output) in outputs.iter().enumerate() {
+            let Output::Deliver(batch) = output else {
+                continue;
+            };
+            let end = batch.last();
+            if end.epoch() != epoch || !(has_sync(end) || last == Some(at)) {
+                continue;
+            }
+            let learners = zab.learners().into_iter();
+            for follower in learners.filter(|it| it.synced && it.role == Role::Participant) {
+                let is_commit = |output: &Output| match output {
+                    Output::ToLearner {
+                        conn,
+                        message:
+                            LeaderMessage::Commit { zxid }
+                            | LeaderMessage::CommitAndActivate { zxid, .. },
+                    } => (*conn, *zxid) == (follower.conn, end),
+                    _ => false,
+                };
+                assert!(
+                    outputs[..at].iter().any(is_commit),
+                    "member {id} delivers {end} without a COMMIT to member {}",
+                    follower.id
+                );
+            }
+        }
+    }
+
     /// A leader commits only what is durable on a quorum. Its own disk counts only if it is synced.
     pub(crate) fn check_commit_quorum(&self, leader: usize, zxid: Zxid) {
         let disk = &self.members[leader].disk;
@@ -93,8 +136,8 @@ impl Simulation {
                 .reject(id, IllegalStep::MessageIllegal, &context);
         }
         let step = match &message {
-            LeaderMessage::Info { epoch } if *epoch < zab.accepted_epoch() => None,
-            LeaderMessage::Proposal { .. } | LeaderMessage::Inform { .. } => {
+            LeaderMessage::Info { epoch, .. } if *epoch < zab.accepted_epoch() => None,
+            LeaderMessage::Proposals(_) | LeaderMessage::Inform { .. } => {
                 Some(IllegalStep::ProposalInconsistent)
             }
             LeaderMessage::Commit { .. } => Some(IllegalStep::CommitInconsistent),

@@ -4,8 +4,7 @@ use super::disk::Txn;
 use super::ensemble::{CODEC, Ensemble};
 use super::simulation::{Simulation, member_of, server_id, trace};
 use crate::ids::{ServerId, Zxid};
-use crate::zab::{Codec, Config, Input, Membership, Role, Zab};
-use bytes::Bytes;
+use crate::zab::{Batch, Codec, Config, Membership, Role, Zab};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -73,6 +72,18 @@ impl Simulation {
             let others = self.initialized().filter(|other| *other != id);
             !membership.is_voter(server_id(id)) || membership.is_quorum(others.map(server_id))
         })
+    }
+
+    /// Whether the disks with a history are no quorum of the active or of a proposed configuration.
+    /// [`Simulation::has_quorum_without`] can't always prevent that: a later crash may undo the
+    /// unsynced changes that it has counted.
+    pub(crate) fn has_lost_quorum_of_disks(&self) -> bool {
+        let active = Arc::new(self.newest_config(None));
+        let proposed = |id: usize| self.members[id].zab.as_ref()?.proposed_config();
+        let proposed = self.initialized().filter_map(proposed);
+        let proposed = proposed.filter(|config| config.version > active.version);
+        let mut configs = proposed.chain([&active]);
+        configs.any(|it| !it.membership.is_quorum(self.initialized().map(server_id)))
     }
 
     /// Whether the ensemble can't elect a leader although all members run:
@@ -145,16 +156,20 @@ impl Simulation {
         let Some(zab) = &self.members[leader].zab else {
             return false;
         };
-        let Some(zxid) = zab.next_zxid() else {
+        // A reconfiguration may be anywhere in its batch.
+        let count = 1 + self.random.below(3);
+        let zxids = self.next_zxids(leader, count);
+        let position = self.random.below(zxids.len().max(1));
+        let Some(&zxid) = zxids.get(position) else {
             return false;
         };
         if zab.proposed_config().is_some() {
             return false;
         }
-        let is_config = |payload: &Bytes| (CODEC.parse_proposal)(payload).is_some();
-        let mut pending = zab.history().pending().iter();
+        let is_config = |(_, payload): (_, &[u8])| (CODEC.parse_proposal)(payload).is_some();
+        let pending = zab.history().pending().iter();
         assert!(
-            !pending.any(|entry| is_config(&entry.payload)),
+            !pending.flat_map(Batch::payloads).any(is_config),
             "leader {leader} accepts a second reconfiguration while one is in flight"
         );
         let learners = zab.learners().into_iter();
@@ -173,11 +188,12 @@ impl Simulation {
             return false;
         }
         trace!(self, "{leader} reconfigures to {:?}", config.text);
-        let mut entry = self.new_txn(leader, zxid).entry();
+        let entries = zxids.iter().map(|zxid| self.new_txn(leader, *zxid).entry());
+        let mut entries = entries.collect::<Vec<_>>();
+        let entry = &mut entries[position];
         entry.payload = [&entry.payload[..], config.text.as_bytes()].concat().into();
         self.counters.proposed_configs += 1;
-        self.input(leader, Input::Propose { entry });
-        true
+        self.propose_entries(leader, &entries)
     }
 
     /// A transaction with a new value.

@@ -95,11 +95,16 @@ fn random_schedules_violate_no_invariant() {
         replay_command(first)
     );
     let (totals, failures) = run_seeds(first, seeds);
+    if totals.counters.seeds > 0 {
+        println!("{totals}");
+    }
     report(&failures);
-    println!("{totals}");
     // Runs without writes and elections would prove nothing.
     assert!(totals.counters.acknowledged > 10 * seeds && totals.counters.elections > seeds);
     assert_eq!(totals.deadlocks, 0, "ensembles that need an administrator");
+    // The faults cause this in about one of 100,000 runs. More would mean that members lose data.
+    let lost = totals.lost_quorums;
+    assert!(lost <= seeds / 20_000, "{lost} ensembles lost their quorum");
     if seeds >= 1_000 {
         totals.assert_coverage();
     }

@@ -4,11 +4,12 @@ use super::checker::Checker;
 use super::counters::Counters;
 use super::disk::Disk;
 use super::member::Member;
-use super::network::Network;
+use super::network::{Network, batch_of};
+use super::protocol_checks::has_sync;
 use super::queue::EventQueue;
 use super::random::Random;
 use crate::ids::{ServerId, Zxid};
-use crate::zab::{Input, Role, Zab, ZabState};
+use crate::zab::{Entry, Input, Role, Zab, ZabState};
 use std::collections::BTreeSet;
 
 /// The ensemble's size and settings, and how its environment behaves. Times are in milliseconds,
@@ -212,12 +213,40 @@ impl Simulation {
 
     /// A client's write at a member. False if the member can't propose it.
     pub(crate) fn propose_at(&mut self, id: usize) -> bool {
-        let zab = self.members[id].zab.as_ref();
-        let Some(zxid) = zab.and_then(Zab::next_zxid) else {
+        self.propose_several_at(id, 1)
+    }
+
+    /// Up to `count` writes in one batch. False if the member can propose none.
+    pub(crate) fn propose_several_at(&mut self, id: usize, count: usize) -> bool {
+        let zxids = self.next_zxids(id, count).into_iter();
+        let entries = zxids.map(|zxid| self.new_txn(id, zxid).entry());
+        let entries = entries.collect::<Vec<_>>();
+        self.propose_entries(id, &entries)
+    }
+
+    /// Up to `count` positions for a batch. As in the server, a sync ends a batch.
+    pub(crate) fn next_zxids(&self, id: usize, count: usize) -> Vec<Zxid> {
+        let (zab, mut zxids) = (self.members[id].zab.as_ref(), Vec::new());
+        while zxids.len() < count
+            && !zxids.last().copied().is_some_and(has_sync)
+            && let Some(zxid) = zab.and_then(|zab| zab.next_zxid(zxids.len()))
+        {
+            zxids.push(zxid);
+        }
+        zxids
+    }
+
+    /// False if there is no entry.
+    pub(crate) fn propose_entries(&mut self, id: usize, entries: &[Entry]) -> bool {
+        let Some(batch) = batch_of(entries) else {
             return false;
         };
-        let entry = self.new_txn(id, zxid).entry();
-        self.input(id, Input::Propose { entry });
+        self.counters.proposed_batches += u64::from(batch.count() > 1);
+        let last = batch.last();
+        self.input(id, Input::Propose(batch));
+        if has_sync(last) {
+            self.input(id, Input::Sync);
+        }
         true
     }
 

@@ -1,7 +1,8 @@
 //! The servers that are measured. They run on the loopback interface and on a real disk.
 
 use crate::WARM_UP;
-use crate::floor::NullServer;
+use crate::floor::ReferenceServer;
+use crate::report::REPLICATES;
 use crate::tls::{self, Authority};
 use crate::topics::Setup;
 use crate::tree;
@@ -38,7 +39,7 @@ const JVM_OPTIONS: [&str; 5] = [
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
     pub(crate) name: &'static str,
-    /// `None` for the server that does nothing.
+    /// `None` for a [`ReferenceServer`].
     pub(crate) programs: Option<Programs>,
     pub(crate) is_apache: bool,
     /// Further options of its JVM.
@@ -52,6 +53,7 @@ impl Candidate {
         match (self.is_apache, step) {
             (true, 0) => 20 * WARM_UP,
             (true, _) => 4 * WARM_UP,
+            (false, _) if self.programs.is_none() => WARM_UP / 3,
             (false, _) => WARM_UP,
         }
     }
@@ -60,8 +62,13 @@ impl Candidate {
     pub(crate) fn start(&self, setup: &Setup) -> Outcome<Servers> {
         let mut servers = Servers::default();
         let Some(programs) = &self.programs else {
-            let null = setup.layout.chars().map(|_| NullServer::start());
-            servers.null = null.collect::<Outcome<_>>()?;
+            let members = setup.layout.len();
+            servers.references = if self.name == REPLICATES {
+                ReferenceServer::start_replicating(members)?
+            } else {
+                let servers = (0..members).map(|_| ReferenceServer::start(None));
+                servers.collect::<Outcome<_>>()?
+            };
             return Ok(servers);
         };
         let (voter, observer) = if self.is_apache {
@@ -127,8 +134,7 @@ fn configure(programs: &Programs, layout: &str, config: &str) -> Outcome<Ensembl
 /// Running servers.
 #[derive(Default)]
 pub(crate) struct Servers {
-    /// Servers that do nothing.
-    null: Vec<NullServer>,
+    references: Vec<ReferenceServer>,
     ensemble: Option<Ensemble>,
     /// Where clients connect with TLS.
     secure: Option<(SocketAddr, Authority)>,
@@ -137,7 +143,7 @@ pub(crate) struct Servers {
 impl Servers {
     pub(crate) fn ensemble(&mut self) -> Outcome<&mut Ensemble> {
         let ensemble = self.ensemble.as_mut();
-        ensemble.ok_or_else(|| "the null server is no ensemble".into())
+        ensemble.ok_or_else(|| "a reference server is no ensemble".into())
     }
 
     /// Where clients connect without TLS. Followers come first, so that a single client always has
@@ -148,17 +154,18 @@ impl Servers {
             pid,
             authority: None,
         };
-        let null = self.null.iter();
-        let null = null.map(|server| Ok(target(server.client, server.process.id())));
+        let references = self.references.iter();
+        let references = references.map(|server| Ok(target(server.client, server.process.id())));
         let members = self.ensemble.iter().flat_map(|ensemble| &ensemble.members);
         let mut members = members.collect::<Vec<_>>();
         members.sort_by_cached_key(|member| member.mode().as_deref() != Some("follower"));
-        null.chain(
-            members
-                .into_iter()
-                .map(|member| Ok(target(member.client, member.pid()?))),
-        )
-        .collect()
+        references
+            .chain(
+                members
+                    .into_iter()
+                    .map(|member| Ok(target(member.client, member.pid()?))),
+            )
+            .collect()
     }
 
     /// Where clients connect with TLS.
@@ -175,7 +182,7 @@ impl Servers {
 impl From<Ensemble> for Servers {
     fn from(ensemble: Ensemble) -> Self {
         Servers {
-            null: Vec::new(),
+            references: Vec::new(),
             ensemble: Some(ensemble),
             secure: None,
         }

@@ -1,50 +1,64 @@
-//! What the machine allows: a server that does nothing, and a disk that only syncs.
+//! What the machine allows: a disk that only syncs, a server that does nothing, and the process of
+//! the server that only replicates.
 
-use crate::load::latency_figures;
+use crate::load::{DATA_BYTES, latency_figures};
+use crate::replication::{Member, Role};
 use crate::results::{Figure, Figures};
 use harness::wire::{Decoder, Encoder, op};
-use harness::{Context, Outcome, frame};
-use std::io::{BufRead, BufReader, Read, Seek, Write};
+use harness::{Context, Outcome};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::mem;
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::unix::fs::FileExt as _;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
-use tempfile::NamedTempFile;
 
-/// Set in the process of a [`NullServer`].
-pub(crate) const NULL_SERVER: &str = "BENCHMARK_NULL_SERVER";
+/// Set in the process of a [`ReferenceServer`], to its role as JSON.
+pub(crate) const REFERENCE_SERVER: &str = "BENCHMARK_REFERENCE_SERVER";
 /// About the length of a write in the log.
 pub(crate) const RECORD_BYTES: usize = 250;
 /// Bytes of a node's stat.
 const STAT_BYTES: usize = 68;
 
-/// A process that answers each request at once, with a reply of the usual length.
-pub(crate) struct NullServer {
+/// The process of a server that does nothing, or of a member that only replicates.
+pub(crate) struct ReferenceServer {
     pub(crate) process: Child,
     pub(crate) client: SocketAddr,
 }
 
-impl NullServer {
-    pub(crate) fn start() -> Outcome<Self> {
-        let failed = |error: std::io::Error| format!("can't start the null server: {error}");
-        let program = std::env::current_exe().map_err(failed)?;
-        let mut process = Command::new(program)
-            .env(NULL_SERVER, "1")
+impl ReferenceServer {
+    /// Starts members that only replicate. The leader is the last one.
+    pub(crate) fn start_replicating(members: usize) -> Outcome<Vec<Self>> {
+        let followers = members - 1;
+        let first = Self::start(Some(Role::Leader { followers }))?;
+        let leader = first.client;
+        let others = (0..followers).map(|_| Self::start(Some(Role::Follower { leader })));
+        others.chain([Ok(first)]).collect()
+    }
+
+    /// Without a role, the server does nothing.
+    pub(crate) fn start(role: Option<Role>) -> Outcome<Self> {
+        const DOING: &str = "start a reference server";
+        let mut process = Command::new(std::env::current_exe().context(DOING)?)
+            .env(
+                REFERENCE_SERVER,
+                serde_json::to_string(&role).context(DOING)?,
+            )
             .stdout(Stdio::piped())
             .spawn()
-            .map_err(failed)?;
+            .context(DOING)?;
         let mut address = String::new();
         if let Some(output) = process.stdout.take() {
-            BufReader::new(output)
-                .read_line(&mut address)
-                .map_err(failed)?;
+            let read = BufReader::new(output).read_line(&mut address);
+            read.context(DOING)?;
         }
-        let client = address.trim().parse();
-        let client = client.map_err(|error| format!("the null server's address: {error}"))?;
-        Ok(NullServer { process, client })
+        let client = address.trim().parse().context(DOING)?;
+        Ok(ReferenceServer { process, client })
     }
 }
 
-impl Drop for NullServer {
+impl Drop for ReferenceServer {
     fn drop(&mut self) {
         // It may have ended.
         let _ = self.process.kill();
@@ -52,13 +66,16 @@ impl Drop for NullServer {
     }
 }
 
-/// Runs the null server until the process is killed. Each connection has a thread.
-pub(crate) fn serve() -> Outcome {
-    let listener = TcpListener::bind("127.0.0.1:0").map_err(|error| error.to_string())?;
-    println!(
-        "{}",
-        listener.local_addr().map_err(|error| error.to_string())?
-    );
+/// Runs a reference server until the process is killed. `role` is the value of [`REFERENCE_SERVER`].
+pub(crate) fn serve(role: &str) -> Outcome {
+    let role: Option<Role> = serde_json::from_str(role).context(REFERENCE_SERVER)?;
+    let member = role.map(Member::new).transpose();
+    let member = member.context("start a member")?;
+    let listener = TcpListener::bind("127.0.0.1:0").context("listen")?;
+    println!("{}", listener.local_addr().context("listen")?);
+    if let Some(member) = member {
+        return member.serve(&listener).context("replicate");
+    }
     for client in listener.incoming().flatten() {
         // A client that disconnects ends its thread.
         std::thread::spawn(move || answer(client));
@@ -66,96 +83,98 @@ pub(crate) fn serve() -> Outcome {
     Ok(())
 }
 
-fn answer(mut client: TcpStream) -> std::io::Result<()> {
+/// Answers each request at once.
+fn answer(mut client: TcpStream) -> io::Result<()> {
     client.set_nodelay(true)?;
-    let mut input = vec![0; 64 << 10];
-    let (mut filled, mut is_connected) = (0, false);
+    let (mut input, mut filled) = (vec![0; 64 << 10], 0);
+    let (mut replies, mut output) = (Replies::default(), Vec::new());
     loop {
         filled += match client.read(&mut input[filled..])? {
             0 => return Ok(()),
             read => read,
         };
-        let (mut rest, mut replies) = (&input[..filled], Vec::new());
-        while let Some((length, content)) = rest.split_first_chunk::<4>() {
-            let Some(request) = content.get(..u32::from_be_bytes(*length) as usize) else {
-                break;
-            };
-            let reply = if is_connected {
-                reply(request)?
-            } else {
-                connect_response()
-            };
-            replies.extend(reply);
-            is_connected = true;
-            rest = &content[request.len()..];
-        }
-        let left = rest.len();
-        input.copy_within(filled - left..filled, 0);
-        filled = left;
-        client.write_all(&replies)?;
+        output.clear();
+        let (consumed, _) = replies.write(&input[..filled], &mut output)?;
+        input.copy_within(consumed..filled, 0);
+        filled -= consumed;
+        client.write_all(&output)?;
     }
 }
 
-fn connect_response() -> Vec<u8> {
-    let mut out = Encoder::default();
-    out.int(0)
-        .int(40_000)
-        .long(1)
-        .buffer(&[0; 16])
-        .boolean(false);
-    frame(&out.0)
+/// Writes a connection's replies, which have the usual lengths.
+#[derive(Default)]
+pub(crate) struct Replies {
+    has_session: bool,
+    reply: Encoder,
 }
 
-fn reply(request: &[u8]) -> std::io::Result<Vec<u8>> {
-    let mut input = Decoder(request);
-    let mut out = Encoder::default();
-    out.int(input.int()?).long(1).int(0);
-    match input.int()? {
-        op::CREATE => out.buffer(input.buffer()?),
-        // As many children as a client of the deletes may ask for.
-        op::GET_ALL_CHILDREN_NUMBER => out.int(i32::MAX),
-        op::GET_DATA => out.buffer(&[0; crate::load::DATA_BYTES]),
-        _ => &mut out,
-    };
-    let mut reply = out.0;
-    reply.extend([0; STAT_BYTES]);
-    Ok(frame(&reply))
+impl Replies {
+    /// Appends the replies to the complete requests in `input`. Returns their length and number.
+    pub(crate) fn write(&mut self, input: &[u8], output: &mut Vec<u8>) -> io::Result<(usize, u64)> {
+        let (mut rest, mut count) = (input, 0);
+        while let Some((length, content)) = rest.split_first_chunk()
+            && let Some((request, after)) =
+                content.split_at_checked(u32::from_be_bytes(*length) as usize)
+        {
+            self.encode_reply(Decoder(request))?;
+            output.extend_from_slice(&(self.reply.0.len() as u32).to_be_bytes());
+            output.extend_from_slice(&self.reply.0);
+            (rest, count) = (after, count + 1);
+        }
+        Ok((input.len() - rest.len(), count))
+    }
+
+    fn encode_reply(&mut self, mut request: Decoder<'_>) -> io::Result<()> {
+        let out = &mut self.reply;
+        out.0.clear();
+        if !mem::replace(&mut self.has_session, true) {
+            out.int(0).int(40_000).long(1);
+            out.buffer(&[0; 16]).boolean(false);
+            return Ok(());
+        }
+        out.int(request.int()?).long(1).int(0);
+        match request.int()? {
+            op::CREATE => out.buffer(request.buffer()?),
+            op::GET_DATA => out.buffer(&[0; DATA_BYTES]),
+            _ => out,
+        };
+        self.reply.0.extend([0; STAT_BYTES]);
+        Ok(())
+    }
 }
 
-/// A temporary file that is written like a transaction log.
-pub(crate) struct BareLog(NamedTempFile);
+/// A temporary file that is written like a transaction log. It overwrites the same blocks again and
+/// again, which is the fastest way: a real log also has to allocate them, or to fill them with zeros.
+pub(crate) struct BareLog {
+    file: File,
+    position: u64,
+}
 
 impl BareLog {
-    pub(crate) fn new() -> std::io::Result<Self> {
-        let mut file = NamedTempFile::new()?;
-        // Written zeros make fdatasync faster, as in the server's log.
-        std::io::copy(&mut std::io::repeat(0).take(16 << 20), &mut file)?;
-        file.as_file().sync_all()?;
-        file.rewind()?;
-        Ok(BareLog(file))
+    const BYTES: u64 = 16 << 20;
+
+    pub(crate) fn new() -> io::Result<Self> {
+        let mut file = tempfile::tempfile()?;
+        io::copy(&mut io::repeat(0).take(Self::BYTES), &mut file)?;
+        file.sync_all()?;
+        Ok(BareLog { file, position: 0 })
     }
 
-    pub(crate) fn append(&mut self) -> std::io::Result<()> {
-        self.0.write_all(&[1; RECORD_BYTES])?;
-        self.0.as_file().sync_data()
+    /// Writes and syncs.
+    pub(crate) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(bytes, self.position)?;
+        self.position = (self.position + bytes.len() as u64) % Self::BYTES;
+        self.file.sync_data()
     }
 }
 
 /// Measures writes with fdatasync, one after the other.
 pub(crate) fn measure_disk(length: Duration) -> Outcome<Figures> {
     let mut log = BareLog::new().context("create a file")?;
-    measure_repeated(length, || log.append()).context("write to a file")
-}
-
-/// Repeats an operation for `length`.
-pub(crate) fn measure_repeated(
-    length: Duration,
-    mut operation: impl FnMut() -> std::io::Result<()>,
-) -> std::io::Result<Figures> {
     let (mut latencies_us, begun) = (Vec::new(), Instant::now());
     while begun.elapsed() < length {
         let sent = Instant::now();
-        operation()?;
+        log.append(&[1; RECORD_BYTES]).context("write to a file")?;
         latencies_us.push(u32::try_from(sent.elapsed().as_micros()).unwrap_or(u32::MAX));
     }
     let mut figures = latency_figures(&mut latencies_us);

@@ -24,6 +24,7 @@ mod writers;
 use clap::Parser;
 use ensemble::{Candidate, Servers};
 use harness::{Context, Outcome, Programs};
+use load::Requests;
 use results::{Figures, Sample};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -72,8 +73,8 @@ struct Options {
 }
 
 fn main() -> ExitCode {
-    let outcome = if std::env::var_os(floor::NULL_SERVER).is_some() {
-        floor::serve()
+    let outcome = if let Ok(role) = std::env::var(floor::REFERENCE_SERVER) {
+        floor::serve(&role)
     } else {
         run(&Options::parse())
     };
@@ -156,7 +157,11 @@ fn candidates(options: &Options, server: String) -> Vec<Candidate> {
             )
         },
     };
-    let mut candidates = vec![candidate(report::NOTHING, None), other.clone()];
+    let mut candidates = vec![
+        candidate(report::NOTHING, None),
+        candidate(report::REPLICATES, None),
+        other.clone(),
+    ];
     if other.is_apache {
         // Each of Apache's two network layers is the faster one under some loads.
         let mut netty = Candidate {
@@ -188,7 +193,7 @@ impl Run<'_> {
             .iter()
             .enumerate()
             .map(|(number, step)| match step.work {
-                Work::Load(_) | Work::SecureLoad(_) | Work::Disk | Work::Replication => {
+                Work::Load(_) | Work::SecureLoad(_) | Work::Disk => {
                     self.candidate.warm_up(number) + length
                 }
                 Work::FailOver(_) => Duration::from_secs(if is_apache { 8 } else { 5 }),
@@ -207,24 +212,27 @@ impl Run<'_> {
 fn plan<'a>(options: &Options, topics: &[Topic], candidates: &'a [Candidate]) -> Vec<Run<'a>> {
     let mut runs = Vec::new();
     for topic in topics {
-        for round in 0..options.rounds {
+        for _ in 0..options.rounds {
             for candidate in candidates {
-                let is_null = candidate.programs.is_none();
-                if (is_null || candidate.name == NETTY) && *topic != Topic::Throughput {
+                let is_reference = candidate.programs.is_none();
+                if (is_reference || candidate.name == NETTY) && *topic != Topic::Throughput {
                     continue;
                 }
                 for mut setup in topic.setups() {
                     let only = options.only.as_deref().unwrap_or_default();
                     setup.steps.retain(|step| {
-                        let needs_server = !matches!(step.work, Work::Disk | Work::Replication);
+                        let is_for_candidate = match (candidate.name, step.work) {
+                            (name, Work::Disk) => name == report::NOTHING,
+                            (report::NOTHING, Work::Load(load)) => load.requests == Requests::Reads,
+                            (report::REPLICATES, Work::Load(load)) => {
+                                load.requests == Requests::Writes
+                            }
+                            _ => true,
+                        };
                         let label = step.label(*topic);
                         // The deletes need the nodes of the creates.
                         (label.contains(only) || label.replace("creates", "deletes").contains(only))
-                            && if needs_server {
-                                !is_null || round == 0
-                            } else {
-                                is_null
-                            }
+                            && is_for_candidate
                     });
                     if !setup.steps.is_empty() {
                         runs.push(Run {
@@ -252,7 +260,7 @@ fn measure(options: &Options, runs: &[Run<'_>]) -> Outcome<Vec<Sample>> {
         name: step.name.clone(),
         size: step.size,
         server: match step.work {
-            Work::Disk | Work::Replication => "none",
+            Work::Disk => "none",
             _ => server,
         }
         .into(),
@@ -297,7 +305,6 @@ impl Work {
             Work::FailOver(signal) => failover::measure(servers.ensemble()?, signal),
             Work::Tree { nodes } => tree::measure(servers.ensemble()?, nodes, warm_up, length),
             Work::Disk => floor::measure_disk(length),
-            Work::Replication => replication::measure(length),
             Work::Watches { watches } => sessions::measure_watches(&servers.targets()?, watches),
             Work::Sessions { clients } => {
                 let targets = servers.targets()?;

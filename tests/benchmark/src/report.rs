@@ -16,6 +16,8 @@ const END: &str = "<!-- The end of that part. -->\n";
 pub(crate) const THIS: &str = "this";
 /// The server that answers without doing anything.
 pub(crate) const NOTHING: &str = "does nothing";
+/// The server that answers once a quorum has synced the request.
+pub(crate) const REPLICATES: &str = "only replicates";
 
 /// The figures of one measurement, by server.
 struct Row<'a> {
@@ -111,7 +113,7 @@ fn table(samples: &[Sample], topic: Topic) -> String {
         let others = row
             .servers
             .iter()
-            .filter(|(server, _)| ![THIS, NOTHING].contains(server));
+            .filter(|(server, _)| ![THIS, NOTHING, REPLICATES].contains(server));
         for (server, values) in &row.servers {
             let mut cells = vec![row.name.to_owned()];
             cells.extend(row.size.map(count));
@@ -127,7 +129,7 @@ fn table(samples: &[Sample], topic: Topic) -> String {
                 let ratio = compared
                     .map(|other| figure.ratio(*value, *other))
                     .min_by(f64::total_cmp);
-                if let Some(ratio) = ratio.filter(|_| *server == THIS) {
+                if let Some(ratio) = ratio.filter(|_| [THIS, REPLICATES].contains(server)) {
                     let _ = write!(cell, " ({ratio:.1} ×)");
                 }
                 cells.push(cell);
@@ -268,6 +270,7 @@ mod tests {
             sample("this", 50_000.0),
             sample("Apache, Netty", 500.0),
             sample(NOTHING, 90_000.0),
+            sample(REPLICATES, 80_000.0),
         ];
         let table = table(&samples, Topic::Values);
         let lines = table.lines().collect::<Vec<_>>();
@@ -276,7 +279,8 @@ mod tests {
             lines[3],
             "| writes | 1,000 | this | 26,000 (13.0 ×) | 0.50 ms (1.0 ×) |"
         );
-        assert_eq!(lines.len(), 6);
+        assert!(lines[6].contains("only replicates | 80,000 (40.0 ×)"));
+        assert_eq!(lines.len(), 7);
     }
 
     #[test]

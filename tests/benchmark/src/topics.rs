@@ -58,8 +58,6 @@ pub(crate) enum Work {
     },
     /// Writes to a file, without a server.
     Disk,
-    /// The messages and syncs of three members, without a server.
-    Replication,
 }
 
 /// A measurement.
@@ -163,20 +161,11 @@ impl Topic {
             Topic::Throughput => vec![
                 Setup::new(
                     "x",
-                    vec![
-                        Step {
-                            name: format!(
-                                "writes to a file with fdatasync, {RECORD_BYTES} bytes each"
-                            ),
-                            size: None,
-                            work: Work::Disk,
-                        },
-                        Step {
-                            name: "only the messages and syncs for one client's writes".into(),
-                            size: None,
-                            work: Work::Replication,
-                        },
-                    ],
+                    vec![Step {
+                        name: format!("writes to a file with fdatasync, {RECORD_BYTES} bytes each"),
+                        size: None,
+                        work: Work::Disk,
+                    }],
                 ),
                 loads("x", &[Load::new(Writes, 32, 32)]),
                 loads(

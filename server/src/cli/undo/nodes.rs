@@ -54,30 +54,30 @@ pub(super) fn replay(nodes: &mut Nodes, TxnEntry { header, txn, .. }: TxnEntry) 
         } => {
             raise_counter(nodes, paths::parent(&path), parent_cversion);
             let node = Node {
-                data,
-                acl,
+                data: data.map(|data| data.into_owned().into()),
+                acl: acl.into_owned(),
                 kind,
                 counter: 0,
                 czxid: header.zxid,
                 version: 0,
                 aversion: 0,
             };
-            nodes.insert(path, node);
+            nodes.insert(path.into_owned(), node);
         }
-        Txn::Delete { path } => drop(nodes.remove(&path)),
+        Txn::Delete { path } => drop(nodes.remove(&*path)),
         Txn::SetData {
             path,
             data,
             version,
         } => {
-            nodes
-                .entry(path)
-                .and_modify(|node| (node.data, node.version) = (data, version));
+            if let Some(node) = nodes.get_mut(&*path) {
+                (node.data, node.version) = (data.map(|data| data.into_owned().into()), version);
+            }
         }
         Txn::SetAcl { path, acl, version } => {
-            nodes
-                .entry(path)
-                .and_modify(|node| (node.acl, node.aversion) = (acl, version));
+            if let Some(node) = nodes.get_mut(&*path) {
+                (node.acl, node.aversion) = (acl.into_owned(), version);
+            }
         }
         _ => {}
     }

@@ -25,21 +25,6 @@ pub enum Security {
     Either(Arc<TlsServer>),
 }
 
-/// How long a new connection waits for this member to serve. A leader change takes some
-/// milliseconds, and clients that all members refuse give up.
-const SERVING_TIMEOUT: Duration = Duration::from_millis(100);
-const SERVING_POLL_INTERVAL: Duration = Duration::from_millis(2);
-
-async fn wait_until_serving(forget: &ConnectionGuard) {
-    let serves = async {
-        while forget.service().serving().is_none() {
-            tokio::time::sleep(SERVING_POLL_INTERVAL).await;
-        }
-    };
-    // After the timeout, the connect request is refused.
-    let _serves = timeout(SERVING_TIMEOUT, serves).await;
-}
-
 pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: ConnectionGuard) {
     let handshake = Duration::from_millis(forget.service().settings.handshake_timeout_ms);
     let tls = match security {
@@ -67,7 +52,6 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
     } else if tls.is_none() {
         METRICS.non_mtls_local_conn_count.add(1);
     }
-    wait_until_serving(&forget).await;
     let Some(tls) = tls else {
         let (read, write) = stream.into_split();
         let write = Arc::new(write);

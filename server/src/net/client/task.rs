@@ -24,6 +24,11 @@ use tokio::time::{Instant, Sleep};
 const READ_BYTES: usize = 64 << 10;
 /// Delay before a connection that waits for memory, or is paused by a limit, retries.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How long a connect request waits until this member is ready for it. A leader change takes some
+/// milliseconds, and a client that all members refuse fails its requests or pauses for a second.
+const CONNECT_WAIT: Duration = Duration::from_millis(100);
+/// Delay before a waiting connect request is checked again.
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(2);
 /// The longest connect request. Clients send 45 bytes, and none is authenticated yet.
 const CONNECT_BYTES_MAX: usize = 1 << 10;
 /// How long a closed connection may take to send its last bytes.
@@ -49,6 +54,14 @@ fn session_timeout(timeout_ms: i32) -> Duration {
 /// A wait for one of the service's permits.
 type PendingPermit = Pin<Box<dyn Future<Output = Option<Permit>> + Send>>;
 
+/// A connect request whose session is not open yet. It is repeated if the member loses its leader
+/// meanwhile.
+struct PendingConnect {
+    packet: Vec<u8>,
+    /// When it stops waiting for the member to be ready; `None` while it does not wait.
+    deadline: Option<Instant>,
+}
+
 enum End {
     /// At once: the client disconnected, or the remaining output is discarded.
     Abrupt,
@@ -69,6 +82,7 @@ pub(super) struct Task<S> {
     /// Requests wait at the throttle. More input is buffered up to a limit, with its arrival time.
     waits_at_throttle: bool,
     must_retry: bool,
+    connect_request: Option<Box<PendingConnect>>,
     /// For a long read that waits to start.
     long_read_permit: Option<PendingPermit>,
     /// For a large write that waits to start.
@@ -103,6 +117,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             held_back: false,
             waits_at_throttle: false,
             must_retry: false,
+            connect_request: None,
             long_read_permit: None,
             large_write_permit: None,
             slow_word: None,
@@ -144,7 +159,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         for _ in 0..ROUNDS {
             let mut progress = self.connection.signalled.swap(false, Ordering::AcqRel);
             progress |= self.poll_permits(cx);
-            if progress || self.held_back {
+            if progress || self.held_back || self.must_retry {
                 self.serve_buffered();
             }
             match self.poll_send(cx) {
@@ -172,6 +187,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             }
             if phase == Phase::Open && self.timeout == Timeout::Handshake {
                 self.timeout = Timeout::Session;
+                self.connect_request = None;
                 self.connection.note_activity();
                 self.last_activity = Instant::now();
                 // The handshake's timeout may be longer than the session's.
@@ -183,10 +199,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             }
             if !progress {
                 if self.must_retry {
-                    // The client is not silent: this task does not read.
-                    self.connection.note_activity();
-                    self.last_activity = Instant::now();
-                    let soon = self.last_activity + RETRY_DELAY;
+                    let soon = if phase == Phase::Open {
+                        // The client is not silent: this task does not read.
+                        self.connection.note_activity();
+                        self.last_activity = Instant::now();
+                        self.last_activity + RETRY_DELAY
+                    } else {
+                        Instant::now() + CONNECT_RETRY_DELAY
+                    };
                     if timer.deadline() > soon {
                         timer.as_mut().reset(soon);
                     }
@@ -348,7 +368,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             let state = self.connection.state.lock();
             (state.phase, state.timeout_ms)
         };
-        let opening = phase == Phase::Opening;
+        let opening = self.connect_request.is_some();
         let kept = self.held_back && self.waits_at_throttle;
         let full = self.input.len() >= READ_BYTES;
         if (self.held_back && (!kept || full)) || (opening && !self.input.is_empty()) {
@@ -417,6 +437,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
     fn serve(&mut self, input: &[u8]) -> usize {
         let phase = self.connection.state.lock().phase;
         match phase {
+            Phase::New if self.connect_request.is_some() => {
+                if input.is_empty() || self.must_retry {
+                    self.connect();
+                } else {
+                    // A repetition. The task has stopped reading behind the client's first requests,
+                    // so the client may have left unnoticed, and use its session elsewhere.
+                    self.connection.close(CloseReason::NotServing);
+                }
+                0
+            }
             Phase::New => self.serve_first(input),
             Phase::Opening | Phase::Closed => 0,
             Phase::Open => {
@@ -487,10 +517,29 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             }
             NextFrame::Complete(packet) => {
                 self.service.stats.received(1);
-                self.service.connect(&self.connection, packet);
-                self.connection.wake();
+                self.connect_request = Some(Box::new(PendingConnect {
+                    packet: packet.to_vec(),
+                    deadline: None,
+                }));
+                self.connect();
                 4 + packet.len()
             }
+        }
+    }
+
+    /// Passes the connect request to the service once that is ready for it, or after
+    /// [`CONNECT_WAIT`].
+    fn connect(&mut self) {
+        let Some(request) = &mut self.connect_request else {
+            return;
+        };
+        let now = Instant::now();
+        let deadline = *request.deadline.get_or_insert(now + CONNECT_WAIT);
+        self.must_retry = now < deadline && !self.service.is_ready_for(&request.packet);
+        if !self.must_retry {
+            request.deadline = None;
+            self.service.connect(&self.connection, &request.packet);
+            self.connection.wake();
         }
     }
 }
@@ -560,11 +609,116 @@ impl Drop for ConnectionGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::Settings;
+    use crate::ids::{SessionId, Zxid};
+    use crate::jute::Record as _;
+    use crate::proto::connect::ConnectRequest;
+    use crate::service::{Serving, Settings};
     use crate::tree::Database;
     use futures::FutureExt as _;
     use std::net::{Ipv4Addr, SocketAddr};
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+    use tokio::time::sleep;
+
+    /// Sends the connect request of a client that has seen `last_zxid_seen`.
+    async fn request_session(
+        service: &Arc<Service>,
+        last_zxid_seen: Zxid,
+    ) -> (Arc<Connection>, DuplexStream) {
+        let request = ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen,
+            timeout_ms: 30_000,
+            session: SessionId(0),
+            passwd: Vec::new(),
+            read_only: None,
+        };
+        let packet = request.to_vec();
+        let (mut client, stream) = tokio::io::duplex(1000);
+        client.write_u32(packet.len() as u32).await.unwrap();
+        client.write_all(&packet).await.unwrap();
+        let connection = service.accept(([127, 0, 0, 1], 1).into()).unwrap();
+        let guard = ConnectionGuard::new(Arc::clone(service), Arc::clone(&connection));
+        tokio::spawn(Task::new(guard, stream).run());
+        (connection, client)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connect_request_waits_for_the_clients_last_zxid_and_for_the_next_leader() {
+        let service = Service::new(Settings::default(), Database::new(), 1);
+        service.start_serving(Serving::Follower);
+        let (connection, _client) = request_session(&service, Zxid(1)).await;
+        let phase = || connection.state.lock().phase;
+        sleep(CONNECT_WAIT / 4).await;
+        assert_eq!(phase(), Phase::New, "the member is behind");
+        service.database.write().set_last_processed(Zxid(1));
+        service.note_applied(&service.database.read());
+        service.stop_serving();
+        sleep(CONNECT_WAIT / 4).await;
+        assert_eq!(phase(), Phase::New, "the member has no leader");
+        service.start_serving(Serving::Follower);
+        sleep(2 * CONNECT_RETRY_DELAY).await;
+        assert_eq!(phase(), Phase::Opening);
+        assert_eq!(service.drain_touched(), []);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_session_that_is_being_opened_is_opened_under_the_next_leader() {
+        let service = Service::new(Settings::default(), Database::new(), 1);
+        service.start_serving(Serving::Follower);
+        let (connection, _client) = request_session(&service, Zxid::ZERO).await;
+        let session = || connection.state.lock().session;
+        // The time in which the request was with the old leader does not count.
+        sleep(2 * CONNECT_WAIT).await;
+        let first = session();
+        service.stop_serving();
+        sleep(CONNECT_WAIT / 2).await;
+        service.start_serving(Serving::Follower);
+        sleep(2 * CONNECT_RETRY_DELAY).await;
+        assert!(service.has_session(session()) && !service.has_session(first));
+        service.complete_revalidation(connection.id, first, true);
+        assert_eq!(connection.state.lock().phase, Phase::Opening);
+        service.complete_revalidation(connection.id, session(), true);
+        assert_eq!(connection.state.lock().phase, Phase::Open);
+    }
+
+    /// Its request could otherwise take the session from the client's next connection.
+    #[tokio::test(start_paused = true)]
+    async fn a_connect_request_stops_waiting_when_its_client_disconnects() {
+        let service = Service::new(Settings::default(), Database::new(), 1);
+        let (connection, client) = request_session(&service, Zxid::ZERO).await;
+        sleep(CONNECT_WAIT / 4).await;
+        drop(client);
+        sleep(CONNECT_WAIT / 4).await;
+        assert_eq!(connection.state.lock().close, Some(CloseReason::ClientGone));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connect_request_with_requests_behind_it_waits_but_is_not_repeated() {
+        let service = Service::new(Settings::default(), Database::new(), 1);
+        let (connection, mut client) = request_session(&service, Zxid::ZERO).await;
+        client.write_all(b"a request").await.unwrap();
+        sleep(CONNECT_WAIT / 4).await;
+        service.start_serving(Serving::Follower);
+        sleep(CONNECT_WAIT / 4).await;
+        assert_eq!(connection.state.lock().phase, Phase::Opening);
+        service.stop_serving();
+        service.start_serving(Serving::Follower);
+        sleep(CONNECT_WAIT / 4).await;
+        assert_eq!(connection.state.lock().close, Some(CloseReason::NotServing));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connect_request_is_refused_after_its_wait() {
+        let service = Service::new(Settings::default(), Database::new(), 1);
+        for reason in [CloseReason::NotServing, CloseReason::ZxidAhead] {
+            let started = Instant::now();
+            let (connection, mut client) = request_session(&service, Zxid(1)).await;
+            assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
+            assert!((CONNECT_WAIT..2 * CONNECT_WAIT).contains(&started.elapsed()));
+            assert_eq!(connection.state.lock().close, Some(reason));
+            service.start_serving(Serving::Follower);
+        }
+    }
 
     #[tokio::test]
     async fn a_closed_connection_sends_its_last_output_although_its_idle_timer_has_expired() {

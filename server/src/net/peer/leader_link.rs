@@ -9,10 +9,11 @@ use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{PeerEvent, PeerSecurity, PeerSink};
 use crate::config::HostPort;
 use crate::ids::Zxid;
-use crate::jute::Record;
+use crate::jute::{Reader, Record};
 use crate::net::tls::HandshakeError;
-use crate::quorum_proto::{FromLeader, FromLearner, QuorumPacket};
+use crate::quorum_proto::{FromLeader, FromLearner, PacketType, QuorumPacket, read_proposals};
 use crate::storage::SnapshotDir;
+use crate::txn::Request;
 use crate::zab::{LeaderMessage, LearnerMessage};
 use parking_lot::Mutex;
 use std::io;
@@ -156,9 +157,24 @@ impl LeaderLink {
             let mut early_ack = self.outgoing.early_ack.lock();
             match early_ack.complete(&packet) {
                 Ok(None) => drop(queue.push(&packet)),
-                Ok(Some(rest)) => queue.push_bytes(&rest),
+                Ok(Some(rest)) => drop(queue.push_with(|out| out.raw(&rest))),
                 Err(error) => queue.fail(error),
             }
+        }
+    }
+
+    /// Queues a request as [`LeaderLink::queue`] does. Call it only after NEWLEADER is
+    /// acknowledged, because it bypasses the `EarlyAck`.
+    pub fn forward(&self, request: &Request) {
+        if let Some(queue) = self.outgoing.queue.get() {
+            let Request {
+                session,
+                xid,
+                op,
+                body,
+                auth,
+            } = request;
+            queue.push_with(|out| FromLearner::write_request(*session, *xid, *op, body, auth, out));
         }
     }
 
@@ -267,38 +283,34 @@ async fn read_all(
     let mut epoch_start = None;
     let expect_ack = |epoch_start| *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
     loop {
-        let packets = read_packets(&mut input, settings.data_max).await?;
         let mut kilobytes = 0;
-        let mut messages = Vec::with_capacity(packets.len());
-        let mut snapshot_zxid = None;
-        for packet in packets {
+        let decode = |packet: QuorumPacket| {
             kilobytes += packet.data.as_ref().map_or(0, |data| data.len() / 1024 + 1);
-            let is_cumulative = packet.is_marked_cumulative();
-            let checks_keyed = packet.is_marked_keyed_passwords();
-            let message = FromLeader::decode(packet)
-                .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-            match message {
-                // The last one: the snapshot follows.
-                FromLeader::Zab(LeaderMessage::Snap { zxid }) => {
-                    snapshot_zxid = Some(zxid);
-                    continue;
-                }
-                FromLeader::Zab(LeaderMessage::Info { epoch }) => {
-                    epoch_start = Some(epoch.start());
+            match packet.kind {
+                PacketType::LEADER_INFO => {
+                    epoch_start = Some(Zxid(packet.zxid).epoch().start());
+                    let checks_keyed = packet.is_marked_keyed_passwords();
                     outgoing
                         .leader_checks_keyed
                         .store(checks_keyed, Ordering::Relaxed);
-                    if let Some(queue) = outgoing.queue.get().filter(|_| is_cumulative) {
-                        queue.set_cumulative();
-                    }
                 }
-                FromLeader::Zab(LeaderMessage::Diff { .. } | LeaderMessage::Trunc { .. }) => {
-                    expect_ack(epoch_start);
-                }
+                PacketType::DIFF | PacketType::TRUNC => expect_ack(epoch_start),
                 _ => {}
             }
-            messages.push(message);
-        }
+            FromLeader::decode(packet)
+        };
+        let mut batch_kilobytes = 0;
+        let read_batch = |rest: &mut Reader<'_>| {
+            let batch = read_proposals(rest, settings.data_max)?;
+            batch_kilobytes += batch.payload_bytes() / 1024 + batch.count();
+            Some(FromLeader::Zab(LeaderMessage::Proposals(batch)))
+        };
+        let mut messages = read_packets(&mut input, settings.data_max, decode, read_batch).await?;
+        kilobytes += batch_kilobytes;
+        let snapshot_zxid = match messages.last() {
+            Some(&FromLeader::Zab(LeaderMessage::Snap { zxid })) => messages.pop().map(|_| zxid),
+            _ => None,
+        };
         if !messages.is_empty() {
             let share = u32::try_from(kilobytes.min(READ_AHEAD_KB)).unwrap_or(u32::MAX);
             let share = Arc::clone(&free_kilobytes).acquire_many_owned(share).await;
@@ -361,7 +373,7 @@ async fn keep_alive(
     loop {
         sleep(pause).await;
         if let Some(byte) = early_ack.lock().next_byte() {
-            queue.push_bytes(&[byte]);
+            queue.push_with(|out| out.byte(byte));
         }
         queue.flush();
     }

@@ -5,15 +5,15 @@
 use super::acceptor::Acceptor;
 use super::packets::{read_packet, read_packets};
 use super::progress::{ProgressReader, ProgressReporter};
-use super::send_queue::SendQueue;
+use super::send_queue::{COPIED_BYTES_MAX, SendQueue};
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink};
 use crate::ids::{ServerId, Zxid};
 use crate::net::BoundedTasks;
 use crate::net::tls::HandshakeError;
-use crate::quorum_proto::{FromLeader, FromLearner, PacketType};
+use crate::quorum_proto::{FromLeader, FromLearner, PacketType, write_proposal};
 use crate::service::LearnerConnection;
-use crate::zab::{LearnerConn, LearnerMessage};
+use crate::zab::{LeaderMessage, LearnerConn, LearnerMessage};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::io;
@@ -71,9 +71,37 @@ struct Conn {
     /// Cancelled when the connection is closed; aborts a transfer.
     closing: CancellationToken,
     established: jiff::Timestamp,
+    /// These two are only shown for observers, so they don't include batches of proposals.
     packets_sent: usize,
     last_zxid_sent: i64,
     received: Arc<Mutex<Received>>,
+}
+
+impl Conn {
+    /// Queues a message. Returns the number of queued bytes.
+    fn push(&mut self, message: FromLeader, marks_keyed_passwords: bool) -> usize {
+        if let FromLeader::Zab(LeaderMessage::Proposals(batch)) = &message
+            && batch.payloads().all(|(_, it)| it.len() <= COPIED_BYTES_MAX)
+        {
+            return self
+                .queue
+                .push_each(batch.payloads(), |(zxid, payload), out| {
+                    write_proposal(zxid, payload, out);
+                });
+        }
+        let mut queued_bytes = 0;
+        message.encode(|mut packet| {
+            if marks_keyed_passwords {
+                packet.mark_keyed_passwords();
+            }
+            self.packets_sent += 1;
+            if packet.kind == PacketType::INFORM {
+                self.last_zxid_sent = packet.zxid;
+            }
+            queued_bytes = self.queue.push(&packet);
+        });
+        queued_bytes
+    }
 }
 
 /// The counters of a connection's reader.
@@ -205,15 +233,7 @@ impl LearnerNet {
     pub fn queue(&self, conn: LearnerConn, message: ToLearner) {
         let queued = match (self.shared.conns.lock().get_mut(&conn), message) {
             (Some(conn), ToLearner::Message(message)) => {
-                let mut packet = message.encode();
-                if self.shared.settings.keyed_passwords {
-                    packet.mark_keyed_passwords();
-                }
-                conn.packets_sent += 1;
-                if matches!(packet.kind, PacketType::PROPOSAL | PacketType::INFORM) {
-                    conn.last_zxid_sent = packet.zxid;
-                }
-                conn.queue.push(&packet)
+                conn.push(message, self.shared.settings.keyed_passwords)
             }
             (Some(conn), ToLearner::Transfer(transfer)) => {
                 conn.queue.push_transfer(transfer);
@@ -359,13 +379,9 @@ impl LearnerNet {
         let Introduction {
             member,
             message,
-            is_cumulative,
             checks_keyed_passwords,
         } = introduction;
         let queue = Arc::new(SendQueue::for_learner(write, member));
-        if is_cumulative {
-            queue.set_cumulative();
-        }
         let closing = CancellationToken::new();
         let mut conns = self.shared.conns.lock();
         if conns.len() >= LEARNERS_MAX || !self.is_accepting(port) {
@@ -409,23 +425,19 @@ impl LearnerNet {
         };
         let mut input = BufReader::with_capacity(64 * 1024, read);
         let reason = loop {
-            let packets = match read_packets(&mut input, self.shared.settings.data_max).await {
-                Ok(packets) => packets,
+            let data_max = self.shared.settings.data_max;
+            let read = read_packets(&mut input, data_max, FromLearner::decode, |_| None);
+            let messages = match read.await {
+                Ok(messages) => messages,
                 Err(error) => break error.to_string(),
             };
             {
-                let requests = packets
-                    .iter()
-                    .filter(|packet| packet.kind == PacketType::REQUEST);
+                let is_request = |it: &&FromLearner| matches!(it, FromLearner::Request { .. });
                 let mut received = received.lock();
-                received.packets += packets.len();
-                received.requests += requests.count();
+                received.packets += messages.len();
+                received.requests += messages.iter().filter(is_request).count();
             }
-            let messages: Result<_, _> = packets.into_iter().map(FromLearner::decode).collect();
-            match messages {
-                Ok(messages) => (self.shared.sink)(PeerEvent::FromLearner { conn, messages }),
-                Err(error) => break error.to_string(),
-            }
+            (self.shared.sink)(PeerEvent::FromLearner { conn, messages });
         };
         self.disconnect(conn, &reason);
     }
@@ -529,21 +541,18 @@ impl Conn {
 struct Introduction {
     member: ServerId,
     message: FromLearner,
-    is_cumulative: bool,
     checks_keyed_passwords: bool,
 }
 
 /// Reads FOLLOWERINFO or OBSERVERINFO; `None` if anything else arrives.
 async fn read_learner_info(read: &mut PeerReadHalf) -> Option<Introduction> {
     let packet = read_packet(read, LEARNER_INFO_BYTES_MAX).await.ok()?;
-    let is_cumulative = packet.is_marked_cumulative();
     let checks_keyed_passwords = packet.is_marked_keyed_passwords();
     let message = FromLearner::decode(packet).ok()?;
     match message {
         FromLearner::Zab(LearnerMessage::Info { id, .. }) => Some(Introduction {
             member: id,
             message,
-            is_cumulative,
             checks_keyed_passwords,
         }),
         _ => None,
@@ -619,6 +628,7 @@ mod tests {
             role: Role::Participant,
             accepted_epoch: Epoch(0),
             config_version: 0,
+            is_cumulative: true,
         });
         let mut stranger = TcpStream::connect(address).await.unwrap();
         // A packet's type and zxid, and the length of its data.

@@ -3,7 +3,7 @@
 
 use crate::jute::Reader;
 use crate::proto::Id;
-use crate::quorum_proto::{PacketType, QuorumPacket};
+use crate::quorum_proto::{PacketError, PacketType, QuorumPacket, USUAL_PACKET_BYTES};
 use bytes::Bytes;
 use std::io;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
@@ -75,32 +75,43 @@ async fn read_string<R: AsyncRead + Unpin>(
 }
 
 /// Waits for a packet, and reads all others that have arrived with it, so that they are processed
-/// together. After SNAP, the stream continues with the snapshot.
-pub(super) async fn read_packets<R: AsyncRead + Unpin>(
+/// together. Returns the decoded messages. After SNAP, the stream continues with the snapshot.
+///
+/// `read_batch` may read the next packets as one message. Otherwise `decode` gets the next one.
+pub(super) async fn read_packets<R: AsyncRead + Unpin, M>(
     input: &mut BufReader<R>,
     data_max: usize,
-) -> io::Result<Vec<QuorumPacket>> {
-    let mut packets = vec![read_packet(input, data_max).await?];
+    mut decode: impl FnMut(QuorumPacket) -> Result<M, PacketError>,
+    mut read_batch: impl FnMut(&mut Reader<'_>) -> Option<M>,
+) -> io::Result<Vec<M>> {
+    let mut packet = read_packet(input, data_max).await?;
     // The packets, and later the log's queue and the transactions, all use slices of this copy.
     let buffered = Bytes::copy_from_slice(input.buffer());
     let mut rest = Reader::sharing(&buffered);
-    while packets
-        .last()
-        .is_some_and(|last| last.kind != PacketType::SNAP)
-    {
-        let mut next = rest.clone();
+    let mut messages = Vec::new();
+    loop {
+        let (is_snapshot, auth) = (packet.kind == PacketType::SNAP, packet.auth.clone());
+        let message = decode(packet);
+        messages.push(message.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?);
+        if is_snapshot {
+            break;
+        }
+        messages.extend(read_batch(&mut rest));
+        if messages.len() == messages.capacity() {
+            messages.reserve(rest.rest().len() / USUAL_PACKET_BYTES);
+        }
         // Incomplete and invalid packets are left to `read_packet`.
-        match QuorumPacket::read_after(packets.last(), &mut next) {
-            Ok(packet) if packet.data.as_ref().map_or(0, Bytes::len) <= data_max => {
-                packets.push(packet);
-                rest = next;
+        let mut after_next = rest.clone();
+        match QuorumPacket::read_after(auth.as_ref(), &mut after_next) {
+            Ok(next) if next.data.as_ref().map_or(0, Bytes::len) <= data_max => {
+                (packet, rest) = (next, after_next);
             }
             _ => break,
         }
     }
     let read = buffered.len() - rest.rest().len();
     input.consume(read);
-    Ok(packets)
+    Ok(messages)
 }
 
 /// Reads a packet. More than `data_max` bytes of data are an error.
@@ -156,7 +167,10 @@ mod tests {
         });
         let bytes: Vec<u8> = sent.iter().flat_map(QuorumPacket::to_vec).collect();
         let mut input = BufReader::new(&bytes[..]);
-        assert_eq!(read_packets(&mut input, 100).await.unwrap(), sent);
+        assert_eq!(
+            read_packets(&mut input, 100, Ok, |_| None).await.unwrap(),
+            sent
+        );
     }
 
     #[tokio::test]
@@ -172,10 +186,16 @@ mod tests {
         let all = [&proposal, &commit, &snap, &proposal].map(QuorumPacket::to_vec);
         let bytes = all.concat();
         let mut input = BufReader::new(&bytes[..bytes.len() - 1]);
-        let read = read_packets(&mut input, 10).await.unwrap();
+        let mut batch_starts = Vec::new();
+        let read_batch = |rest: &mut Reader<'_>| {
+            batch_starts.push(PacketType(rest.clone().int().unwrap()));
+            None
+        };
+        let read = read_packets(&mut input, 10, Ok, read_batch).await.unwrap();
+        assert_eq!(batch_starts, [PacketType::COMMIT, PacketType::SNAP]);
         assert_eq!(read, [proposal, commit, snap]);
         assert!(
-            read_packets(&mut input, 10).await.is_err(),
+            read_packets(&mut input, 10, Ok, |_| None).await.is_err(),
             "it is incomplete"
         );
     }

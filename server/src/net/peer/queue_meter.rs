@@ -27,6 +27,7 @@ impl QueueMeter {
         }
     }
 
+    #[inline]
     pub(super) fn note_packet(&mut self, bytes_ahead: usize) {
         match &mut self.marker {
             Some(marker) => marker.packets += 1,

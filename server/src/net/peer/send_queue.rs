@@ -5,9 +5,9 @@
 
 use super::Transfer;
 use super::queue_meter::QueueMeter;
-use crate::ids::{ServerId, Zxid};
+use crate::ids::ServerId;
 use crate::jute::{Record, Writer};
-use crate::quorum_proto::{PacketType, QuorumPacket};
+use crate::quorum_proto::QuorumPacket;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -15,7 +15,6 @@ use std::io;
 use std::mem;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::runtime::Handle;
@@ -23,9 +22,9 @@ use tokio::sync::Notify;
 
 /// More bytes than these are left to the task, so that the calling thread is not held up.
 const DIRECT_BYTES_MAX: usize = BUFFER_BYTES;
-/// A packet with more data is encoded when it is sent. Until then, its data is shared with the other
-/// queues and the commit log.
-const COPIED_BYTES_MAX: usize = 16 << 10;
+/// A [`QuorumPacket`] with more data is encoded when it is sent. Until then, its data is shared with
+/// the other queues and the commit log.
+pub(super) const COPIED_BYTES_MAX: usize = 16 << 10;
 /// A packet's length without its data.
 const PACKET_BYTES: usize = 20;
 /// Packets are collected into buffers of about this many bytes.
@@ -68,8 +67,6 @@ pub(super) struct SendQueue<W> {
     state: Mutex<State<W>>,
     /// The task has something to do.
     wake: Notify,
-    /// Whether the other member accepts one ACK or COMMIT for several proposals.
-    is_cumulative: AtomicBool,
 }
 
 struct State<W> {
@@ -82,9 +79,7 @@ struct State<W> {
     /// Bytes of the part that the task is sending.
     sending_bytes: usize,
     /// The packets after `parts`.
-    packets: Vec<u8>,
-    /// The type of the last packet and its place in `packets`, if a later one can replace it.
-    replaceable: Option<(PacketType, usize)>,
+    packets: Writer,
     /// A task of [`SendQueue::flush_soon`] has not flushed yet.
     is_flush_scheduled: bool,
     is_closed: bool,
@@ -100,15 +95,13 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
                 parts: VecDeque::new(),
                 parts_bytes: 0,
                 sending_bytes: 0,
-                packets: Vec::new(),
-                replaceable: None,
+                packets: Writer::new(),
                 is_flush_scheduled: false,
                 is_closed: false,
                 failure: None,
                 meter: None,
             }),
             wake: Notify::new(),
-            is_cumulative: AtomicBool::new(false),
         }
     }
 
@@ -119,53 +112,47 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
         queue
     }
 
-    /// From now on, an ACK or a COMMIT replaces an unsent one directly before it.
-    pub(super) fn set_cumulative(&self) {
-        self.is_cumulative.store(true, Ordering::Relaxed);
+    /// Queues a packet for the next [`SendQueue::flush`]. Returns the number of queued bytes.
+    #[inline]
+    pub(super) fn push(&self, packet: &QuorumPacket) -> usize {
+        if packet.data.as_ref().map_or(0, Bytes::len) <= COPIED_BYTES_MAX {
+            return self.push_with(|out| packet.write(out));
+        }
+        let mut state = self.state.lock();
+        state.note_packet();
+        state.push_part(Part::LargePacket(packet.clone()));
+        self.wake.notify_one();
+        state.queued_bytes()
     }
 
-    /// Queues a packet for the next [`SendQueue::flush`]. Returns the number of queued bytes.
-    pub(super) fn push(&self, packet: &QuorumPacket) -> usize {
-        let is_replaceable = matches!(packet.kind, PacketType::ACK | PacketType::COMMIT)
-            // The other ACKs belong to the epoch.
-            && Zxid(packet.zxid).counter() > 0
-            && self.is_cumulative.load(Ordering::Relaxed);
+    /// Queues the bytes that `write` appends, as [`SendQueue::push`] does.
+    #[inline]
+    pub(super) fn push_with(&self, write: impl FnOnce(&mut Writer)) -> usize {
+        self.push_each([write], |write, out| write(out))
+    }
+
+    /// Queues a packet for each item, as [`SendQueue::push_with`] does.
+    #[inline]
+    pub(super) fn push_each<T>(
+        &self,
+        items: impl IntoIterator<Item = T>,
+        write: impl Fn(T, &mut Writer),
+    ) -> usize {
         let mut state = self.state.lock();
-        let bytes_ahead = state.queued_bytes();
-        if let Some((kind, at)) = state.replaceable
-            && is_replaceable
-            && kind == packet.kind
-        {
-            packet.overwrite_zxid(&mut state.packets[at..]);
-            return bytes_ahead;
+        for item in items {
+            state.note_packet();
+            if state.packets.len() > BUFFER_BYTES {
+                // The caller may have much more to queue before it calls `flush`.
+                state.end_buffer();
+                self.wake.notify_one();
+            }
+            write(item, &mut state.packets);
         }
-        state.measure(|meter| meter.note_packet(bytes_ahead));
-        if packet.data.as_ref().map_or(0, Bytes::len) > COPIED_BYTES_MAX {
-            state.push_part(Part::LargePacket(packet.clone()));
-            self.wake.notify_one();
-            return state.queued_bytes();
-        }
-        if state.packets.len() > BUFFER_BYTES {
-            // The caller may have much more to queue before it calls `flush`.
-            state.end_buffer();
-            self.wake.notify_one();
-        }
-        state.replaceable = is_replaceable.then_some((packet.kind, state.packets.len()));
-        let mut out = Writer::append_to(mem::take(&mut state.packets));
-        packet.write(&mut out);
-        state.packets = out.into_vec();
         state.queued_bytes()
     }
 
     pub(super) fn queued_bytes(&self) -> usize {
         self.state.lock().queued_bytes()
-    }
-
-    /// Queues bytes as they are.
-    pub(super) fn push_bytes(&self, bytes: &[u8]) {
-        let mut state = self.state.lock();
-        state.packets.extend_from_slice(bytes);
-        state.replaceable = None;
     }
 
     pub(super) fn push_transfer(&self, transfer: Transfer) {
@@ -179,14 +166,14 @@ impl<W: AsyncWrite + Unpin> SendQueue<W> {
         if let Some(mut socket) = state.socket.take() {
             let mut context = Context::from_waker(Waker::noop());
             while state.parts.is_empty() && (1..=DIRECT_BYTES_MAX).contains(&state.packets.len()) {
-                let written = Pin::new(&mut socket).poll_write(&mut context, &state.packets);
+                let written =
+                    Pin::new(&mut socket).poll_write(&mut context, state.packets.as_slice());
                 let Poll::Ready(Ok(written @ 1..)) = written else {
                     // The task waits for the socket, or gets the same error.
                     break;
                 };
-                state.packets.drain(..written);
+                state.packets.remove_first(written);
                 state.measure(|meter| meter.note_sent(written));
-                state.replaceable = None;
                 let flushed = Pin::new(&mut socket).poll_flush(&mut context);
                 if !matches!(flushed, Poll::Ready(Ok(()))) {
                     state.parts.push_back(Part::Packets(Vec::new()));
@@ -280,6 +267,11 @@ impl<W> State<W> {
         }
     }
 
+    fn note_packet(&mut self) {
+        let bytes_ahead = self.queued_bytes();
+        self.measure(|meter| meter.note_packet(bytes_ahead));
+    }
+
     fn queued_bytes(&self) -> usize {
         self.parts_bytes + self.packets.len()
     }
@@ -292,8 +284,7 @@ impl<W> State<W> {
 
     /// Moves `packets`, if there are any, to the end of `parts`.
     fn end_buffer(&mut self) {
-        self.replaceable = None;
-        let packets = mem::take(&mut self.packets);
+        let packets = mem::take(&mut self.packets).into_vec();
         if !packets.is_empty() {
             self.parts_bytes += packets.len();
             self.parts.push_back(Part::Packets(packets));
@@ -304,57 +295,7 @@ impl<W> State<W> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::io::{AsyncReadExt as _, DuplexStream, duplex};
-
-    fn packet(kind: PacketType, zxid: i64) -> QuorumPacket {
-        QuorumPacket {
-            kind,
-            zxid,
-            data: None,
-            auth: None,
-        }
-    }
-
-    fn sent(queue: &SendQueue<DuplexStream>, other: &mut DuplexStream) -> Vec<QuorumPacket> {
-        queue.flush();
-        let mut bytes = [0; 1024];
-        let mut buffer = tokio::io::ReadBuf::new(&mut bytes);
-        let mut context = Context::from_waker(Waker::noop());
-        let read = tokio::io::AsyncRead::poll_read(Pin::new(other), &mut context, &mut buffer);
-        assert!(read.is_ready(), "something was sent");
-        let mut input = crate::jute::Reader::new(buffer.filled());
-        let packets = std::iter::from_fn(|| {
-            (!input.is_empty()).then(|| QuorumPacket::read(&mut input).unwrap())
-        });
-        packets.collect()
-    }
-
-    #[test]
-    fn an_unsent_commit_is_replaced_by_the_next_one_for_members_that_accept_this() {
-        let (socket, mut other) = duplex(1024);
-        let queue = SendQueue::new(socket);
-        let all = [
-            packet(PacketType::COMMIT, 1),
-            packet(PacketType::COMMIT, 2),
-            packet(PacketType::SYNC, 0),
-            packet(PacketType::COMMIT, 3),
-            packet(PacketType::COMMIT, 4),
-        ];
-        for packet in &all {
-            queue.push(packet);
-        }
-        assert_eq!(sent(&queue, &mut other), all);
-        queue.set_cumulative();
-        for packet in &all {
-            queue.push(packet);
-        }
-        let [_, second, sync, _, last] = all;
-        assert_eq!(sent(&queue, &mut other), [second, sync, last]);
-        let epoch = packet(PacketType::ACK, 1 << 32);
-        queue.push(&epoch);
-        queue.push(&epoch);
-        assert_eq!(sent(&queue, &mut other), [epoch.clone(), epoch]);
-    }
+    use tokio::io::{AsyncReadExt as _, duplex};
 
     #[tokio::test]
     async fn a_scheduled_flush_sends_the_bytes_of_all_ready_tasks_together() {
@@ -365,7 +306,7 @@ mod tests {
             let clients = [1, 2, 3].map(|byte| {
                 let queue = Arc::clone(&queue);
                 tokio::spawn(async move {
-                    queue.push_bytes(&[byte]);
+                    queue.push_with(|out| out.byte(byte));
                     queue.flush_soon();
                     queue.queued_bytes()
                 })
@@ -385,7 +326,7 @@ mod tests {
         let (socket, mut other) = duplex(100);
         let queue = SendQueue::new(socket);
         let bytes: Vec<u8> = (0..=255).collect();
-        queue.push_bytes(&bytes);
+        queue.push_with(|out| out.raw(&bytes));
         queue.flush();
         let sending = async {
             let (mut socket, part) = queue.next().await.unwrap().expect("a part");

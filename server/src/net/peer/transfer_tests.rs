@@ -6,7 +6,7 @@ use crate::ids::Epoch;
 use crate::jute::{Record, Writer};
 use crate::storage::{Directories, SnapshotDir, SnapshotOptions};
 use crate::tree::Database;
-use crate::zab::{LeaderMessage, LearnerMessage, Role};
+use crate::zab::{Entry, LeaderMessage, LearnerMessage, Role};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -60,6 +60,7 @@ async fn leader_with_a_learner() -> (LearnerNet, LearnerConn, TcpStream, Events)
         role: Role::Participant,
         accepted_epoch: Epoch(1),
         config_version: 0,
+        is_cumulative: true,
     };
     let info = FromLearner::Zab(info).encode().to_vec();
     learner.write_all(&info).await.unwrap();
@@ -133,7 +134,7 @@ async fn a_learner_that_reads_nothing_is_disconnected_when_its_queue_is_full() {
         sent += 1;
         let zxid = Zxid::new(Epoch(1), sent);
         let payload = payload.clone();
-        let proposal = LeaderMessage::Proposal { zxid, payload };
+        let proposal = LeaderMessage::Proposals(Entry { zxid, payload }.into());
         net.queue(conn, ToLearner::Message(FromLeader::Zab(proposal)));
     }
     assert_eq!(sent, 4);
@@ -167,35 +168,57 @@ async fn start_link(dir: &Path, init_limit: Duration) -> (LeaderLink, Events, Tc
 }
 
 fn encode(message: LeaderMessage) -> Vec<u8> {
-    FromLeader::Zab(message).encode().to_vec()
+    FromLeader::Zab(message).into_vec()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_link_stops_reading_while_too_much_is_unwritten() {
+    check_read_ahead(MB - 1, 64 * (MB - 1), 1).await;
+    // These are read in batches of varying size, and each counts up to 1 KiB more than its length.
+    check_read_ahead((16 << 10) - 1, 56 * MB, 32).await;
+}
+
+/// The link stops between `bytes_min` and 64 MB, and continues after `released` events are written.
+async fn check_read_ahead(payload_bytes: usize, bytes_min: usize, released: usize) {
     let dir = tempfile::tempdir().unwrap();
     let (_link, mut events, mut leader) = start_link(dir.path(), TIMEOUT).await;
     let sending = tokio::spawn(async move {
         for counter in 1.. {
             let zxid = Zxid::new(Epoch(1), counter);
-            let payload = vec![0; MB - 1].into();
-            let proposal = encode(LeaderMessage::Proposal { zxid, payload });
+            let payload = vec![0; payload_bytes].into();
+            let proposal = encode(LeaderMessage::Proposals(Entry { zxid, payload }.into()));
             if leader.write_all(&proposal).await.is_err() {
                 return;
             }
         }
     });
     let said = |event| match event {
-        PeerEvent::FromLeader { read_ahead, .. } => Some(read_ahead),
+        PeerEvent::FromLeader {
+            read_ahead,
+            messages,
+            ..
+        } => Some((read_ahead, messages)),
         _ => None,
     };
-    let mut unwritten = Vec::new();
-    for _ in 0..64 {
-        unwritten.push(next_event(&mut events, said).await);
+    let (mut unwritten, mut bytes) = (Vec::new(), 0);
+    loop {
+        let wait = if bytes < bytes_min {
+            TIMEOUT
+        } else {
+            Duration::from_millis(200)
+        };
+        let Ok((permit, messages)) = timeout(wait, next_event(&mut events, said)).await else {
+            break;
+        };
+        unwritten.push(permit);
+        for message in messages {
+            message.encode(|_| bytes += payload_bytes);
+        }
+        assert!(bytes <= 64 * MB, "the link holds more than 64 MB");
     }
-    let more = timeout(Duration::from_millis(200), next_event(&mut events, said)).await;
-    assert!(more.is_err(), "the link holds more than 64 MB");
-    // As if the log had written one of them.
-    unwritten.pop();
+    assert!(bytes >= bytes_min, "the link stopped after {bytes} bytes");
+    // As if the log had written them.
+    unwritten.truncate(unwritten.len() - released);
     next_event(&mut events, said).await;
     sending.abort();
 }
@@ -269,7 +292,10 @@ async fn a_link_sends_keepalive_bytes_until_newleader_is_acknowledged() {
     let (link, mut events, mut leader) = start_link(dir.path(), Duration::from_millis(40)).await;
     let epoch = Epoch(3);
     let zxid = epoch.start();
-    let mut said = encode(LeaderMessage::Info { epoch });
+    let mut said = encode(LeaderMessage::Info {
+        epoch,
+        is_cumulative: true,
+    });
     said.extend(encode(LeaderMessage::Diff { zxid }));
     leader.write_all(&said).await.unwrap();
     let mut received = 0;

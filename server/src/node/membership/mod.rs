@@ -121,7 +121,8 @@ impl Peers {
         let files = self.files.clone();
         let text = proposed.map(|proposed| proposed.text.clone());
         log.run_after_appends(move || {
-            // The log has the configuration, too, so nothing is lost if this fails.
+            // If this fails, the next start finds the configuration in the log, but only among the
+            // last `commitLogCount` transactions.
             if let Err(error) = files.set_proposed(text.as_deref()) {
                 error!(%error, "can't store the proposed configuration");
             }

@@ -7,10 +7,10 @@
 use super::Sessions;
 use crate::config::ServerConfig;
 use crate::ids::{ConnId, ServerId, SessionId};
-use crate::jute::{Reader, Record};
+use crate::jute::Reader;
 use crate::node::consensus::Mode;
-use crate::proto::create::{CreateMode, CreateRequest};
-use crate::proto::multi::{MultiRequest, WriteOp};
+use crate::proto::borrowed::{Create, Operation};
+use crate::proto::create::CreateMode;
 use crate::proto::{ErrorCode, OpCode};
 use crate::service::WriteRequest;
 use crate::sessions::SessionTracker;
@@ -89,18 +89,17 @@ impl LocalSessions {
 /// Whether a request would create an ephemeral node.
 /// Source: `QuorumZooKeeperServer.java` checkUpgradeSession.
 fn creates_ephemeral(op: OpCode, body: &[u8]) -> bool {
-    let is_ephemeral = |create: &CreateRequest| {
+    let is_ephemeral = |create: &Create<'_>| {
         CreateMode::from_flags(create.flags).is_some_and(CreateMode::is_ephemeral)
     };
+    let mut input = Reader::new(body);
     match op {
         OpCode::CREATE | OpCode::CREATE2 => {
-            CreateRequest::from_slice(body).is_ok_and(|create| is_ephemeral(&create))
+            Create::read(op, &mut input).is_ok_and(|create| is_ephemeral(&create))
         }
-        OpCode::MULTI => MultiRequest::from_slice(body).is_ok_and(|multi| {
-            multi.ops.iter().any(|part| match part {
-                WriteOp::Create(_, create) => is_ephemeral(create),
-                _ => false,
-            })
+        OpCode::MULTI => Operation::read_all(&mut input).is_ok_and(|parts| {
+            let mut parts = parts.iter();
+            parts.any(|part| matches!(part, Operation::Create(_, create) if is_ephemeral(create)))
         }),
         _ => false,
     }
@@ -217,6 +216,8 @@ impl Sessions {
 mod tests {
     use super::*;
     use crate::jute::Record;
+    use crate::proto::create::CreateRequest;
+    use crate::proto::multi::{MultiRequest, WriteOp};
 
     fn create(flags: i32) -> CreateRequest {
         CreateRequest {

@@ -13,7 +13,7 @@ use crate::storage::log::BATCH_BYTES;
 use crate::storage::{
     Directories, SnapshotDir, StorageError, TxnLog, UnpublishedSnapshot, quarantine_files,
 };
-use crate::zab::Entry;
+use crate::zab::Batch;
 use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,8 +31,8 @@ const DIRECT_WRITES_MAX: Duration = Duration::from_secs(1);
 type Job = Box<dyn FnOnce(&mut TxnLog) -> Result<(), StorageError> + Send>;
 
 enum Command {
-    /// The permits are released once the entries are written.
-    Append(Vec<Entry>, Vec<ReadAheadPermit>, Option<Sample>),
+    /// The permits are released once the transactions are written.
+    Append(Vec<Batch>, Vec<ReadAheadPermit>, Option<Sample>),
     Run(Job),
     /// Runs a job that replaces the end of the log, and begins a new generation.
     Replace(Job),
@@ -105,13 +105,13 @@ impl LogThread {
         })
     }
 
-    /// Appends entries. [`NodeEvent::Persisted`] follows once they are durable.
+    /// Appends transactions. [`NodeEvent::Persisted`] follows once they are durable.
     pub(super) fn append(
         &self,
-        entries: Vec<Entry>,
+        batches: Vec<Batch>,
         read_ahead: Vec<ReadAheadPermit>,
     ) -> Result<(), StorageError> {
-        self.send(Command::Append(entries, read_ahead, self.sample_queue()))
+        self.send(Command::Append(batches, read_ahead, self.sample_queue()))
     }
 
     fn sample_queue(&self) -> Option<Sample> {
@@ -309,7 +309,7 @@ fn run(
         let mut finished = 1;
         let mut log = shared.log.lock();
         match command {
-            Command::Append(entries, mut permits, sample) => {
+            Command::Append(batches, mut permits, sample) => {
                 record_wait(sample);
                 let commit = |log: &mut TxnLog| -> Result<(), StorageError> {
                     if log.pending_bytes() > 0 {
@@ -319,12 +319,12 @@ fn run(
                     }
                     Ok(())
                 };
-                let mut batch = Some(entries);
+                let mut waiting = Some(batches);
                 // The number of permits that belong to earlier commands.
                 let mut earlier_permits = 0;
-                while let Some(entries) = batch.take() {
-                    for entry in entries {
-                        log.append(entry.zxid, &entry.payload)?;
+                while let Some(batches) = waiting.take() {
+                    for (zxid, payload) in batches.iter().flat_map(Batch::payloads) {
+                        log.append(zxid, payload)?;
                         // Otherwise the first of many transactions would wait for all. Recovery
                         // also needs this bound to know how much a power failure can tear.
                         if log.pending_bytes() >= BATCH_BYTES {
@@ -339,7 +339,7 @@ fn run(
                             Ok(Command::Append(more, read_ahead, sample)) => {
                                 record_wait(sample);
                                 finished += 1;
-                                batch = Some(more);
+                                waiting = Some(more);
                                 permits.extend(read_ahead);
                             }
                             Ok(other) => next = Some(other),

@@ -26,11 +26,12 @@ use crate::ids::Zxid;
 use crate::net::peer::ReadAheadPermit;
 use crate::service::Service;
 use crate::storage::{Damage, StorageError, TxnLog};
-use crate::zab::Entry;
+use crate::zab::Batch;
 use full_disk::FullDiskBackoff;
 use held::HeldMessages;
 use low_disks::LowDisks;
 use snapshots::Snapshots;
+use std::mem;
 use std::sync::{Arc, mpsc};
 use std::time::Instant;
 use transfers::LogSource;
@@ -49,7 +50,7 @@ pub(super) struct Storage {
     /// installed, or when an administrator accepts the loss.
     damage: Option<Damage>,
     /// Transactions that are not passed to the log thread yet.
-    to_log: Vec<Entry>,
+    to_log: Vec<Batch>,
     pub(super) held_messages: HeldMessages,
     /// The tree in memory was freed before a leader's snapshot was installed. The disk still has
     /// it.
@@ -94,9 +95,9 @@ impl Storage {
         })
     }
 
-    /// Queues a transaction for [`Storage::submit_appends`] or [`Storage::write_if_idle`].
-    pub(super) fn append(&mut self, entry: Entry) {
-        self.to_log.push(entry);
+    /// Queues transactions for [`Storage::submit_appends`] or [`Storage::write_if_idle`].
+    pub(super) fn append(&mut self, batch: Batch) {
+        self.to_log.push(batch);
     }
 
     /// Passes the queued transactions to the log thread, which releases `read_ahead` once they are
@@ -108,18 +109,28 @@ impl Storage {
         if self.to_log.is_empty() {
             return Ok(());
         }
-        let entries = std::mem::take(&mut self.to_log);
-        self.snapshots.count_logged(&entries);
-        count_logged(&self.service, entries.len());
-        self.log.append(entries, read_ahead)
+        self.count_logged();
+        self.log.append(mem::take(&mut self.to_log), read_ahead)
+    }
+
+    /// The number of queued transactions, and their bytes.
+    fn queued_size(&self) -> (usize, usize) {
+        let count = self.to_log.iter().map(Batch::count).sum();
+        (count, self.to_log.iter().map(Batch::payload_bytes).sum())
+    }
+
+    fn count_logged(&mut self) {
+        let (count, bytes) = self.queued_size();
+        self.snapshots.count_logged(count, bytes);
+        count_logged(&self.service, count);
     }
 
     pub(super) fn has_few_appends(&self) -> bool {
         /// With more transactions, further ones are likely to arrive during the write.
         const ENTRIES_MAX: usize = 4;
         const BYTES_MAX: usize = 64 << 10;
-        let bytes = self.to_log.iter().map(|entry| entry.payload.len());
-        (1..=ENTRIES_MAX).contains(&bytes.len()) && bytes.sum::<usize>() <= BYTES_MAX
+        let (count, bytes) = self.queued_size();
+        (1..=ENTRIES_MAX).contains(&count) && bytes <= BYTES_MAX
     }
 
     /// Writes the queued transactions on this thread, if the log thread is idle. Returns how far
@@ -128,8 +139,8 @@ impl Storage {
         let Some(mut log) = self.log.lock_if_idle() else {
             return Ok(None);
         };
-        for entry in &self.to_log {
-            log.append(entry.zxid, &entry.payload)?;
+        for (zxid, payload) in self.to_log.iter().flat_map(Batch::payloads) {
+            log.append(zxid, payload)?;
         }
         let begun = Instant::now();
         self.service.set_writing_log(true);
@@ -138,8 +149,7 @@ impl Storage {
         written?;
         let zxid = log.last_durable();
         drop(log);
-        self.snapshots.count_logged(&self.to_log);
-        count_logged(&self.service, self.to_log.len());
+        self.count_logged();
         self.to_log.clear();
         Ok(Some((zxid, begun)))
     }

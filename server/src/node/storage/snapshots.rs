@@ -7,7 +7,6 @@ use crate::metrics::METRICS;
 use crate::node::{NodeError, NodeEvent};
 use crate::storage::{SnapshotDir, StorageError};
 use crate::tree::FrozenDatabase;
-use crate::zab::Entry;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -61,12 +60,9 @@ impl Snapshots {
         self.is_requested = !self.is_writing && !has_failed;
     }
 
-    pub(super) fn count_logged(&mut self, entries: &[Entry]) {
-        self.transactions += entries.len() as u64;
-        self.bytes += entries
-            .iter()
-            .map(|entry| entry.payload.len() as u64)
-            .sum::<u64>();
+    pub(super) fn count_logged(&mut self, transactions: usize, bytes: usize) {
+        self.transactions += transactions as u64;
+        self.bytes += bytes as u64;
     }
 
     #[allow(

@@ -7,7 +7,7 @@ use crate::jute::{Record, Writer};
 use crate::net::peer::{ToLearner, Transfer};
 use crate::node::NodeEvent;
 use crate::node::consensus::Mode;
-use crate::quorum_proto::{FromLeader, SNAPSHOT_SIGNATURE};
+use crate::quorum_proto::{FromLeader, SNAPSHOT_SIGNATURE, write_proposal};
 use crate::storage::{LogCursor, search_log};
 use crate::tree::FrozenDatabase;
 use crate::zab::{LeaderMessage, LearnerConn, Role};
@@ -193,7 +193,7 @@ fn write_log(out: &mut dyn Write, range: &LogRange, sendable_end: &AtomicI64) ->
         }
         while let Some((zxid, payload)) = cursor.next_until(until).map_err(io::Error::other)? {
             if range.role == Role::Participant {
-                encode(LeaderMessage::Proposal { zxid, payload }, &mut batch);
+                write_proposal(zxid, &payload, &mut batch);
                 encode(LeaderMessage::Commit { zxid }, &mut batch);
             } else {
                 encode(LeaderMessage::Inform { zxid, payload }, &mut batch);
@@ -209,7 +209,7 @@ fn write_log(out: &mut dyn Write, range: &LogRange, sendable_end: &AtomicI64) ->
 }
 
 fn encode(message: LeaderMessage, out: &mut Writer) {
-    FromLeader::Zab(message).encode().write(out);
+    FromLeader::Zab(message).encode(|packet| packet.write(out));
 }
 
 #[cfg(test)]

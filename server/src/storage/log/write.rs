@@ -231,10 +231,9 @@ impl TxnLog {
                 last: self.last_appended,
             });
         }
-        let len = i32::try_from(payload.len())
-            .ok()
-            .filter(|len| *len > 0)
-            .ok_or(StorageError::BadPayload { len: payload.len() })?;
+        let Ok(len @ 1..) = i32::try_from(payload.len()) else {
+            return Err(StorageError::BadPayload { len: payload.len() });
+        };
         if self.pending.is_empty() {
             self.pending_first = zxid;
             self.pending_count = 0;

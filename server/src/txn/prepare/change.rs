@@ -3,11 +3,13 @@
 use super::refusal::REFUSED;
 use super::{PrepareContext, Prepared, marshalling_error, to_i64};
 use crate::ids::SessionId;
-use crate::jute::{Reader, Record};
-use crate::proto::change::{PathVersion, SetDataRequest};
+use crate::jute::Reader;
+use crate::proto::borrowed::SetData;
+use crate::proto::watches::read_path;
 use crate::proto::{AclBytes, ErrorCode, Perms};
 use crate::tree::{CONFIG_NODE, EphemeralKind, paths, quota};
 use crate::txn::Txn;
+use std::borrow::Cow;
 
 /// The version after a change. Source: checkAndIncVersion; 3.9.5 wraps from the largest number to
 /// the smallest.
@@ -33,15 +35,16 @@ fn validate_path(path: &str) -> Result<(), ErrorCode> {
     paths::validate(path).map_err(|_| ErrorCode::BAD_ARGUMENTS)
 }
 
-impl PrepareContext<'_> {
-    pub(super) fn delete_request(&mut self) -> Prepared {
-        let request = PathVersion::from_slice(&self.request.body).map_err(marshalling_error)?;
-        self.delete(request)
+impl<'r> PrepareContext<'_, 'r> {
+    pub(super) fn delete_request(&mut self) -> Prepared<'r> {
+        let mut input = Reader::new(&self.request.body);
+        let path = read_path(&mut input).map_err(marshalling_error)?;
+        let version = input.int().map_err(marshalling_error)?;
+        self.delete(path, version)
     }
 
-    pub(super) fn delete(&mut self, request: PathVersion) -> Prepared {
+    pub(super) fn delete(&mut self, path: Cow<'r, str>, version: i32) -> Prepared<'r> {
         self.check_session()?;
-        let PathVersion { path, version } = request;
         let parent_path = parent_of_deletable(&path)?;
         let parent = self.state(parent_path)?;
         self.check_acl(&parent, Perms::DELETE)?;
@@ -56,12 +59,12 @@ impl PrepareContext<'_> {
 
     /// The leader sends this for unused containers and TTL nodes. Clients are refused; Java lets
     /// them delete any empty node without permission.
-    pub(super) fn delete_container(&mut self) -> Prepared {
+    pub(super) fn delete_container(&mut self) -> Prepared<'r> {
         if self.request.session != SessionId(0) {
             return Err(ErrorCode::UNIMPLEMENTED);
         }
         let mut body = Reader::new(&self.request.body);
-        let path = body.string().map_err(marshalling_error)?;
+        let path = body.text().map_err(marshalling_error)?;
         parent_of_deletable(&path)?;
         let node = self.state(&path)?;
         if node.num_children > 0 {
@@ -87,15 +90,15 @@ impl PrepareContext<'_> {
         Ok(())
     }
 
-    pub(super) fn set_data_request(&mut self) -> Prepared {
-        let mut input = Reader::sharing(&self.request.body);
-        let request = SetDataRequest::read(&mut input).map_err(marshalling_error)?;
+    pub(super) fn set_data_request(&mut self) -> Prepared<'r> {
+        let mut input = Reader::new(&self.request.body);
+        let request = SetData::read(&mut input).map_err(marshalling_error)?;
         self.set_data(request)
     }
 
-    pub(super) fn set_data(&mut self, request: SetDataRequest) -> Prepared {
+    pub(super) fn set_data(&mut self, request: SetData<'r>) -> Prepared<'r> {
         self.check_session()?;
-        let SetDataRequest {
+        let SetData {
             path,
             data,
             version,
@@ -103,25 +106,25 @@ impl PrepareContext<'_> {
         validate_path(&path)?;
         let node = self.state(&path)?;
         self.check_acl(&node, Perms::WRITE)?;
-        let length = data.as_ref().map_or(0, |data| data.len());
+        let length = data.map_or(0, <[u8]>::len);
         if self.refusal.is_some() && length >= node.data_length {
             return Err(REFUSED);
         }
         self.check_quota(&path, 0, to_i64(length) - to_i64(node.data_length))?;
         let version = next_version(node.stat().version, version)?;
-        let after = node.with_data(&path, data.as_deref(), version, self.zxid, self.now);
+        let after = node.with_data(&path, data, version, self.zxid, self.now);
         self.push(&path, Some(&node), Some(after));
         Ok(Txn::SetData {
             path,
-            data,
+            data: data.map(Cow::Borrowed),
             version,
         })
     }
 
-    pub(super) fn set_acl(&mut self) -> Prepared {
+    pub(super) fn set_acl(&mut self) -> Prepared<'r> {
         let request = self.request;
         let mut input = Reader::new(&request.body);
-        let path = input.string().map_err(marshalling_error)?;
+        let path = input.text().map_err(marshalling_error)?;
         let acl = AclBytes::read(&mut input).map_err(marshalling_error)?;
         let version = input.int().map_err(marshalling_error)?;
         self.check_session()?;
@@ -130,7 +133,7 @@ impl PrepareContext<'_> {
         let node = self.state(&path)?;
         self.check_acl(&node, Perms::ADMIN)?;
         self.check_expected(&path, self.restore_options(input.rest())?.first())?;
-        let acl = self.fix_up(&acl.to_vec())?;
+        let acl = self.fix_up(&acl)?;
         let version = next_version(node.stat().aversion, version)?;
         if let Some(refusal) = self.refusal {
             refusal.spend(&path, 0, &acl)?;
@@ -143,9 +146,8 @@ impl PrepareContext<'_> {
         Ok(Txn::SetAcl { path, acl, version })
     }
 
-    pub(super) fn check(&mut self, request: PathVersion) -> Prepared {
+    pub(super) fn check(&mut self, path: Cow<'r, str>, version: i32) -> Prepared<'r> {
         self.check_session()?;
-        let PathVersion { path, version } = request;
         validate_path(&path)?;
         let node = self.state(&path)?;
         self.check_acl(&node, Perms::READ)?;

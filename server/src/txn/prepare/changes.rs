@@ -7,8 +7,11 @@ use crate::tree::{
     AccessList, StatPersisted, Tree, digest_with_stat, is_outside_digest, node_digest,
     replace_in_sum,
 };
-use hashbrown::HashMap;
+use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 use std::collections::VecDeque;
+use std::hash::BuildHasher as _;
+use std::mem;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The part of a node that preparing needs.
@@ -81,7 +84,9 @@ impl NodeState {
 #[derive(Debug)]
 struct Change {
     zxid: Zxid,
-    path: Arc<str>,
+    /// Its range in [`Paths`].
+    path: Range<usize>,
+    path_hash: u64,
     /// `None` for a deleted node.
     state: Option<NodeState>,
     /// The tree's digest after this change and all before it.
@@ -96,10 +101,52 @@ pub(super) struct Changes {
     queue: VecDeque<Change>,
     /// The number of the queue's first change; never decreases.
     first: u64,
-    latest: HashMap<Arc<str>, u64>,
+    paths: Paths,
+    /// The number of each node's last change, by the hash of its path.
+    latest: HashTable<u64>,
+    hasher: DefaultHashBuilder,
     /// By owner, the changes after which a node has that owner, oldest first. The end of a session
     /// must not search all changes.
     owned: HashMap<SessionId, VecDeque<u64>>,
+}
+
+/// The paths of all changes in their order, in one allocation.
+#[derive(Debug, Default)]
+struct Paths {
+    text: String,
+    /// Bytes that were removed before `text`. Offsets count from the first path ever added.
+    removed_bytes: usize,
+}
+
+impl Paths {
+    fn end(&self) -> usize {
+        self.removed_bytes + self.text.len()
+    }
+
+    fn push(&mut self, path: &str) -> Range<usize> {
+        let start = self.end();
+        self.text.push_str(path);
+        start..self.end()
+    }
+
+    fn get(&self, range: &Range<usize>) -> &str {
+        &self.text[range.start - self.removed_bytes..range.end - self.removed_bytes]
+    }
+
+    fn truncate(&mut self, end: usize) {
+        self.text.truncate(end - self.removed_bytes);
+    }
+
+    /// Frees the paths before `start` once they are the larger part, so that few bytes are moved.
+    fn release_before(&mut self, start: usize) {
+        const KEPT_BYTES: usize = 64 << 10;
+        let unused = start - self.removed_bytes;
+        if unused > self.text.len() / 2 {
+            self.text.drain(..unused);
+            self.text.shrink_to(KEPT_BYTES.max(4 * self.text.len()));
+            self.removed_bytes = start;
+        }
+    }
 }
 
 /// "" and "/" are one node. Java keeps their changes apart, so that there a setData on the root and
@@ -117,8 +164,8 @@ fn owner(state: Option<&NodeState>) -> Option<SessionId> {
 impl Changes {
     /// `None` where the node will not exist.
     pub(super) fn state(&self, tree: &Tree, path: &str) -> Option<NodeState> {
-        if let Some(number) = self.latest.get(key(path)) {
-            return self.change(*number).and_then(|c| c.state.clone());
+        if let Some(change) = self.last_change(path) {
+            return change.state.clone();
         }
         let node = tree.get(path)?;
         Some(NodeState {
@@ -133,15 +180,22 @@ impl Changes {
     }
 
     pub(super) fn exists(&self, tree: &Tree, path: &str) -> bool {
-        match self.latest.get(key(path)) {
-            Some(number) => self.change(*number).is_some_and(|c| c.state.is_some()),
+        match self.last_change(path) {
+            Some(change) => change.state.is_some(),
             None => tree.get(path).is_some(),
         }
     }
 
-    fn change(&self, number: u64) -> Option<&Change> {
-        let at = usize::try_from(number.checked_sub(self.first)?).ok()?;
-        self.queue.get(at)
+    fn last_change(&self, path: &str) -> Option<&Change> {
+        let path = key(path);
+        let is_at_path = |number: &u64| self.paths.get(&self.change(*number).path) == path;
+        let number = self.latest.find(self.hasher.hash_one(path), is_at_path)?;
+        Some(self.change(*number))
+    }
+
+    /// `latest` and `owned` have only numbers of changes in the queue.
+    fn change(&self, number: u64) -> &Change {
+        &self.queue[(number - self.first) as usize]
     }
 
     /// The tree's digest after all changes.
@@ -164,18 +218,24 @@ impl Changes {
         let old = before.map_or(0, |state| state.digest);
         let new = after.as_ref().map_or(0, |state| state.digest);
         let tree_digest = replace_in_sum(self.digest(tree), old, new);
-        let path: Arc<str> = key(path).into();
+        let (path, path_hash) = (key(path), self.hasher.hash_one(key(path)));
         let number = self.first + self.queue.len() as u64;
         if let Some(owner) = owner(after.as_ref()) {
             self.owned.entry(owner).or_default().push_back(number);
         }
-        let previous = self.latest.insert(Arc::clone(&path), number);
+        let change = |number: &u64| &self.queue[(number - self.first) as usize];
+        let is_at_path = |number: &u64| self.paths.get(&change(number).path) == path;
+        let entry = self
+            .latest
+            .entry(path_hash, is_at_path, |it| change(it).path_hash);
+        let previous = mem::replace(entry.or_insert(number).get_mut(), number);
         self.queue.push_back(Change {
             zxid,
-            path,
+            path: self.paths.push(path),
+            path_hash,
             state: after,
             tree_digest,
-            previous,
+            previous: (previous != number).then_some(previous),
         });
     }
 
@@ -183,18 +243,26 @@ impl Changes {
     pub(super) fn roll_back(&mut self, zxid: Zxid) {
         while let Some(change) = self.queue.pop_back_if(|change| change.zxid == zxid) {
             self.remove_from_owner(change.state.as_ref(), VecDeque::pop_back);
-            match change.previous.filter(|number| *number >= self.first) {
-                Some(number) => self.latest.insert(change.path, number),
-                None => self.latest.remove(&change.path),
-            };
+            self.paths.truncate(change.path.start);
+            let number = self.first + self.queue.len() as u64;
+            if let Ok(mut entry) = self.latest.find_entry(change.path_hash, |it| *it == number) {
+                match change.previous.filter(|previous| *previous >= self.first) {
+                    Some(previous) => *entry.get_mut() = previous,
+                    None => drop(entry.remove()),
+                }
+            }
         }
     }
 
     pub(super) fn remove_applied(&mut self, zxid: Zxid) {
         while let Some(change) = self.queue.pop_front_if(|change| change.zxid <= zxid) {
-            if self.latest.get(&change.path) == Some(&self.first) {
-                self.latest.remove(&change.path);
+            if let Ok(entry) = self
+                .latest
+                .find_entry(change.path_hash, |it| *it == self.first)
+            {
+                entry.remove();
             }
+            self.paths.release_before(change.path.end);
             self.remove_from_owner(change.state.as_ref(), VecDeque::pop_front);
             self.first += 1;
         }
@@ -220,6 +288,7 @@ impl Changes {
     pub(super) fn clear(&mut self) {
         self.first += self.queue.len() as u64;
         self.queue.clear();
+        self.paths = Paths::default();
         self.latest.clear();
         self.owned.clear();
     }
@@ -227,9 +296,7 @@ impl Changes {
     /// Paths where a change has left a node of the session. Later changes may have deleted it.
     pub(super) fn owned_by(&self, session: SessionId) -> impl Iterator<Item = &str> {
         let numbers = self.owned.get(&session).into_iter().flatten();
-        numbers
-            .filter_map(|number| self.change(*number))
-            .map(|change| &*change.path)
+        numbers.map(|number| self.paths.get(&self.change(*number).path))
     }
 
     pub(super) fn removed(&self) -> u64 {

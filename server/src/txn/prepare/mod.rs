@@ -21,14 +21,14 @@ use super::{Request, SessionCheck, Txn, TxnDigest, TxnEntry, TxnHeader};
 use crate::ids::{SessionId, WallMs, Xid, Zxid};
 use crate::jute::JuteError;
 use crate::proto::restore::RestoreOptions;
-use crate::proto::{Acl, ErrorCode, OpCode, Perms};
+use crate::proto::{Acl, AclBytes, ErrorCode, OpCode, Perms};
 use crate::tree::acl::{self, AuthExpansionLimit, Schemes};
 use crate::tree::quota::{self, StatsTrack};
 use crate::tree::{DIGEST_VERSION, Database, SECRET_NODE, paths, secret_access_list};
 use crate::usage::Limit;
-use bytes::Bytes;
 use changes::{Changes, NodeState};
 use refusal::Refusal;
+use std::borrow::Cow;
 
 /// The settings in `zoo.cfg` that affect the preparation of requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,14 +87,14 @@ impl Preparer {
 
     /// Turns a request into the transaction at `zxid`; a refused request into an error transaction.
     /// `db` must have applied everything that [`Preparer::mark_applied`] was called with.
-    pub fn prepare(
+    pub fn prepare<'r>(
         &mut self,
         db: &Database,
-        request: &Request,
+        request: &'r Request,
         session: SessionCheck,
         zxid: Zxid,
         now: WallMs,
-    ) -> TxnEntry {
+    ) -> TxnEntry<'r> {
         self.changes.remove_applied(db.last_processed());
         let mut context = PrepareContext {
             settings: &self.settings,
@@ -155,15 +155,15 @@ impl Preparer {
         data: Vec<u8>,
         zxid: Zxid,
         now: WallMs,
-    ) -> TxnEntry {
+    ) -> TxnEntry<'static> {
         self.changes.remove_applied(db.last_processed());
-        let (path, data) = (SECRET_NODE.to_owned(), Some(Bytes::from(data)));
+        let (path, data) = (SECRET_NODE.into(), Some(data.into()));
         let (op, txn) = match db.tree.secret_version() {
             None => {
                 let txn = Txn::Create {
                     path,
                     data,
-                    acl: secret_access_list(),
+                    acl: secret_access_list().into(),
                     ephemeral: false,
                     // Not above the stored one, so the parent stays as it is, at Apache's servers too.
                     parent_cversion: 0,
@@ -237,15 +237,16 @@ impl Preparer {
     }
 }
 
-type Prepared = Result<Txn, ErrorCode>;
+type Prepared<'r> = Result<Txn<'r>, ErrorCode>;
 
-struct PrepareContext<'a> {
+/// The transaction borrows from the request, which lives for `'r`.
+struct PrepareContext<'a, 'r> {
     settings: &'a PrepareSettings,
     ensemble: Option<&'a EnsembleView>,
     changes: &'a mut Changes,
     refusal: &'a mut Option<Refusal>,
     db: &'a Database,
-    request: &'a Request,
+    request: &'r Request,
     session: SessionCheck,
     zxid: Zxid,
     now: WallMs,
@@ -265,8 +266,8 @@ fn marshalling_error(_: JuteError) -> ErrorCode {
     ErrorCode::MARSHALLING_ERROR
 }
 
-impl PrepareContext<'_> {
-    fn prepare_single(&mut self, op: OpCode) -> Prepared {
+impl<'r> PrepareContext<'_, 'r> {
+    fn prepare_single(&mut self, op: OpCode) -> Prepared<'r> {
         match op {
             OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER | OpCode::CREATE_TTL => {
                 self.create_request(op)
@@ -338,9 +339,9 @@ impl PrepareContext<'_> {
     }
 
     /// To be called after the permission check. Source: fixupACL.
-    fn fix_up(&mut self, list: &[Acl]) -> Result<Vec<Acl>, ErrorCode> {
+    fn fix_up(&mut self, list: &AclBytes<'_>) -> Result<Cow<'r, [Acl]>, ErrorCode> {
         let (ids, schemes) = (&self.request.auth, self.settings.schemes);
-        acl::fix_up(list, ids, schemes, &mut self.auth_expansion_limit)
+        acl::fix_up(list.decode(), ids, schemes, &mut self.auth_expansion_limit)
             .ok_or(ErrorCode::INVALID_ACL)
     }
 

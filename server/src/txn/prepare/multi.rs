@@ -2,24 +2,24 @@
 
 use super::refusal::{Refusal, SMALL_BYTES_MAX};
 use super::{PrepareContext, Prepared, marshalling_error};
-use crate::jute::{Reader, Record};
-use crate::proto::multi::{MultiRequest, WriteOp};
+use crate::jute::Reader;
+use crate::proto::borrowed::Operation;
 use crate::proto::restore::RestoreOptions;
 use crate::proto::{ErrorCode, OpCode};
 use crate::txn::Txn;
 
-impl PrepareContext<'_> {
+impl<'r> PrepareContext<'_, 'r> {
     /// Each operation sees the changes of those before it. If one fails, all changes are rolled
     /// back, and it and all later ones become errors. Those before it stay in the transaction, but
     /// members do not apply them.
-    pub(super) fn prepare_multi(&mut self) -> Prepared {
-        let mut input = Reader::sharing(&self.request.body);
-        let request = MultiRequest::read(&mut input).map_err(marshalling_error)?;
+    pub(super) fn prepare_multi(&mut self) -> Prepared<'r> {
+        let mut input = Reader::new(&self.request.body);
+        let parts = Operation::read_all(&mut input).map_err(marshalling_error)?;
         let options = self.restore_options(input.rest())?;
-        let mut txns = Vec::with_capacity(request.ops.len());
+        let mut txns = Vec::with_capacity(parts.len());
         let mut failed = false;
         let refusal_before = self.refusal.unwrap_or_default();
-        for part in request.ops {
+        for part in parts {
             let op = part.op();
             let error = |err| (OpCode::ERROR, Txn::Error { err });
             if failed {
@@ -56,25 +56,23 @@ impl PrepareContext<'_> {
             .map_or(0, |it| it.refund(refusal_before))
     }
 
-    fn prepare_part(&mut self, part: WriteOp, options: Option<&RestoreOptions>) -> Prepared {
+    fn prepare_part(
+        &mut self,
+        part: Operation<'r>,
+        options: Option<&RestoreOptions>,
+    ) -> Prepared<'r> {
         let counter_min = options.map_or(0, |options| options.parent_counter);
         match part {
-            WriteOp::Create(op, request) => self.create(op, request, -1, counter_min),
-            WriteOp::CreateTtl(request) => self.create(
-                OpCode::CREATE_TTL,
-                request.create,
-                request.ttl_ms,
-                counter_min,
-            ),
-            WriteOp::Delete(request) => {
-                self.check_expected(&request.path, options)?;
-                self.delete(request)
+            Operation::Create(op, request) => self.create(op, request, counter_min),
+            Operation::Delete(path, version) => {
+                self.check_expected(&path, options)?;
+                self.delete(path, version)
             }
-            WriteOp::SetData(request) => {
+            Operation::SetData(request) => {
                 self.check_expected(&request.path, options)?;
                 self.set_data(request)
             }
-            WriteOp::Check(request) => self.check(request),
+            Operation::Check(path, version) => self.check(path, version),
         }
     }
 }

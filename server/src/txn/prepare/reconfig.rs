@@ -8,7 +8,6 @@ use crate::proto::change::ReconfigRequest;
 use crate::proto::{ErrorCode, OpCode, Perms, record};
 use crate::tree::CONFIG_NODE;
 use crate::txn::Txn;
-use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest request. Java has no limit; a thousand members with long names fit.
@@ -40,11 +39,11 @@ impl EnsembleView {
     }
 }
 
-impl PrepareContext<'_> {
+impl<'r> PrepareContext<'_, 'r> {
     /// Java checks the permission last, and clients' tests rely on the order of errors, so short
     /// requests are checked in that order. A long one without permission is refused before it is
     /// parsed: otherwise anybody could have the leader parse a megabyte of members.
-    pub(super) fn reconfig(&mut self) -> Prepared {
+    pub(super) fn reconfig(&mut self) -> Prepared<'r> {
         if !record::is_well_formed(OpCode::RECONFIG, &self.request.body) {
             return Err(ErrorCode::MARSHALLING_ERROR);
         }
@@ -85,12 +84,12 @@ impl PrepareContext<'_> {
             return Err(ErrorCode::NEW_CONFIG_NO_QUORUM);
         }
         permission?;
-        let data = Bytes::from(next.to_string());
+        let data = next.to_string().into_bytes();
         let after = node.with_data(CONFIG_NODE, Some(&data), -1, self.zxid, self.now);
         self.push(CONFIG_NODE, Some(&node), Some(after));
         Ok(Txn::SetData {
-            path: CONFIG_NODE.to_owned(),
-            data: Some(data),
+            path: CONFIG_NODE.into(),
+            data: Some(data.into()),
             version: -1,
         })
     }

@@ -19,8 +19,8 @@ pub(super) const DELETED_NODES_MAX: usize = 512;
 /// their log (ZOOKEEPER-4306).
 const LISTED_BYTES_MAX: usize = 512 << 10;
 
-impl PrepareContext<'_> {
-    pub(super) fn create_session(&mut self) -> Prepared {
+impl<'r> PrepareContext<'_, 'r> {
+    pub(super) fn create_session(&mut self) -> Prepared<'r> {
         let mut body = Reader::new(&self.request.body);
         let timeout_ms = body.int().map_err(marshalling_error)?;
         Ok(Txn::CreateSession { timeout_ms })
@@ -32,7 +32,7 @@ impl PrepareContext<'_> {
     /// A session with very many nodes needs several transactions: `createSession` with
     /// [`ENDING_TIMEOUT_MS`], deletions, and `closeSession` for the last nodes. The caller repeats
     /// the request until it gets the `closeSession`.
-    pub(super) fn close_session(&mut self) -> Prepared {
+    pub(super) fn close_session(&mut self) -> Prepared<'r> {
         let session = self.request.session;
         if session == SessionId(0) {
             // As an owner, 0 means that a node has none.
@@ -52,7 +52,7 @@ impl PrepareContext<'_> {
             let paths_to_delete = Some(paths.collect());
             Txn::CloseSession { paths_to_delete }
         } else {
-            let deletions = paths.map(|path| (OpCode::DELETE, Txn::Delete { path }));
+            let deletions = paths.map(|path| (OpCode::DELETE, Txn::Delete { path: path.into() }));
             let txns = deletions.collect();
             Txn::Multi { txns }
         })

@@ -18,7 +18,7 @@ struct Leader {
     db: Database,
     preparer: Preparer,
     zxid: i64,
-    waiting: Vec<TxnEntry>,
+    waiting: Vec<TxnEntry<'static>>,
     session: SessionCheck,
     auth: Arc<[Id]>,
 }
@@ -35,7 +35,7 @@ impl Leader {
         }
     }
 
-    fn ask_from(&mut self, session: i64, op: OpCode, body: Vec<u8>) -> Txn {
+    fn ask_from(&mut self, session: i64, op: OpCode, body: Vec<u8>) -> Txn<'static> {
         let request = Request {
             session: SessionId(session),
             xid: Xid(1),
@@ -47,16 +47,17 @@ impl Leader {
         let (zxid, now) = (Zxid(self.zxid), WallMs(self.zxid));
         let prepared = self
             .preparer
-            .prepare(&self.db, &request, self.session, zxid, now);
+            .prepare(&self.db, &request, self.session, zxid, now)
+            .into_owned();
         self.waiting.push(prepared.clone());
         prepared.txn
     }
 
-    fn ask(&mut self, op: OpCode, body: &impl Record) -> Txn {
+    fn ask(&mut self, op: OpCode, body: &impl Record) -> Txn<'static> {
         self.ask_from(7, op, body.to_vec())
     }
 
-    fn create(&mut self, path: &str, flags: i32) -> Txn {
+    fn create(&mut self, path: &str, flags: i32) -> Txn<'static> {
         self.ask(OpCode::CREATE, &creation(path, flags))
     }
 
@@ -96,7 +97,7 @@ fn set_data(path: &str, version: i32) -> SetDataRequest {
     }
 }
 
-fn error(err: ErrorCode) -> Txn {
+fn error(err: ErrorCode) -> Txn<'static> {
     Txn::Error { err }
 }
 

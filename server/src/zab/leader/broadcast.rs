@@ -3,7 +3,7 @@
 
 use super::{Leader, Progress};
 use crate::ids::{ServerId, Zxid};
-use crate::zab::history::Entry;
+use crate::zab::batch::Batch;
 use crate::zab::learners::Stage;
 use crate::zab::membership::Role;
 use crate::zab::message::LeaderMessage;
@@ -50,38 +50,40 @@ impl Leader {
         &mut self,
         core: &mut Core,
         now: NowMs,
-        entry: Entry,
+        batch: Batch,
         out: &mut Vec<Output>,
     ) -> Next {
         if !self.is_serving() {
             return Next::Stay;
         }
-        if self.next_zxid() != Some(entry.zxid) {
+        if self.next_zxid(batch.count() - 1) != Some(batch.last()) {
             return Next::Look(format!(
-                "the proposal {} does not follow {}: the epoch's counter is used up",
-                entry.zxid, self.last_proposed
+                "the {batch:?} do not follow {}: the epoch's counter is used up",
+                self.last_proposed
             ));
         }
-        self.last_proposed = entry.zxid;
-        if let Some(config) = core.config_of_proposal(&entry.payload) {
-            core.set_proposed_config(config, out);
-        }
-        core.history.append(entry.clone());
+        self.last_proposed = batch.last();
+        core.set_proposed_configs(&batch, out);
+        core.history.append(batch.clone());
         for (conn, learner) in self.learners.iter_mut() {
             if learner.role == Role::Participant && learner.stage == Stage::Synced {
                 learner.unacked_since.get_or_insert(now);
-                out.push(Output::ToLearner {
-                    conn,
-                    message: LeaderMessage::Proposal {
-                        zxid: entry.zxid,
-                        payload: entry.payload.clone(),
-                    },
-                });
+                let message = LeaderMessage::Proposals(batch.clone());
+                out.push(Output::ToLearner { conn, message });
             }
         }
         // After the sends, so that our disk and theirs work at the same time.
-        out.push(Output::Append(entry));
+        out.push(Output::Append(batch));
         Next::Stay
+    }
+
+    /// See [`Input::Sync`](crate::zab::Input::Sync).
+    pub(in crate::zab) fn note_sync(&mut self, core: &Core) {
+        if let Some(last) = core.history.pending().back().map(Batch::last)
+            && self.sync_points.back() != Some(&last)
+        {
+            self.sync_points.push_back(last);
+        }
     }
 
     /// More of our log is durable. That may complete a quorum for NEWLEADER or a proposal.
@@ -107,22 +109,20 @@ impl Leader {
             return Next::Stay;
         }
         let mut limit = self.commit_limit(core);
-        while let Some(zxid) = core.history.pending().front().map(|entry| entry.zxid) {
-            if !limit.allows(core, zxid) {
-                break;
-            }
-            let Some(entry) = core.history.commit_next() else {
-                break;
-            };
-            let seen = core.configs.proposed().filter(|seen| seen.version == zxid);
+        while let Some(batch) = (limit.next_end(core)).and_then(|end| core.history.commit_next(end))
+        {
+            let last = batch.last();
+            let has_sync = self.sync_points.pop_front_if(|at| *at <= last).is_some();
+            let seen = core.configs.proposed().filter(|seen| seen.version == last);
             let Some(config) = seen.cloned() else {
-                self.send_commit(&entry, None, out);
-                out.push(Output::Deliver(entry));
+                let is_covered = !has_sync && limit.allows_next_plain_commit(core);
+                self.send_commits(&batch, None, is_covered, out);
+                out.push(Output::Deliver(batch));
                 continue;
             };
             let leader = core.designated_leader(&config, self.synced_followers());
-            self.send_commit(&entry, Some(leader), out);
-            out.push(Output::Deliver(entry));
+            self.send_commits(&batch, Some(leader), false, out);
+            out.push(Output::Deliver(batch));
             core.activate(config, out);
             if leader != core.settings.me {
                 return Next::Follow(leader, "the reconfiguration names another leader");
@@ -143,14 +143,25 @@ impl Leader {
         Next::Stay
     }
 
-    /// Sends a commit to all synchronised learners. Only a reconfiguration names a `leader`.
-    fn send_commit(&self, entry: &Entry, leader: Option<ServerId>, out: &mut Vec<Output>) {
-        let synced = self.learners.iter();
-        let synced = synced.filter(|(_, learner)| learner.stage == Stage::Synced);
-        out.extend(synced.map(|(conn, learner)| Output::ToLearner {
-            conn,
-            message: commit_message(learner.role, entry, leader),
-        }));
+    /// Sends commits to all synchronised learners. Only a reconfiguration names a `leader`.
+    /// Cumulative learners get only the last one, and none if the next COMMIT covers it.
+    fn send_commits(
+        &self,
+        batch: &Batch,
+        leader: Option<ServerId>,
+        is_covered: bool,
+        out: &mut Vec<Output>,
+    ) {
+        let learners = self.learners.iter();
+        for (conn, learner) in learners.filter(|(_, it)| it.stage == Stage::Synced) {
+            let send = |message| Output::ToLearner { conn, message };
+            if !learner.is_cumulative || leader.is_some() {
+                let entries = batch.entries();
+                out.extend(entries.map(|it| send(commit_message(learner.role, &it, leader))));
+            } else if !is_covered {
+                out.push(send(LeaderMessage::Commit { zxid: batch.last() }));
+            }
+        }
     }
 
     fn commit_limit(&self, core: &Core) -> CommitLimit {
@@ -196,12 +207,24 @@ struct CommitLimit {
 }
 
 impl CommitLimit {
-    /// A reconfiguration, and everything after it, needs both quorums. Source: `Leader.java`
-    /// propose and tryToCommit.
-    fn allows(&self, core: &Core, zxid: Zxid) -> bool {
-        match core.configs.proposed() {
-            Some(seen) if seen.version <= zxid => self.both_quorums >= zxid,
-            _ => self.active_quorum >= zxid,
-        }
+    /// Up to where the oldest pending proposals can be committed together; `None` if they can't be
+    /// committed yet. A reconfiguration is committed alone. It needs both quorums, and so does
+    /// everything after it. Source: `Leader.java` propose and tryToCommit.
+    fn next_end(&self, core: &Core) -> Option<Zxid> {
+        let next = core.history.pending().front()?.first();
+        let end = match core.configs.proposed().map(|config| config.version) {
+            None => self.active_quorum,
+            Some(version) if version > next => self.active_quorum.min(Zxid(version.0 - 1)),
+            Some(version) if version == next => self.both_quorums.min(version),
+            Some(_) => self.both_quorums,
+        };
+        (end >= next).then_some(end)
+    }
+
+    /// Whether the oldest pending proposal is committed next, and is no reconfiguration.
+    fn allows_next_plain_commit(&self, core: &Core) -> bool {
+        let reconfiguration = core.configs.proposed().map(|config| config.version);
+        let next = core.history.pending().front().map(Batch::first);
+        next != reconfiguration && self.next_end(core).is_some()
     }
 }

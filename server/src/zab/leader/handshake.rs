@@ -2,31 +2,28 @@
 //! `Leader.java` getEpochToPropose and waitForEpochAck.
 
 use super::{Leader, Progress};
-use crate::ids::{Epoch, ServerId, Zxid};
+use crate::ids::{Epoch, Zxid};
 use crate::zab::election::Candidate;
 use crate::zab::learners::{LearnerState, Stage};
-use crate::zab::membership::Role;
 use crate::zab::message::LeaderMessage;
 use crate::zab::sync::{SyncEvent, SyncParams};
 use crate::zab::{Core, LearnerConn, Next, NowMs, Output};
 use std::sync::Arc;
 
 impl Leader {
-    #[allow(clippy::too_many_arguments)] // One for each field of the message.
     pub(super) fn register(
         &mut self,
         core: &mut Core,
         now: NowMs,
         conn: LearnerConn,
-        id: ServerId,
-        role: Role,
+        learner: LearnerState,
         accepted_epoch: Epoch,
         out: &mut Vec<Output>,
     ) -> Next {
         if self.learners.contains(conn) {
             return self.disconnect(conn, "it registered twice", out);
         }
-        let learner = LearnerState::new(id, role, Stage::Registered, now);
+        let id = learner.id;
         self.learners.admit(conn, learner, out);
         if self.progress == Progress::Discovery {
             if accepted_epoch >= self.epoch {
@@ -53,7 +50,10 @@ impl Leader {
             learner.stage = Stage::AwaitingEpochAck;
             out.push(Output::ToLearner {
                 conn,
-                message: LeaderMessage::Info { epoch: self.epoch },
+                message: LeaderMessage::Info {
+                    epoch: self.epoch,
+                    is_cumulative: true,
+                },
             });
         }
     }

@@ -6,13 +6,13 @@ mod hand_over;
 mod handshake;
 
 use super::election::Candidate;
-use super::learners::{Learners, Stage};
+use super::learners::{LearnerState, Learners, Stage};
 use super::membership::Role;
 use super::message::{LeaderMessage, LearnerMessage};
 use super::sync::SyncEvent;
 use super::{Core, LearnerConn, Next, NowMs, Output};
 use crate::ids::{Epoch, ServerId, Zxid};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Progress {
@@ -41,6 +41,8 @@ pub(super) struct Leader {
     /// ours. It could not propose itself in the election, and we may need it for a quorum.
     ahead: Option<Candidate>,
     last_proposed: Zxid,
+    /// Pending proposals that syncs wait for, oldest first.
+    sync_points: VecDeque<Zxid>,
     counter_max: i64,
     /// When the current phase times out.
     deadline: NowMs,
@@ -61,6 +63,7 @@ impl Leader {
             learners: Learners::default(),
             ahead: None,
             last_proposed: core.history.end(),
+            sync_points: VecDeque::new(),
             counter_max: core.settings.counter_max,
             deadline: now.plus(core.settings.init_limit_ms()),
             next_ping: now,
@@ -86,9 +89,10 @@ impl Leader {
         self.progress == Progress::Broadcast
     }
 
-    pub(super) fn next_zxid(&self) -> Option<Zxid> {
-        (self.is_serving() && self.last_proposed.counter() < self.counter_max)
-            .then(|| self.last_proposed.next())
+    pub(super) fn next_zxid(&self, prepared: usize) -> Option<Zxid> {
+        let left = self.counter_max - self.last_proposed.counter();
+        (self.is_serving() && (prepared as i64) < left)
+            .then(|| self.last_proposed.plus(prepared + 1))
     }
 
     #[cfg(test)]
@@ -128,6 +132,7 @@ impl Leader {
                 role,
                 accepted_epoch,
                 config_version,
+                is_cumulative,
             } => {
                 // It must not return to an older configuration. Source: `LearnerHandler.java` run.
                 if config_version > core.configs.active().version.0 {
@@ -136,7 +141,9 @@ impl Leader {
                     }
                     return self.disconnect(conn, "its configuration is newer than ours", out);
                 }
-                self.register(core, now, conn, id, role, accepted_epoch, out)
+                let mut learner = LearnerState::new(id, role, Stage::Registered, now);
+                learner.is_cumulative = is_cumulative && role == Role::Participant;
+                self.register(core, now, conn, learner, accepted_epoch, out)
             }
             LearnerMessage::AckEpoch {
                 last_logged,
@@ -170,9 +177,7 @@ impl Leader {
             self.deadline = now.plus(core.settings.init_limit_ms());
             // The elected leader's whole history counts as committed from here on. Source:
             // `Leader.java` lead, loadData.
-            while let Some(entry) = core.history.commit_next() {
-                out.push(Output::Deliver(entry));
-            }
+            core.deliver_pending(out);
             self.last_proposed = self.epoch.start();
             // Our log must be durable before any learner synchronises with it.
             if core.history.is_durable() {
