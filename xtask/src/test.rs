@@ -24,7 +24,7 @@ use crate::{DEFAULT_INSTANCE, cert_manager, chart, fuzz, image, java, pages, pyt
 /// elections, timeouts and pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Lane {
-    /// Quick checks, which run before all other lanes.
+    /// Quick checks, and a test that needs the whole machine. They run before all other lanes.
     First,
     /// Tests on Kubernetes, which have the shortest timeouts.
     Cluster,
@@ -80,6 +80,8 @@ enum Stage {
     Fmt,
     /// Check the lints
     Clippy,
+    /// An ensemble with 20,000 sessions, half of which expire
+    Sessions,
     /// Tests that need neither Kubernetes nor Java, and no ensemble of processes
     Unit,
     /// Ensembles of this server's processes
@@ -121,9 +123,10 @@ enum Stage {
 }
 
 impl Stage {
-    const ALL: [Stage; 21] = [
+    const ALL: [Stage; 22] = [
         Stage::Fmt,
         Stage::Clippy,
+        Stage::Sessions,
         Stage::Unit,
         Stage::Ensembles,
         Stage::CertManager,
@@ -147,7 +150,8 @@ impl Stage {
 
     fn lane(self) -> Lane {
         match self {
-            Stage::Fmt | Stage::Clippy => Lane::First,
+            // With a third of two CPUs, 20,000 clients and their servers miss their session timeouts.
+            Stage::Fmt | Stage::Clippy | Stage::Sessions => Lane::First,
             Stage::Up | Stage::Compose | Stage::Release | Stage::Cluster | Stage::E2e => {
                 Lane::Cluster
             }
@@ -344,6 +348,15 @@ impl Session<'_> {
 
     fn run(&self, stage: Stage, log: &Path) -> Result<()> {
         let cargo = |arguments: &[&str]| command::run_logged(&mut self.cargo(arguments), log);
+        let server_test = |name: &str| {
+            cargo(&[
+                "test",
+                "--package=zookeeper-server",
+                "--locked",
+                "--test",
+                name,
+            ])
+        };
         match stage {
             Stage::Fmt => cargo(&["fmt", "--all", "--check", "--", "--color=never"]),
             // `--all-targets` skips the tests that only their own stages run.
@@ -361,17 +374,8 @@ impl Session<'_> {
                     ])
                 }),
             Stage::Unit => self.unit(log),
-            Stage::Ensembles => cargo(&[
-                "test",
-                "--package",
-                "zookeeper-server",
-                "--test",
-                "ensemble",
-                "--test",
-                "many_sessions",
-                "--locked",
-                "--no-fail-fast",
-            ]),
+            Stage::Sessions => server_test("many_sessions"),
+            Stage::Ensembles => server_test("ensemble"),
             Stage::Interop => self.interop(log),
             Stage::Backup => self.backup(log),
             Stage::Histories => self.histories(log),
