@@ -37,8 +37,8 @@ impl DynamicConfigFiles {
         }
     }
 
-    /// Writes the active configuration and points zoo.cfg to it. Returns false if zoo.cfg can't be
-    /// updated. `erase_client_port` removes the client address from zoo.cfg, because the server
+    /// Writes the active configuration and points zoo.cfg to it. Returns false if zoo.cfg is
+    /// read-only. `erase_client_port` removes the client address from zoo.cfg, because the server
     /// list has it.
     ///
     /// # Errors
@@ -54,7 +54,10 @@ impl DynamicConfigFiles {
         };
         files::replace(&path, sorted_lines(text, false).as_bytes())?;
         let named = std::path::absolute(&path).unwrap_or(path);
-        Ok(update_zoo_cfg(zoo_cfg, &named, erase_client_port).is_ok())
+        match update_zoo_cfg(zoo_cfg, &named, erase_client_port) {
+            Err(error) if error.is_disk_failure() => Err(error),
+            updated => Ok(updated.is_ok()),
+        }
     }
 }
 

@@ -231,6 +231,14 @@ impl StorageError {
             _ => false,
         }
     }
+
+    /// Whether the disk is full or broken, as opposed to a wrong path or a missing permission.
+    #[must_use]
+    pub fn is_disk_failure(&self) -> bool {
+        let eio = Some(Errno::IO.raw_os_error());
+        self.is_disk_full()
+            || matches!(self, StorageError::Io { source, .. } if source.raw_os_error() == eio)
+    }
 }
 
 /// Whether an error means that the disk is full.

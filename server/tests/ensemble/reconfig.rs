@@ -4,7 +4,7 @@ use crate::clients::{Writer, assert_has_writes, connect, create, has_node};
 use crate::damaged_disks::find_log_with;
 use crate::http::{SUPER_DIGEST, SUPERUSER, request};
 use crate::{configure, start};
-use harness::{Ensemble, PATIENCE, Server, free_ports, wait_for, wait_until};
+use harness::{Ensemble, Outcome, PATIENCE, Server, free_ports, wait_for, wait_until};
 use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
@@ -203,6 +203,46 @@ async fn a_voter_that_missed_a_reconfiguration_helps_to_elect_the_voter_that_it_
     assert!(config.ends_with(&format!("version={version}")), "{config}");
     let later = client.check_stat("/later").await.unwrap();
     assert!(later.is_some(), "the member with the longest log must lead");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_acknowledges_a_reconfiguration_only_after_it_has_stored_the_configuration() {
+    let mut ensemble = start("SSS", RECONFIGURABLE);
+    let leader = ensemble.leader().unwrap();
+    // The quorum needs the remaining follower.
+    ensemble.members[(leader + 1) % 3].kill();
+    let leaving = ensemble.members[(leader + 1) % 3].id.to_string();
+    let follower = &ensemble.members[(leader + 2) % 3];
+    let operator = connect(ensemble.members[leader].client).await;
+    wait_until_voters_are_stored(follower, 3).unwrap();
+    // The next write of each file finds a full disk, and deletes the link.
+    for temporary in ["zoo.cfg.dynamic.next.tmp", "zoo.cfg.tmp"] {
+        std::os::unix::fs::symlink("/dev/full", follower.dir.join(temporary)).unwrap();
+    }
+
+    let update = EnsembleUpdate::Incremental {
+        joinings: None.into_iter(),
+        leavings: Some(leaving.as_str()).into_iter(),
+    };
+    let result = operator.update_ensemble(update, None).await.map(drop);
+    assert!(result.is_err(), "the follower has acknowledged");
+
+    // The old leader has logged the reconfiguration, and commits it when the follower resumes.
+    wait_until_voters_are_stored(follower, 2).unwrap();
+}
+
+/// Waits until the member's zoo.cfg names a file with this many voters, and none is proposed.
+fn wait_until_voters_are_stored(member: &Server, voters: usize) -> Outcome {
+    let read_active = || {
+        let zoo_cfg = fs::read_to_string(member.dir.join("zoo.cfg")).ok()?;
+        let (_, file) = zoo_cfg.rsplit_once("dynamicConfigFile=")?;
+        fs::read_to_string(file.trim()).ok()
+    };
+    let what = format!("{member} to store {voters} voters");
+    wait_until(&what, PATIENCE, || {
+        read_active().is_some_and(|config| count_voters(&config) == voters)
+            && !member.dir.join("zoo.cfg.dynamic.next").exists()
+    })
 }
 
 #[tokio::test(flavor = "multi_thread")]

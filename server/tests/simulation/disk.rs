@@ -57,8 +57,9 @@ pub(crate) struct Disk {
     watermark: Zxid,
     pub(crate) active_config: Option<Arc<Config>>,
     pub(crate) proposed_config: Option<Arc<Config>>,
-    /// Both configurations before changes that a crash can undo until the next fsync.
-    durable_configs: Option<[Option<Arc<Config>>; 2]>,
+    /// Both configurations before changes that a crash can undo until the next fsync, and the end
+    /// of the log at that time.
+    durable_configs: Option<([Option<Arc<Config>>; 2], Zxid)>,
     /// Incremented whenever the log is truncated: reports of earlier fsyncs are then obsolete.
     pub(crate) generation: u64,
 }
@@ -194,8 +195,9 @@ impl Disk {
     }
 
     fn keep_durable_configs(&mut self) {
-        self.durable_configs
-            .get_or_insert_with(|| [self.active_config.clone(), self.proposed_config.clone()]);
+        let configs = [self.active_config.clone(), self.proposed_config.clone()];
+        let end = self.end();
+        self.durable_configs.get_or_insert((configs, end));
     }
 
     /// Saves a snapshot, and purges the log up to the snapshot before it.
@@ -286,10 +288,13 @@ impl Disk {
     /// A crash loses a part of what is not synced: the end, or with `tears` any of its sectors, so
     /// that intact records can follow a torn one.
     pub(crate) fn crash(&mut self, random: &mut Random, tears: bool) {
-        if let Some(durable_configs) = self.durable_configs.take()
+        if let Some((durable_configs, end)) = self.durable_configs.take()
             && random.chance(50)
         {
             [self.active_config, self.proposed_config] = durable_configs;
+            // The log thread syncs these files before it writes later transactions.
+            let earlier = self.log.partition_point(|entry| entry.zxid <= end);
+            self.log.truncate(earlier.max(self.synced));
         }
         if random.chance(30) {
             self.watermark = self.watermark.max(self.synced_end());

@@ -105,6 +105,21 @@ fn bind_address(listen_on_all_ips: bool, address: HostPort) -> BindAddress {
     }
 }
 
+/// A full or broken disk stops the member, as for a write to its log. Other errors are only logged,
+/// as in Java: ensembles that never change often have their files in a read-only directory.
+fn fail_on_disk_failure(stored: Result<(), StorageError>) -> Result<(), StorageError> {
+    match stored {
+        Err(error) if !error.is_disk_failure() => {
+            error!(
+                %error,
+                "can't store the configuration, so a restart loses it; set dynamicConfigFile to a path in a writable directory before a reconfig"
+            );
+            Ok(())
+        }
+        stored => stored,
+    }
+}
+
 impl Peers {
     /// Stores the proposed configuration and adds its members to the peers. `None` deletes it.
     pub(super) fn store_proposed_config(
@@ -120,13 +135,9 @@ impl Peers {
         self.update_peer_addresses();
         let files = self.files.clone();
         let text = proposed.map(|proposed| proposed.text.clone());
-        log.run_after_appends(move || {
-            // If this fails, the next start finds the configuration in the log, but only among the
-            // last `commitLogCount` transactions.
-            if let Err(error) = files.set_proposed(text.as_deref()) {
-                error!(%error, "can't store the proposed configuration");
-            }
-        })
+        // The file is durable before the transaction is logged. The next start needs it to know
+        // the quorum.
+        log.run_after_appends(move || fail_on_disk_failure(files.set_proposed(text.as_deref())))
     }
 
     /// Adds the members of a proposed configuration that another member reports to the peers.
@@ -158,7 +169,7 @@ impl Peers {
         let obsolete = self
             .proposed
             .take_if(|proposed| proposed.version <= config.version.0);
-        let had_proposed = obsolete.is_some();
+        let is_newest = self.proposed.is_none();
         let parsed = obsolete.filter(|proposed| proposed.version == config.version.0);
         let ensemble = parsed.unwrap_or_else(|| parse_ensemble(config));
         let own = ensemble.members.get(&me);
@@ -188,11 +199,12 @@ impl Peers {
                         "zoo.cfg can't be written and still names the previous configuration file"
                     );
                 }
-                Err(error) => error!(%error, "can't store the configuration"),
+                Err(error) => return fail_on_disk_failure(Err(error)),
             }
-            if had_proposed && let Err(error) = files.set_proposed(None) {
+            if is_newest && let Err(error) = files.set_proposed(None) {
                 warn!(%error, "can't delete the file of the proposed configuration");
             }
+            Ok(())
         })
     }
 

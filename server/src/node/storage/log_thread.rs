@@ -148,7 +148,7 @@ impl LogThread {
             .is_some()
         {
             // The thread does it between commands.
-            self.run_after_appends(|| {})?;
+            self.run_after_appends(|| Ok(()))?;
         }
         Ok(())
     }
@@ -158,15 +158,12 @@ impl LogThread {
         self.send(Command::Run(Box::new(TxnLog::roll)))
     }
 
-    /// Runs `job` after all earlier appends. `job` must handle its errors itself.
+    /// Runs `job` after all earlier appends. If it fails, the thread ends without writing later ones.
     pub(crate) fn run_after_appends(
         &self,
-        job: impl FnOnce() + Send + 'static,
+        job: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
     ) -> Result<(), StorageError> {
-        self.send(Command::Run(Box::new(move |_| {
-            job();
-            Ok(())
-        })))
+        self.send(Command::Run(Box::new(move |_| job())))
     }
 
     /// Writes a file after all earlier appends. [`NodeEvent::Written`] follows once it is durable.
@@ -175,7 +172,7 @@ impl LogThread {
         write: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
     ) -> Result<(), StorageError> {
         let notify = self.written_notifier();
-        self.send(Command::Run(Box::new(move |_| write().map(|()| notify()))))
+        self.run_after_appends(move || write().map(|()| notify()))
     }
 
     /// Installs the leader's snapshot, after which the log continues. Transactions after the
@@ -237,6 +234,7 @@ impl LogThread {
         let (done, result) = mpsc::channel();
         self.run_after_appends(move || {
             let _engine_ended = done.send(());
+            Ok(())
         })?;
         result.recv().map_err(|_| self.failure())
     }
