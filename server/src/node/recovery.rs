@@ -19,8 +19,8 @@ use crate::ids::Zxid;
 use crate::metrics::METRICS;
 use crate::service::RestoreError;
 use crate::storage::StorageError;
-use crate::zab::{Input, Output, Settings, Zab};
-use std::sync::{Arc, mpsc};
+use crate::zab::{Input, Zab};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use tracing::{error, info, warn};
 
@@ -34,16 +34,6 @@ pub(super) enum WaitResult {
     Resume,
     /// The member was asked to shut down.
     Shutdown,
-}
-
-/// The outputs that store a member's configurations. A reload keeps the configurations in memory,
-/// but the failure before it may have prevented or discarded the writes of their files.
-fn outputs_to_store_configs(settings: &Settings) -> impl Iterator<Item = Output> + use<> {
-    let has_changed = settings.reconfig_enabled && settings.config.version > Zxid::ZERO;
-    let active = has_changed.then(|| Output::ConfigActivated(Arc::new(settings.config.clone())));
-    let proposed = settings.proposed_config.clone().map(Arc::new);
-    let proposed = proposed.map(|config| Output::ConfigProposed(Some(config)));
-    active.into_iter().chain(proposed)
 }
 
 impl Engine {
@@ -177,7 +167,8 @@ impl Engine {
                 };
                 member.peers.epochs = epochs;
                 let settings = member.zab.settings();
-                self.outputs.extend(outputs_to_store_configs(&settings));
+                self.outputs
+                    .extend(member.peers.missed_outputs(&member.zab));
                 member.zab = Zab::new(settings, durable, now, &mut self.outputs);
             }
         }

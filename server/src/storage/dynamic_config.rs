@@ -38,7 +38,7 @@ impl DynamicConfigFiles {
     }
 
     /// Writes the active configuration and points zoo.cfg to it. Returns false if zoo.cfg is
-    /// read-only. `erase_client_port` removes the client address from zoo.cfg, because the server
+    /// unwritable. `erase_client_port` removes the client address from zoo.cfg, because the server
     /// list has it.
     ///
     /// # Errors
@@ -55,8 +55,8 @@ impl DynamicConfigFiles {
         files::replace(&path, sorted_lines(text, false).as_bytes())?;
         let named = std::path::absolute(&path).unwrap_or(path);
         match update_zoo_cfg(zoo_cfg, &named, erase_client_port) {
-            Err(error) if error.is_disk_failure() => Err(error),
-            updated => Ok(updated.is_ok()),
+            Err(error) if error.is_unwritable() => Ok(false),
+            updated => updated.map(|()| true),
         }
     }
 }
@@ -78,7 +78,8 @@ fn update_zoo_cfg(
     dynamic: &Path,
     erase_client_port: bool,
 ) -> Result<(), StorageError> {
-    let old = std::fs::read(zoo_cfg).map_err(StorageError::io("read", zoo_cfg))?;
+    // A failed "read" would count as damage of the history.
+    let old = std::fs::read(zoo_cfg).map_err(StorageError::io("edit", zoo_cfg))?;
     let new = match std::str::from_utf8(&old) {
         Ok(text) => edit_text(text, dynamic, erase_client_port).into_bytes(),
         // Then it is Latin-1, as for `properties::parse`.
@@ -86,7 +87,8 @@ fn update_zoo_cfg(
             let text: String = old.iter().copied().map(char::from).collect();
             let new = edit_text(&text, dynamic, erase_client_port);
             let bytes: Result<_, _> = new.chars().map(u8::try_from).collect();
-            bytes.map_err(|error| StorageError::io("edit", zoo_cfg)(io::Error::other(error)))?
+            let bytes = bytes.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error));
+            bytes.map_err(StorageError::io("edit", zoo_cfg))?
         }
     };
     if new == old {

@@ -232,12 +232,20 @@ impl StorageError {
         }
     }
 
-    /// Whether the disk is full or broken, as opposed to a wrong path or a missing permission.
+    /// Whether the administrator's set-up makes a write impossible: by permissions, a read-only or
+    /// missing directory, a file that is a mount point, or a path that the file can't contain.
     #[must_use]
-    pub fn is_disk_failure(&self) -> bool {
-        let eio = Some(Errno::IO.raw_os_error());
-        self.is_disk_full()
-            || matches!(self, StorageError::Io { source, .. } if source.raw_os_error() == eio)
+    pub fn is_unwritable(&self) -> bool {
+        use io::ErrorKind::{
+            InvalidData, NotFound, PermissionDenied, ReadOnlyFilesystem, ResourceBusy,
+        };
+        let StorageError::Io { source, .. } = self else {
+            return false;
+        };
+        matches!(
+            source.kind(),
+            PermissionDenied | ReadOnlyFilesystem | NotFound | ResourceBusy | InvalidData
+        )
     }
 }
 

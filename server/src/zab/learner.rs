@@ -186,8 +186,9 @@ impl Learner {
             }
             (Stage::AwaitingSync, LeaderMessage::Trunc { zxid }) => {
                 let reload = core.history.truncate(zxid);
-                core.clear_proposed_config_after(zxid, out);
                 out.push(Output::Truncate { to: zxid, reload });
+                // Afterwards, so that a crash never leaves the transaction without its file.
+                core.clear_proposed_config_after(zxid, out);
                 core.deliver_pending(out);
                 self.stage = Stage::Syncing;
                 Next::Stay

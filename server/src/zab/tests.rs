@@ -733,6 +733,27 @@ fn observing(text: &str) -> (Member, Vec<Output>) {
     (member, out)
 }
 
+#[test]
+fn a_proposed_configuration_is_deleted_after_its_transaction() {
+    let log = vec![entry(1, 1), entry(1, 2)];
+    let (member, _) = Member::start(durable(1, log.clone()));
+    let settings = Settings {
+        proposed_config: Some(Config {
+            version: zxid(1, 2),
+            ..Config::clone(member.zab.config())
+        }),
+        ..member.zab.settings()
+    };
+    let (mut member, _) = Member::start_with(settings, durable(1, log));
+    member.join(2);
+    let to = zxid(1, 1);
+    let truncate = Output::Truncate { to, reload: true };
+    assert_eq!(
+        member.receive(LeaderMessage::Trunc { zxid: to }),
+        [truncate, Output::ConfigProposed(None)]
+    );
+}
+
 fn activates_config(out: &[Output]) -> bool {
     let mut out = out.iter();
     out.any(|output| matches!(output, Output::ConfigActivated(_)))

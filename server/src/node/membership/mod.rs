@@ -15,10 +15,11 @@ use crate::proto::OpCode;
 use crate::service::Service;
 use crate::storage::{DynamicConfigFiles, EpochFiles, StorageError};
 use crate::txn::{EnsembleView, Txn, TxnEntry};
-use crate::zab::{Codec, Config, Zab, ZabState};
+use crate::zab::{Codec, Config, Output, Zab, ZabState};
 use observer_masters::ObserverMasters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
@@ -84,6 +85,8 @@ pub(super) struct Peers {
     /// A newer configuration that a peer reports as proposed.
     reported: Option<Ensemble>,
     files: DynamicConfigFiles,
+    /// The version of the active configuration in `files`. The log thread updates it.
+    stored_version: Arc<AtomicI64>,
     standalone_enabled: bool,
     /// Where this member listens for other members.
     own_address: PeerAddress,
@@ -105,11 +108,11 @@ fn bind_address(listen_on_all_ips: bool, address: HostPort) -> BindAddress {
     }
 }
 
-/// A full or broken disk stops the member, as for a write to its log. Other errors are only logged,
-/// as in Java: ensembles that never change often have their files in a read-only directory.
-fn fail_on_disk_failure(stored: Result<(), StorageError>) -> Result<(), StorageError> {
+/// Only logs that a file is unwritable, as Java does: ensembles that never change often have their
+/// files in a read-only directory. Other errors stop the member, as for a write to its log.
+fn ignore_if_unwritable(stored: Result<(), StorageError>) -> Result<(), StorageError> {
     match stored {
-        Err(error) if !error.is_disk_failure() => {
+        Err(error) if error.is_unwritable() => {
             error!(
                 %error,
                 "can't store the configuration, so a restart loses it; set dynamicConfigFile to a path in a writable directory before a reconfig"
@@ -137,7 +140,7 @@ impl Peers {
         let text = proposed.map(|proposed| proposed.text.clone());
         // The file is durable before the transaction is logged. The next start needs it to know
         // the quorum.
-        log.run_after_appends(move || fail_on_disk_failure(files.set_proposed(text.as_deref())))
+        log.run_after_appends(move || ignore_if_unwritable(files.set_proposed(text.as_deref())))
     }
 
     /// Adds the members of a proposed configuration that another member reports to the peers.
@@ -169,7 +172,7 @@ impl Peers {
         let obsolete = self
             .proposed
             .take_if(|proposed| proposed.version <= config.version.0);
-        let is_newest = self.proposed.is_none();
+        let has_no_proposal = self.proposed.is_none();
         let parsed = obsolete.filter(|proposed| proposed.version == config.version.0);
         let ensemble = parsed.unwrap_or_else(|| parse_ensemble(config));
         let own = ensemble.members.get(&me);
@@ -190,7 +193,7 @@ impl Peers {
         self.active = ensemble;
         self.update_peer_addresses();
         let files = self.files.clone();
-        let config = Arc::clone(config);
+        let (config, stored_version) = (Arc::clone(config), Arc::clone(&self.stored_version));
         log.run_after_appends(move || {
             match files.set_active(config.version.0, &config.text, has_client_address) {
                 Ok(true) => {}
@@ -199,13 +202,27 @@ impl Peers {
                         "zoo.cfg can't be written and still names the previous configuration file"
                     );
                 }
-                Err(error) => return fail_on_disk_failure(Err(error)),
+                Err(error) => return ignore_if_unwritable(Err(error)),
             }
-            if is_newest && let Err(error) = files.set_proposed(None) {
+            stored_version.store(config.version.0, Ordering::Relaxed);
+            if has_no_proposal && let Err(error) = files.set_proposed(None) {
                 warn!(%error, "can't delete the file of the proposed configuration");
             }
             Ok(())
         })
+    }
+
+    /// The outputs that update the files and peers to the configurations of `zab`. A failure of
+    /// the disk may have discarded such outputs, or their writes.
+    pub(super) fn missed_outputs(&self, zab: &Zab) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        if zab.config().version.0 > self.stored_version.load(Ordering::Relaxed) {
+            outputs.push(Output::ConfigActivated(Arc::clone(zab.config())));
+        }
+        if zab.proposed_config().is_some() || self.proposed.is_some() {
+            outputs.push(Output::ConfigProposed(zab.proposed_config().cloned()));
+        }
+        outputs
     }
 
     /// The state of the ensemble that a reconfig request is checked against. `None` if this member

@@ -90,6 +90,7 @@ pub(crate) async fn start_peers(
         proposed: config.ensemble_next.clone(),
         reported: None,
         files: DynamicConfigFiles::new(config.dynamic.clone(), config.file.clone()),
+        stored_version: Arc::new(config.ensemble.version.into()),
         standalone_enabled: config.standalone_enabled,
         own_address: own,
         listen_on_all_ips: config.quorum.listen_on_all_ips,

@@ -231,12 +231,18 @@ impl LogThread {
 
     /// Waits until everything appended is durable.
     pub(crate) fn flush(&self) -> Result<(), StorageError> {
-        let (done, result) = mpsc::channel();
+        self.start_flush()?.recv().map_err(|_| self.failure())
+    }
+
+    /// Returns a channel that gets a message once all earlier writes are durable. It closes without
+    /// a message if a write fails.
+    pub(super) fn start_flush(&self) -> Result<mpsc::Receiver<()>, StorageError> {
+        let (done, flushed) = mpsc::channel();
         self.run_after_appends(move || {
-            let _engine_ended = done.send(());
+            let _nobody_waits = done.send(());
             Ok(())
         })?;
-        result.recv().map_err(|_| self.failure())
+        Ok(flushed)
     }
 
     /// Waits until the thread has run all commands, and ends it.
@@ -261,10 +267,15 @@ impl LogThread {
     /// The error that ended the thread.
     pub(crate) fn failure(&self) -> StorageError {
         let reason = self.failure.lock().take();
-        reason.unwrap_or_else(|| StorageError::Poisoned {
+        reason.unwrap_or_else(|| self.poisoned())
+    }
+
+    /// The error of an operation that needs the thread after it has failed.
+    pub(super) fn poisoned(&self) -> StorageError {
+        StorageError::Poisoned {
             path: self.dir.clone(),
             reason: "see the previous error in the log".into(),
-        })
+        }
     }
 
     fn written_notifier(&self) -> impl FnOnce() + Send + 'static {

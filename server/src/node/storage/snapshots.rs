@@ -96,7 +96,13 @@ impl Snapshots {
         self.dir.clone()
     }
 
-    fn start(&mut self, zxid: Zxid, frozen: FrozenDatabase) {
+    /// Writes a snapshot on a new thread, once `wait_for_log` has succeeded there.
+    fn start(
+        &mut self,
+        frozen: FrozenDatabase,
+        wait_for_log: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
+    ) {
+        let zxid = frozen.last_processed();
         self.is_requested = false;
         self.transactions = 0;
         self.bytes = 0;
@@ -106,8 +112,10 @@ impl Snapshots {
         let spawned = thread::Builder::new()
             .name("snapshot".into())
             .spawn(move || {
-                info!(%zxid, "writing a snapshot");
-                let result = dir.save_if_space_allows(zxid, &frozen).map(|_| zxid);
+                let result = wait_for_log().and_then(|()| {
+                    info!(%zxid, "writing a snapshot");
+                    dir.save_if_space_allows(zxid, &frozen).map(|_| zxid)
+                });
                 let _engine_ended = events.send(NodeEvent::SnapshotDone(result));
             });
         match spawned {
@@ -145,7 +153,11 @@ impl Storage {
         }
         self.log.roll()?;
         let frozen = self.service.database.read().freeze();
-        self.snapshots.start(frozen.last_processed(), frozen);
+        // The log thread also stores configurations. A crash must not leave a snapshot with a
+        // reconfiguration whose files are missing.
+        let (flushed, failure) = (self.log.start_flush()?, self.log.poisoned());
+        self.snapshots
+            .start(frozen, move || flushed.recv().map_err(|_| failure));
         Ok(())
     }
 }
