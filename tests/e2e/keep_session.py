@@ -12,7 +12,7 @@ from kazoo.client import KazooClient
 
 
 def main(hosts, authorities):
-    client = KazooClient(hosts, timeout=6, use_ssl=True, ca=authorities)
+    client = KazooClient(hosts, timeout=40, use_ssl=True, ca=authorities)
     client.add_listener(lambda state: print(state, flush=True))
     client.start(timeout=30)
     threading.Event().wait()

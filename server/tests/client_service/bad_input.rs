@@ -156,8 +156,7 @@ fn an_incomplete_request_ends_with_its_session() {
         let mut incomplete: Vec<Client> = (0..50)
             .map(|_| {
                 let mut client = connect_for(server, 600);
-                client.write(&MAX_BUFFER.to_be_bytes());
-                client.write(b"abc");
+                client.write(&[&MAX_BUFFER.to_be_bytes()[..], b"abc"].concat());
                 client
             })
             .collect();
@@ -173,7 +172,7 @@ fn an_incomplete_request_ends_with_its_session() {
 #[test]
 fn a_half_closed_connection_is_closed_and_its_session_can_be_resumed() {
     with_server(settings(), |server| {
-        let mut client = connect_for(server, 2000);
+        let mut client = connect(server);
         client.exchange_ok(&create(1, "/half", b"", 1));
         client.stream.shutdown(Shutdown::Write).unwrap();
         assert_closed(&mut client.stream);

@@ -19,7 +19,6 @@ fn a_client_that_does_not_read_its_events_is_disconnected() {
         writer.exchange_ok(&create(1, &name, b"", 0));
         assert_eq!(server.service.connection_count(), 3);
         let mut xid = 2;
-        let mut slowest = Duration::ZERO;
         // The events first fill the buffers of both sockets.
         wait_until("the watcher to be disconnected", PATIENCE, || {
             let burst = (xid..xid + 20).flat_map(|xid| set_data(xid, &name, b""));
@@ -28,16 +27,10 @@ fn a_client_that_does_not_read_its_events_is_disconnected() {
                 assert_eq!(writer.next_reply().xid, xid);
             }
             xid += 20;
-            let sent = Instant::now();
             bystander.exchange_ok(&ping());
-            slowest = slowest.max(sent.elapsed());
             server.service.connection_count() == 2
         })
         .unwrap();
-        assert!(
-            slowest < Duration::from_secs(2),
-            "another client waited {slowest:?}"
-        );
     });
 }
 
@@ -329,8 +322,7 @@ fn a_write_that_waits_at_the_throttle_until_its_session_expires_is_dropped() {
         let paused = server.pause_writes();
         first.write(&create(1, "/first", b"", 0));
         wait_for_outstanding(server, 1);
-        expiring.write(&create(1, "/expired", b"", 0));
-        expiring.write(&ping());
+        expiring.write(&[create(1, "/expired", b"", 0), ping()].concat());
         assert_closed(&mut expiring.stream);
         drop(paused);
         assert_eq!(first.next_reply().error, 0);

@@ -24,7 +24,7 @@ use harness::{
 use loopback::Server;
 use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use zookeeper_server::ids::ServerId;
 use zookeeper_server::service::Settings;
 

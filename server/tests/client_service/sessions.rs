@@ -122,20 +122,17 @@ fn closing_a_session_replies_then_closes_the_connection_and_deletes_ephemeral_no
 #[test]
 fn a_silent_session_expires_and_its_connection_is_closed() {
     with_server(settings(), |server| {
-        let mut silent = connect_for(server, 600);
-        silent.exchange_ok(&create(1, "/quiet", b"", 1));
-        let mut active = connect_for(server, 600);
-        active.exchange_ok(&read(1, op::EXISTS, "/quiet", true));
-        let is_expired = || {
-            std::thread::sleep(Duration::from_millis(80));
-            let reply = active.exchange(&ping());
-            let is_event = reply.xid == xid::EVENT;
-            if is_event {
-                assert_eq!(active.next_reply().xid, xid::PING);
-            }
-            is_event
+        let mut owner = connect(server);
+        owner.exchange_ok(&create(1, "/quiet", b"", 1));
+        let mut watcher = connect(server);
+        watcher.exchange_ok(&read(1, op::EXISTS, "/quiet", true));
+        // The timeout becomes short only now, so that the session can't expire before the watch.
+        let short = Connect {
+            timeout_ms: 600,
+            ..Connect::resume(&owner.session)
         };
-        wait_until("the session to expire", PATIENCE, is_expired).unwrap();
+        let mut silent = Client::connect(server.address, &short).unwrap();
+        assert_eq!(watcher.next_event().0, 2);
         assert_closed(&mut silent.stream);
         assert_eq!(resume(server, &silent.session).session.id, 0);
     });

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use tokio::time::sleep;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
 use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, Error};
 
 pub(crate) const PERSISTENT: CreateOptions = CreateMode::Persistent.with_acls(Acls::anyone_all());
@@ -13,12 +14,16 @@ pub(crate) const EPHEMERAL: CreateOptions = CreateMode::Ephemeral.with_acls(Acls
 /// The parent of the nodes that [`assert_has_writes`] checks.
 pub(crate) const PARENT: &str = "/writes";
 
+/// The client library closes a connection after two fifths of this time without a reply.
+pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Opens a session at one of the servers, and retries until one accepts it.
 pub(crate) async fn connect(servers: impl ToString) -> Client {
     let servers = servers.to_string();
     let deadline = Instant::now() + PATIENCE;
     loop {
-        match Client::connect(&servers).await {
+        let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
+        match connector.connect(&servers).await {
             Ok(client) => return client,
             Err(error) => assert!(
                 Instant::now() < deadline,
@@ -73,14 +78,19 @@ pub(crate) async fn assert_has_writes(member: &Server, expected: &BTreeSet<Strin
 /// Creates children of [`PARENT`] in the background, and continues after every error.
 pub(crate) struct Writer {
     stop: Arc<AtomicBool>,
+    /// Notified of each acknowledgement.
+    written: Arc<Notify>,
     task: tokio::task::JoinHandle<(BTreeSet<String>, Duration)>,
 }
 
 impl Writer {
-    pub(crate) fn start(ensemble: &Ensemble) -> Self {
+    /// Returns after the first acknowledgement.
+    pub(crate) async fn start(ensemble: &Ensemble) -> Self {
         let servers = ensemble.connect_string();
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = Arc::clone(&stop);
+        let written = Arc::new(Notify::new());
+        let notifier = Arc::clone(&written);
         let task = tokio::spawn(async move {
             let mut client = connect(&servers).await;
             create_with_retries(&client, PARENT).await;
@@ -98,6 +108,7 @@ impl Writer {
                     .is_ok()
                 {
                     acknowledged.insert(name);
+                    notifier.notify_waiters();
                     longest_gap = longest_gap.max(last.elapsed());
                     last = Instant::now();
                 } else {
@@ -109,7 +120,21 @@ impl Writer {
             }
             (acknowledged, longest_gap)
         });
-        Writer { stop, task }
+        let writer = Writer {
+            stop,
+            written,
+            task,
+        };
+        writer.wait_for_writes(1).await;
+        writer
+    }
+
+    /// Waits until at least `count` further writes are acknowledged.
+    pub(crate) async fn wait_for_writes(&self, count: usize) {
+        for _ in 0..count {
+            let written = timeout(PATIENCE, self.written.notified()).await;
+            written.expect("the ensemble acknowledges a write");
+        }
     }
 
     /// Returns the names of the nodes whose creation was acknowledged.
@@ -121,12 +146,11 @@ impl Writer {
         acknowledged
     }
 
-    /// Stops, checks that every member has all acknowledged writes, and returns their number.
-    pub(crate) async fn stop_and_check(self, ensemble: &Ensemble) -> usize {
+    /// Stops, and checks that every member has all acknowledged writes.
+    pub(crate) async fn stop_and_check(self, ensemble: &Ensemble) {
         let acknowledged = self.stop().await;
         for member in &ensemble.members {
             assert_has_writes(member, &acknowledged).await;
         }
-        acknowledged.len()
     }
 }

@@ -77,6 +77,7 @@ async fn a_member_whose_log_is_damaged_in_the_middle_is_synced_by_the_leader_and
     }
     let leader = ensemble.leader().unwrap();
     let damaged = (leader + 1) % 3;
+    wait_until_logged(&ensemble.members[damaged], b"/d");
     ensemble.members[damaged].kill();
     flip_a_bit(&ensemble.members[damaged], "/b");
     ensemble.start_all().unwrap();
@@ -90,6 +91,12 @@ async fn a_member_whose_log_is_damaged_in_the_middle_is_synced_by_the_leader_and
     for path in ["/a", "/b", "/c", "/d", "/e"] {
         assert!(has_node(&ensemble.members[damaged], path).await, "{path}");
     }
+}
+
+/// A quorum is enough to acknowledge a write, so a member may log it later.
+fn wait_until_logged(member: &Server, bytes: &[u8]) {
+    let what = format!("{member} to log the write");
+    wait_for(&what, PATIENCE, || find_log_with(member, bytes)).unwrap();
 }
 
 /// A record with a high zxid. Source of the format: `FileTxnLog.java`.
@@ -122,12 +129,10 @@ async fn three_members_whose_logs_a_power_failure_tore_serve_again_without_help(
     let mut ensemble = start("SSS", SMALL_LOGS);
     let client = connect(ensemble.connect_string()).await;
     create_with_retries(&client, "/kept").await;
-    for member in &mut ensemble.members {
-        // A quorum is enough for the acknowledgement, but each log must have a record to damage.
-        let log = wait_for("the write", PATIENCE, || find_log_with(member, b"/kept"));
-        log.unwrap();
-        member.kill();
+    for member in &ensemble.members {
+        wait_until_logged(member, b"/kept");
     }
+    ensemble.members.iter_mut().for_each(Server::kill);
     for (sector, member) in ensemble.members.iter().enumerate() {
         append_torn_batch(member, sector);
     }

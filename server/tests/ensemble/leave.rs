@@ -50,7 +50,7 @@ fn wait_for_end(leave: &mut Child) {
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_members_stopped_at_once_the_second_waits_until_the_first_has_restarted() {
     let mut ensemble = start_three();
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     for leader_stops_first in [true, false] {
         let leader = ensemble.leader().unwrap();
         let follower = (leader + 1) % 3;
@@ -106,6 +106,10 @@ fn a_member_waits_no_longer_than_its_limit_and_not_at_all_without_a_quorum() {
     let follower = (ensemble.leader().unwrap() + 1) % 3;
     ensemble.members[follower].kill();
     let leader = ensemble.leader().unwrap();
+    wait_until("the leader to notice the killed follower", PATIENCE, || {
+        ensemble.members[leader].metric("zk_synced_followers") == Ok(1)
+    })
+    .unwrap();
     let begun = Instant::now();
     wait_for_end(&mut leave(&ensemble.members[leader], 0, 5));
     assert!(begun.elapsed() >= Duration::from_secs(5));

@@ -21,11 +21,12 @@ async fn a_running_ensemble_with_tls_changes_to_required_logins_member_by_member
         member.write_jaas_file("secret").unwrap();
     }
     ensemble.start_all().unwrap();
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     for step in [ENABLED].into_iter().chain(REQUIRED.split_inclusive('\n')) {
         ensemble.restart_each_with("", step).unwrap();
     }
-    assert!(writer.stop_and_check(&ensemble).await > 0);
+    writer.wait_for_writes(1).await;
+    writer.stop_and_check(&ensemble).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

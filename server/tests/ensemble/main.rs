@@ -20,14 +20,14 @@ mod reconfig;
 mod sessions;
 mod tls;
 
-use clients::{EPHEMERAL, PERSISTENT, Writer, connect, create, has_node};
-use harness::{Ensemble, PATIENCE, Programs, Server, wait_for};
+use clients::{EPHEMERAL, PERSISTENT, SESSION_TIMEOUT, Writer, connect, create, has_node};
+use harness::wire::{code, create_mode};
+use harness::{Connect, Ensemble, PATIENCE, Programs, Server, wait_for};
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
-use zookeeper_client::Client;
 
 /// Makes a single server an ensemble of one.
 const ENSEMBLE_OF_ONE: &str = "standaloneEnabled=false\n";
@@ -35,7 +35,14 @@ const ENSEMBLE_OF_ONE: &str = "standaloneEnabled=false\n";
 /// Writes the configurations of an ensemble; see [`Ensemble::configure`].
 fn configure(layout: &str, config: &str) -> Ensemble {
     let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
-    let mut ensemble = Ensemble::configure(&programs, layout, config).unwrap();
+    let mut config = config.to_owned();
+    if !config.contains("maxSessionTimeout=") {
+        config.insert_str(
+            0,
+            &format!("maxSessionTimeout={}\n", SESSION_TIMEOUT.as_millis()),
+        );
+    }
+    let mut ensemble = Ensemble::configure(&programs, layout, &config).unwrap();
     for member in &mut ensemble.members {
         member.options = vec!["--log-level=debug".into()];
     }
@@ -104,28 +111,27 @@ async fn ensembles_of_one_two_four_and_five_serve() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_leader_is_replaced_and_has_every_write_after_its_restart() {
     let mut ensemble = start("SSS", "");
-    let writer = Writer::start(&ensemble);
-    sleep(Duration::from_millis(500)).await;
+    let writer = Writer::start(&ensemble).await;
     for _ in 0..3 {
         let leader = ensemble.leader().unwrap();
         ensemble.members[leader].kill();
         assert_ne!(ensemble.leader().unwrap(), leader);
         ensemble.start_all().unwrap();
-        sleep(Duration::from_millis(300)).await;
+        writer.wait_for_writes(50).await;
     }
-    assert!(writer.stop_and_check(&ensemble).await > 0);
+    writer.stop_and_check(&ensemble).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_members_killed_at_once_under_load_keep_every_acknowledged_write() {
     let mut ensemble = start("SSS", "");
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     for _ in 0..5 {
-        sleep(Duration::from_millis(400)).await;
+        writer.wait_for_writes(50).await;
         ensemble.members.iter_mut().for_each(Server::kill);
         ensemble.start_all().unwrap();
     }
-    assert!(writer.stop_and_check(&ensemble).await > 0);
+    writer.stop_and_check(&ensemble).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -158,14 +164,16 @@ async fn a_session_and_its_ephemeral_node_survive_the_loss_of_its_member() {
 async fn a_session_without_a_client_expires_and_its_ephemeral_node_is_deleted() {
     let ensemble = start("SSS", "");
     let observer = connect(ensemble.connect_string()).await;
-    let client = Client::connector()
-        .with_session_timeout(Duration::from_secs(2))
-        .with_detached()
-        .connect(&ensemble.connect_string())
-        .await
-        .unwrap();
-    client.create("/ephemeral", b"", &EPHEMERAL).await.unwrap();
-    drop(client);
+    let address = ensemble.members[0].client;
+    let mut client = harness::Client::connect(address, &Connect::default()).unwrap();
+    let created = client.create("/ephemeral", b"", create_mode::EPHEMERAL);
+    assert_eq!(created.unwrap(), code::OK);
+    // The timeout becomes short only now, so that the session can't expire before it has the node.
+    let short = Connect {
+        timeout_ms: 2_000,
+        ..Connect::resume(&client.session)
+    };
+    drop(harness::Client::connect(address, &short).unwrap());
     let expired = async {
         while observer.check_stat("/ephemeral").await.unwrap().is_some() {
             sleep(Duration::from_millis(50)).await;

@@ -84,13 +84,14 @@ async fn an_ensemble_grows_from_one_to_five_and_shrinks_to_one_under_load_and_lo
     }
     ensemble.members[0].start().unwrap();
     ensemble.wait_until_all_serve().unwrap();
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     let servers = ensemble.connect_string();
     for index in 1..5 {
         ensemble.members[index].start().unwrap();
         let joining = [server_line(&ensemble.members[index], "participant")];
         let config = reconfigure(&servers, &joining, &[]).await;
         assert_eq!(count_voters(&config), index + 1, "{config}");
+        writer.wait_for_writes(5).await;
     }
     ensemble.wait_until_all_serve().unwrap();
     for index in 0..4 {
@@ -99,12 +100,11 @@ async fn an_ensemble_grows_from_one_to_five_and_shrinks_to_one_under_load_and_lo
         assert_eq!(count_voters(&config), 4 - index, "{config}");
         let status = ensemble.members[index].terminate().unwrap();
         assert_eq!(status.code(), Some(0));
+        writer.wait_for_writes(5).await;
     }
     let last = &mut ensemble.members[4];
     last.wait_for_mode("leader").unwrap();
     let acknowledged = writer.stop().await;
-    // The load lasts about a second, on a machine that may be busy.
-    assert!(acknowledged.len() > 20, "{}", acknowledged.len());
     assert_has_writes(last, &acknowledged).await;
 
     last.kill();
@@ -118,7 +118,7 @@ async fn an_ensemble_grows_from_one_to_five_and_shrinks_to_one_under_load_and_lo
 #[tokio::test(flavor = "multi_thread")]
 async fn roles_change_in_both_directions_and_the_leader_becomes_an_observer() {
     let ensemble = start("SSS", RECONFIGURABLE);
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     let servers = ensemble.connect_string();
     for _ in 0..2 {
         let leader = &ensemble.members[ensemble.leader().unwrap()];
@@ -248,9 +248,8 @@ fn wait_until_voters_are_stored(member: &Server, voters: usize) -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_receives_sigterm_hands_over_leadership() {
     let mut ensemble = start("SSS", "");
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     let leader = ensemble.leader().unwrap();
-    sleep(Duration::from_millis(300)).await;
     let status = ensemble.members[leader].terminate().unwrap();
     assert_eq!(status.code(), Some(0));
     assert_ne!(ensemble.leader().unwrap(), leader);
@@ -264,7 +263,7 @@ async fn a_leader_that_receives_sigterm_hands_over_leadership() {
 async fn a_leader_hands_over_leadership_on_request_and_follows_its_successor() {
     const OTHER_USER: &str = "Authorization: digest somebody:secret\r\n";
     let ensemble = start("SSS", SUPER_DIGEST);
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     let leader = ensemble.leader().unwrap();
     let hand_over = |headers| {
         let member = &ensemble.members[leader];
@@ -321,7 +320,7 @@ async fn a_changed_client_port_accepts_new_clients_and_existing_connections_stay
 #[tokio::test(flavor = "multi_thread")]
 async fn all_members_move_to_other_ports_and_connect_to_each_other_again() {
     let mut ensemble = start("SSS", RECONFIGURABLE);
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     let servers = ensemble.connect_string();
     let first = ensemble.leader().unwrap();
     // The leader moves last, when the others have new ports.

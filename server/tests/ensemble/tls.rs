@@ -9,7 +9,6 @@ use serde_json::Value;
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::Duration;
 
 /// Each member reads its stores from its own directory.
 pub(crate) const STORES: &str =
@@ -37,7 +36,7 @@ async fn a_running_ensemble_changes_to_tls_member_by_member_and_then_refuses_pla
     let authority = Authority::new("members");
     let mut ensemble = start("SSS", STORES);
     write_stores(&authority, &ensemble);
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     ensemble
         .restart_each_with("", "portUnification=true\n")
         .unwrap();
@@ -45,7 +44,8 @@ async fn a_running_ensemble_changes_to_tls_member_by_member_and_then_refuses_pla
     ensemble
         .restart_each_with("portUnification=true\n", "")
         .unwrap();
-    assert!(writer.stop_and_check(&ensemble).await > 0);
+    writer.wait_for_writes(1).await;
+    writer.stop_and_check(&ensemble).await;
     let leader = &ensemble.members[ensemble.leader().unwrap()];
     // The introductions of an observer, and of a member in an election.
     let learner = [&[0, 0, 0, 16][..], &[0; 8], &[255; 8]].concat();
@@ -101,7 +101,7 @@ async fn authority_and_certificates_are_replaced_without_a_restart() {
     let mut ensemble = configure("SSS", &format!("{STORES}sslQuorum=true\n"));
     write_stores(&old, &ensemble);
     ensemble.start_all().unwrap();
-    let writer = Writer::start(&ensemble);
+    let writer = Writer::start(&ensemble).await;
     let pids = ensemble.members.iter().map(|member| member.pid().unwrap());
     let pids = pids.collect::<Vec<_>>();
     let new = Authority::new("new");
@@ -143,14 +143,13 @@ async fn authority_and_certificates_are_replaced_without_a_restart() {
     .unwrap();
     // Every connection is made again with the new certificates.
     let leader = ensemble.leader().unwrap();
-    let client = connect(ensemble.connect_string()).await;
-    assert!(writer.stop_and_check(&ensemble).await > 0);
+    writer.wait_for_writes(1).await;
+    writer.stop_and_check(&ensemble).await;
     for (member, pid) in ensemble.members.iter().zip(pids) {
         assert_eq!(member.pid().unwrap(), pid, "{member} was restarted");
     }
     ensemble.members[leader].kill();
     assert_ne!(ensemble.leader().unwrap(), leader);
-    tokio::time::timeout(Duration::from_secs(60), create(&client, "/after", b""))
-        .await
-        .unwrap();
+    let client = connect(ensemble.connect_string()).await;
+    create(&client, "/after", b"").await;
 }

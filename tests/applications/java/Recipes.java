@@ -491,6 +491,8 @@ public class Recipes {
         for (Future<?> counter : counters) {
             counter.get(PATIENCE_MS, TimeUnit.MILLISECONDS);
         }
+        // After a write, the member of this client also has the last write of the other one.
+        one.create().orSetData().forPath("/through-written");
         int count = Integer.parseInt(new String(one.getData().forPath("/counted")));
         // A write whose answer was lost with the leader is asked again, and then counts once more.
         check(count >= turns.get() && count <= turns.get() + 2, count + " counted in " + turns.get() + " turns");

@@ -232,6 +232,8 @@ impl Nemesis {
                 flip_bit(&member.dir, self.random.below(usize::MAX))
                     .map_err(|error| format!("can't damage the log of {member}: {error}"))?;
             }
+            // Without a leader, the member may be starting, and have no signal handler yet.
+            Fault::TerminateLeader if leader.is_none() => ensemble.members[member].kill(),
             Fault::TerminateLeader => ensemble.terminate(member)?,
             Fault::PauseLeader | Fault::PauseMember => ensemble.pause(member)?,
             Fault::PauseMajority => {

@@ -4,34 +4,24 @@ use crate::client::{connect_with, connector, ensure, open};
 use crate::connection::{self, expect, expect_refusal, resume};
 use crate::workload::wait_until_deleted_everywhere;
 use harness::wire::{code, create_mode::EPHEMERAL};
-use harness::{Context, Ensemble, Outcome, PATIENCE, Server};
-use std::time::{Duration, Instant};
-use zookeeper_client::{Client, Connector, CreateMode, Error};
+use harness::{Context, Ensemble, Outcome, PATIENCE};
+use tokio::time::timeout;
+use zookeeper_client::{Client, Connector, CreateMode, SessionInfo};
 
 /// A connector whose clients leave their sessions open.
 fn detached() -> Connector {
     connector().with_detached()
 }
 
-/// Continues the client's session at a server.
-async fn move_to(server: &Server, client: Client) -> Outcome<Client> {
+/// Drops a detached client. Waits until its task has ended, which could take the session back.
+async fn into_session(client: Client) -> Outcome<SessionInfo> {
+    let mut watcher = client.state_watcher();
     let session = client.into_session();
-    connect_with(|| detached().with_session(session.clone()), server.client).await
-}
-
-/// Creates an ephemeral node. The task of the former client may still reconnect and so take the
-/// session back for a moment: then the request fails and is repeated on a new connection.
-async fn create_ephemeral(server: &Server, mut client: Client, path: &str) -> Outcome<Client> {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match client.create(path, b"", &open(CreateMode::Ephemeral)).await {
-            Ok(_) | Err(Error::NodeExists) => return Ok(client),
-            Err(error) if Instant::now() >= deadline => {
-                return Err(format!("{server}: create {path}: {error}"));
-            }
-            Err(_) => client = move_to(server, client).await?,
-        }
+    while !watcher.state().is_terminated() {
+        let changed = timeout(PATIENCE, watcher.changed()).await;
+        changed.context("end a client")?;
     }
+    Ok(session)
 }
 
 /// Moves a session through all servers and back to the first one. It must keep its id and its
@@ -44,10 +34,14 @@ pub(crate) async fn move_through_all(ensemble: &Ensemble) -> Outcome<usize> {
     let mut nodes = Vec::new();
     for next in ensemble.members.iter().skip(1).chain([server]) {
         let path = format!("/moved/before-{}", nodes.len());
-        client = create_ephemeral(server, client, &path).await?;
+        let created = client
+            .create(&path, b"", &open(CreateMode::Ephemeral))
+            .await;
+        created.context(server)?;
         nodes.push(path);
         server = next;
-        client = move_to(server, client).await?;
+        let session = into_session(client).await?;
+        client = connect_with(|| detached().with_session(session.clone()), server.client).await?;
         if client.session_id().0 != id {
             return Err(format!("{server} opened another session"));
         }
@@ -59,7 +53,7 @@ pub(crate) async fn move_through_all(ensemble: &Ensemble) -> Outcome<usize> {
             }
         }
     }
-    let session = client.into_session();
+    let session = into_session(client).await?;
     let attached = || connector().with_session(session.clone());
     // Dropping this client closes the session, which deletes its nodes.
     drop(connect_with(attached, server.client).await?);
@@ -100,15 +94,17 @@ pub(crate) fn check_old_connections(ensemble: &Ensemble) -> Outcome {
 
 /// Leaves a session at each server without a client, and waits until all have expired.
 pub(crate) async fn expire_at_each(ensemble: &Ensemble) -> Outcome {
-    let short = || detached().with_session_timeout(Duration::from_secs(1));
     let mut nodes = Vec::new();
     for server in &ensemble.members {
-        let client = connect_with(short, server.client).await?;
+        let mut client = connection::open(server)?;
         let path = format!("/expires-{}", server.id);
-        client
-            .create(&path, b"", &open(CreateMode::Ephemeral))
-            .await
-            .context(format!("create {path}"))?;
+        expect(
+            server,
+            &path,
+            client.create(&path, b"", EPHEMERAL),
+            code::OK,
+        )?;
+        connection::abandon(server, client);
         nodes.push(path);
     }
     wait_until_deleted_everywhere(ensemble, &nodes).await

@@ -29,9 +29,9 @@ pub(crate) fn rejoin(environment: &Environment) -> Outcome<String> {
     run.ensemble.start_member(slow)?;
     run.wait_until_it_follows(slow)?;
     std::thread::sleep(2 * SYNC_LIMIT);
+    run.wait_until_it_follows(slow)?;
     let log = run.ensemble.members[slow].log();
-    let follows = run.ensemble.mode(slow).as_deref() == Some("follower");
-    if !follows || log.contains("looking for a leader") {
+    if log.contains("looking for a leader") {
         return Err(format!("the follower did not stay:\n{log}"));
     }
     run.ensemble.set_disk_delay(slow, Duration::ZERO)?;

@@ -143,12 +143,14 @@ pub(crate) fn paused_leader(environment: &Environment) -> Outcome<String> {
     ensemble.start_all()?;
     let resumed = Instant::now();
     let (mut attempts, mut refused) = (0, 0);
-    while resumed.elapsed() < SYNC_LIMIT {
-        for session in &sessions {
-            attempts += 1;
-            let request = Connect::resume(session);
-            let client = connect(ensemble.members[old].client, &request, RESPONSE_LIMIT);
-            refused += usize::from(client.is_ok_and(|client| client.session.id == 0));
+    // An attempt may wait for a leader, and the sessions must not expire meanwhile.
+    for session in sessions.iter().cycle() {
+        attempts += 1;
+        let request = Connect::resume(session);
+        let client = connect(ensemble.members[old].client, &request, RESPONSE_LIMIT);
+        refused += usize::from(client.is_ok_and(|client| client.session.id == 0));
+        if resumed.elapsed() >= SYNC_LIMIT {
+            break;
         }
     }
     resume_all(ensemble)?;

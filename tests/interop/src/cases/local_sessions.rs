@@ -1,10 +1,10 @@
 //! Local sessions, which only one server knows, and their upgrade to global ones.
 
 use super::Case;
-use crate::connection::{expect, expect_refusal, open, resume, sync_and_find};
+use crate::connection::{abandon, disconnect, expect, expect_refusal, open, resume, sync_and_find};
 use harness::wire::code::{EPHEMERAL_ON_LOCAL_SESSION, NO_NODE, OK};
 use harness::wire::create_mode::{EPHEMERAL, PERSISTENT};
-use harness::{Ensemble, Outcome, PATIENCE, Server, Session, wait_until};
+use harness::{Ensemble, Outcome, PATIENCE, Server, wait_until};
 
 const WITH_UPGRADE: &str = "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true\n";
 const WITHOUT_UPGRADE: &str = "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=false\n";
@@ -95,12 +95,9 @@ fn an_ephemeral_node_makes_a_session_global(server: &Server, other: &Server) -> 
 }
 
 fn a_session_expires(server: &Server) -> Outcome {
-    // It survives its first connection, and continues with a shorter timeout.
-    let session = Session {
-        timeout_ms: 1000,
-        ..open(server)?.session
-    };
-    drop(resume(server, &session, 0)?);
+    // It survives its first connection.
+    let session = disconnect(open(server)?);
+    let session = abandon(server, resume(server, &session, 0)?);
     // A metric, since a request would keep the session alive.
     wait_until("the session to expire", PATIENCE, || {
         server

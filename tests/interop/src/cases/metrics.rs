@@ -2,7 +2,7 @@
 //! their types, and those that move in Java must move in ours.
 
 use super::Case;
-use crate::connection::{resume, sync_and_find};
+use crate::connection::{disconnect, resume, sync_and_find};
 use crate::programs;
 use harness::wire::create_mode::{EPHEMERAL_SEQUENTIAL, PERSISTENT};
 use harness::wire::op;
@@ -241,9 +241,8 @@ fn load(ensemble: &Ensemble) -> Outcome<Vec<Client>> {
     drop(connect(&ensemble.members[0], 1_000));
     let mut clients = Vec::new();
     for server in &ensemble.members {
-        let first = connect(server, 600_000)?;
-        drop(first.stream);
-        let mut client = resume(server, &first.session, 0)?;
+        let session = disconnect(connect(server, 600_000)?);
+        let mut client = resume(server, &session, 0)?;
         exceed_quota(&mut client).context(server)?;
         read_and_write(&mut client).context(server)?;
         close_with_requests(connect(server, 600_000)?).context(server)?;
