@@ -51,7 +51,8 @@ section! {
     /// Where the ensemble is listed.
     pub(super) struct DynamicKeys {
         /// File with the `server.N` lines, which `reconfig` replaces by newer ones. Use a name without
-        /// a version where zoo.cfg is read-only: the newest `<file>.<version>` is then used.
+        /// a version where zoo.cfg is read-only: the newest `<file>.<version>` is then used. Its
+        /// directory must be writable, or a restart loses the result of a `reconfig`.
         file: Option<PathBuf> = path("dynamicConfigFile").optional();
         /// Version of the ensemble that zoo.cfg lists, in hexadecimal.
         version: Option<String> = text("version", "").optional().default_text("0");

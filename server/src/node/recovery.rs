@@ -76,7 +76,7 @@ impl Engine {
             "the disk is full: this member stops serving and voting until there is free disk space; no acknowledged write is lost"
         );
         self.stop_participating(format!("the disk is full: {problem}"));
-        let pause = self.storage.purge_full_disk();
+        let pause = self.storage.purge_full_disk(problem);
         loop {
             if self.discard_events_for(pause, events) == WaitResult::Shutdown {
                 return Ok(WaitResult::Shutdown);
@@ -166,9 +166,10 @@ impl Engine {
                     return Err(NodeError::EngineStopped);
                 };
                 member.peers.epochs = epochs;
-                let settings = member.zab.settings();
-                self.outputs
-                    .extend(member.peers.missed_outputs(&member.zab));
+                let mut settings = member.zab.settings();
+                // A truncation may have failed after the consensus dropped the configuration.
+                settings.proposed_config = settings.proposed_config.or(member.peers.proposed());
+                self.outputs.extend(member.peers.missed_outputs(&settings));
                 member.zab = Zab::new(settings, durable, now, &mut self.outputs);
             }
         }

@@ -149,6 +149,11 @@ mod tests {
     }
 
     #[test]
+    fn the_directory_of_a_bare_file_name_can_be_synced() {
+        files::sync_dir(Path::new("zoo.cfg").parent().unwrap()).unwrap();
+    }
+
+    #[test]
     fn a_zoo_cfg_in_latin_1_keeps_its_encoding() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("zoo.cfg");

@@ -233,7 +233,8 @@ impl StorageError {
     }
 
     /// Whether the administrator's set-up makes a write impossible: by permissions, a read-only or
-    /// missing directory, a file that is a mount point, or a path that the file can't contain.
+    /// missing directory, a file that is a mount point, or a path that zoo.cfg's encoding can't
+    /// represent.
     #[must_use]
     pub fn is_unwritable(&self) -> bool {
         use io::ErrorKind::{

@@ -70,7 +70,8 @@ pub(super) fn bytes_in(dir: &Path) -> Result<u64, StorageError> {
 
 /// Makes a directory's entries durable. Without it, a crash can undo a create, rename or delete.
 pub(super) fn sync_dir(dir: &Path) -> Result<(), StorageError> {
-    File::open(dir)
+    // The parent of a bare file name is the empty path.
+    File::open(Path::new(".").join(dir))
         .and_then(|dir| dir.sync_all())
         .map_err(StorageError::io("sync", dir))
 }

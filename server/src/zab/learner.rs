@@ -187,7 +187,7 @@ impl Learner {
             (Stage::AwaitingSync, LeaderMessage::Trunc { zxid }) => {
                 let reload = core.history.truncate(zxid);
                 out.push(Output::Truncate { to: zxid, reload });
-                // Afterwards, so that a crash never leaves the transaction without its file.
+                // In this order, a crash in between leaves no reconfiguration without its file.
                 core.clear_proposed_config_after(zxid, out);
                 core.deliver_pending(out);
                 self.stage = Stage::Syncing;

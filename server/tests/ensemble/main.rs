@@ -173,7 +173,8 @@ async fn a_session_without_a_client_expires_and_its_ephemeral_node_is_deleted() 
         timeout_ms: 2_000,
         ..Connect::resume(&client.session)
     };
-    drop(harness::Client::connect(address, &short).unwrap());
+    // A slow server may expire the session before it confirms it.
+    drop(harness::Client::connect(address, &short));
     let expired = async {
         while observer.check_stat("/ephemeral").await.unwrap().is_some() {
             sleep(Duration::from_millis(50)).await;

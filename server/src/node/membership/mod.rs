@@ -15,7 +15,7 @@ use crate::proto::OpCode;
 use crate::service::Service;
 use crate::storage::{DynamicConfigFiles, EpochFiles, StorageError};
 use crate::txn::{EnsembleView, Txn, TxnEntry};
-use crate::zab::{Codec, Config, Output, Zab, ZabState};
+use crate::zab::{Codec, Config, Output, Settings, Zab, ZabState};
 use observer_masters::ObserverMasters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -132,7 +132,8 @@ impl Peers {
     ) -> Result<(), StorageError> {
         match proposed {
             Some(proposed) => info!(version = %proposed.version, "a new configuration is proposed"),
-            None => info!("the proposed configuration was dropped"),
+            None if self.proposed.is_some() => info!("the proposed configuration was dropped"),
+            None => {}
         }
         self.proposed = proposed.map(parse_ensemble);
         self.update_peer_addresses();
@@ -212,15 +213,22 @@ impl Peers {
         })
     }
 
-    /// The outputs that update the files and peers to the configurations of `zab`. A failure of
-    /// the disk may have discarded such outputs, or their writes.
-    pub(super) fn missed_outputs(&self, zab: &Zab) -> Vec<Output> {
+    pub(super) fn proposed(&self) -> Option<Config> {
+        self.proposed.as_ref().map(to_zab_config)
+    }
+
+    /// The outputs that update the files and peers to the configurations in `settings`. A failure
+    /// of the disk may have discarded such outputs, or their writes.
+    pub(super) fn missed_outputs(&self, settings: &Settings) -> Vec<Output> {
         let mut outputs = Vec::new();
-        if zab.config().version.0 > self.stored_version.load(Ordering::Relaxed) {
-            outputs.push(Output::ConfigActivated(Arc::clone(zab.config())));
+        let active = &settings.config;
+        if active.version.0 > self.stored_version.load(Ordering::Relaxed) {
+            outputs.push(Output::ConfigActivated(Arc::new(active.clone())));
         }
-        if zab.proposed_config().is_some() || self.proposed.is_some() {
-            outputs.push(Output::ConfigProposed(zab.proposed_config().cloned()));
+        if settings.reconfig_enabled {
+            let proposed = settings.proposed_config.clone();
+            let proposed = proposed.filter(|proposed| proposed.version > active.version);
+            outputs.push(Output::ConfigProposed(proposed.map(Arc::new)));
         }
         outputs
     }

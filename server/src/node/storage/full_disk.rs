@@ -42,8 +42,14 @@ impl FullDiskBackoff {
 
 impl Storage {
     /// Deletes old files from a full disk. Returns the time between checks for free space.
-    pub(crate) fn purge_full_disk(&mut self) -> Duration {
-        if let Err(problem) = run_with_heartbeat(&self.service, || self.disk.purge()) {
+    pub(crate) fn purge_full_disk(&mut self, cause: &StorageError) -> Duration {
+        // The files of the configuration can be on another disk, which a purge does not help.
+        let directories = self.disk.directories();
+        let is_elsewhere = matches!(cause, StorageError::Io { path, .. }
+            if !path.starts_with(directories.data_dir()) && !path.starts_with(directories.log_dir()));
+        if !is_elsewhere
+            && let Err(problem) = run_with_heartbeat(&self.service, || self.disk.purge())
+        {
             warn!(%problem, "autopurge failed");
         }
         self.full_disk_backoff.next_pause(Instant::now())

@@ -158,7 +158,8 @@ impl LogThread {
         self.send(Command::Run(Box::new(TxnLog::roll)))
     }
 
-    /// Runs `job` after all earlier appends. If it fails, the thread ends without writing later ones.
+    /// Runs `job` after all earlier appends. If it fails, the thread ends without writing later
+    /// transactions.
     pub(crate) fn run_after_appends(
         &self,
         job: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
@@ -267,15 +268,10 @@ impl LogThread {
     /// The error that ended the thread.
     pub(crate) fn failure(&self) -> StorageError {
         let reason = self.failure.lock().take();
-        reason.unwrap_or_else(|| self.poisoned())
-    }
-
-    /// The error of an operation that needs the thread after it has failed.
-    pub(super) fn poisoned(&self) -> StorageError {
-        StorageError::Poisoned {
+        reason.unwrap_or_else(|| StorageError::Poisoned {
             path: self.dir.clone(),
             reason: "see the previous error in the log".into(),
-        }
+        })
     }
 
     fn written_notifier(&self) -> impl FnOnce() + Send + 'static {

@@ -96,12 +96,8 @@ impl Snapshots {
         self.dir.clone()
     }
 
-    /// Writes a snapshot on a new thread, once `wait_for_log` has succeeded there.
-    fn start(
-        &mut self,
-        frozen: FrozenDatabase,
-        wait_for_log: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
-    ) {
+    /// Writes a snapshot on a new thread, after a message from `log_flushed`.
+    fn start(&mut self, frozen: FrozenDatabase, log_flushed: mpsc::Receiver<()>) {
         let zxid = frozen.last_processed();
         self.is_requested = false;
         self.transactions = 0;
@@ -112,7 +108,7 @@ impl Snapshots {
         let spawned = thread::Builder::new()
             .name("snapshot".into())
             .spawn(move || {
-                let result = wait_for_log().and_then(|()| {
+                let result = log_flushed.recv().ok().map(|()| {
                     info!(%zxid, "writing a snapshot");
                     dir.save_if_space_allows(zxid, &frozen).map(|_| zxid)
                 });
@@ -124,11 +120,12 @@ impl Snapshots {
         }
     }
 
-    pub(crate) fn finish(&mut self, result: Result<Zxid, StorageError>) {
+    pub(crate) fn finish(&mut self, result: Option<Result<Zxid, StorageError>>) {
         self.is_writing = false;
         match result {
-            Ok(zxid) => info!(%zxid, "snapshot written"),
-            Err(error) => {
+            None => info!("the snapshot was cancelled, because a write to the log failed"),
+            Some(Ok(zxid)) => info!(%zxid, "snapshot written"),
+            Some(Err(error)) => {
                 self.failed_at = Some(Instant::now());
                 METRICS.snapshot_error_count.add(1);
                 error!(%error, "can't write a snapshot; the log still has all transactions")
@@ -155,9 +152,7 @@ impl Storage {
         let frozen = self.service.database.read().freeze();
         // The log thread also stores configurations. A crash must not leave a snapshot with a
         // reconfiguration whose files are missing.
-        let (flushed, failure) = (self.log.start_flush()?, self.log.poisoned());
-        self.snapshots
-            .start(frozen, move || flushed.recv().map_err(|_| failure));
+        self.snapshots.start(frozen, self.log.start_flush()?);
         Ok(())
     }
 }

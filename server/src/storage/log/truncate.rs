@@ -52,8 +52,7 @@ pub fn copy_log_start(path: &Path, len: u64, target: &Path) -> Result<(), Storag
         let _ = std::fs::remove_file(target);
         return Err(StorageError::io("write", target)(error));
     }
-    let dir = target.parent().filter(|dir| !dir.as_os_str().is_empty());
-    files::sync_dir(dir.unwrap_or(Path::new(".")))
+    files::sync_dir(target.parent().unwrap_or(Path::new(".")))
 }
 
 /// The steps that truncate a log to a position, newest file first.
