@@ -4,13 +4,14 @@ use super::audit::FinishedWrite;
 use super::connection::{CloseReason, ConnState, Connection, Phase, Queued};
 use super::incoming::short_name;
 use super::measurements::record_applied;
+use super::memory::StateGuard;
 use super::reads::WatchAccess;
 use super::registry::Registry;
 use super::stats::Latency;
 use super::status::Serving;
 use super::usage::{LARGE_BYTES, Sample};
 use super::{Service, WriteRequest};
-use crate::ids::ConnId;
+use crate::ids::{ConnId, SessionId};
 use crate::jute::Reader;
 use crate::metrics::{self, METRICS, RESPONSE_SIZES, Site, ms};
 use crate::proto::reply::{FRAME_PREFIX, Frame, write_bare_reply};
@@ -81,7 +82,6 @@ impl Service {
         wake: &mut Vec<Arc<Connection>>,
         finished: &mut Vec<FinishedWrite<'a>>,
     ) -> (usize, Vec<WriteRequest>) {
-        let mut barriers = Vec::new();
         let (mut count, mut events) = (0, 0);
         let piece_sample = metrics::sample(Site::ApplyPiece);
         let mut db = self.database.write();
@@ -89,48 +89,56 @@ impl Service {
         let registry = self.registry.lock();
         self.free_memory_for_events(&registry);
         let now = Instant::now();
-        let mut answers = Answers::new(now);
-        for entry in first_piece(batch) {
+        let mut answers = Answers {
+            now,
+            writes: 0,
+            latency: Latency::default(),
+            wake,
+            finished,
+            barriers: Vec::new(),
+        };
+        let mut origin = Origin::default();
+        for (entry, operations) in first_piece(batch) {
             if events >= EVENTS_PER_LOCK {
                 break;
             }
             count += 1;
-            let asker = registry.by_session(entry.header.client_id);
+            origin.select(&registry, entry.header.client_id);
             let mut sample = None;
-            if let Some(connection) = asker {
-                let mut state = connection.state.lock();
-                self.answer_ready_reads(connection, &mut state, &db, &mut watches);
-                sample = self.usage.sample(&mut state);
+            if let Some((connection, state)) = origin.lock() {
+                self.answer_ready_reads(connection, state, &db, &mut watches);
+                sample = self.usage.sample(state);
+            }
+            if operations > 1 {
+                // The connection's task would block its thread for that long.
+                origin.unlock();
             }
             let measured = metrics::sample(Site::Apply);
             let mut delivery = Delivery {
                 service: self,
                 registry: &registry,
-                wake,
+                origin: &mut origin,
+                wake: answers.wake,
                 events: &mut events,
             };
             let applied = db.apply(entry, &mut delivery, watches.lock());
             // Pings report this without a lock: only after the events, but before the reply.
             self.note_applied(&db);
-            if let Some(connection) = asker {
+            if let Some((connection, state)) = origin.lock() {
                 if sample.is_some() {
-                    self.record_applied(sample, connection, entry, applied.err);
+                    self.record_applied(sample, connection, state, entry, applied.err);
                 }
                 if entry.header.op == OpCode::CREATE_SESSION {
-                    self.complete_session(connection, &db);
+                    self.complete_session(connection, state, &db);
                 } else {
-                    let answers = &mut answers;
-                    if let Some(sync) =
-                        self.reply(connection, entry, &applied, answers, wake, finished)
-                    {
-                        barriers.push(sync);
-                    }
+                    self.reply(connection, state, entry, &applied, &mut answers);
                 }
             }
             if let Some(sample) = measured {
                 record_applied(sample, entry);
             }
         }
+        origin.unlock();
         self.stats.answered(&answers.latency);
         self.note_finished_writes(answers.writes);
         if let Some(sample) = piece_sample {
@@ -145,10 +153,10 @@ impl Service {
                 .add_sample(sample, count as f64);
             METRICS
                 .session_queues_drained
-                .add_sample(sample, wake.len() as f64);
+                .add_sample(sample, answers.wake.len() as f64);
         }
         self.count_quotas(&db);
-        (count, barriers)
+        (count, answers.barriers)
     }
 
     /// Adds the time and the result to a write that was counted when it arrived.
@@ -156,6 +164,7 @@ impl Service {
         &self,
         sample: Option<Sample>,
         connection: &Connection,
+        state: &ConnState,
         entry: &TxnEntry,
         err: ErrorCode,
     ) {
@@ -167,14 +176,13 @@ impl Service {
             Txn::Multi { txns } => txns.first().and_then(|(_, first)| first.path()),
             txn => txn.path(),
         };
-        let state = connection.state.lock();
         // The transaction of a refused request does not name the operation.
         let op = match state.queue.front() {
             Some(Queued::Write { op, .. }) if state.expects(&entry.header) => *op,
             _ => return,
         };
         self.usage.record(sample, op, counts, || {
-            (connection.usage_key(&state), path.unwrap_or_default())
+            (connection.usage_key(state), path.unwrap_or_default())
         });
     }
 
@@ -221,11 +229,10 @@ impl Service {
     /// Opens a new session that is created now. If the connection is already open, its local session
     /// has become a global one. If it resumes the session, it waits for the leader's answer to the
     /// revalidation.
-    fn complete_session(&self, connection: &Connection, db: &Database) {
-        let mut state = connection.state.lock();
+    fn complete_session(&self, connection: &Connection, state: &mut ConnState, db: &Database) {
         if state.phase == Phase::Opening && state.has_passed_barrier {
             let password = SessionPasswords::of(db).password(state.session);
-            self.open_session(connection, &mut state, password);
+            self.open_session(connection, state, password);
             // Not by the wake list: the task has kept what the client sent with its connect request,
             // and has to notice that the session is open.
             connection.wake();
@@ -235,41 +242,40 @@ impl Service {
     /// Answers the request that became `entry`, if this connection sent it. The session and xid of
     /// a transaction don't prove that: the session may have had other connections, here or
     /// elsewhere, whose requests had the same xids.
-    ///
-    /// Returns a sync to submit if only its return can show which connection sent the request.
     fn reply<'a>(
         &self,
         connection: &Arc<Connection>,
+        state: &mut ConnState,
         entry: &'a TxnEntry,
         applied: &Applied,
-        answers: &mut Answers,
-        wake: &mut Vec<Arc<Connection>>,
-        finished: &mut Vec<FinishedWrite<'a>>,
-    ) -> Option<WriteRequest> {
-        let mut state = connection.state.lock();
+        answers: &mut Answers<'_, 'a>,
+    ) {
         let header = &entry.header;
         let is_end = header.op == OpCode::CLOSE_SESSION;
         if !is_end && !state.has_passed_barrier {
-            return None;
+            return;
         }
         let expected = state.expects(header);
         if applied.session_moved() {
             // Either this connection or the session's previous one sent the refused request. In the
             // latter case, the result of this connection's request is still to come.
-            return expected.then(|| state.barrier_sync(connection.id));
+            if expected {
+                answers.barriers.push(state.barrier_sync(connection.id));
+            }
+            return;
         }
-        add_to_wake_list(connection, &mut state, wake);
+        add_to_wake_list(connection, state, answers.wake);
         let Some(mut write) = state.dequeue_if(expected) else {
             match state.phase {
-                Phase::Opening if is_end => self.refuse_session(&mut state),
+                Phase::Opening if is_end => self.refuse_session(state),
                 _ if is_end => state.close(CloseReason::SessionExpired),
                 // A connection at another member uses the session.
                 _ => state.close(CloseReason::SessionMoved),
             }
-            return None;
+            return;
         };
         if let Some(request) = write.take_request() {
-            finished.push(FinishedWrite {
+            answers.finished.push(FinishedWrite {
                 request,
                 ip: connection.peer.ip(),
                 txn: &entry.txn,
@@ -278,7 +284,7 @@ impl Service {
         self.request_throttle.release(write.len_bytes());
         answers.writes += 1;
         if state.phase != Phase::Open {
-            return None;
+            return;
         }
         let ((xid, op, at), now) = (write.xid_op_and_arrival(), answers.now);
         let (mut latency, took) = (Latency::default(), now.duration_since(at));
@@ -306,7 +312,6 @@ impl Service {
         if is_end {
             state.close(CloseReason::SessionClosed);
         }
-        None
     }
 
     pub(super) fn finish_locally(&self, conn: ConnId, number: u64, err: ErrorCode) {
@@ -396,34 +401,57 @@ impl Service {
     }
 }
 
-/// Counters for the writes that one [`Service::apply_piece`] answers. They are added to the shared
-/// counters once, to avoid contention.
-struct Answers {
-    now: Instant,
-    writes: i64,
-    latency: Latency,
+/// The connection of the session whose transaction is being applied, if it is at this member. It
+/// stays locked for the session's consecutive transactions.
+#[derive(Default)]
+struct Origin<'a> {
+    session: Option<SessionId>,
+    connection: Option<&'a Arc<Connection>>,
+    state: Option<StateGuard<'a>>,
 }
 
-impl Answers {
-    fn new(now: Instant) -> Self {
-        Answers {
-            now,
-            writes: 0,
-            latency: Latency::default(),
+impl<'a> Origin<'a> {
+    fn select(&mut self, registry: &'a Registry, session: SessionId) {
+        if self.session != Some(session) {
+            self.unlock();
+            (self.session, self.connection) = (Some(session), registry.by_session(session));
         }
+    }
+
+    fn lock(&mut self) -> Option<(&'a Arc<Connection>, &mut ConnState)> {
+        let connection = self.connection?;
+        let state = self.state.get_or_insert_with(|| connection.state.lock());
+        Some((connection, state))
+    }
+
+    fn unlock(&mut self) {
+        self.state = None;
     }
 }
 
+/// The results of the writes that one [`Service::apply_piece`] answers. The counts are added to the
+/// shared counters once, to avoid contention.
+struct Answers<'a, 'txn> {
+    now: Instant,
+    writes: i64,
+    latency: Latency,
+    wake: &'a mut Vec<Arc<Connection>>,
+    finished: &'a mut Vec<FinishedWrite<'txn>>,
+    /// Syncs to submit: only their return can show which connection sent a request.
+    barriers: Vec<WriteRequest>,
+}
+
 /// Writes events one by one, so that the memory of each is counted before the next.
-struct Delivery<'a> {
+struct Delivery<'a, 'registry> {
     service: &'a Service,
     registry: &'a Registry,
+    origin: &'a mut Origin<'registry>,
     wake: &'a mut Vec<Arc<Connection>>,
     /// Counts the events.
     events: &'a mut usize,
 }
 
-impl EventSink for Delivery<'_> {
+impl EventSink for Delivery<'_, '_> {
     fn begin(&mut self, kind: EventKind, watchers: usize) {
         let metric = match kind {
             EventKind::NodeCreated => &METRICS.node_created_watch_count,
@@ -436,17 +464,20 @@ impl EventSink for Delivery<'_> {
 
     fn fire(&mut self, event: FiredEvent) {
         *self.events += 1;
+        // The event may be for the same connection, and no thread locks two of them.
+        self.origin.unlock();
         self.service.deliver(self.registry, &event, self.wake);
     }
 }
 
-/// The first transactions of a batch, up to [`OPERATIONS_PER_LOCK`], but at least one.
-fn first_piece<'a>(batch: &'a [TxnEntry]) -> impl Iterator<Item = &'a TxnEntry<'a>> {
-    let mut operations = 0;
-    batch.iter().take_while(move |entry| {
-        let is_first = operations == 0;
-        operations += operations_of(&entry.txn).max(1);
-        is_first || operations <= OPERATIONS_PER_LOCK
+/// The first transactions of a batch, up to [`OPERATIONS_PER_LOCK`], but at least one. Each comes
+/// with its number of operations.
+fn first_piece<'a>(batch: &'a [TxnEntry]) -> impl Iterator<Item = (&'a TxnEntry<'a>, usize)> {
+    let mut total = 0;
+    batch.iter().map_while(move |entry| {
+        let (is_first, operations) = (total == 0, operations_of(&entry.txn).max(1));
+        total += operations;
+        (is_first || total <= OPERATIONS_PER_LOCK).then_some((entry, operations))
     })
 }
 
@@ -491,7 +522,7 @@ fn add_to_wake_list(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{SessionId, WallMs, Xid, Zxid};
+    use crate::ids::{WallMs, Xid, Zxid};
     use crate::txn::TxnHeader;
 
     #[test]

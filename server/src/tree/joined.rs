@@ -1,5 +1,7 @@
 //! Joins short slices without an allocation.
 
+use arrayvec::ArrayVec;
+
 /// Calls `read` with the parts joined on the stack. `None` if they are too long for that.
 #[inline]
 pub(super) fn with_joined<const N: usize, T>(
@@ -7,13 +9,10 @@ pub(super) fn with_joined<const N: usize, T>(
     read: impl FnOnce(&[u8]) -> T,
 ) -> Option<T> {
     const JOINED_BYTES_MAX: usize = 384;
-    if parts.iter().map(|part| part.len()).sum::<usize>() > JOINED_BYTES_MAX {
-        return None;
-    }
-    let (mut joined, mut end) = ([0; JOINED_BYTES_MAX], 0);
+    // Unlike an array, this is not filled with zeros first.
+    let mut joined = ArrayVec::<u8, JOINED_BYTES_MAX>::new();
     for part in parts {
-        joined[end..end + part.len()].copy_from_slice(part);
-        end += part.len();
+        joined.try_extend_from_slice(part).ok()?;
     }
-    Some(read(&joined[..end]))
+    Some(read(&joined))
 }

@@ -7,6 +7,8 @@
 //! The simulation tests of the consensus compile this file too, so it only handles bytes and zxids.
 
 use crate::ids::Zxid;
+use simd_adler32::Adler32;
+use std::sync::LazyLock;
 
 /// `ZKLG`. Source: `FileTxnLog.java` TXNLOG_MAGIC.
 const MAGIC: [u8; 4] = *b"ZKLG";
@@ -45,9 +47,17 @@ pub(crate) fn check_file_header(header: &[u8]) -> Result<(), String> {
     }
 }
 
+fn checksum_of(payload: &[u8]) -> u32 {
+    // `Adler32::new` checks the CPU's features each time.
+    static EMPTY: LazyLock<Adler32> = LazyLock::new(Adler32::new);
+    let mut sum = EMPTY.clone();
+    sum.write(payload);
+    sum.finish()
+}
+
 pub(crate) fn write_record(out: &mut Vec<u8>, payload: &[u8], len: i32) {
     out.reserve(RECORD_HEADER_LEN + payload.len() + 1);
-    out.extend_from_slice(&u64::from(simd_adler32::adler32(&payload)).to_be_bytes());
+    out.extend_from_slice(&u64::from(checksum_of(payload)).to_be_bytes());
     out.extend_from_slice(&len.to_be_bytes());
     out.extend_from_slice(payload);
     out.push(END_OF_RECORD);
@@ -100,7 +110,7 @@ pub(crate) fn parse_record(bytes: &[u8]) -> Parsed<'_> {
     if end != [END_OF_RECORD] {
         return Parsed::Bad("a record has no end mark");
     }
-    let sum = simd_adler32::adler32(&payload);
+    let sum = checksum_of(payload);
     if checksum != u64::from(sum).to_be_bytes() {
         return Parsed::Bad("a record's checksum does not match");
     }
@@ -135,8 +145,7 @@ pub(super) fn is_intact_except_length(bytes: &[u8]) -> bool {
     let Some((end, payload)) = record.split_last() else {
         return false;
     };
-    *end == END_OF_RECORD
-        && header.starts_with(&u64::from(simd_adler32::adler32(&payload)).to_be_bytes())
+    *end == END_OF_RECORD && header.starts_with(&u64::from(checksum_of(payload)).to_be_bytes())
 }
 
 /// Searches every offset for an intact record with a zxid after `last`. Returns offset and zxid.

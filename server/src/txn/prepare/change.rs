@@ -1,5 +1,6 @@
 //! Prepares setData, setACL, delete and check. Source: `PrepRequestProcessor.java` pRequest2Txn.
 
+use super::changes::NodeState;
 use super::refusal::REFUSED;
 use super::{PrepareContext, Prepared, marshalling_error, to_i64};
 use crate::ids::SessionId;
@@ -53,7 +54,7 @@ impl<'r> PrepareContext<'_, 'r> {
         if node.num_children > 0 {
             return Err(ErrorCode::NOT_EMPTY);
         }
-        self.push_delete(&path)?;
+        self.push_deletion(parent_path, parent, &path, &node);
         Ok(Txn::Delete { path })
     }
 
@@ -74,20 +75,32 @@ impl<'r> PrepareContext<'_, 'r> {
         if EphemeralKind::of(node.stat().ephemeral_owner, extended).is_session() {
             return Err(ErrorCode::BAD_VERSION);
         }
-        self.push_delete(&path)?;
+        self.delete_unchecked(&path)?;
         Ok(Txn::Delete { path })
     }
 
-    /// Adds the changes to a deleted node and to its parent.
-    pub(super) fn push_delete(&mut self, path: &str) -> Result<(), ErrorCode> {
+    /// Deletes a node without checking permissions, version or children.
+    pub(super) fn delete_unchecked(&mut self, path: &str) -> Result<(), ErrorCode> {
         let parent_path = parent_of_deletable(path)?;
         let parent = self.state(parent_path)?;
         let node = self.state(path)?;
-        let mut parent_after = parent.with_stat(|stat| stat.pzxid = self.zxid);
-        parent_after.num_children = parent.num_children.saturating_sub(1);
-        self.push(parent_path, Some(&parent), Some(parent_after));
-        self.push(path, Some(&node), None);
+        self.push_deletion(parent_path, parent, path, &node);
         Ok(())
+    }
+
+    /// Adds the changes to a deleted node and to its parent.
+    fn push_deletion(
+        &mut self,
+        parent_path: &str,
+        mut parent: NodeState,
+        path: &str,
+        node: &NodeState,
+    ) {
+        parent.change_stat(|stat| stat.pzxid = self.zxid);
+        parent.num_children = parent.num_children.saturating_sub(1);
+        self.push(parent_path, parent);
+        self.changes
+            .push_deletion(&self.db.tree, self.zxid, path, node);
     }
 
     pub(super) fn set_data_request(&mut self) -> Prepared<'r> {
@@ -104,7 +117,7 @@ impl<'r> PrepareContext<'_, 'r> {
             version,
         } = request;
         validate_path(&path)?;
-        let node = self.state(&path)?;
+        let mut node = self.state(&path)?;
         self.check_acl(&node, Perms::WRITE)?;
         let length = data.map_or(0, <[u8]>::len);
         if self.refusal.is_some() && length >= node.data_length {
@@ -112,8 +125,8 @@ impl<'r> PrepareContext<'_, 'r> {
         }
         self.check_quota(&path, 0, to_i64(length) - to_i64(node.data_length))?;
         let version = next_version(node.stat().version, version)?;
-        let after = node.with_data(&path, data, version, self.zxid, self.now);
-        self.push(&path, Some(&node), Some(after));
+        node.set_data(&path, data, version, self.zxid, self.now);
+        self.push(&path, node);
         Ok(Txn::SetData {
             path,
             data: data.map(Cow::Borrowed),
@@ -130,7 +143,7 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_session()?;
         validate_path(&path)?;
         self.check_list(acl.identities())?;
-        let node = self.state(&path)?;
+        let mut node = self.state(&path)?;
         self.check_acl(&node, Perms::ADMIN)?;
         self.check_expected(&path, self.restore_options(input.rest())?.first())?;
         let acl = self.fix_up(&acl)?;
@@ -138,11 +151,11 @@ impl<'r> PrepareContext<'_, 'r> {
         if let Some(refusal) = self.refusal {
             refusal.spend(&path, 0, &acl)?;
         }
-        let mut after = node.with_stat(|stat| stat.aversion = version);
+        node.change_stat(|stat| stat.aversion = version);
         // Later requests are checked against the new list, as the order of transactions demands.
         // Java uses the old one until the change is applied.
-        after.acl = self.db.tree.shared_list(&acl);
-        self.push(&path, Some(&node), Some(after));
+        node.acl = self.db.tree.shared_list(&acl);
+        self.push(&path, node);
         Ok(Txn::SetAcl { path, acl, version })
     }
 

@@ -24,6 +24,8 @@ pub(super) struct NodeState {
     /// For quotas.
     pub data_length: usize,
     digest: u32,
+    /// What the tree's digest includes for this node, until [`Changes::push`] replaces it.
+    counted_digest: u32,
     outside_digest: bool,
 }
 
@@ -40,6 +42,7 @@ impl NodeState {
             acl,
             data_length: data.map_or(0, <[u8]>::len),
             digest: node_digest(key(path), data, &stat),
+            counted_digest: 0,
             outside_digest: is_outside_digest(path),
         }
     }
@@ -48,35 +51,25 @@ impl NodeState {
         &self.stat
     }
 
-    /// The node after a setData.
-    pub(super) fn with_data(
-        &self,
+    pub(super) fn set_data(
+        &mut self,
         path: &str,
         data: Option<&[u8]>,
         version: i32,
         mzxid: Zxid,
         mtime: WallMs,
-    ) -> Self {
-        let stat = StatPersisted {
-            version,
-            mzxid,
-            mtime,
-            ..self.stat
-        };
-        NodeState {
-            num_children: self.num_children,
-            ..Self::created(path, data, stat, Arc::clone(&self.acl))
-        }
+    ) {
+        (self.stat.version, self.stat.mzxid, self.stat.mtime) = (version, mzxid, mtime);
+        self.data_length = data.map_or(0, <[u8]>::len);
+        self.digest = node_digest(key(path), data, &self.stat);
     }
 
-    /// The node after a change of its stat.
-    pub(super) fn with_stat(&self, change: impl FnOnce(&mut StatPersisted)) -> Self {
-        let mut after = self.clone();
-        change(&mut after.stat);
+    pub(super) fn change_stat(&mut self, change: impl FnOnce(&mut StatPersisted)) {
+        let before = self.stat;
+        change(&mut self.stat);
         if !self.outside_digest {
-            after.digest = digest_with_stat(self.digest, &self.stat, &after.stat);
+            self.digest = digest_with_stat(self.digest, &before, &self.stat);
         }
-        after
     }
 }
 
@@ -175,6 +168,7 @@ impl Changes {
             acl: Arc::clone(node.access_list()),
             data_length: node.data().map_or(0, <[u8]>::len),
             digest: node.digest(),
+            counted_digest: node.digest(),
             outside_digest: is_outside_digest(path),
         })
     }
@@ -206,18 +200,21 @@ impl Changes {
         }
     }
 
-    /// Adds a change of a node by `zxid`.
-    pub(super) fn push(
-        &mut self,
-        tree: &Tree,
-        zxid: Zxid,
-        path: &str,
-        before: Option<&NodeState>,
-        after: Option<NodeState>,
-    ) {
-        let old = before.map_or(0, |state| state.digest);
-        let new = after.as_ref().map_or(0, |state| state.digest);
-        let tree_digest = replace_in_sum(self.digest(tree), old, new);
+    /// Adds a node that `zxid` creates or changes. A changed one must be the last result of
+    /// [`Changes::state`] for its path.
+    pub(super) fn push(&mut self, tree: &Tree, zxid: Zxid, path: &str, mut node: NodeState) {
+        let before = mem::replace(&mut node.counted_digest, node.digest);
+        let tree_digest = replace_in_sum(self.digest(tree), before, node.digest);
+        self.push_change(zxid, path, Some(node), tree_digest);
+    }
+
+    /// Adds the deletion of a node by `zxid`.
+    pub(super) fn push_deletion(&mut self, tree: &Tree, zxid: Zxid, path: &str, node: &NodeState) {
+        let tree_digest = replace_in_sum(self.digest(tree), node.counted_digest, 0);
+        self.push_change(zxid, path, None, tree_digest);
+    }
+
+    fn push_change(&mut self, zxid: Zxid, path: &str, after: Option<NodeState>, tree_digest: i64) {
         let (path, path_hash) = (key(path), self.hasher.hash_one(key(path)));
         let number = self.first + self.queue.len() as u64;
         if let Some(owner) = owner(after.as_ref()) {

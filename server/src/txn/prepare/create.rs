@@ -45,7 +45,7 @@ impl<'r> PrepareContext<'_, 'r> {
             .filter(|_| !path.contains('\0'))
             .ok_or(ErrorCode::BAD_ARGUMENTS)?;
         self.check_list(acl.identities())?;
-        let parent = self.state(parent_path)?;
+        let mut parent = self.state(parent_path)?;
         self.check_acl(&parent, Perms::CREATE)?;
         let acl = self.fix_up(&acl)?;
 
@@ -92,13 +92,13 @@ impl<'r> PrepareContext<'_, 'r> {
         let stat = StatPersisted::created(self.zxid, self.now, owner);
         let shared = self.db.tree.shared_list(&acl);
         let node = NodeState::created(&path, data, stat, shared);
-        let mut parent_after = parent.with_stat(|stat| {
+        parent.change_stat(|stat| {
             stat.cversion = parent_cversion;
             stat.pzxid = self.zxid;
         });
-        parent_after.num_children = parent.num_children.saturating_add(1);
-        self.push(parent_path, Some(&parent), Some(parent_after));
-        self.push(&path, None, Some(node));
+        parent.num_children = parent.num_children.saturating_add(1);
+        self.push(parent_path, parent);
+        self.push(&path, node);
         let data = data.map(Cow::Borrowed);
         Ok(match op {
             OpCode::CREATE_CONTAINER => Txn::CreateContainer {

@@ -351,9 +351,8 @@ impl<'r> PrepareContext<'_, 'r> {
         state.ok_or(ErrorCode::NO_NODE)
     }
 
-    fn push(&mut self, path: &str, before: Option<&NodeState>, after: Option<NodeState>) {
-        let tree = &self.db.tree;
-        self.changes.push(tree, self.zxid, path, before, after);
+    fn push(&mut self, path: &str, node: NodeState) {
+        self.changes.push(&self.db.tree, self.zxid, path, node);
     }
 
     /// Checks only applied counts, as in Java. Source: `ZooKeeperServer.java` checkQuota.

@@ -53,7 +53,7 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_session()?;
         // A standalone server has no ensemble to change.
         let view = self.ensemble.ok_or(ErrorCode::UNIMPLEMENTED)?;
-        let node = self.state(CONFIG_NODE)?;
+        let mut node = self.state(CONFIG_NODE)?;
         let permission = self.check_acl(&node, Perms::WRITE);
         let bytes = self.request.body.len();
         if bytes > UNAUTHORIZED_BYTES_MAX {
@@ -85,8 +85,8 @@ impl<'r> PrepareContext<'_, 'r> {
         }
         permission?;
         let data = next.to_string().into_bytes();
-        let after = node.with_data(CONFIG_NODE, Some(&data), -1, self.zxid, self.now);
-        self.push(CONFIG_NODE, Some(&node), Some(after));
+        node.set_data(CONFIG_NODE, Some(&data), -1, self.zxid, self.now);
+        self.push(CONFIG_NODE, node);
         Ok(Txn::SetData {
             path: CONFIG_NODE.into(),
             data: Some(data.into()),

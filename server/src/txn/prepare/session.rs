@@ -46,7 +46,7 @@ impl<'r> PrepareContext<'_, 'r> {
             return Ok(Txn::CreateSession { timeout_ms });
         }
         // All of them exist; a missing one would need no deletion.
-        paths.retain(|path| self.push_delete(path).is_ok());
+        paths.retain(|path| self.delete_unchecked(path).is_ok());
         let paths = paths.into_iter();
         Ok(if are_all {
             let paths_to_delete = Some(paths.collect());
