@@ -59,7 +59,7 @@ impl Engine {
         }
         match error {
             NodeError::Storage(problem) if problem.is_disk_full() => {
-                self.wait_for_disk_space(&problem, events)
+                self.wait_for_disk_space(problem, events)
             }
             error => Err(error),
         }
@@ -68,7 +68,7 @@ impl Engine {
     /// Stops serving and voting, waits for free disk space, and rejoins from disk.
     fn wait_for_disk_space(
         &mut self,
-        problem: &StorageError,
+        mut problem: StorageError,
         events: &mpsc::Receiver<NodeEvent>,
     ) -> Result<WaitResult, NodeError> {
         error!(
@@ -76,12 +76,12 @@ impl Engine {
             "the disk is full: this member stops serving and voting until there is free disk space; no acknowledged write is lost"
         );
         self.stop_participating(format!("the disk is full: {problem}"));
-        let pause = self.storage.purge_full_disk(problem);
+        let mut pause = self.storage.purge_full_disk(&problem);
         loop {
             if self.discard_events_for(pause, events) == WaitResult::Shutdown {
                 return Ok(WaitResult::Shutdown);
             }
-            if !self.storage.has_free_space()? {
+            if !self.storage.has_free_space(&problem)? {
                 continue;
             }
             match self.reload_disk() {
@@ -90,8 +90,10 @@ impl Engine {
                     self.storage.note_resumed();
                     return Ok(WaitResult::Resume);
                 }
-                Err(NodeError::Storage(problem)) if problem.is_disk_full() => {
+                Err(NodeError::Storage(next)) if next.is_disk_full() => {
+                    problem = next;
                     warn!(%problem, "the disk is full again");
+                    pause = self.storage.purge_full_disk(&problem);
                 }
                 Err(other) => return Err(other),
             }

@@ -29,7 +29,7 @@ pub(super) fn available_bytes(dir: &Path) -> io::Result<u64> {
 }
 
 /// Whether `bytes` can be allocated now.
-pub(super) fn can_allocate(dir: &Path, bytes: u64) -> Result<bool, StorageError> {
+pub(crate) fn can_allocate(dir: &Path, bytes: u64) -> Result<bool, StorageError> {
     let path = dir.join(PROBE_FILE);
     let taken = OpenOptions::new()
         .write(true)

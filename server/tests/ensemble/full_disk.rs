@@ -3,7 +3,7 @@
 use crate::clients::{PARENT, PERSISTENT, assert_has_writes, connect, create};
 use crate::old_files::{doctor, wait_for_disk};
 use crate::{configure, http};
-use harness::{Ensemble, PATIENCE, Server};
+use harness::{Ensemble, PATIENCE, Server, wait_until};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -18,7 +18,7 @@ const SMALL_LOGS: &str = "preAllocSize=64\n";
 const DISK_BYTES: u64 = 16 << 20;
 const DATA_BYTES: usize = 4096;
 
-/// A small file system with a member's data. The kernel removes it with the last process of its
+/// A small file system with a member's files. The kernel removes it with the last process of its
 /// namespace, even if the test is killed.
 struct SmallDisk {
     /// Keeps the namespace while the member does not run.
@@ -29,7 +29,13 @@ struct SmallDisk {
 impl SmallDisk {
     /// Mounts a file system at the member's data directory, and makes the member use it.
     fn mount(member: &mut Server) -> Self {
-        let mount_point = member.dir.join("data");
+        let disk = Self::mount_at(member, "data");
+        fs::copy(member.dir.join("data/myid"), disk.path().join("myid")).unwrap();
+        disk
+    }
+
+    fn mount_at(member: &mut Server, directory: &str) -> Self {
+        let mount_point = member.dir.join(directory);
         let mut holder = Command::new("unshare")
             .args(["--mount", "--propagation", "private", "sh", "-c"])
             .arg("mount -t tmpfs -o size=$1 tmpfs \"$2\" && echo mounted && exec sleep 600")
@@ -50,15 +56,13 @@ impl SmallDisk {
         member.wrapper = ["nsenter", "--mount", "--target", &pid, "--"]
             .map(Into::into)
             .to_vec();
-        let disk = SmallDisk {
+        SmallDisk {
             holder,
             mount_point,
-        };
-        fs::copy(member.dir.join("data/myid"), disk.path().join("myid")).unwrap();
-        disk
+        }
     }
 
-    /// The data directory, as seen from outside the namespace.
+    /// Its directory, as seen from outside the namespace.
     fn path(&self) -> PathBuf {
         let root = format!("/proc/{}/root", self.holder.id());
         Path::new(&root).join(self.mount_point.strip_prefix("/").unwrap())
@@ -166,6 +170,39 @@ impl Load {
             self.write().await;
         }
     }
+}
+
+#[test]
+fn a_member_waits_for_free_space_on_the_disk_of_its_configuration() {
+    let mut ensemble = configure("SSS", "reconfigEnabled=true\n");
+    let member = &mut ensemble.members[0];
+    fs::create_dir(member.dir.join("conf")).unwrap();
+    let disk = SmallDisk::mount_at(member, "conf");
+    let zoo_cfg = fs::read_to_string(member.dir.join("zoo.cfg")).unwrap();
+    let (servers, others): (Vec<_>, Vec<_>) = zoo_cfg
+        .lines()
+        .partition(|line| line.starts_with("server."));
+    fs::write(disk.path().join("members"), servers.join("\n")).unwrap();
+    let dynamic = disk.mount_point.join("members");
+    let zoo_cfg = format!(
+        "{}\ndynamicConfigFile={}\n",
+        others.join("\n"),
+        dynamic.display()
+    );
+    fs::write(member.dir.join("zoo.cfg"), zoo_cfg).unwrap();
+    disk.fill();
+    for member in &mut ensemble.members {
+        member.start().unwrap();
+    }
+
+    // The first leader gives the configuration a version, which every member stores.
+    let member = &ensemble.members[0];
+    wait_until("a full disk", PATIENCE, || reports_a_full_disk(member)).unwrap();
+    // Time for two checks, which must find no free space.
+    std::thread::sleep(Duration::from_millis(2_500));
+    assert!(!member.log().contains("free space again"));
+    disk.free_space();
+    member.wait_for_mode("follower").unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,7 +2,8 @@
 
 use super::Storage;
 use super::disk::run_with_heartbeat;
-use crate::storage::StorageError;
+use crate::storage::{StorageError, can_allocate};
+use std::path::Path;
 use std::time::{Duration, Instant};
 use tracing::warn;
 
@@ -11,6 +12,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// If the disk fills up later than this after a member resumed, the pause is reset.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
+/// Free space that is enough for zoo.cfg and the files of two configurations.
+const CONFIG_BYTES: u64 = 16 << 10;
 
 /// Determines how often to check for free space.
 pub(super) struct FullDiskBackoff {
@@ -41,13 +44,10 @@ impl FullDiskBackoff {
 }
 
 impl Storage {
-    /// Deletes old files from a full disk. Returns the time between checks for free space.
+    /// Deletes old files if the disk with the data is full. Returns the time between checks for
+    /// free space.
     pub(crate) fn purge_full_disk(&mut self, cause: &StorageError) -> Duration {
-        // The files of the configuration can be on another disk, which a purge does not help.
-        let directories = self.disk.directories();
-        let is_elsewhere = matches!(cause, StorageError::Io { path, .. }
-            if !path.starts_with(directories.data_dir()) && !path.starts_with(directories.log_dir()));
-        if !is_elsewhere
+        if self.other_full_directory(cause).is_none()
             && let Err(problem) = run_with_heartbeat(&self.service, || self.disk.purge())
         {
             warn!(%problem, "autopurge failed");
@@ -55,8 +55,24 @@ impl Storage {
         self.full_disk_backoff.next_pause(Instant::now())
     }
 
-    pub(crate) fn has_free_space(&self) -> Result<bool, StorageError> {
-        self.disk.has_free_space()
+    /// Whether the member can resume after `cause`.
+    pub(crate) fn has_free_space(&self, cause: &StorageError) -> Result<bool, StorageError> {
+        match self.other_full_directory(cause) {
+            // The next write of the configuration handles any other error.
+            Some(dir) => Ok(can_allocate(dir, CONFIG_BYTES).unwrap_or(true)),
+            None => self.disk.has_free_space(),
+        }
+    }
+
+    /// The directory of the failed write, unless it is in dataDir or dataLogDir. The files of the
+    /// configuration can be on another disk.
+    fn other_full_directory<'a>(&self, cause: &'a StorageError) -> Option<&'a Path> {
+        let StorageError::Io { path, .. } = cause else {
+            return None;
+        };
+        let own = self.disk.directories();
+        let is_own = path.starts_with(own.data_dir()) || path.starts_with(own.log_dir());
+        path.parent().filter(|_| !is_own)
     }
 
     pub(crate) fn note_resumed(&mut self) {
