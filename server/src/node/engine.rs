@@ -5,6 +5,7 @@ use super::consensus::Mode;
 use super::containers::Containers;
 use super::inbox::{Inbox, Queued};
 use super::measurements::{Measurements, record_queue};
+use super::membership::read_config_node;
 use super::recovery::WaitResult;
 use super::sessions::{Revalidation, Sessions, SyncOrigin};
 use super::status::publish_role;
@@ -294,6 +295,9 @@ impl Engine {
             }
             PeerEvent::SnapshotReceived { link, snapshot } if self.mode.is_current_link(link) => {
                 let zxid = snapshot.zxid;
+                if let Some(text) = read_config_node(&snapshot.database) {
+                    self.step(Input::SnapshotConfig { zxid, text })?;
+                }
                 if let Some(member) = self.mode.member_mut() {
                     member.received_snapshot = Some(snapshot);
                 }

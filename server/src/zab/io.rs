@@ -61,6 +61,13 @@ pub enum Input {
         /// The message.
         message: LeaderMessage,
     },
+    /// The configuration in the leader's snapshot. It directly precedes [`LeaderMessage::Snap`].
+    SnapshotConfig {
+        /// The snapshot's position.
+        zxid: Zxid,
+        /// The data of `/zookeeper/config`.
+        text: String,
+    },
     /// The leader is alive: it sent a message that does not concern consensus, or more of its
     /// snapshot.
     LeaderActive,

@@ -225,6 +225,27 @@ impl Learner {
         }
     }
 
+    /// Makes the configuration in the leader's snapshot the proposed one, as its transaction would.
+    /// Otherwise a member that loses its leader before NEWLEADER could lead a history with that
+    /// reconfiguration, and count only the voters from before it.
+    pub(super) fn apply_snapshot_config(
+        &self,
+        core: &mut Core,
+        zxid: Zxid,
+        text: &str,
+        out: &mut Vec<Output>,
+    ) {
+        // The leader's data may be a copy of another ensemble's. The leader replaces the
+        // configuration in it only before the first transaction of its epoch.
+        if self.stage == Stage::AwaitingSync
+            && zxid > self.epoch.start()
+            && let Some(config) = core.newer_config_of(text)
+            && config.version > core.configs.newest().version
+        {
+            core.set_proposed_config(config, out);
+        }
+    }
+
     /// Reconnects to the same leader to receive a snapshot. An election instead would discard our
     /// first ACKEPOCH, which the leader may need for its quorum.
     pub(super) fn request_snapshot(&mut self, core: &mut Core, out: &mut Vec<Output>) {

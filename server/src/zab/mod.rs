@@ -241,6 +241,12 @@ impl Zab {
                 Phase::Learning(learner) => learner.receive(&mut self.core, now, message, out),
                 Phase::Looking | Phase::Leading(_) => Next::Stay,
             },
+            Input::SnapshotConfig { zxid, text } => {
+                if let Phase::Learning(learner) = &self.phase {
+                    learner.apply_snapshot_config(&mut self.core, zxid, &text, out);
+                }
+                Next::Stay
+            }
             Input::LeaderActive => {
                 if let Phase::Learning(learner) = &mut self.phase {
                     learner.note_activity(now);

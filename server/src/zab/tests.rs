@@ -754,6 +754,34 @@ fn a_proposed_configuration_is_deleted_after_its_transaction() {
     );
 }
 
+#[test]
+fn the_configuration_in_a_snapshot_is_stored_before_the_snapshot_and_outlasts_the_leader() {
+    let check = |active: &str, zxid, text: &str, is_proposed: bool| {
+        let (member, _) = observing("");
+        let settings = Settings {
+            config: config_at(active).unwrap(),
+            ..member.zab.settings()
+        };
+        let (mut member, _) = Member::start_with(settings, durable(1, vec![entry(1, 1)]));
+        member.join(2);
+        let config = config_at(text).filter(|_| is_proposed).map(Arc::new);
+        let text = text.to_owned();
+        let out = member.step(Input::SnapshotConfig { zxid, text });
+        let expected = is_proposed.then(|| Output::ConfigProposed(config.clone()));
+        assert_eq!(out, Vec::from_iter(expected), "{active} at {zxid}");
+        member.receive(LeaderMessage::Snap { zxid });
+        member.step(Input::LeaderDisconnected);
+        assert_eq!(member.zab.proposed_config(), config.as_ref());
+    };
+    let (old, new) = ("version=100000000", "version=100000003");
+    check(old, zxid(2, 5), new, true);
+    check("version=0", zxid(2, 5), new, true);
+    check(new, zxid(2, 5), new, false);
+    check(old, zxid(2, 5), "", false);
+    // The data may be a copy until the leader has served.
+    check(old, zxid(1, 5), new, false);
+}
+
 fn activates_config(out: &[Output]) -> bool {
     let mut out = out.iter();
     out.any(|output| matches!(output, Output::ConfigActivated(_)))

@@ -4,7 +4,7 @@
 use super::disk::{Tree, Txn};
 use super::spec::{IllegalStep, Spec, Violations};
 use crate::ids::{Epoch, Zxid};
-use crate::zab::Entry;
+use crate::zab::{Config, Entry};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -20,6 +20,8 @@ pub(crate) struct Checker {
     acks: BTreeMap<(Epoch, usize), Zxid>,
     /// The members of each configuration that was ever active.
     active_configs: BTreeMap<Zxid, String>,
+    /// Every reconfiguration that was proposed.
+    pub(crate) proposed_configs: BTreeMap<Zxid, Config>,
     pub(crate) spec: Spec,
 }
 
@@ -31,8 +33,15 @@ impl Checker {
             established: BTreeMap::new(),
             acks: BTreeMap::new(),
             active_configs: BTreeMap::new(),
+            proposed_configs: BTreeMap::new(),
             spec: Spec::new(members),
         }
+    }
+
+    /// The configuration of the last reconfiguration in a history.
+    pub(crate) fn last_config_in(&self, history: &Tree) -> Option<&Config> {
+        let mut newest_first = history.iter().rev();
+        newest_first.find_map(|txn| self.proposed_configs.get(&txn.zxid))
     }
 
     /// Records transactions that are on the disks from the beginning.

@@ -97,7 +97,7 @@ impl Disk {
         self.has_marker || self.newest_snapshot().0 > Zxid::ZERO || !self.log.is_empty()
     }
 
-    fn newest_snapshot(&self) -> &(Zxid, Rc<Tree>) {
+    pub(crate) fn newest_snapshot(&self) -> &(Zxid, Rc<Tree>) {
         self.snapshots.last().expect("a disk has a snapshot")
     }
 

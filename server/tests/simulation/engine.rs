@@ -237,6 +237,7 @@ impl Simulation {
                 member.end_role();
                 self.checker.spec.end_role(id);
                 self.close_all(id, false);
+                self.check_config_is_known(id);
             }
             Output::Lead => member.accepts_learners = true,
             Output::ConnectToLeader { leader } => self.start_connecting(id, member_of(leader)),

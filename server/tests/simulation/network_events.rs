@@ -153,8 +153,14 @@ impl Simulation {
                 if let LeaderMessage::Proposals(batch) = &message {
                     self.counters.received_batches += u64::from(batch.count() > 1);
                 }
-                if tree.is_some() {
-                    self.members[receiver].received_tree = tree;
+                if let Some(tree) = tree {
+                    if let LeaderMessage::Snap { zxid } = message
+                        && let Some(config) = self.checker.last_config_in(&tree)
+                    {
+                        let text = config.text.clone();
+                        self.input(receiver, Input::SnapshotConfig { zxid, text });
+                    }
+                    self.members[receiver].received_tree = Some(tree);
                 }
                 self.receive_from_leader(receiver, message, is_tampered);
             }

@@ -193,6 +193,7 @@ impl Simulation {
         let entry = &mut entries[position];
         entry.payload = [&entry.payload[..], config.text.as_bytes()].concat().into();
         self.counters.proposed_configs += 1;
+        self.checker.proposed_configs.insert(zxid, config);
         self.propose_entries(leader, &entries)
     }
 
@@ -231,6 +232,26 @@ impl Simulation {
             self.check_epoch_quorum(id, epoch, &config);
         }
         self.members[id].disk.write_active_config(config);
+    }
+
+    /// A member that has lost its role knows the last reconfiguration in its history. Otherwise it
+    /// could be elected, and lead, with the quorums of an older configuration.
+    pub(crate) fn check_config_is_known(&self, id: usize) {
+        let member = &self.members[id];
+        let has_configs = !self.checker.proposed_configs.is_empty();
+        if let Some(zab) = member.zab.as_ref().filter(|_| has_configs)
+            && let Some(last) = self.checker.last_config_in(&member.disk.tree())
+        {
+            let known = zab.proposed_config().unwrap_or(zab.config()).version;
+            // A learner ignores the configuration in a snapshot of an earlier epoch.
+            let snapshot = member.disk.newest_snapshot().0;
+            let is_ignored = last.version <= snapshot && snapshot.epoch() < zab.accepted_epoch();
+            assert!(
+                known >= last.version || is_ignored || member.history_unusable,
+                "member {id} has reconfiguration {}, but knows only {known}",
+                last.version
+            );
+        }
     }
 
     /// Whether a member belongs to the ensemble according to the leader.

@@ -14,6 +14,7 @@ use crate::net::peer::{BindAddress, ElectionNet, LeaderLink, LearnerNet, LinkSet
 use crate::proto::OpCode;
 use crate::service::Service;
 use crate::storage::{DynamicConfigFiles, EpochFiles, StorageError};
+use crate::tree::{CONFIG_NODE, Database};
 use crate::txn::{EnsembleView, Txn, TxnEntry};
 use crate::zab::{Codec, Config, Output, Settings, Zab, ZabState};
 use observer_masters::ObserverMasters;
@@ -47,6 +48,15 @@ fn parse_proposal(payload: &[u8]) -> Option<Config> {
     };
     let ensemble = Ensemble::parse(std::str::from_utf8(&data?).ok()?).ok()?;
     Some(to_zab_config(&ensemble))
+}
+
+/// The configuration in a tree. `None` if a setData has written the node: only a server gives it
+/// the configuration's version as mzxid. Source: `ZKDatabase.java` initConfigInZKDatabase.
+pub(super) fn read_config_node(database: &Database) -> Option<String> {
+    let node = database.tree.get(CONFIG_NODE)?;
+    let text = std::str::from_utf8(node.data()?).ok()?;
+    let version = Zxid(Ensemble::parse(text).ok()?.version);
+    (version == node.stat().mzxid).then(|| text.to_owned())
 }
 
 pub(super) fn to_zab_config(ensemble: &Ensemble) -> Config {
@@ -310,5 +320,22 @@ impl Peers {
             tls.set_hosts(hosts.chain([self.own_address.host.clone()]).collect());
         }
         self.election.set_peers(&election);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::WallMs;
+
+    #[test]
+    fn the_configuration_node_counts_only_if_its_version_is_its_mzxid() {
+        let text = "server.1=127.0.0.1:2888:3888:participant\nversion=100000003";
+        let mut database = Database::new();
+        assert_eq!(read_config_node(&database).unwrap_or_default(), "");
+        database.set_config(text.as_bytes(), Zxid(0x1_0000_0003), WallMs(1));
+        assert_eq!(read_config_node(&database).as_deref(), Some(text));
+        database.set_config(text.as_bytes(), Zxid(0x1_0000_0004), WallMs(1));
+        assert_eq!(read_config_node(&database), None);
     }
 }
