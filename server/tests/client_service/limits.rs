@@ -1,7 +1,7 @@
 //! Limits on the resources that a client can use.
 
 use super::*;
-use harness::four_letter_word;
+use harness::{REQUEST_HEADER_BYTES, four_letter_word};
 use zookeeper_server::config::ConnectionThrottleConfig;
 
 #[test]
@@ -260,17 +260,23 @@ fn requests_that_waited_too_long_at_the_throttle_are_refused_with_those_behind_t
         let mut first = connect(server);
         let mut late = connect(server);
         let paused = server.pause_writes();
-        first.write(&create(1, "/first", b"", 0));
+        let submitted = create(1, "/first", b"", 0);
+        first.write(&submitted);
         wait_for_outstanding(server, 1);
+        // The server holds the body of a submitted request, and the whole frame of a waiting one.
+        let mut held_bytes = submitted.len() - REQUEST_HEADER_BYTES;
+        let writes = (1..=3).map(|xid| create(xid, "/late", b"", 0));
         // Sent one by one: the later ones arrive while the first one waits.
-        for xid in 1..=3 {
-            late.write(&create(xid, "/late", b"", 0));
-            std::thread::sleep(Duration::from_millis(20));
+        for frame in writes.chain([read(4, op::EXISTS, "/first", false), ping()]) {
+            late.write(&frame);
+            held_bytes += frame.len();
+            wait_until("the server to read the request", PATIENCE, || {
+                server.service.memory.held_bytes() == held_bytes
+            })
+            .unwrap();
         }
-        late.write(&read(4, op::EXISTS, "/first", false));
-        late.write(&ping());
-        // Even a slow machine has read all of it long before.
-        std::thread::sleep(Duration::from_millis(1500));
+        // All have arrived, so after this sleep all have exceeded `throttled_op_wait_ms`.
+        std::thread::sleep(Duration::from_millis(200));
         drop(paused);
         assert_eq!(first.next_reply().error, 0);
         for xid in 1..=4 {

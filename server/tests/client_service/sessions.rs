@@ -127,11 +127,7 @@ fn a_silent_session_expires_and_its_connection_is_closed() {
         let mut watcher = connect(server);
         watcher.exchange_ok(&read(1, op::EXISTS, "/quiet", true));
         // The timeout becomes short only now, so that the session can't expire before the watch.
-        let short = Connect {
-            timeout_ms: 600,
-            ..Connect::resume(&owner.session)
-        };
-        let mut silent = Client::connect(server.address, &short).unwrap();
+        let mut silent = resume(server, &owner.session.with_timeout(600));
         assert_eq!(watcher.next_event().0, 2);
         assert_closed(&mut silent.stream);
         assert_eq!(resume(server, &silent.session).session.id, 0);

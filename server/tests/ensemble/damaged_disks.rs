@@ -4,29 +4,14 @@ use crate::clients::{connect, create_with_retries, has_node};
 use crate::{http, start};
 use harness::{PATIENCE, Server, wait_for};
 use std::fs;
-use std::path::PathBuf;
 use std::process::Command;
 
 /// Small log files, which are read faster.
 const SMALL_LOGS: &str = "preAllocSize=64\n";
 
-/// Finds the newest log file that contains these bytes.
-pub(crate) fn find_log_with(member: &Server, bytes: &[u8]) -> Option<PathBuf> {
-    let entries = fs::read_dir(member.dir.join("data/version-2")).ok()?;
-    let files = entries.filter_map(|entry| Some(entry.ok()?.path()));
-    let is_log = |path: &PathBuf| path.file_stem().is_some_and(|stem| stem == "log");
-    let mut logs = files.filter(is_log).collect::<Vec<_>>();
-    logs.sort();
-    let contains = |path: &PathBuf| {
-        let content = fs::read(path).unwrap_or_default();
-        content.windows(bytes.len()).any(|window| window == bytes)
-    };
-    logs.into_iter().rev().find(contains)
-}
-
 /// Flips a bit of the record that creates a node, in the log of a member that does not run.
 fn flip_a_bit(member: &Server, path: &str) {
-    let log = find_log_with(member, path.as_bytes()).unwrap();
+    let log = member.find_log_with(path.as_bytes()).unwrap();
     let mut bytes = fs::read(&log).unwrap();
     let mut windows = bytes.windows(path.len());
     let at = windows.position(|window| window == path.as_bytes());
@@ -96,7 +81,7 @@ async fn a_member_whose_log_is_damaged_in_the_middle_is_synced_by_the_leader_and
 /// A quorum is enough to acknowledge a write, so a member may log it later.
 fn wait_until_logged(member: &Server, bytes: &[u8]) {
     let what = format!("{member} to log the write");
-    wait_for(&what, PATIENCE, || find_log_with(member, bytes)).unwrap();
+    wait_for(&what, PATIENCE, || member.find_log_with(bytes)).unwrap();
 }
 
 /// A record with a high zxid. Source of the format: `FileTxnLog.java`.
@@ -114,7 +99,7 @@ fn record(len: usize) -> Vec<u8> {
 /// Appends a batch of records without one of its sectors, as a power failure during a write can.
 fn append_torn_batch(member: &Server, lost_sector: usize) {
     const SECTOR: usize = 512;
-    let log = find_log_with(member, b"/kept").unwrap();
+    let log = member.find_log_with(b"/kept").unwrap();
     let mut bytes = fs::read(&log).unwrap();
     let end = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     let batch = [record(3_000), record(100)].concat();

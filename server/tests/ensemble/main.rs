@@ -169,10 +169,7 @@ async fn a_session_without_a_client_expires_and_its_ephemeral_node_is_deleted() 
     let created = client.create("/ephemeral", b"", create_mode::EPHEMERAL);
     assert_eq!(created.unwrap(), code::OK);
     // The timeout becomes short only now, so that the session can't expire before it has the node.
-    let short = Connect {
-        timeout_ms: 2_000,
-        ..Connect::resume(&client.session)
-    };
+    let short = Connect::resume(&client.session.with_timeout(2_000));
     // A slow server may expire the session before it confirms it.
     drop(harness::Client::connect(address, &short));
     let expired = async {

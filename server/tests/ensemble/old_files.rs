@@ -1,7 +1,6 @@
 //! Old snapshots and logs: how long they are kept, and what happens if they are damaged.
 
 use crate::clients::{connect, create_with_retries, has_node};
-use crate::damaged_disks::find_log_with;
 use crate::{http, start};
 use harness::{PATIENCE, Server, wait_for, wait_until};
 use serde_json::Value;
@@ -128,7 +127,7 @@ async fn a_log_that_is_damaged_on_a_whole_quorum_is_replaced_and_a_lagging_membe
         write(&ensemble.members[1], path).await;
     }
     for member in &ensemble.members[1..] {
-        let log = find_log_with(member, b"/second").unwrap();
+        let log = member.find_log_with(b"/second").unwrap();
         damage(&log, "/second");
         let moved = log.with_file_name("damaged").join(log.file_name().unwrap());
         wait_until("the quarantine", PATIENCE, || moved.exists()).unwrap();
@@ -157,14 +156,14 @@ async fn the_only_log_of_a_quiet_server_ends_and_is_checked() {
     let ensemble = start("S", CHECKS);
     let server = &ensemble.members[0];
     write(server, "/first").await;
-    let log = find_log_with(server, b"/first").unwrap();
+    let log = server.find_log_with(b"/first").unwrap();
     for number in 0.. {
         assert!(number < 10, "the log does not end");
         let before = wait_for_disk(server, Value::is_object);
         wait_for_disk(server, |now| now["lastCheck"] != before["lastCheck"]);
         let path = format!("/later{number}");
         write(server, &path).await;
-        if find_log_with(server, path.as_bytes()).unwrap() != log {
+        if server.find_log_with(path.as_bytes()).unwrap() != log {
             break;
         }
     }

@@ -1,7 +1,6 @@
 //! Reconfigurations and changes of the leader while a client writes.
 
 use crate::clients::{Writer, assert_has_writes, connect, create, has_node};
-use crate::damaged_disks::find_log_with;
 use crate::http::{SUPER_DIGEST, SUPERUSER, request};
 use crate::{configure, start};
 use harness::{Ensemble, Outcome, PATIENCE, Server, free_ports, wait_for, wait_until};
@@ -176,8 +175,8 @@ async fn a_voter_that_missed_a_reconfiguration_helps_to_elect_the_voter_that_it_
     wait_for_proposal(2);
     let write = tokio::spawn(async move { create(&client, "/later", b"").await });
     let log = wait_for("the write after the reconfiguration", PATIENCE, || {
-        find_log_with(&ensemble.members[2], b"/later")?;
-        find_log_with(&ensemble.members[leader], b"/later")
+        ensemble.members[2].find_log_with(b"/later")?;
+        ensemble.members[leader].find_log_with(b"/later")
     });
     let log = log.unwrap();
     reconfiguration.abort();
@@ -190,7 +189,7 @@ async fn a_voter_that_missed_a_reconfiguration_helps_to_elect_the_voter_that_it_
         .arg(&log)
         .status();
     assert!(trimmed.unwrap().success());
-    let leaders_log = find_log_with(&ensemble.members[leader], b"/later");
+    let leaders_log = ensemble.members[leader].find_log_with(b"/later");
     assert_eq!(leaders_log, None);
     fs::remove_file(log.with_file_name("durableZxid")).unwrap();
     for member in &mut ensemble.members {

@@ -1,10 +1,11 @@
 //! TLS between members.
 
-use crate::clients::{Writer, connect, create};
+use crate::clients::{Writer, has_node};
 use crate::http::get;
 use crate::{configure, start};
 use harness::pki::Authority;
-use harness::{Ensemble, PATIENCE, Server, wait_until};
+use harness::wire::{code, create_mode};
+use harness::{Client, Connect, Ensemble, PATIENCE, Server, wait_until};
 use serde_json::Value;
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -98,7 +99,9 @@ fn certificate_of(member: &Server) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn authority_and_certificates_are_replaced_without_a_restart() {
     let old = Authority::new("old");
-    let mut ensemble = configure("SSS", &format!("{STORES}sslQuorum=true\n"));
+    // A stall must neither expire the session below nor cause another election.
+    let limits = "maxSessionTimeout=600000\nsyncLimit=200\n";
+    let mut ensemble = configure("SSS", &format!("{STORES}sslQuorum=true\n{limits}"));
     write_stores(&old, &ensemble);
     ensemble.start_all().unwrap();
     let writer = Writer::start(&ensemble).await;
@@ -148,8 +151,18 @@ async fn authority_and_certificates_are_replaced_without_a_restart() {
     for (member, pid) in ensemble.members.iter().zip(pids) {
         assert_eq!(member.pid().unwrap(), pid, "{member} was restarted");
     }
+    let request = Connect {
+        timeout_ms: 600_000,
+        ..Connect::default()
+    };
+    let mut owner = Client::connect(ensemble.members[leader].client, &request).unwrap();
+    let created = owner.create("/ephemeral", b"", create_mode::EPHEMERAL);
+    assert_eq!(created.unwrap(), code::OK);
     ensemble.members[leader].kill();
-    assert_ne!(ensemble.leader().unwrap(), leader);
-    let client = connect(ensemble.connect_string()).await;
-    create(&client, "/after", b"").await;
+    let successor = &ensemble.members[ensemble.leader_except(Some(leader)).unwrap()];
+    let mut resumed = Client::connect(successor.client, &Connect::resume(&owner.session)).unwrap();
+    assert_eq!(resumed.session, owner.session);
+    let created = resumed.create("/after", b"", create_mode::PERSISTENT);
+    assert_eq!(created.unwrap(), code::OK);
+    assert!(has_node(successor, "/ephemeral").await);
 }

@@ -37,6 +37,8 @@ struct Connection {
     has_session: bool,
     /// Types of the requests without a reply, by xid.
     outstanding: HashMap<i32, VecDeque<i32>>,
+    /// Bytes of the frames that were sent since the last reply.
+    unanswered_bytes: usize,
 }
 
 impl Connection {
@@ -46,16 +48,20 @@ impl Connection {
             resumes_session: false,
             has_session: false,
             outstanding: HashMap::new(),
+            unanswered_bytes: 0,
         }
     }
 
     fn send(&mut self, content: &[u8]) {
+        let frame = frame(content);
+        self.unanswered_bytes += frame.len();
         // If the server has closed the connection, reading shows it.
-        let _ = self.stream.write_all(&frame(content));
+        let _ = self.stream.write_all(&frame);
     }
 
     /// Returns `None` if the server has closed the connection.
     fn receive(&mut self) -> Option<Vec<u8>> {
+        self.unanswered_bytes = 0;
         read_frame(&mut self.stream).unwrap()
     }
 
@@ -110,7 +116,14 @@ fn play(scene: &Scene, servers: &Ensemble) -> Vec<String> {
                     servers.members[follower].resume().unwrap();
                 }
             }
-            Event::Wait(ms) => std::thread::sleep(Duration::from_millis(*ms)),
+            Event::Wait(ms) => {
+                // A request's time at the throttle begins when the server reads the request.
+                for connection in connections.values() {
+                    let server = connection.stream.peer_addr().unwrap();
+                    servers::wait_until_read(servers, server, connection.unanswered_bytes);
+                }
+                std::thread::sleep(Duration::from_millis(*ms));
+            }
             _ => {}
         }
         let Some(connection) = connections.get_mut(name) else {

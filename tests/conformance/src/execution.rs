@@ -7,7 +7,7 @@ use harness::{Context, Decoder, Encoder, Outcome, frame, read_frame, request};
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::collections::HashMap;
 use std::io::{ErrorKind, Write};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// The number of connections that a sequence may have at a time.
@@ -143,15 +143,9 @@ impl<'a> Execution<'a> {
         Ok(())
     }
 
-    /// Closes a connection and waits until the server has closed it too. Without the wait, a session
-    /// that reconnects at once may lose its new connection: Java first removes the old connection
-    /// from its list and later closes whichever connection the session has by then.
-    /// Source: `NIOServerCnxn.java` close, `NIOServerCnxnFactory.java` removeCnxn.
     fn disconnect(&mut self, slot: usize) {
-        if let Some(mut stream) = self.slots[slot].stream.take() {
-            // Both fail if the server has already closed the connection.
-            let _closed = stream.shutdown(Shutdown::Write);
-            let _rest = std::io::copy(&mut stream, &mut std::io::sink());
+        if let Some(stream) = self.slots[slot].stream.take() {
+            harness::disconnect(stream);
         }
     }
 

@@ -4,8 +4,10 @@
 use crate::PATIENCE;
 use crate::wire::{Decoder, Encoder, op, xid};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 
+/// The bytes of a request's frame in front of its body: the length, the xid and the type.
+pub const REQUEST_HEADER_BYTES: usize = 12;
 /// Longer frames are errors.
 const FRAME_MAX: usize = 64 << 20;
 /// Errors that mean that the other side has closed the connection.
@@ -20,6 +22,14 @@ pub struct Session {
     pub password: Vec<u8>,
     /// The timeout that the server granted, in milliseconds.
     pub timeout_ms: i32,
+}
+
+impl Session {
+    /// The same session with another timeout, which [`Connect::resume`] then asks for.
+    #[must_use]
+    pub fn with_timeout(self, timeout_ms: i32) -> Self {
+        Session { timeout_ms, ..self }
+    }
 }
 
 /// A connect request. The default asks for a new session with a timeout of 10 s.
@@ -192,6 +202,16 @@ pub fn connect_tcp(server: SocketAddr) -> io::Result<TcpStream> {
     stream.set_read_timeout(Some(PATIENCE))?;
     stream.set_nodelay(true)?;
     Ok(stream)
+}
+
+/// Closes a connection and waits until the server has closed it too. Without the wait, a session
+/// that reconnects at once may lose its new connection: Java first removes the old connection
+/// from its list and later closes whichever connection the session has by then.
+/// Source: `NIOServerCnxn.java` close, `NIOServerCnxnFactory.java` removeCnxn.
+pub fn disconnect(mut stream: TcpStream) {
+    // Both fail if the server has already closed the connection.
+    let _closed = stream.shutdown(Shutdown::Write);
+    let _rest = io::copy(&mut stream, &mut io::sink());
 }
 
 /// A request's frame.

@@ -15,7 +15,8 @@ mod server;
 pub mod wire;
 
 pub use client::{
-    Client, Connect, Reply, Session, connect_tcp, frame, is_closed, read_frame, request,
+    Client, Connect, REQUEST_HEADER_BYTES, Reply, Session, connect_tcp, disconnect, frame,
+    is_closed, read_frame, request,
 };
 pub use ensemble::Ensemble;
 pub use four_letter_words::{four_letter_word, mode};

@@ -348,6 +348,21 @@ impl Server {
         wait_until(&what, PATIENCE, || self.mode().as_deref() == Some(mode))
     }
 
+    /// Finds its newest transaction log that contains these bytes.
+    #[must_use]
+    pub fn find_log_with(&self, bytes: &[u8]) -> Option<PathBuf> {
+        let entries = fs::read_dir(self.dir.join("data/version-2")).ok()?;
+        let files = entries.filter_map(|entry| Some(entry.ok()?.path()));
+        let is_log = |path: &PathBuf| path.file_stem().is_some_and(|stem| stem == "log");
+        let mut logs = files.filter(is_log).collect::<Vec<_>>();
+        logs.sort();
+        let contains = |path: &PathBuf| {
+            let content = fs::read(path).unwrap_or_default();
+            content.windows(bytes.len()).any(|window| window == bytes)
+        };
+        logs.into_iter().rev().find(contains)
+    }
+
     /// All output of its processes.
     #[must_use]
     pub fn log(&self) -> String {

@@ -2,9 +2,8 @@
 //! connection.
 
 use harness::wire::{code, op};
-use harness::{Client, Connect, Context, Encoder, Outcome, Server, Session};
+use harness::{Client, Connect, Context, Encoder, Outcome, Server, Session, disconnect};
 use std::io;
-use std::net::Shutdown;
 
 /// Opens a session.
 pub(crate) fn open(server: &Server) -> Outcome<Client> {
@@ -24,21 +23,10 @@ pub(crate) fn resume(server: &Server, session: &Session, last_xid: i32) -> Outco
     Ok(Client { last_xid, ..client })
 }
 
-/// Closes the connection, and waits until the server has closed it too. Otherwise Java may close
-/// the session's next connection instead. Source: `NIOServerCnxnFactory.java` removeCnxn.
-pub(crate) fn disconnect(mut client: Client) -> Session {
-    // Both fail if the server has already closed the connection.
-    let _closed = client.stream.shutdown(Shutdown::Write);
-    let _rest = io::copy(&mut client.stream, &mut io::sink());
-    client.session
-}
-
 /// Leaves a session without a client, and shortens its timeout to a second.
 pub(crate) fn abandon(server: &Server, client: Client) -> Session {
-    let session = Session {
-        timeout_ms: 1_000,
-        ..disconnect(client)
-    };
+    disconnect(client.stream);
+    let session = client.session.with_timeout(1_000);
     // A slow server may expire the session before it confirms it.
     drop(Client::connect(server.client, &Connect::resume(&session)));
     session

@@ -4,7 +4,6 @@ use super::Case;
 use crate::client::{connect, ensure, open};
 use crate::tree::assert_equal_trees;
 use harness::{Context, Ensemble, Outcome, PATIENCE, Server, wait_until};
-use std::fs;
 use std::time::Duration;
 use zookeeper_client::CreateMode;
 
@@ -85,16 +84,6 @@ async fn miss(ensemble: &mut Ensemble, missed: usize, method: &str) -> Outcome<S
     Ok(format!("{missed} writes missed, {nodes} nodes equal"))
 }
 
-/// Whether one of the server's transaction logs contains the bytes.
-fn has_logged(server: &Server, bytes: &[u8]) -> bool {
-    let files = fs::read_dir(server.dir.join("data/version-2"));
-    let files = files.into_iter().flatten().flatten();
-    files
-        .filter(|file| file.file_name().as_encoded_bytes().starts_with(b"log."))
-        .filter_map(|file| fs::read(file.path()).ok())
-        .any(|log| log.windows(bytes.len()).any(|part| part == bytes))
-}
-
 /// The third server leads and logs a write that no other server receives. Then the others elect a
 /// leader, which writes before the third server returns if `writes_later` is set.
 async fn diverge(ensemble: &mut Ensemble, writes_later: bool, method: &str) -> Outcome<String> {
@@ -109,7 +98,7 @@ async fn diverge(ensemble: &mut Ensemble, writes_later: bool, method: &str) -> O
     let options = open(CreateMode::Persistent);
     let lost = client.create("/lost", b"", &options);
     wait_until("the leader to log /lost", PATIENCE, || {
-        has_logged(&ensemble.members[2], b"/lost")
+        ensemble.members[2].find_log_with(b"/lost").is_some()
     })?;
     let result = tokio::time::timeout(Duration::from_millis(200), lost).await;
     ensemble.members.iter_mut().for_each(Server::kill);

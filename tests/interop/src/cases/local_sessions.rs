@@ -1,10 +1,10 @@
 //! Local sessions, which only one server knows, and their upgrade to global ones.
 
 use super::Case;
-use crate::connection::{abandon, disconnect, expect, expect_refusal, open, resume, sync_and_find};
+use crate::connection::{abandon, expect, expect_refusal, open, resume, sync_and_find};
 use harness::wire::code::{EPHEMERAL_ON_LOCAL_SESSION, NO_NODE, OK};
 use harness::wire::create_mode::{EPHEMERAL, PERSISTENT};
-use harness::{Ensemble, Outcome, PATIENCE, Server, wait_until};
+use harness::{Ensemble, Outcome, PATIENCE, Server, disconnect, wait_until};
 
 const WITH_UPGRADE: &str = "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true\n";
 const WITHOUT_UPGRADE: &str = "localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=false\n";
@@ -96,8 +96,9 @@ fn an_ephemeral_node_makes_a_session_global(server: &Server, other: &Server) -> 
 
 fn a_session_expires(server: &Server) -> Outcome {
     // It survives its first connection.
-    let session = disconnect(open(server)?);
-    let session = abandon(server, resume(server, &session, 0)?);
+    let first = open(server)?;
+    disconnect(first.stream);
+    let session = abandon(server, resume(server, &first.session, 0)?);
     // A metric, since a request would keep the session alive.
     wait_until("the session to expire", PATIENCE, || {
         server

@@ -2,13 +2,13 @@
 //! their types, and those that move in Java must move in ours.
 
 use super::Case;
-use crate::connection::{disconnect, resume, sync_and_find};
+use crate::connection::{resume, sync_and_find};
 use crate::programs;
 use harness::wire::create_mode::{EPHEMERAL_SEQUENTIAL, PERSISTENT};
 use harness::wire::op;
 use harness::{
     Client, Connect, Context as _, Encoder, Ensemble, MetricsPort, Outcome, PATIENCE, Scrape,
-    Server, request, wait_until,
+    Server, disconnect, request, wait_until,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
@@ -241,8 +241,9 @@ fn load(ensemble: &Ensemble) -> Outcome<Vec<Client>> {
     drop(connect(&ensemble.members[0], 1_000));
     let mut clients = Vec::new();
     for server in &ensemble.members {
-        let session = disconnect(connect(server, 600_000)?);
-        let mut client = resume(server, &session, 0)?;
+        let first = connect(server, 600_000)?;
+        disconnect(first.stream);
+        let mut client = resume(server, &first.session, 0)?;
         exceed_quota(&mut client).context(server)?;
         read_and_write(&mut client).context(server)?;
         close_with_requests(connect(server, 600_000)?).context(server)?;
