@@ -50,11 +50,7 @@ impl RequestThrottle {
     /// To be held from [`RequestThrottle::admit_or_enqueue`] until the write is counted, so that two
     /// connections can't both use the last free place. `None` without a limit.
     pub(super) fn lock_admission(&self) -> Option<MutexGuard<'_, ()>> {
-        self.has_limit().then(|| self.admission.lock())
-    }
-
-    pub(super) fn has_limit(&self) -> bool {
-        self.requests_max > 0
+        (self.requests_max > 0).then(|| self.admission.lock())
     }
 
     pub(super) fn has_wait_limit(&self) -> bool {

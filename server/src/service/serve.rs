@@ -85,7 +85,6 @@ impl Service {
             state: &mut state,
             latency: Latency::default(),
             received: 0,
-            uncounted_writes: 0,
             now,
             budget: ReadBudget::new(&self.long_reads, None, false),
         };
@@ -294,7 +293,6 @@ impl Service {
             state,
             latency: Latency::default(),
             received: 0,
-            uncounted_writes: 0,
             now: Instant::now(),
             budget: ReadBudget::new(&self.long_reads, None, true),
         };
@@ -321,9 +319,6 @@ struct Batch<'a> {
     state: &'a mut ConnState,
     latency: Latency,
     received: u64,
-    /// Outstanding writes that the server's counter lacks. Other threads use that counter all the
-    /// time, so it is updated once for the batch.
-    uncounted_writes: i64,
     now: Instant,
     budget: ReadBudget<'a>,
 }
@@ -346,8 +341,7 @@ impl Batch<'_> {
             return true;
         }
         // Source: ZooKeeperServer.java shouldThrottle: one outstanding request is always allowed.
-        let outstanding = stats.outstanding() + self.uncounted_writes;
-        mine > 0 && outstanding > i64::from(settings.client.global_outstanding_limit)
+        mine > 0 && stats.outstanding() > i64::from(settings.client.global_outstanding_limit)
     }
 
     fn is_throttled(&self, op: OpCode) -> bool {
@@ -797,12 +791,7 @@ impl Batch<'_> {
             echo: (op == OpCode::SYNC).then(|| request.body.clone()),
             request: is_audited.then(|| Box::new(request.clone())),
         });
-        if self.service.request_throttle.has_limit() {
-            // The throttle's limit is exact.
-            self.service.stats.add_outstanding(1);
-        } else {
-            self.uncounted_writes += 1;
-        }
+        self.service.stats.add_outstanding(1);
         writes.push(WriteRequest {
             conn: self.connection.id,
             number,
@@ -825,13 +814,9 @@ impl Batch<'_> {
             state,
             latency,
             received,
-            uncounted_writes,
             now,
             ..
         } = self;
-        if uncounted_writes > 0 {
-            service.stats.add_outstanding(uncounted_writes);
-        }
         state.info.received += received;
         if received > 0 {
             service.stats.received(received);
