@@ -50,8 +50,9 @@ fn parse_proposal(payload: &[u8]) -> Option<Config> {
     Some(to_zab_config(&ensemble))
 }
 
-/// The configuration in a tree. `None` if a setData has written the node: only a server gives it
-/// the configuration's version as mzxid. Source: `ZKDatabase.java` initConfigInZKDatabase.
+/// The configuration in a tree, if its version is the node's mzxid, as after a server's write. That
+/// excludes a setData, unless its client has predicted the zxid. Source: `ZKDatabase.java`
+/// initConfigInZKDatabase.
 pub(super) fn read_config_node(database: &Database) -> Option<String> {
     let node = database.tree.get(CONFIG_NODE)?;
     let text = std::str::from_utf8(node.data()?).ok()?;
