@@ -85,8 +85,10 @@ impl LogThread {
         let thread = thread::Builder::new()
             .name("txn-log".into())
             .spawn(move || {
-                if let Err(error) = run(&thread_shared, &received, &thread_events, generation) {
-                    // Stored before the channel closes, because a failed send reads it.
+                let mut next = None;
+                let (shared, events) = (&thread_shared, &thread_events);
+                if let Err(error) = run(shared, &received, &mut next, events, generation) {
+                    // Stored before the channel and `next` are dropped: the engine then reads it.
                     *thread_failure.lock() = Some(error);
                     let _engine_ended = thread_events.send(NodeEvent::LogFailed { generation });
                 }
@@ -296,13 +298,14 @@ fn record_wait(sample: Option<Sample>) {
     }
 }
 
+/// Runs commands until one fails. `next` holds a command that is received, but not started yet.
 fn run(
     shared: &Shared,
     commands: &mpsc::Receiver<Command>,
+    next: &mut Option<Command>,
     events: &mpsc::Sender<NodeEvent>,
     mut generation: u64,
 ) -> Result<(), StorageError> {
-    let mut next = None;
     loop {
         let command = match next.take() {
             Some(command) => command,
@@ -347,7 +350,7 @@ fn run(
                                 waiting = Some(more);
                                 permits.extend(read_ahead);
                             }
-                            Ok(other) => next = Some(other),
+                            Ok(other) => *next = Some(other),
                             Err(_) => {}
                         }
                     }
