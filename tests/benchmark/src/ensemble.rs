@@ -47,8 +47,8 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
-    /// How long the load of a setup's `step` runs before it is measured. Java compiles most of its code
-    /// during the first load, and some more for each new kind of request.
+    /// How long the load of a setup's `step` runs at least before it is measured. Java compiles most
+    /// of its code during the first load, and some more for each new kind of request.
     pub(crate) fn warm_up(&self, step: usize) -> Duration {
         match (self.is_apache, step) {
             (true, 0) => 20 * WARM_UP,

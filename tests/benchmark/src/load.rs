@@ -4,8 +4,11 @@ use crate::ensemble::Target;
 use crate::results::{Figure, Figures};
 use harness::wire::{Decoder, Encoder, create_mode, op};
 use harness::{Client, Connect, Outcome, connect_tcp, request};
+use std::collections::HashMap;
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
+use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::{Barrier, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -17,6 +20,11 @@ const MULTI_OPERATIONS: usize = 10;
 const MIX_READS_PER_WRITE: usize = 10;
 /// Ticks per second in `/proc/PID/stat`. Source: proc_pid_stat(5); 100 on all current machines.
 const CPU_TICKS_PER_SECOND: f64 = 100.0;
+/// A JVM is warm once its compilers have had less than this share of its CPU time for a period.
+const COMPILING_SHARE_MAX: f64 = 0.1;
+const COMPILING_PERIOD: Duration = Duration::from_secs(3);
+/// The benchmark fails if a JVM is not warm after this time.
+const WARM_UP_MAX: Duration = Duration::from_secs(300);
 
 /// What clients request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,17 +78,29 @@ trait Stream: Read + Write + Send {}
 impl<S: Read + Write + Send> Stream for S {}
 
 /// The period in which replies are measured.
+#[derive(Default)]
 struct Window {
-    start: Instant,
-    planned_end: Instant,
-    /// When the first client had nothing left to delete.
+    /// Set after the warm-up.
+    planned: OnceLock<Range<Instant>>,
+    /// When the first client had nothing left to delete, or the measurement failed.
     early_end: OnceLock<Instant>,
 }
 
 impl Window {
-    fn end(&self) -> Instant {
-        let early_end = self.early_end.get().copied();
-        early_end.map_or(self.planned_end, |end| end.min(self.planned_end))
+    /// `None` until an end is known.
+    fn end(&self) -> Option<Instant> {
+        let planned = self.planned.get().map(|planned| planned.end);
+        let early = self.early_end.get().copied();
+        early.into_iter().chain(planned).min()
+    }
+
+    fn has_ended(&self, now: Instant) -> bool {
+        self.end().is_some_and(|end| end <= now)
+    }
+
+    fn contains(&self, now: Instant) -> bool {
+        let planned = self.planned.get();
+        planned.is_some_and(|planned| planned.start <= now) && !self.has_ended(now)
     }
 }
 
@@ -95,20 +115,15 @@ impl Load {
         }
     }
 
-    /// Runs the load, and measures it for `length` after `warm_up`. There are no figures if the nodes
-    /// to delete did not outlast the warm-up.
+    /// Runs the load, and measures it for `length` after at least `warm_up`. There are no figures if
+    /// the nodes to delete did not outlast the warm-up.
     pub(crate) fn run(
         self,
         members: &[Target],
         warm_up: Duration,
         length: Duration,
     ) -> Outcome<Figures> {
-        // Deleting is faster than creating, so the nodes last only about half as long.
-        let warm_up = match self.requests {
-            Requests::Deletes => warm_up / 2,
-            _ => warm_up,
-        };
-        let (connected, window) = (Barrier::new(self.clients + 1), OnceLock::new());
+        let (connected, window) = (Barrier::new(self.clients + 1), Window::default());
         let measuring = std::thread::current();
         std::thread::scope(|scope| {
             let clients = (0..self.clients).map(|number| {
@@ -118,22 +133,22 @@ impl Load {
                     let client = self.connect(number, server);
                     // Before any error, or the others would wait for ever.
                     connected.wait();
-                    let latencies_us = client.and_then(|it| self.run_client(it, window.wait()));
+                    let latencies_us = client.and_then(|it| self.run_client(it, window));
                     measuring.unpark();
                     latencies_us.map_err(|error| format!("client {number}: {error}"))
                 })
             });
             let clients = clients.collect::<Vec<_>>();
             connected.wait();
-            let start = Instant::now() + warm_up;
-            let window = window.get_or_init(|| Window {
-                start,
-                planned_end: start + length,
-                early_end: OnceLock::new(),
-            });
-            std::thread::sleep(warm_up);
-            let cpu_before = cpu_time(members)?;
-            while let Some(left) = window.end().checked_duration_since(Instant::now()) {
+            let warmed_up = self.warm_up(members, warm_up);
+            let cpu_before = warmed_up.and_then(|()| cpu_time(members));
+            let cpu_before = cpu_before.inspect_err(|_| {
+                window.early_end.get_or_init(Instant::now);
+            })?;
+            let start = Instant::now();
+            window.planned.get_or_init(|| start..start + length);
+            let end = || window.end().unwrap_or(start);
+            while let Some(left) = end().checked_duration_since(Instant::now()) {
                 std::thread::park_timeout(left);
             }
             let cpu = cpu_time(members)?.saturating_sub(cpu_before);
@@ -141,16 +156,42 @@ impl Load {
             for client in clients {
                 latencies_us.extend(client.join().map_err(|_| "a client panicked")??);
             }
-            if window.end() <= start {
+            if end() <= start {
                 return Ok(Figures::new());
             }
             let mut figures = latency_figures(&mut latencies_us);
             let count = latencies_us.len() as f64;
-            let seconds = (window.end() - start).as_secs_f64();
+            let seconds = (end() - start).as_secs_f64();
             figures.insert(Figure::PerSecond, count / seconds);
             figures.insert(Figure::CpuUs, cpu.as_secs_f64() * 1e6 / count.max(1.0));
             Ok(figures)
         })
+    }
+
+    /// Waits for `least`, and then as long as the members compile. On a slow machine, three JVMs
+    /// need a minute for that.
+    fn warm_up(self, members: &[Target], least: Duration) -> Outcome {
+        if self.requests == Requests::Deletes {
+            // Deleting is faster than creating, so the nodes last only about half as long.
+            std::thread::sleep(least / 2);
+            return Ok(());
+        }
+        let (started, period) = (Instant::now(), least.min(COMPILING_PERIOD));
+        std::thread::sleep(least.saturating_sub(period));
+        while started.elapsed() < WARM_UP_MAX {
+            let before = (cpu_time(members)?, compiler_times(members));
+            std::thread::sleep(period);
+            let total = cpu_time(members)?.saturating_sub(before.0);
+            let compiling = compiler_times(members).into_iter().map(|(thread, time)| {
+                time.saturating_sub(before.1.get(&thread).copied().unwrap_or_default())
+            });
+            if compiling.sum::<Duration>() <= total.mul_f64(COMPILING_SHARE_MAX) {
+                return Ok(());
+            }
+        }
+        Err(format!(
+            "the JVMs still compile after {WARM_UP_MAX:?} of {self}"
+        ))
     }
 
     /// Returns the latencies of the replies in the window, in microseconds.
@@ -166,7 +207,7 @@ impl Load {
                 window.early_end.get_or_init(Instant::now);
             }
             let sent = Instant::now();
-            if sent >= window.end() {
+            if window.has_ended(sent) {
                 return Ok(latencies_us);
             }
             client.stream.get_mut().write_all(&batch)?;
@@ -174,7 +215,7 @@ impl Load {
             for _ in 0..self.outstanding {
                 read_reply(&mut client.stream, &mut body)?;
                 let now = Instant::now();
-                if (window.start..window.end()).contains(&now) {
+                if window.contains(now) {
                     let micros = now.duration_since(sent).as_micros();
                     latencies_us.push(u32::try_from(micros).unwrap_or(u32::MAX));
                 }
@@ -309,16 +350,32 @@ pub(crate) fn latency_figures(latencies_us: &mut [u32]) -> Figures {
 
 /// The CPU time that the members have used.
 pub(crate) fn cpu_time(members: &[Target]) -> Outcome<Duration> {
-    let mut ticks = 0.0;
-    for member in members {
+    let times = members.iter().map(|member| {
         let path = format!("/proc/{}/stat", member.pid);
         let stat = std::fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
-        // The program's name may contain spaces. utime and stime are the 14th and 15th field.
-        let fields = stat.rsplit_once(')').map_or("", |(_, fields)| fields);
-        let times = fields.split_whitespace().skip(11).take(2);
-        ticks += times
-            .filter_map(|time| time.parse::<f64>().ok())
-            .sum::<f64>();
-    }
-    Ok(Duration::from_secs_f64(ticks / CPU_TICKS_PER_SECOND))
+        Ok(parse_cpu_time(&stat))
+    });
+    times.sum()
+}
+
+/// The CPU time of each compiler thread of a JVM. These threads start and end with the demand.
+fn compiler_times(members: &[Target]) -> HashMap<PathBuf, Duration> {
+    let tasks = |member: &Target| std::fs::read_dir(format!("/proc/{}/task", member.pid));
+    let threads = members.iter().flat_map(tasks).flatten().flatten();
+    let times = threads.filter_map(|thread| {
+        let stat = std::fs::read_to_string(thread.path().join("stat")).ok()?;
+        // Linux shortens "C2 CompilerThread0".
+        let is_compiler = stat.contains(" CompilerThre)");
+        is_compiler.then(|| (thread.path(), parse_cpu_time(&stat)))
+    });
+    times.collect()
+}
+
+/// Adds utime and stime, the 14th and 15th field of a process's or thread's `stat`.
+fn parse_cpu_time(stat: &str) -> Duration {
+    // The name may contain spaces.
+    let fields = stat.rsplit_once(')').map_or("", |(_, fields)| fields);
+    let times = fields.split_whitespace().skip(11).take(2);
+    let ticks = times.filter_map(|time| time.parse::<f64>().ok());
+    Duration::from_secs_f64(ticks.sum::<f64>() / CPU_TICKS_PER_SECOND)
 }
