@@ -295,14 +295,11 @@ impl Engine {
             }
             PeerEvent::SnapshotReceived { link, snapshot } if self.mode.is_current_link(link) => {
                 let zxid = snapshot.zxid;
-                if let Some(text) = read_config_node(&snapshot.database) {
-                    self.step(Input::SnapshotConfig { zxid, text })?;
-                }
+                let config = read_config_node(&snapshot.database).map(Box::new);
                 if let Some(member) = self.mode.member_mut() {
                     member.received_snapshot = Some(snapshot);
                 }
-                let message = LeaderMessage::Snap { zxid };
-                let stepped = self.step(Input::FromLeader { message });
+                let stepped = self.step(Input::Snapshot { zxid, config });
                 // Free a snapshot that the consensus did not install.
                 if let Some(member) = self.mode.member_mut() {
                     member.received_snapshot = None;

@@ -4,16 +4,17 @@ use super::start::{PreparedNode, prepare};
 use super::{NodeError, NodeEvent};
 use crate::config::{IdNeed, read_config};
 use crate::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
+use crate::jute::{Record, Writer};
 use crate::net::peer::PeerEvent;
 use crate::proto::OpCode;
-use crate::quorum_proto::FromLeader;
+use crate::quorum_proto::{FromLeader, SNAPSHOT_SIGNATURE};
 use crate::service::Service;
 use crate::storage::{SnapshotOptions, save_snapshot};
 use crate::tree::{Database, Watches, open_unsafe};
-use crate::txn::{Txn, TxnEntry, TxnHeader};
-use crate::zab::{LeaderMessage, Notification, PeerState, Vote};
+use crate::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
+use crate::zab::{Entry, LeaderMessage, Notification, PeerState, Vote};
 use std::io::{ErrorKind, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -27,6 +28,12 @@ const FOLLOWERINFO: i32 = 11;
 /// A tree with one node besides the default ones.
 fn tree(path: &str, zxid: Zxid) -> Database {
     let mut database = Database::new();
+    create(&mut database, path, zxid);
+    database
+}
+
+/// Creates a node. Returns the proposal, with the tree's new digest.
+fn create(database: &mut Database, path: &str, zxid: Zxid) -> LeaderMessage {
     let header = TxnHeader {
         client_id: SessionId(1),
         cxid: Xid(1),
@@ -41,13 +48,18 @@ fn tree(path: &str, zxid: Zxid) -> Database {
         ephemeral: false,
         parent_cversion: -1,
     };
-    let entry = TxnEntry {
+    let mut entry = TxnEntry {
         header,
         txn,
         digest: None,
     };
     database.apply(&entry, &mut Vec::new(), &mut Watches::new());
-    database
+    entry.digest = Some(TxnDigest {
+        version: 2,
+        tree_digest: database.digest(),
+    });
+    let payload = entry.to_vec().into();
+    LeaderMessage::Proposals(Entry { zxid, payload }.into())
 }
 
 fn send(leader: &mut TcpStream, message: LeaderMessage) {
@@ -140,8 +152,8 @@ fn write_disk(dir: &Path, leader_port: u16, end: Zxid) -> std::path::PathBuf {
     save_snapshot(&version, end, &frozen, SnapshotOptions::default()).unwrap();
     let ports = harness::free_ports(6);
     let text = format!(
-        "dataDir={}\ninitLimit=10\nsyncLimit=5\nserver.1=127.0.0.1:{}:{}\n\
-         server.2=127.0.0.1:{leader_port}:{}\nserver.3=127.0.0.1:{}:{}\n",
+        "dataDir={}\ninitLimit=10\nsyncLimit=5\nreconfigEnabled=true\n\
+         server.1=127.0.0.1:{}:{}\nserver.2=127.0.0.1:{leader_port}:{}\nserver.3=127.0.0.1:{}:{}\n",
         dir.display(),
         ports[0],
         ports[1],
@@ -190,6 +202,29 @@ async fn a_member_sends_followerinfo_before_it_revalidates_sessions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_member_stores_the_configuration_of_a_snapshot_that_no_newleader_follows() {
+    let dir = tempfile::tempdir().unwrap();
+    let (learner, engine) = start(dir.path(), Zxid::new(Epoch(1), 5)).await;
+    let zxid = Zxid::new(Epoch(1), 9);
+    let config = "server.1=127.0.0.1:1:2:participant\nversion=100000009";
+    let mut database = tree("/sent", zxid);
+    database.set_config(config.as_bytes(), zxid, WallMs(1));
+    tokio::task::block_in_place(|| {
+        let mut leader = learner.join();
+        send(&mut leader, LeaderMessage::Snap { zxid });
+        database.freeze().write_snapshot(&mut leader).unwrap();
+        let mut signature = Writer::new();
+        signature.string(SNAPSHOT_SIGNATURE);
+        leader.write_all(signature.as_slice()).unwrap();
+        learner.wait("the snapshot", |learner| learner.has("/sent"));
+    });
+    learner.events.send(NodeEvent::Shutdown).unwrap();
+    engine.join().unwrap().unwrap();
+    let stored = std::fs::read_to_string(dir.path().join("zoo.cfg.dynamic.next"));
+    assert_eq!(stored.unwrap().trim(), config);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplete() {
     let dir = tempfile::tempdir().unwrap();
     let end = Zxid::new(Epoch(1), 5);
@@ -229,4 +264,33 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
     });
     learner.events.send(NodeEvent::Shutdown).unwrap();
     engine.join().unwrap().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_truncation_after_an_incomplete_snapshot_applies_no_transaction_twice() {
+    let dir = tempfile::tempdir().unwrap();
+    let end = Zxid::new(Epoch(1), 5);
+    let (learner, engine) = start(dir.path(), end).await;
+    tokio::task::block_in_place(|| {
+        let mut leader = learner.join();
+        send(&mut leader, LeaderMessage::Diff { zxid: end });
+        let mut database = tree("/kept", end);
+        for (count, path) in (1..).zip(["/first", "/second", "/truncated"]) {
+            send(&mut leader, create(&mut database, path, end.plus(count)));
+        }
+        // A reset would discard the proposals.
+        leader.shutdown(Shutdown::Write).unwrap();
+        leader.read_to_end(&mut Vec::new()).unwrap();
+        let mut leader = learner.join();
+        send(&mut leader, LeaderMessage::Snap { zxid: end });
+        learner.wait("the old tree to be freed", |learner| !learner.has("/kept"));
+        drop(leader);
+        let mut leader = learner.join();
+        send(&mut leader, LeaderMessage::Trunc { zxid: end.plus(2) });
+        learner.wait("the tree from the disk", |learner| learner.has("/second"));
+    });
+    learner.events.send(NodeEvent::Shutdown).unwrap();
+    engine.join().unwrap().unwrap();
+    assert!(learner.has("/kept") && !learner.has("/truncated"));
+    assert_eq!(learner.service.database.read().digest_mismatches(), 0);
 }

@@ -5,12 +5,13 @@ use super::NodeError;
 use super::clock::wall_now;
 use super::consensus::Mode;
 use super::engine::Engine;
+use super::membership::Peers;
 use super::sessions::ActivityReport;
 use crate::ids::{ServerId, Zxid};
 use crate::net::peer::LeaderLink;
 use crate::quorum_proto::{BatchEncoder, FromLeader, FromLearner};
 use crate::service::Serving;
-use crate::zab::{LearnerConn, Output, Role, ZabState};
+use crate::zab::{Config, LearnerConn, Output, Role, ZabState};
 use std::time::Instant;
 use tracing::{info, warn};
 
@@ -83,6 +84,10 @@ impl Engine {
             }
             Output::SnapshotToLearner { conn, zxid } => {
                 self.flush()?;
+                if !self.serving {
+                    // The learner stores this configuration with the snapshot.
+                    self.write_config_node(self.mode.peers().and_then(Peers::proposed));
+                }
                 self.storage.send_snapshot(&self.mode, conn, zxid);
             }
             Output::SearchLog {
@@ -185,7 +190,7 @@ impl Engine {
         self.flush()?;
         let serving = self.mode.serving_role();
         self.writes.preparer.reset();
-        self.write_config_node();
+        self.write_config_node(None);
         if matches!(serving, Serving::Leader | Serving::Standalone) {
             self.sessions.track_all(&self.mode);
             self.sessions.load_password_mode();
@@ -209,14 +214,17 @@ impl Engine {
         Ok(())
     }
 
-    /// Writes the active configuration to its node. The tree from a leader or the disk may have
-    /// another one. Source: `Leader.java` startZkServer, `Learner.java` syncWithLeader
-    /// (ZOOKEEPER-2819).
-    fn write_config_node(&self) {
+    /// Writes the `proposed`, or else the active configuration to its node. The tree from a leader
+    /// or the disk may have another one. Source: `Leader.java` startZkServer, `Learner.java`
+    /// syncWithLeader (ZOOKEEPER-2819).
+    fn write_config_node(&self, proposed: Option<Config>) {
         if let Mode::Member(_) = &self.mode {
-            let (text, version) = {
-                let status = self.service.status.read();
-                (status.config_text.clone(), Zxid(status.config_version))
+            let (text, version) = match proposed {
+                Some(config) => (config.text, config.version),
+                None => {
+                    let status = self.service.status.read();
+                    (status.config_text.clone(), Zxid(status.config_version))
+                }
             };
             let mut database = self.service.database.write();
             database.set_config(text.as_bytes(), version, wall_now());

@@ -1,5 +1,6 @@
 //! Tests of an engine with real connections to other members, whose messages the tests send.
 
+use super::membership::read_config_node;
 use super::start::prepare;
 use super::{NodeError, NodeEvent};
 use crate::config::ServerConfig;
@@ -258,7 +259,8 @@ struct Learner {
 }
 
 impl Learner {
-    fn join(member: &Member, id: ServerId, role: Role) -> Self {
+    /// Connects, and continues up to ACKEPOCH. Without `last_logged`, it has an empty disk.
+    fn connect(member: &Member, id: ServerId, role: Role, last_logged: Option<Zxid>) -> Self {
         let (sink, events) = event_channel();
         let dir = tempfile::tempdir().unwrap();
         let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
@@ -297,9 +299,15 @@ impl Learner {
         });
         learner.receive_zab(|message| matches!(message, LeaderMessage::Info { .. }).then_some(()));
         learner.send_zab(LearnerMessage::AckEpoch {
-            last_logged: Some(Zxid::ZERO),
+            last_logged,
             current_epoch: Some(Epoch(0)),
         });
+        learner
+    }
+
+    /// Connects, and waits until it is synchronised.
+    fn join(member: &Member, id: ServerId, role: Role) -> Self {
+        let learner = Learner::connect(member, id, role, Some(Zxid::ZERO));
         let epoch = learner.receive_zab(|message| match message {
             LeaderMessage::NewLeader { zxid, .. } => Some(*zxid),
             _ => None,
@@ -400,6 +408,23 @@ impl Learner {
 fn only_proposal(batch: &Batch) -> TxnEntry<'static> {
     assert_eq!(batch.count(), 1);
     TxnEntry::from_slice(batch.payloads().next().unwrap().1).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_does_not_serve_yet_sends_its_proposed_configuration_in_a_snapshot() {
+    let leader = Member::start(ME, &free_ports(7), &[("reconfigEnabled", "true")]).await;
+    let connect = |id, end| Learner::connect(&leader, ServerId(id), Role::Participant, end);
+    let (_voter, empty) = (connect(1, Some(Zxid::ZERO)), connect(2, None));
+    let snapshot = loop {
+        let event = empty.events.recv_timeout(PATIENCE).expect("a snapshot");
+        if let PeerEvent::SnapshotReceived { snapshot, .. } = event {
+            break snapshot;
+        }
+    };
+    assert_eq!(leader.service.serving(), None);
+    let config = read_config_node(&snapshot.database).unwrap();
+    assert_eq!(config.version, Epoch(1).start());
+    assert_eq!(config.membership.voters().len(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]

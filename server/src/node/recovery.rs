@@ -169,8 +169,10 @@ impl Engine {
                 };
                 member.peers.epochs = epochs;
                 let mut settings = member.zab.settings();
-                // A truncation may have failed after the consensus dropped the configuration.
-                settings.proposed_config = settings.proposed_config.or(member.peers.proposed());
+                // The consensus may have dropped a configuration for a snapshot that then failed.
+                let proposed = member.peers.proposed().into_iter();
+                let proposed = proposed.chain(settings.proposed_config);
+                settings.proposed_config = proposed.max_by_key(|config| config.version);
                 self.outputs.extend(member.peers.missed_outputs(&settings));
                 member.zab = Zab::new(settings, durable, now, &mut self.outputs);
             }
@@ -212,7 +214,7 @@ impl Engine {
     pub(super) fn truncate(&mut self, to: Zxid, reload: bool) -> Result<(), NodeError> {
         self.flush()?;
         match self.storage.truncate(to, reload)? {
-            Truncation::Done => Ok(()),
+            Truncation::Done => self.step(Input::Truncated { to }),
             Truncation::HistoryUnusable => self.step(Input::HistoryUnusable),
         }
     }

@@ -220,6 +220,15 @@ impl Core {
         out.push(Output::ConfigProposed(Some(config)));
     }
 
+    /// Makes `config` the proposed configuration. If the active one is as new, none is proposed.
+    pub(super) fn replace_proposed_config(&mut self, config: &Config, out: &mut Vec<Output>) {
+        if config.version <= self.configs.active.version {
+            self.clear_proposed_config(out);
+        } else if config.version != self.configs.newest().version {
+            self.set_proposed_config(config.clone(), out);
+        }
+    }
+
     /// Stores a configuration that an active voter reports as proposed. It only decides who may be
     /// elected, and at which address: a leader still needs quorums of the configurations in its own
     /// log.

@@ -56,17 +56,17 @@ pub enum Input {
     },
     /// [`Output::ConnectToLeader`] succeeded.
     LeaderConnected,
-    /// A message from the leader.
+    /// A message from the leader, other than SNAP.
     FromLeader {
         /// The message.
         message: LeaderMessage,
     },
-    /// The configuration in the leader's snapshot. It directly precedes [`LeaderMessage::Snap`].
-    SnapshotConfig {
-        /// The snapshot's position.
+    /// [`LeaderMessage::Snap`] and the whole snapshot have arrived.
+    Snapshot {
+        /// Its position.
         zxid: Zxid,
-        /// The data of `/zookeeper/config`.
-        text: String,
+        /// The configuration in its `/zookeeper/config`. Boxed to keep all inputs small.
+        config: Option<Box<Config>>,
     },
     /// The leader is alive: it sent a message that does not concern consensus, or more of its
     /// snapshot.
@@ -87,6 +87,11 @@ pub enum Input {
     /// Hand over leadership: commit what is proposed, then vote for the follower that has most of
     /// it. Ignored if the other members could not continue.
     HandOver,
+    /// [`Output::Truncate`] succeeded. Until then, the log may need the proposed configuration.
+    Truncated {
+        /// The end of the log.
+        to: Zxid,
+    },
     /// [`Output::Truncate`] is impossible: treat the disk as empty and request a snapshot from the
     /// leader.
     HistoryUnusable,
@@ -132,8 +137,9 @@ pub enum Output {
         /// The message.
         message: LeaderMessage,
     },
-    /// Send SNAP and the tree with exactly the transactions delivered so far. Report progress as
-    /// [`Input::LearnerActive`] and the end as [`Input::TransferSent`].
+    /// Send SNAP and the tree with exactly the transactions delivered so far. A leader that does
+    /// not serve yet first writes its proposed, or else its active configuration to the tree.
+    /// Report progress as [`Input::LearnerActive`] and the end as [`Input::TransferSent`].
     SnapshotToLearner {
         /// Its connection.
         conn: LearnerConn,
@@ -177,9 +183,9 @@ pub enum Output {
     WriteCurrentEpoch(Epoch),
     /// Append to the log and report [`Input::Persisted`] once durable.
     Append(Batch),
-    /// Truncate the log and make the rest durable before any later output. Report no more
-    /// [`Input::Persisted`] for earlier appends: the same positions may be appended again and would
-    /// count as durable.
+    /// Truncate the log, make the rest durable and report [`Input::Truncated`] before any later
+    /// output. Report no more [`Input::Persisted`] for earlier appends: the same positions may be
+    /// appended again and would count as durable.
     Truncate {
         /// The last position to keep.
         to: Zxid,

@@ -37,7 +37,7 @@ pub(super) struct Learner {
     role: Role,
     stage: Stage,
     epoch: Epoch,
-    /// Whether the leader needs only the last of consecutive ACKs.
+    /// Whether the leader needs only the last of consecutive ACKs. A Java leader needs all.
     is_leader_cumulative: bool,
     /// Proposals to acknowledge, oldest first. Committed ones are acknowledged too: the leader
     /// disconnects a member that owes acknowledgements for too long.
@@ -47,6 +47,8 @@ pub(super) struct Learner {
     snapshot_end: Option<Zxid>,
     /// The configuration that NEWLEADER contained. UPTODATE activates it.
     new_leader_config: Option<Arc<Config>>,
+    /// The last configuration from this leader: in its snapshot, NEWLEADER or a transaction.
+    last_config: Option<Arc<Config>>,
     observer_master: ObserverMaster,
     last_activity: NowMs,
 }
@@ -62,6 +64,7 @@ impl Learner {
             unacked: VecDeque::new(),
             snapshot_end: None,
             new_leader_config: None,
+            last_config: None,
             observer_master: ObserverMaster::new(leader),
             last_activity: now,
         }
@@ -187,17 +190,6 @@ impl Learner {
             (Stage::AwaitingSync, LeaderMessage::Trunc { zxid }) => {
                 let reload = core.history.truncate(zxid);
                 out.push(Output::Truncate { to: zxid, reload });
-                // In this order, a crash in between leaves no reconfiguration without its file.
-                core.clear_proposed_config_after(zxid, out);
-                core.deliver_pending(out);
-                self.stage = Stage::Syncing;
-                Next::Stay
-            }
-            (Stage::AwaitingSync, LeaderMessage::Snap { zxid }) => {
-                core.history.reset(zxid);
-                core.wants_snapshot = false;
-                self.snapshot_end = Some(zxid);
-                out.push(Output::InstallSnapshot { zxid });
                 self.stage = Stage::Syncing;
                 Next::Stay
             }
@@ -225,25 +217,48 @@ impl Learner {
         }
     }
 
-    /// Makes the configuration in the leader's snapshot the proposed one, as its transaction would.
-    /// Otherwise a member that loses its leader before NEWLEADER could lead a history with that
-    /// reconfiguration, and count only the voters from before it.
-    pub(super) fn apply_snapshot_config(
-        &self,
+    /// Replaces the history by the leader's snapshot, and the proposed configuration by the
+    /// snapshot's. Otherwise a member that loses its leader before NEWLEADER could lead that
+    /// history with the quorums of another one.
+    pub(super) fn install_snapshot(
+        &mut self,
         core: &mut Core,
+        now: NowMs,
         zxid: Zxid,
-        text: &str,
+        config: Option<Config>,
         out: &mut Vec<Output>,
-    ) {
-        // The leader's data may be a copy of another ensemble's. The leader replaces the
-        // configuration in it only before the first transaction of its epoch.
-        if self.stage == Stage::AwaitingSync
-            && zxid > self.epoch.start()
-            && let Some(config) = core.newer_config_of(text)
-            && config.version > core.configs.newest().version
-        {
-            core.set_proposed_config(config, out);
+    ) -> Next {
+        if self.stage != Stage::AwaitingSync {
+            let (leader, stage) = (self.leader, self.stage);
+            return Next::Look(format!("leader {leader} sent a snapshot while {stage:?}"));
         }
+        self.last_activity = now;
+        // The data may be a copy of another ensemble's. A Java leader replaces the configuration
+        // in it only when it starts to serve, and only with reconfigEnabled. The election gave us
+        // such a leader's configuration, which has a version.
+        let is_java = !self.is_leader_cumulative;
+        let is_versioned = core.configs.active().version > Zxid::ZERO;
+        let is_leaders_own = !is_java || (is_versioned && zxid > self.epoch.start());
+        let config = config.filter(|_| is_leaders_own && core.settings.reconfig_enabled);
+        // A reconfiguration after the snapshot can still be committed, so its file is kept as long
+        // as its transaction. An earlier one that the snapshot lacks can never be committed.
+        let newest = core.configs.newest().version;
+        if let Some(config) = &config
+            && (newest <= zxid || newest < config.version)
+        {
+            core.replace_proposed_config(config, out);
+        }
+        core.history.reset(zxid);
+        core.wants_snapshot = false;
+        out.push(Output::InstallSnapshot { zxid });
+        match &config {
+            Some(config) => core.replace_proposed_config(config, out),
+            None => core.clear_proposed_config_after(zxid, out),
+        }
+        self.last_config = config.map(Arc::new);
+        self.snapshot_end = Some(zxid);
+        self.stage = Stage::Syncing;
+        Next::Stay
     }
 
     /// Reconnects to the same leader to receive a snapshot. An election instead would discard our
@@ -388,11 +403,32 @@ impl Learner {
                 if !is_proposed && seen != Some(&config) {
                     core.set_proposed_config(Config::clone(&config), out);
                 }
+                self.last_config = Some(Arc::clone(&config));
                 self.new_leader_config = Some(config);
             }
             None if is_proposed => {}
             None => core.clear_proposed_config(out),
         }
+    }
+
+    /// Makes the configurations in a batch the proposed ones. Each proves that the leader has
+    /// committed the one before, so that becomes active first: otherwise a crash that loses the new
+    /// transaction would leave neither on disk.
+    fn propose_configs(&mut self, core: &mut Core, batch: &Batch, out: &mut Vec<Output>) -> Next {
+        for (_, payload) in batch.payloads() {
+            let Some(config) = core.config_of_proposal(payload) else {
+                continue;
+            };
+            if let Some(previous) = self.last_config.replace(Arc::new(config.clone()))
+                && previous.version < config.version
+                && previous.version > core.configs.active().version
+                && core.activate(previous, out).role_changed
+            {
+                return Next::Follow(self.leader, ROLE_CHANGED);
+            }
+            core.set_proposed_config(config, out);
+        }
+        Next::Stay
     }
 
     /// Appends proposals that directly follow the log, or begin a later epoch. A gap would be lost
@@ -413,7 +449,9 @@ impl Learner {
                 self.leader
             ));
         }
-        core.set_proposed_configs(&batch, out);
+        if let next @ Next::Follow(..) = self.propose_configs(core, &batch, out) {
+            return next;
+        }
         let zxids = (0..batch.count()).map(|at| first.plus(at));
         self.unacked.extend(zxids);
         core.history.append(batch.clone());

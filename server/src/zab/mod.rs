@@ -241,12 +241,13 @@ impl Zab {
                 Phase::Learning(learner) => learner.receive(&mut self.core, now, message, out),
                 Phase::Looking | Phase::Leading(_) => Next::Stay,
             },
-            Input::SnapshotConfig { zxid, text } => {
-                if let Phase::Learning(learner) = &self.phase {
-                    learner.apply_snapshot_config(&mut self.core, zxid, &text, out);
+            Input::Snapshot { zxid, config } => match &mut self.phase {
+                Phase::Learning(learner) => {
+                    let config = config.map(|config| *config);
+                    learner.install_snapshot(&mut self.core, now, zxid, config, out)
                 }
-                Next::Stay
-            }
+                Phase::Looking | Phase::Leading(_) => Next::Stay,
+            },
             Input::LeaderActive => {
                 if let Phase::Learning(learner) = &mut self.phase {
                     learner.note_activity(now);
@@ -284,6 +285,12 @@ impl Zab {
                 Phase::Leading(leader) => leader.hand_over(&self.core, now),
                 Phase::Looking | Phase::Learning(_) => Next::Stay,
             },
+            Input::Truncated { to } => {
+                self.core.clear_proposed_config_after(to, out);
+                // The leader has the rest of the log in its own history.
+                self.core.deliver_pending(out);
+                Next::Stay
+            }
             Input::HistoryUnusable => {
                 self.core.history.mark_uninitialized();
                 match &mut self.phase {

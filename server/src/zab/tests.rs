@@ -342,7 +342,7 @@ fn proposals_that_the_snapshot_contains_are_skipped() {
     let (mut member, _) = Member::start(durable(1, vec![]));
     member.join(2);
     let zxid = zxid(2, 10);
-    member.receive(LeaderMessage::Snap { zxid });
+    member.step(Input::Snapshot { zxid, config: None });
     for contained in [proposal(2, 8), commit(2, 8)] {
         assert_eq!(member.receive(contained), []);
     }
@@ -750,36 +750,86 @@ fn a_proposed_configuration_is_deleted_after_its_transaction() {
     let truncate = Output::Truncate { to, reload: true };
     assert_eq!(
         member.receive(LeaderMessage::Trunc { zxid: to }),
-        [truncate, Output::ConfigProposed(None)]
+        [truncate]
     );
+    let out = member.step(Input::Truncated { to });
+    assert_eq!(out, [Output::ConfigProposed(None)]);
 }
 
 #[test]
-fn the_configuration_in_a_snapshot_is_stored_before_the_snapshot_and_outlasts_the_leader() {
-    let check = |active: &str, zxid, text: &str, is_proposed: bool| {
-        let (member, _) = observing("");
+fn a_snapshot_replaces_the_proposed_configuration() {
+    let [first, second, third] = [0, 1, 2].map(|counter| {
+        let text = format!("version={:x}", zxid(1, counter).0);
+        config_at(&text).map(Arc::new)
+    });
+    let install = |is_java: bool, zxid, proposed: &Option<Arc<Config>>, sent: &Option<_>| {
         let settings = Settings {
-            config: config_at(active).unwrap(),
-            ..member.zab.settings()
+            config: first.as_deref().cloned().unwrap(),
+            proposed_config: proposed.as_deref().cloned(),
+            ..observing("").0.zab.settings()
         };
-        let (mut member, _) = Member::start_with(settings, durable(1, vec![entry(1, 1)]));
+        let log = vec![entry(1, 1), entry(1, 2)];
+        let (mut member, _) = Member::start_with(settings, durable(1, log));
+        member.is_leader_cumulative = !is_java;
         member.join(2);
-        let config = config_at(text).filter(|_| is_proposed).map(Arc::new);
-        let text = text.to_owned();
-        let out = member.step(Input::SnapshotConfig { zxid, text });
-        let expected = is_proposed.then(|| Output::ConfigProposed(config.clone()));
-        assert_eq!(out, Vec::from_iter(expected), "{active} at {zxid}");
-        member.receive(LeaderMessage::Snap { zxid });
-        member.step(Input::LeaderDisconnected);
-        assert_eq!(member.zab.proposed_config(), config.as_ref());
+        let config = sent.clone().map(Arc::unwrap_or_clone).map(Box::new);
+        member.step(Input::Snapshot { zxid, config })
     };
-    let (old, new) = ("version=100000000", "version=100000003");
-    check(old, zxid(2, 5), new, true);
-    check("version=0", zxid(2, 5), new, true);
-    check(new, zxid(2, 5), new, false);
-    check(old, zxid(2, 5), "", false);
-    // The data may be a copy until the leader has served.
-    check(old, zxid(1, 5), new, false);
+    let store = |config: &Option<_>| Output::ConfigProposed(config.clone());
+    for (is_java, zxid) in [(false, zxid(1, 5)), (true, zxid(2, 5))] {
+        let snapshot = || Output::InstallSnapshot { zxid };
+        let install = |proposed, sent| install(is_java, zxid, proposed, sent);
+        assert_eq!(install(&None, &first), [snapshot()]);
+        assert_eq!(install(&None, &second), [store(&second), snapshot()]);
+        assert_eq!(install(&second, &second), [snapshot()]);
+        assert_eq!(install(&second, &None), [snapshot()]);
+        assert_eq!(install(&second, &third), [store(&third), snapshot()]);
+        assert_eq!(install(&third, &second), [store(&second), snapshot()]);
+        assert_eq!(install(&third, &first), [store(&None), snapshot()]);
+    }
+    // A reconfiguration after the snapshot is kept until its transaction is gone.
+    let zxid = zxid(1, 1);
+    let snapshot = || Output::InstallSnapshot { zxid };
+    let out = install(false, zxid, &third, &second);
+    assert_eq!(out, [snapshot(), store(&second)]);
+    // Until a Java leader has served, its tree may have another ensemble's configuration.
+    assert_eq!(install(true, zxid, &None, &second), [snapshot()]);
+    let out = install(true, zxid, &third, &second);
+    assert_eq!(out, [snapshot(), store(&None)]);
+}
+
+#[test]
+fn the_snapshot_of_a_java_leader_without_reconfigurations_may_have_a_copied_configuration() {
+    let settings = observing("").0.zab.settings();
+    let (mut member, _) = Member::start_with(settings, durable(1, vec![]));
+    member.join(2);
+    let (zxid, config) = (zxid(2, 5), config_at("version=100000003").map(Box::new));
+    let out = member.step(Input::Snapshot { zxid, config });
+    assert_eq!(out, [Output::InstallSnapshot { zxid }]);
+}
+
+#[test]
+fn a_reconfiguration_before_uptodate_first_activates_the_configuration_of_newleader() {
+    let (first, second) = ("version=200000000", "version=200000001");
+    let settings = observing("").0.zab.settings();
+    let (mut member, _) = Member::start_with(settings, durable(1, vec![entry(1, 1)]));
+    member.join(2);
+    member.receive(LeaderMessage::Diff { zxid: zxid(1, 1) });
+    member.receive(LeaderMessage::NewLeader {
+        zxid: Epoch(2).start(),
+        config_text: first.to_owned(),
+    });
+    let out = member.receive(LeaderMessage::InformAndActivate {
+        zxid: zxid(2, 1),
+        payload: second.into(),
+        leader: LEADER,
+    });
+    let [first, second] = [first, second].map(|text| Arc::new(config_at(text).unwrap()));
+    let stored = [
+        Output::ConfigActivated(first),
+        Output::ConfigProposed(Some(second)),
+    ];
+    assert_eq!(out[..2], stored);
 }
 
 fn activates_config(out: &[Output]) -> bool {

@@ -4,8 +4,8 @@
 use super::disk::{Tree, Txn};
 use super::spec::{IllegalStep, Spec, Violations};
 use crate::ids::{Epoch, Zxid};
-use crate::zab::{Config, Entry};
-use std::collections::BTreeMap;
+use crate::zab::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Everything that members have proposed, acknowledged and committed.
@@ -21,7 +21,7 @@ pub(crate) struct Checker {
     /// The members of each configuration that was ever active.
     active_configs: BTreeMap<Zxid, String>,
     /// Every reconfiguration that was proposed.
-    pub(crate) proposed_configs: BTreeMap<Zxid, Config>,
+    pub(crate) reconfigurations: BTreeSet<Zxid>,
     pub(crate) spec: Spec,
 }
 
@@ -33,15 +33,19 @@ impl Checker {
             established: BTreeMap::new(),
             acks: BTreeMap::new(),
             active_configs: BTreeMap::new(),
-            proposed_configs: BTreeMap::new(),
+            reconfigurations: BTreeSet::new(),
             spec: Spec::new(members),
         }
     }
 
-    /// The configuration of the last reconfiguration in a history.
-    pub(crate) fn last_config_in(&self, history: &Tree) -> Option<&Config> {
-        let mut newest_first = history.iter().rev();
-        newest_first.find_map(|txn| self.proposed_configs.get(&txn.zxid))
+    /// The last reconfiguration in a history, except for those that an epoch has started without.
+    pub(crate) fn last_reconfiguration_in(&self, history: &Tree) -> Option<Zxid> {
+        let is_lost = |zxid: &Zxid| {
+            let mut later = self.established.range(zxid.epoch().next()..);
+            later.any(|(_, (_, history))| history.binary_search(zxid).is_err())
+        };
+        let mut newest_first = history.iter().rev().map(|txn| txn.zxid);
+        newest_first.find(|zxid| self.reconfigurations.contains(zxid) && !is_lost(zxid))
     }
 
     /// Records transactions that are on the disks from the beginning.

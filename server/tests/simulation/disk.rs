@@ -57,8 +57,8 @@ pub(crate) struct Disk {
     watermark: Zxid,
     pub(crate) active_config: Option<Arc<Config>>,
     pub(crate) proposed_config: Option<Arc<Config>>,
-    /// Both configurations before changes that a crash can undo until the next fsync, and the end
-    /// of the log at that time.
+    /// Both configurations before changes that a crash can undo, and the end of the log at that
+    /// time. As on the log thread, the changes are durable before any later file is.
     durable_configs: Option<([Option<Arc<Config>>; 2], Zxid)>,
     /// Incremented whenever the log is truncated: reports of earlier fsyncs are then obsolete.
     pub(crate) generation: u64,
@@ -97,7 +97,7 @@ impl Disk {
         self.has_marker || self.newest_snapshot().0 > Zxid::ZERO || !self.log.is_empty()
     }
 
-    pub(crate) fn newest_snapshot(&self) -> &(Zxid, Rc<Tree>) {
+    fn newest_snapshot(&self) -> &(Zxid, Rc<Tree>) {
         self.snapshots.last().expect("a disk has a snapshot")
     }
 
@@ -206,6 +206,7 @@ impl Disk {
         if zxid <= before {
             return;
         }
+        self.durable_configs = None;
         self.snapshots.push((zxid, tree));
         self.snapshots.drain(..self.snapshots.len() - 2);
         if self.syncing.is_none() {
@@ -272,6 +273,7 @@ impl Disk {
 
     /// An installation that a crash interrupts before the old log and snapshots are deleted.
     pub(crate) fn install_snapshot_partially(&mut self, zxid: Zxid, tree: Rc<Tree>) {
+        self.durable_configs = None;
         self.snapshots.push((zxid, tree));
         self.snapshots.sort_by_key(|(zxid, _)| *zxid);
     }

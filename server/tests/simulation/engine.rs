@@ -10,6 +10,7 @@ use crate::zab::{
     Entry, Input, LeaderMessage, LearnerConn, Output, Role, Settings, SyncSettings, Zab,
 };
 use std::rc::Rc;
+use std::sync::Arc;
 
 impl Simulation {
     pub(crate) fn start_fsync(&mut self, id: usize) {
@@ -90,6 +91,7 @@ impl Simulation {
         let mut outputs = Vec::new();
         let zab = Zab::new(settings, durable, member.clock.at(self.now), &mut outputs);
         member.zab = Some(zab);
+        self.check_config_matches_history(id);
         self.execute(id, outputs);
     }
 
@@ -237,7 +239,7 @@ impl Simulation {
                 member.end_role();
                 self.checker.spec.end_role(id);
                 self.close_all(id, false);
-                self.check_config_is_known(id);
+                self.check_config_matches_history(id);
             }
             Output::Lead => member.accepts_learners = true,
             Output::ConnectToLeader { leader } => self.start_connecting(id, member_of(leader)),
@@ -253,19 +255,28 @@ impl Simulation {
             } => {
                 for entry in batch.entries() {
                     let message = LeaderMessage::Proposals(entry.into());
-                    self.send(conn, End::Learner, Packet::FromLeader(message, None));
+                    self.send(conn, End::Learner, Packet::FromLeader(message));
                 }
             }
             Output::ToLearner { conn, message } => {
-                self.send(conn, End::Learner, Packet::FromLeader(message, None));
+                self.send(conn, End::Learner, Packet::FromLeader(message));
             }
             Output::SnapshotToLearner { conn, zxid } => {
                 assert_eq!(member.last_applied, zxid, "member {id}: snapshot's zxid");
                 let tree = Rc::new(member.tree.clone());
+                let proposed = member
+                    .disk
+                    .proposed_config
+                    .clone()
+                    .filter(|_| !member.serving);
                 self.counters.snapshots += 1;
                 let end = self.now + self.transfer_ms(&tree);
-                let snapshot = Packet::FromLeader(LeaderMessage::Snap { zxid }, Some(tree));
-                self.send(conn, End::Learner, snapshot);
+                let config = proposed.map_or_else(|| self.config_on_disk(id), Arc::unwrap_or_clone);
+                self.send(
+                    conn,
+                    End::Learner,
+                    Packet::Snapshot(zxid, tree, config.into()),
+                );
                 self.start_transfer(id, conn, end, zxid);
             }
             Output::SearchLog {
@@ -368,7 +379,7 @@ impl Simulation {
                 Role::Observer => vec![LeaderMessage::Inform { zxid, payload }],
             };
             for message in messages {
-                self.send(conn, End::Learner, Packet::FromLeader(message, None));
+                self.send(conn, End::Learner, Packet::FromLeader(message));
             }
         }
         self.start_transfer(id, conn, self.now + 2, last);
@@ -399,19 +410,17 @@ impl Simulation {
         if fails || !member.disk.truncate(to) {
             self.counters.failed_truncations += 1;
             member.history_unusable = true;
-            self.input(id, Input::HistoryUnusable);
-        } else if reload {
+            return self.input(id, Input::HistoryUnusable);
+        }
+        if reload {
             member.tree = member.disk.tree();
             member.last_applied = member.disk.end();
         }
+        self.input(id, Input::Truncated { to });
     }
 
     fn deliver(&mut self, id: usize, entry: &Entry) {
         let member = &mut self.members[id];
-        if member.history_unusable {
-            // A snapshot will replace the tree before the member serves.
-            return;
-        }
         let txn = self.checker.check_delivery(&member.tree, entry);
         let zxid = txn.zxid;
         member.tree.push(txn);
@@ -431,6 +440,7 @@ impl Simulation {
     fn serve(&mut self, id: usize) {
         let member = &mut self.members[id];
         member.serving = true;
+        member.has_ignored_config = false;
         let zab = member.zab.as_ref().expect("the member is running");
         let epoch = zab.current_epoch();
         let leader = member.leader.filter(|_| !member.accepts_learners);

@@ -2,7 +2,8 @@
 //! Election notifications can be lost and duplicated.
 
 use super::disk::Tree;
-use crate::zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage, Notification};
+use crate::ids::Zxid;
+use crate::zab::{Batch, Config, Entry, LeaderMessage, LearnerConn, LearnerMessage, Notification};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
@@ -10,8 +11,9 @@ use std::rc::Rc;
 /// A message on a learner's connection.
 pub(crate) enum Packet {
     FromLearner(LearnerMessage),
-    /// SNAP is followed by the tree.
-    FromLeader(LeaderMessage, Option<Rc<Tree>>),
+    FromLeader(LeaderMessage),
+    /// SNAP, the tree, and the configuration in it.
+    Snapshot(Zxid, Rc<Tree>, Box<Config>),
     PingAnswer,
     /// The other end has closed the connection.
     Fin,
@@ -69,7 +71,7 @@ impl Endpoint {
     /// one batch, as in one read of a socket.
     pub(crate) fn pop(&mut self, now: u64) -> Option<Packet> {
         let mut entries = Vec::<Entry>::new();
-        while let Some((at, Packet::FromLeader(LeaderMessage::Proposals(next), _))) =
+        while let Some((at, Packet::FromLeader(LeaderMessage::Proposals(next)))) =
             self.incoming.front()
             && *at <= now
             && entries
@@ -80,7 +82,7 @@ impl Endpoint {
             self.incoming.pop_front();
         }
         match batch_of(&entries) {
-            Some(batch) => Some(Packet::FromLeader(LeaderMessage::Proposals(batch), None)),
+            Some(batch) => Some(Packet::FromLeader(LeaderMessage::Proposals(batch))),
             None => Some(self.incoming.pop_front_if(|(at, _)| *at <= now)?.1),
         }
     }
@@ -159,7 +161,7 @@ impl Network {
     /// Removes a proposal that is in flight. False if there is none.
     pub(crate) fn skip_proposal(&mut self) -> bool {
         let is_proposal = |packet: &(u64, Packet)| {
-            matches!(packet.1, Packet::FromLeader(LeaderMessage::Proposals(_), _))
+            matches!(packet.1, Packet::FromLeader(LeaderMessage::Proposals(_)))
         };
         self.connections.values_mut().any(|connection| {
             let packets = &mut connection[End::Learner].incoming;

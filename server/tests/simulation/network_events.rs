@@ -4,7 +4,14 @@ use super::disk::Tree;
 use super::network::{End, Network, Packet};
 use super::simulation::{Simulation, server_id};
 use crate::ids::Zxid;
-use crate::zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Notification, Role, ZabState};
+use crate::zab::{
+    Input, LeaderMessage, LearnerConn, LearnerMessage, Notification, Role, Zab, ZabState,
+};
+
+/// Whether each end takes the other for an Apache server: every proposal has its ACK and COMMIT.
+fn is_like_apache(conn: LearnerConn) -> bool {
+    conn.0.is_multiple_of(3)
+}
 
 impl Simulation {
     /// Sends an election notification. It replaces an earlier one that has not arrived.
@@ -48,14 +55,13 @@ impl Simulation {
     }
 
     fn send_after(&mut self, ms: u64, conn: LearnerConn, to: End, mut packet: Packet) {
-        // Some connections have an ACK and a COMMIT for every proposal, as those with Apache's members.
         if let Packet::FromLearner(LearnerMessage::Info { is_cumulative, .. })
-        | Packet::FromLeader(LeaderMessage::Info { is_cumulative, .. }, _) = &mut packet
+        | Packet::FromLeader(LeaderMessage::Info { is_cumulative, .. }) = &mut packet
         {
-            *is_cumulative = !conn.0.is_multiple_of(3);
+            *is_cumulative = !is_like_apache(conn);
         }
         let mut at = self.now + ms + self.delay();
-        if let Packet::FromLeader(_, Some(tree)) = &packet {
+        if let Packet::Snapshot(_, tree, _) = &packet {
             at += self.transfer_ms(tree);
         }
         if let Some(connection) = self.network.connections.get_mut(&conn)
@@ -149,20 +155,22 @@ impl Simulation {
                 self.input(receiver, Input::FromLearner { conn, message });
             }
             Packet::PingAnswer => self.input(receiver, Input::LearnerActive { conn }),
-            Packet::FromLeader(message, tree) => {
+            Packet::FromLeader(message) => {
                 if let LeaderMessage::Proposals(batch) = &message {
                     self.counters.received_batches += u64::from(batch.count() > 1);
                 }
-                if let Some(tree) = tree {
-                    if let LeaderMessage::Snap { zxid } = message
-                        && let Some(config) = self.checker.last_config_in(&tree)
-                    {
-                        let text = config.text.clone();
-                        self.input(receiver, Input::SnapshotConfig { zxid, text });
-                    }
-                    self.members[receiver].received_tree = Some(tree);
-                }
-                self.receive_from_leader(receiver, message, is_tampered);
+                self.receive_from_leader(receiver, Input::FromLeader { message }, is_tampered);
+            }
+            Packet::Snapshot(zxid, tree, config) => {
+                let member = &mut self.members[receiver];
+                let is_doubtful = |zab: &Zab| {
+                    zxid.epoch() < zab.accepted_epoch() || zab.config().version == Zxid::ZERO
+                };
+                member.has_ignored_config |=
+                    is_like_apache(conn) && member.zab.as_ref().is_some_and(is_doubtful);
+                member.received_tree = Some(tree);
+                let config = Some(config);
+                self.receive_from_leader(receiver, Input::Snapshot { zxid, config }, is_tampered);
             }
             Packet::Fin => self.disconnect(conn, to),
         }

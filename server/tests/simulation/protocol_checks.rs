@@ -120,34 +120,33 @@ impl Simulation {
 
     /// A learner processes a message of its leader. The message may end its role only if the
     /// learner has accepted a later epoch, or if a fault has removed a message.
-    pub(crate) fn receive_from_leader(
-        &mut self,
-        id: usize,
-        message: LeaderMessage,
-        is_tampered: bool,
-    ) {
+    pub(crate) fn receive_from_leader(&mut self, id: usize, input: Input, is_tampered: bool) {
         let member = &mut self.members[id];
         let Some(zab) = &member.zab else {
             return;
         };
         if !matches!(zab.state(), ZabState::Learning { .. }) {
-            let context = format!("{message:?} while {:?}", zab.state());
+            let context = format!("{input:?} while {:?}", zab.state());
             self.checker
                 .reject(id, IllegalStep::MessageIllegal, &context);
         }
-        let step = match &message {
-            LeaderMessage::Info { epoch, .. } if *epoch < zab.accepted_epoch() => None,
-            LeaderMessage::Proposals(_) | LeaderMessage::Inform { .. } => {
+        let message = match &input {
+            Input::FromLeader { message } => Some(message),
+            _ => None,
+        };
+        let step = match message {
+            Some(LeaderMessage::Info { epoch, .. }) if *epoch < zab.accepted_epoch() => None,
+            Some(LeaderMessage::Proposals(_) | LeaderMessage::Inform { .. }) => {
                 Some(IllegalStep::ProposalInconsistent)
             }
-            LeaderMessage::Commit { .. } => Some(IllegalStep::CommitInconsistent),
+            Some(LeaderMessage::Commit { .. }) => Some(IllegalStep::CommitInconsistent),
             _ => Some(IllegalStep::StateInconsistent),
         };
-        if matches!(message, LeaderMessage::NewLeader { .. }) {
+        if matches!(message, Some(LeaderMessage::NewLeader { .. })) {
             member.newleader_end = member.disk.end();
         }
         let ended_roles = member.ended_roles;
-        self.input(id, Input::FromLeader { message });
+        self.input(id, input);
         let member = &self.members[id];
         let has_left = member.is_up() && member.ended_roles != ended_roles && !member.reconfigured;
         if let Some(step) = step.filter(|_| has_left && !is_tampered) {

@@ -193,7 +193,7 @@ impl Simulation {
         let entry = &mut entries[position];
         entry.payload = [&entry.payload[..], config.text.as_bytes()].concat().into();
         self.counters.proposed_configs += 1;
-        self.checker.proposed_configs.insert(zxid, config);
+        self.checker.reconfigurations.insert(zxid);
         self.propose_entries(leader, &entries)
     }
 
@@ -234,22 +234,27 @@ impl Simulation {
         self.members[id].disk.write_active_config(config);
     }
 
-    /// A member that has lost its role knows the last reconfiguration in its history. Otherwise it
-    /// could be elected, and lead, with the quorums of an older configuration.
-    pub(crate) fn check_config_is_known(&self, id: usize) {
+    /// A member that starts an election knows the last reconfiguration in its history, and has no
+    /// proposed configuration from another history. Otherwise it could lead with the wrong quorums.
+    pub(crate) fn check_config_matches_history(&self, id: usize) {
         let member = &self.members[id];
-        let has_configs = !self.checker.proposed_configs.is_empty();
-        if let Some(zab) = member.zab.as_ref().filter(|_| has_configs)
-            && let Some(last) = self.checker.last_config_in(&member.disk.tree())
-        {
-            let known = zab.proposed_config().unwrap_or(zab.config()).version;
-            // A learner ignores the configuration in a snapshot of an earlier epoch.
-            let snapshot = member.disk.newest_snapshot().0;
-            let is_ignored = last.version <= snapshot && snapshot.epoch() < zab.accepted_epoch();
+        let Some(zab) = &member.zab else { return };
+        let reconfigurations = &self.checker.reconfigurations;
+        if reconfigurations.is_empty() || member.has_ignored_config || member.history_unusable {
+            return;
+        }
+        let history = member.disk.tree();
+        let known = zab.proposed_config().unwrap_or(zab.config()).version;
+        if let Some(last) = self.checker.last_reconfiguration_in(&history) {
             assert!(
-                known >= last.version || is_ignored || member.history_unusable,
-                "member {id} has reconfiguration {}, but knows only {known}",
-                last.version
+                known >= last,
+                "member {id} has reconfiguration {last}, but knows only {known}"
+            );
+        }
+        if zab.proposed_config().is_some() && reconfigurations.contains(&known) {
+            assert!(
+                history.iter().any(|txn| txn.zxid == known),
+                "member {id} has the proposed configuration {known} without its transaction"
             );
         }
     }

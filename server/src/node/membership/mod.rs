@@ -53,11 +53,10 @@ fn parse_proposal(payload: &[u8]) -> Option<Config> {
 /// The configuration in a tree, if its version is the node's mzxid, as after a server's write. That
 /// excludes a setData, unless its client has predicted the zxid. Source: `ZKDatabase.java`
 /// initConfigInZKDatabase.
-pub(super) fn read_config_node(database: &Database) -> Option<String> {
+pub(super) fn read_config_node(database: &Database) -> Option<Config> {
     let node = database.tree.get(CONFIG_NODE)?;
-    let text = std::str::from_utf8(node.data()?).ok()?;
-    let version = Zxid(Ensemble::parse(text).ok()?.version);
-    (version == node.stat().mzxid).then(|| text.to_owned())
+    let config = (CODEC.parse_text)(std::str::from_utf8(node.data()?).ok()?)?;
+    (config.version == node.stat().mzxid).then_some(config)
 }
 
 pub(super) fn to_zab_config(ensemble: &Ensemble) -> Config {
@@ -145,6 +144,10 @@ impl Peers {
             Some(proposed) => info!(version = %proposed.version, "a new configuration is proposed"),
             None if self.proposed.is_some() => info!("the proposed configuration was dropped"),
             None => {}
+        }
+        if proposed.map(|it| it.version.0) < self.proposed.as_ref().map(|it| it.version) {
+            // The old configuration is needed if a snapshot fails to replace its transaction.
+            log.flush()?;
         }
         self.proposed = proposed.map(parse_ensemble);
         self.update_peer_addresses();
@@ -333,9 +336,8 @@ mod tests {
     fn the_configuration_node_counts_only_if_its_version_is_its_mzxid() {
         let text = "server.1=127.0.0.1:2888:3888:participant\nversion=100000003";
         let mut database = Database::new();
-        assert_eq!(read_config_node(&database).unwrap_or_default(), "");
         database.set_config(text.as_bytes(), Zxid(0x1_0000_0003), WallMs(1));
-        assert_eq!(read_config_node(&database).as_deref(), Some(text));
+        assert_eq!(read_config_node(&database).unwrap().text, text);
         database.set_config(text.as_bytes(), Zxid(0x1_0000_0004), WallMs(1));
         assert_eq!(read_config_node(&database), None);
     }

@@ -64,7 +64,8 @@ impl Storage {
             }
             Err(error) => return Err(error),
         }
-        if reload || self.tree_released {
+        // Otherwise a freed tree stays freed: the disk has transactions that are delivered next.
+        if reload {
             self.drop_tree();
             let recovered = run_with_heartbeat(&self.service, || self.disk.recover())?;
             let database = recovered.ensure_undamaged()?.database;
