@@ -773,7 +773,16 @@ fn a_snapshot_replaces_the_proposed_configuration() {
         member.is_leader_cumulative = !is_java;
         member.join(2);
         let config = sent.clone().map(Arc::unwrap_or_clone).map(Box::new);
-        member.step(Input::Snapshot { zxid, config })
+        let out = member.step(Input::Snapshot { zxid, config });
+        // The stored configuration outlasts the leader.
+        let stored = out.iter().find_map(|output| match output {
+            Output::ConfigProposed(config) => Some(config),
+            _ => None,
+        });
+        member.step(Input::LeaderDisconnected);
+        let expected = stored.unwrap_or(proposed).as_ref();
+        assert_eq!(member.zab.proposed_config(), expected);
+        out
     };
     let store = |config: &Option<_>| Output::ConfigProposed(config.clone());
     for (is_java, zxid) in [(false, zxid(1, 5)), (true, zxid(2, 5))] {

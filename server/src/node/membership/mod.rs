@@ -336,6 +336,7 @@ mod tests {
     fn the_configuration_node_counts_only_if_its_version_is_its_mzxid() {
         let text = "server.1=127.0.0.1:2888:3888:participant\nversion=100000003";
         let mut database = Database::new();
+        assert!(read_config_node(&database).is_none_or(|config| config.version == Zxid::ZERO));
         database.set_config(text.as_bytes(), Zxid(0x1_0000_0003), WallMs(1));
         assert_eq!(read_config_node(&database).unwrap().text, text);
         database.set_config(text.as_bytes(), Zxid(0x1_0000_0004), WallMs(1));
