@@ -191,13 +191,11 @@ impl Core {
         }
     }
 
-    /// Makes the configurations in a batch the proposed ones, before it is appended.
-    pub(super) fn set_proposed_configs(&mut self, batch: &Batch, out: &mut Vec<Output>) {
-        for (_, payload) in batch.payloads() {
-            if let Some(config) = self.config_of_proposal(payload) {
-                self.set_proposed_config(config, out);
-            }
-        }
+    /// The configurations that a batch proposes, oldest first.
+    pub(super) fn configs_of_batch(&self, batch: &Batch) -> Vec<Config> {
+        let payloads = batch.payloads();
+        let configs = payloads.filter_map(|(_, payload)| self.config_of_proposal(payload));
+        configs.collect()
     }
 
     /// Parses the configuration of a leader or peer. `None` unless reconfiguration is enabled and

@@ -415,10 +415,7 @@ impl Learner {
     /// committed the one before, so that becomes active first: otherwise a crash that loses the new
     /// transaction would leave neither on disk.
     fn propose_configs(&mut self, core: &mut Core, batch: &Batch, out: &mut Vec<Output>) -> Next {
-        for (_, payload) in batch.payloads() {
-            let Some(config) = core.config_of_proposal(payload) else {
-                continue;
-            };
+        for config in core.configs_of_batch(batch) {
             if let Some(previous) = self.last_config.replace(Arc::new(config.clone()))
                 && previous.version < config.version
                 && previous.version > core.configs.active().version

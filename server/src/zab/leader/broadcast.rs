@@ -63,7 +63,9 @@ impl Leader {
             ));
         }
         self.last_proposed = batch.last();
-        core.set_proposed_configs(&batch, out);
+        for config in core.configs_of_batch(&batch) {
+            core.set_proposed_config(config, out);
+        }
         core.history.append(batch.clone());
         for (conn, learner) in self.learners.iter_mut() {
             if learner.role == Role::Participant && learner.stage == Stage::Synced {
