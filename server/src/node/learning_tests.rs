@@ -1,20 +1,22 @@
 //! Tests of an engine that learns from a leader whose messages the tests send.
 
+use super::maintenance::Query;
 use super::start::{PreparedNode, prepare};
+use super::storage::write_snapshot;
 use super::{NodeError, NodeEvent};
 use crate::config::{IdNeed, read_config};
 use crate::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
-use crate::jute::{Record, Writer};
+use crate::jute::Record;
 use crate::net::peer::PeerEvent;
 use crate::proto::OpCode;
-use crate::quorum_proto::{FromLeader, SNAPSHOT_SIGNATURE};
+use crate::quorum_proto::{FromLeader, PacketType};
 use crate::service::Service;
-use crate::storage::{SnapshotOptions, save_snapshot};
+use crate::storage::{SnapshotOptions, StorageError, save_snapshot};
 use crate::tree::{Database, Watches, open_unsafe};
 use crate::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
 use crate::zab::{Entry, LeaderMessage, Notification, PeerState, Vote};
 use std::io::{ErrorKind, Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -22,8 +24,7 @@ use std::time::{Duration, Instant};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const EPOCH: Epoch = Epoch(2);
-/// Source: `Leader.java` FOLLOWERINFO.
-const FOLLOWERINFO: i32 = 11;
+const PROPOSED_FILE: &str = "zoo.cfg.dynamic.next";
 
 /// A tree with one node besides the default ones.
 fn tree(path: &str, zxid: Zxid) -> Database {
@@ -65,6 +66,20 @@ fn create(database: &mut Database, path: &str, zxid: Zxid) -> LeaderMessage {
 fn send(leader: &mut TcpStream, message: LeaderMessage) {
     let bytes = FromLeader::Zab(message).into_vec();
     leader.write_all(&bytes).unwrap();
+}
+
+/// Reads a packet without identities, and returns its type. Closing a socket with unread bytes
+/// resets the connection.
+fn receive(leader: &mut TcpStream) -> PacketType {
+    let mut read_int = || {
+        let mut bytes = [0; 4];
+        leader.read_exact(&mut bytes).expect("a packet");
+        i32::from_be_bytes(bytes)
+    };
+    let [kind, _epoch, _counter, data_bytes] = [(); 4].map(|()| read_int());
+    let mut data_and_identities = vec![0; data_bytes.max(0) as usize + 4];
+    leader.read_exact(&mut data_and_identities).unwrap();
+    PacketType(kind)
 }
 
 /// A member whose leader, member 2, is the test. It has a client that wants to resume its session.
@@ -117,10 +132,8 @@ impl Learner {
         };
         leader.set_nonblocking(false).unwrap();
         leader.set_read_timeout(Some(PATIENCE)).unwrap();
-        let mut packet = [0; 41];
-        leader.read_exact(&mut packet).expect("FOLLOWERINFO");
         // A leader closes the connection if the first message is any other.
-        assert_eq!(packet[..4], FOLLOWERINFO.to_be_bytes());
+        assert_eq!(receive(&mut leader), PacketType::FOLLOWER_INFO);
         send(
             &mut leader,
             LeaderMessage::Info {
@@ -128,7 +141,7 @@ impl Learner {
                 is_cumulative: true,
             },
         );
-        leader.read_exact(&mut packet[..24]).expect("ACKEPOCH");
+        assert_eq!(receive(&mut leader), PacketType::ACK_EPOCH);
         leader
     }
 
@@ -211,16 +224,48 @@ async fn a_member_stores_the_configuration_of_a_snapshot_that_no_newleader_follo
     database.set_config(config.as_bytes(), zxid, WallMs(1));
     tokio::task::block_in_place(|| {
         let mut leader = learner.join();
-        send(&mut leader, LeaderMessage::Snap { zxid });
-        database.freeze().write_snapshot(&mut leader).unwrap();
-        let mut signature = Writer::new();
-        signature.string(SNAPSHOT_SIGNATURE);
-        leader.write_all(signature.as_slice()).unwrap();
+        write_snapshot(&mut leader, zxid, &database.freeze()).unwrap();
         learner.wait("the snapshot", |learner| learner.has("/sent"));
     });
     learner.events.send(NodeEvent::Shutdown).unwrap();
     engine.join().unwrap().unwrap();
-    let stored = std::fs::read_to_string(dir.path().join("zoo.cfg.dynamic.next"));
+    let stored = std::fs::read_to_string(dir.path().join(PROPOSED_FILE));
+    assert_eq!(stored.unwrap().trim(), config);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_keeps_its_proposed_configuration_if_a_snapshot_without_it_is_not_installed() {
+    let dir = tempfile::tempdir().unwrap();
+    let (learner, engine) = start(dir.path(), Zxid::new(Epoch(1), 5)).await;
+    let (fail, must_fail) = mpsc::channel();
+    let path = dir.path().join("version-2");
+    let fail_later = Query(Box::new(move |engine| {
+        let job = move || {
+            must_fail.recv().unwrap();
+            let first = Zxid::ZERO;
+            Err(StorageError::DiskFull { first, path })
+        };
+        engine.storage.log.run_after_appends(job).unwrap();
+    }));
+    let zxid = Zxid::new(Epoch(1), 9);
+    let config = "server.1=127.0.0.1:1:2:participant\nversion=100000009";
+    let mut database = tree("/first", zxid);
+    database.set_config(config.as_bytes(), zxid, WallMs(1));
+    tokio::task::block_in_place(|| {
+        let mut leader = learner.join();
+        write_snapshot(&mut leader, zxid, &database.freeze()).unwrap();
+        drop(leader);
+        let mut leader = learner.join();
+        learner.events.send(NodeEvent::Query(fail_later)).unwrap();
+        let earlier = Zxid::new(Epoch(1), 8);
+        write_snapshot(&mut leader, earlier, &tree("/second", earlier).freeze()).unwrap();
+        learner.wait("the second snapshot", |learner| learner.has("/second"));
+        fail.send(()).unwrap();
+        learner.wait("the tree from the disk", |learner| learner.has("/first"));
+    });
+    learner.events.send(NodeEvent::Shutdown).unwrap();
+    engine.join().unwrap().unwrap();
+    let stored = std::fs::read_to_string(dir.path().join(PROPOSED_FILE));
     assert_eq!(stored.unwrap().trim(), config);
 }
 
@@ -243,9 +288,7 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
             let zxid = EPOCH.start();
             let config_text = String::new();
             send(&mut leader, LeaderMessage::NewLeader { zxid, config_text });
-            leader
-                .read_exact(&mut [0; 20])
-                .expect("the acknowledgement");
+            assert_eq!(receive(&mut leader), PacketType::ACK);
             send(&mut leader, LeaderMessage::UpToDate);
             // The member serves, or first closes the connection and reads its disk. It may
             // acknowledge UPTODATE before it serves, and then sends nothing more.
@@ -278,9 +321,7 @@ async fn a_truncation_after_an_incomplete_snapshot_applies_no_transaction_twice(
         for (count, path) in (1..).zip(["/first", "/second", "/truncated"]) {
             send(&mut leader, create(&mut database, path, end.plus(count)));
         }
-        // A reset would discard the proposals.
-        leader.shutdown(Shutdown::Write).unwrap();
-        leader.read_to_end(&mut Vec::new()).unwrap();
+        drop(leader);
         let mut leader = learner.join();
         send(&mut leader, LeaderMessage::Snap { zxid: end });
         learner.wait("the old tree to be freed", |learner| !learner.has("/kept"));

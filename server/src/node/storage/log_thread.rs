@@ -389,3 +389,50 @@ fn receive(log: &Mutex<TxnLog>, commands: &mpsc::Receiver<Command>) -> Option<Co
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::LogOptions;
+    use crate::zab::Entry;
+
+    /// Calls a function when it is dropped.
+    struct OnDrop<F: FnMut()>(F);
+
+    impl<F: FnMut()> Drop for OnDrop<F> {
+        fn drop(&mut self) {
+            self.0();
+        }
+    }
+
+    /// A flush returns when its command is dropped. It must then find the cause, because the member
+    /// recovers from a full disk, but not from an unknown error.
+    #[test]
+    fn a_failure_is_stored_before_the_next_command_is_dropped() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = LogOptions {
+            pre_alloc_bytes: 0,
+            force_sync: false,
+            size_limit_bytes: None,
+            fsync_warning_threshold: Duration::MAX,
+        };
+        let log = TxnLog::open(dir.path(), options, Zxid::ZERO, &[]).unwrap();
+        drop(dir);
+        let thread = LogThread::start(log, mpsc::channel().0, 0).unwrap();
+        let (report, was_stored) = mpsc::channel();
+        let failure = Arc::clone(&thread.failure);
+        let guard = OnDrop(move || report.send(failure.lock().is_some()).unwrap());
+        // So that the thread finds both commands at once.
+        let paused = thread.shared.log.lock();
+        let (zxid, payload) = (Zxid(1), vec![1].into());
+        let batch = Entry { zxid, payload }.into();
+        thread.append(vec![batch], Vec::new()).unwrap();
+        let job = move || {
+            drop(guard);
+            Ok(())
+        };
+        thread.run_after_appends(job).unwrap();
+        drop(paused);
+        assert_eq!(was_stored.recv(), Ok(true));
+    }
+}

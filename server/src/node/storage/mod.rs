@@ -18,6 +18,8 @@ mod transfers;
 pub(super) use disk::{Disk, HEARTBEAT, OpenDisk};
 pub(super) use log_thread::LogThread;
 pub(super) use replace::Truncation;
+#[cfg(test)]
+pub(super) use transfers::write_snapshot;
 
 use super::measurements::count_logged;
 use super::{NodeError, NodeEvent};

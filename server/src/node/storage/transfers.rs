@@ -153,7 +153,11 @@ fn last_zxid_of_each_epoch(mode: &Mode) -> Vec<Zxid> {
 }
 
 /// Writes SNAP, the tree and the signature that ends it.
-fn write_snapshot(out: &mut dyn Write, zxid: Zxid, frozen: &FrozenDatabase) -> io::Result<Zxid> {
+pub(crate) fn write_snapshot(
+    out: &mut dyn Write,
+    zxid: Zxid,
+    frozen: &FrozenDatabase,
+) -> io::Result<Zxid> {
     let mut packet = Writer::new();
     encode(LeaderMessage::Snap { zxid }, &mut packet);
     out.write_all(packet.as_slice())?;
