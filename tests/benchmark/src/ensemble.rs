@@ -27,11 +27,13 @@ const CONFIG: [&str; 6] = [
 ];
 /// Options of Apache's JVM, chosen by measurements: `docs/inside/performance.md` lists them. The harness
 /// chooses options for a quick start, which the first ones revoke.
-const JVM_OPTIONS: [&str; 5] = [
+const JVM_OPTIONS: [&str; 6] = [
     "-XX:-UseSerialGC",
     "-XX:TieredStopAtLevel=4",
     "-XX:+UseParallelGC",
     "-Xmx2g",
+    // The warm-up would miss the CPU time of a compiler thread that has ended.
+    "-XX:-UseDynamicNumberOfCompilerThreads",
     "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 ];
 

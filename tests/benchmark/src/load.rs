@@ -4,11 +4,9 @@ use crate::ensemble::Target;
 use crate::results::{Figure, Figures};
 use harness::wire::{Decoder, Encoder, create_mode, op};
 use harness::{Client, Connect, Outcome, connect_tcp, request};
-use std::collections::HashMap;
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::ops::Range;
-use std::path::PathBuf;
 use std::sync::{Barrier, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -179,13 +177,11 @@ impl Load {
         let (started, period) = (Instant::now(), least.min(COMPILING_PERIOD));
         std::thread::sleep(least.saturating_sub(period));
         while started.elapsed() < WARM_UP_MAX {
-            let before = (cpu_time(members)?, compiler_times(members));
+            let before = (cpu_time(members)?, compiler_time(members));
             std::thread::sleep(period);
             let total = cpu_time(members)?.saturating_sub(before.0);
-            let compiling = compiler_times(members).into_iter().map(|(thread, time)| {
-                time.saturating_sub(before.1.get(&thread).copied().unwrap_or_default())
-            });
-            if compiling.sum::<Duration>() <= total.mul_f64(COMPILING_SHARE_MAX) {
+            let compiling = compiler_time(members).saturating_sub(before.1);
+            if compiling <= total.mul_f64(COMPILING_SHARE_MAX) {
                 return Ok(());
             }
         }
@@ -358,17 +354,17 @@ pub(crate) fn cpu_time(members: &[Target]) -> Outcome<Duration> {
     times.sum()
 }
 
-/// The CPU time of each compiler thread of a JVM. These threads start and end with the demand.
-fn compiler_times(members: &[Target]) -> HashMap<PathBuf, Duration> {
+/// The CPU time of the JVMs' compiler threads.
+fn compiler_time(members: &[Target]) -> Duration {
     let tasks = |member: &Target| std::fs::read_dir(format!("/proc/{}/task", member.pid));
     let threads = members.iter().flat_map(tasks).flatten().flatten();
     let times = threads.filter_map(|thread| {
         let stat = std::fs::read_to_string(thread.path().join("stat")).ok()?;
         // Linux shortens "C2 CompilerThread0".
         let is_compiler = stat.contains(" CompilerThre)");
-        is_compiler.then(|| (thread.path(), parse_cpu_time(&stat)))
+        is_compiler.then(|| parse_cpu_time(&stat))
     });
-    times.collect()
+    times.sum()
 }
 
 /// Adds utime and stime, the 14th and 15th field of a process's or thread's `stat`.

@@ -215,7 +215,9 @@ fn plan<'a>(options: &Options, topics: &[Topic], candidates: &'a [Candidate]) ->
         for _ in 0..options.rounds {
             for candidate in candidates {
                 let is_reference = candidate.programs.is_none();
-                if (is_reference || candidate.name == NETTY) && *topic != Topic::Throughput {
+                if (is_reference && *topic != Topic::Throughput)
+                    || (candidate.name == NETTY && !topic.compares_network_layers())
+                {
                     continue;
                 }
                 for mut setup in topic.setups() {

@@ -152,6 +152,14 @@ impl Topic {
         }
     }
 
+    /// Whether Apache's server runs with each of its network layers.
+    pub(crate) fn compares_network_layers(self) -> bool {
+        matches!(
+            self,
+            Topic::Throughput | Topic::Values | Topic::Members | Topic::Connections
+        )
+    }
+
     pub(crate) fn setups(self) -> Vec<Setup> {
         use Requests::{Creates, Deletes, Mix, Multis, Reads, Writes};
         let both = |clients, outstanding| {
