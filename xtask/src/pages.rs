@@ -3,7 +3,7 @@
 //! Commands are in `console` blocks. A block that no stage can run is a `text` block, and the page says what it needs:
 //! a registry, a name in capitals, or a person who ends it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -41,6 +41,11 @@ pub(crate) const EXAMPLES: &[&str] = &[
     "use/lock.md",
 ];
 
+/// Where the pages' commands build the examples. In the common directory, they would wait for other stages' builds.
+pub(crate) fn build_directory(project: &Project) -> PathBuf {
+    project.target.join("pages")
+}
+
 /// Runs every block of every page about Kubernetes; a block fails with its first command that fails.
 pub(crate) fn run_on_kubernetes(project: &Project, cluster: &Cluster, log: &Path) -> Result<()> {
     let kubectl = cluster.tool("kubectl");
@@ -52,11 +57,17 @@ pub(crate) fn run_on_kubernetes(project: &Project, cluster: &Cluster, log: &Path
     for page in KUBERNETES {
         let create_demo = std::iter::once(CREATE_DEMO.to_owned());
         for block in create_demo.chain(commands(project, &[page])?) {
+            // The other blocks look for what `cargo xtask up` has built.
+            let target = if block.contains("cargo run") {
+                build_directory(project)
+            } else {
+                project.target.clone()
+            };
             let mut shell = Command::new("bash");
             shell
                 .args(["-euo", "pipefail", "-c", &block])
                 .current_dir(&project.root)
-                .env("CARGO_TARGET_DIR", &project.target)
+                .env("CARGO_TARGET_DIR", target)
                 .env("XDG_BIN_HOME", &plugins)
                 .env("KUBECONFIG", cluster.kubeconfig())
                 .env("PATH", format!("{}:{path}", tools.display()));

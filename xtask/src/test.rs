@@ -348,15 +348,7 @@ impl Session<'_> {
 
     fn run(&self, stage: Stage, log: &Path) -> Result<()> {
         let cargo = |arguments: &[&str]| command::run_logged(&mut self.cargo(arguments), log);
-        let server_test = |name: &str| {
-            cargo(&[
-                "test",
-                "--package=zookeeper-server",
-                "--locked",
-                "--test",
-                name,
-            ])
-        };
+        let server_test = |name| command::run_logged(&mut self.cargo_test(&[name]), log);
         match stage {
             Stage::Fmt => cargo(&["fmt", "--all", "--check", "--", "--color=never"]),
             // `--all-targets` skips the tests that only their own stages run.
@@ -405,6 +397,16 @@ impl Session<'_> {
         crate::bench::cargo(self.project, arguments)
     }
 
+    /// Runs these test programs, or without any, those that need no stage of their own.
+    ///
+    /// With `--package`, Cargo selects other features of the dependencies for each package, and builds the
+    /// dependencies and the server again for each.
+    fn cargo_test(&self, programs: &[&str]) -> Command {
+        let mut cargo = self.cargo(&["test", "--workspace", "--locked"]);
+        cargo.args(programs.iter().map(|name| format!("--test={name}")));
+        cargo
+    }
+
     /// Another task in a new process, so that its output goes to the log of the stage.
     fn xtask(&self, arguments: &[&str]) -> Result<Command> {
         let program = env::current_exe().context("find this program")?;
@@ -418,10 +420,8 @@ impl Session<'_> {
     }
 
     fn unit(&self, log: &Path) -> Result<()> {
-        let mut tests = self.cargo(&["test", "--workspace", "--locked", "--no-fail-fast"]);
-        for package in ["e2e", "histories", "interop", "conformance"] {
-            tests.args(["--exclude", package]);
-        }
+        let mut tests = self.cargo_test(&[]);
+        tests.arg("--no-fail-fast");
         if self.is_fast {
             tests.envs([("SIMULATION_SEEDS", "1000"), ("PROPTEST_CASES", "10")]);
             // Without examples in the documentation. To look for them takes 18 s.
@@ -459,8 +459,8 @@ impl Session<'_> {
 
     /// Builds the server and returns its path.
     fn build_server(&self, log: &Path) -> Result<PathBuf> {
-        let build = ["build", "--package", "zookeeper-server", "--locked"];
-        command::run_logged(&mut self.cargo(&build), log)?;
+        // Cargo builds a package's programs with any of its integration tests.
+        command::run_logged(self.cargo_test(&["decoders"]).arg("--no-run"), log)?;
         Ok(self.project.target.join("debug/zookeeper-server"))
     }
 
@@ -468,21 +468,19 @@ impl Session<'_> {
         let classpath = java::classpath(self.project, self.progress)?;
         let server = self.build_server(log)?;
         // The other stages ignore these tests, because they need Java.
-        let mut disks = self.cargo(&["test", "--package", "zookeeper-server", "--locked"]);
-        disks
-            .args(["--test", "java_reads_ours", "--test", "java_swaps_disks"])
-            .args(["--", "--ignored"])
-            .env("ZOOKEEPER_CLASSPATH", &classpath);
-        command::run_logged(&mut disks, log)?;
-        let mut client = self.cargo(&["test", "--package", "zookeeper-operator", "--locked"]);
-        client
-            .args(["--test", "java_client", "--test", "shared_nodes"])
-            .args(["--test", "member_report"])
+        let mut ignored = self.cargo_test(&[
+            "java_reads_ours",
+            "java_swaps_disks",
+            "java_client",
+            "shared_nodes",
+            "member_report",
+        ]);
+        ignored
             .args(["--", "--ignored"])
             .env("ZOOKEEPER_CLASSPATH", &classpath)
             .env("ZOOKEEPER_SERVER", &server);
-        command::run_logged(&mut client, log)?;
-        let mut cargo = self.cargo(&["test", "--package", "interop", "--locked"]);
+        command::run_logged(&mut ignored, log)?;
+        let mut cargo = self.cargo_test(&["interop"]);
         cargo
             .env("INTEROP_JAVA_CLASSPATH", classpath)
             .env("INTEROP_SERVER", server);
@@ -491,9 +489,8 @@ impl Session<'_> {
 
     fn backup(&self, log: &Path) -> Result<()> {
         let classpath = java::classpath(self.project, self.progress)?;
-        let mut cargo = self.cargo(&["test", "--package", "zookeeper-server", "--locked"]);
+        let mut cargo = self.cargo_test(&["backup"]);
         cargo
-            .args(["--test", "backup"])
             .env("S3_SERVER", S3_SERVER.install(self.project, log)?)
             .env("ZOOKEEPER_CLASSPATH", classpath);
         command::run_logged(&mut cargo, log)
@@ -520,7 +517,7 @@ impl Session<'_> {
         command::run_logged(&mut go, log)?;
         let slow_disk = ["build", "--package", "slow-disk", "--locked"];
         command::run_logged(&mut self.cargo(&slow_disk), log)?;
-        let mut cargo = self.cargo(&["test", "--package", "histories", "--locked"]);
+        let mut cargo = self.cargo_test(&["histories"]);
         cargo
             .env("HISTORIES_SERVER", server)
             .env(
@@ -539,7 +536,7 @@ impl Session<'_> {
     fn conformance(&self, log: &Path) -> Result<()> {
         let classpath = java::classpath(self.project, self.progress)?;
         let server = self.build_server(log)?;
-        let mut cargo = self.cargo(&["test", "--package", "conformance", "--locked"]);
+        let mut cargo = self.cargo_test(&["conformance"]);
         cargo
             .env("CONFORMANCE_JAVA_CLASSPATH", classpath)
             .env("CONFORMANCE_SERVER", server);
@@ -571,8 +568,9 @@ impl Session<'_> {
         let python = python::create_environment(self.project, self.progress)?;
         let jars = java::curator_jars(self.project, self.progress)?;
         let server = self.build_server(log)?;
-        let examples = ["build", "--package", "examples", "--locked"];
-        command::run_logged(&mut self.cargo(&examples), log)?;
+        let target = pages::build_directory(self.project);
+        let mut examples = self.cargo(&["build", "--package", "examples", "--locked"]);
+        command::run_logged(examples.env("CARGO_TARGET_DIR", &target), log)?;
         let commands = pages::commands(self.project, pages::EXAMPLES)?;
         let mut programs = Command::new(python);
         programs
@@ -581,7 +579,7 @@ impl Session<'_> {
             .arg(jars)
             .arg(server)
             .env("EXAMPLE_COMMANDS", commands.join("\n"))
-            .env("CARGO_TARGET_DIR", &self.project.target);
+            .env("CARGO_TARGET_DIR", target);
         command::run_logged(&mut programs, log)
     }
 
@@ -617,7 +615,7 @@ impl Session<'_> {
             .arg(images.tar)
             .arg(server)
             .args(pages::commands(self.project, pages::COMPOSE)?)
-            .env("CARGO_TARGET_DIR", &self.project.target);
+            .env("CARGO_TARGET_DIR", pages::build_directory(self.project));
         command::run_logged(&mut compose, log)
     }
 
@@ -647,7 +645,8 @@ impl Session<'_> {
         let python = python::create_environment(self.project, self.progress)?;
         let cluster = Cluster::find(self.project, self.instance)?;
         let cert_manager = cert_manager::build(self.project, self.progress, log)?;
-        let mut cargo = self.cargo(&["test", "--package", "e2e", "--locked", "--", "--nocapture"]);
+        let mut cargo = self.cargo(&["test", "--package=e2e", "--test=e2e", "--locked"]);
+        cargo.args(["--", "--nocapture"]);
         // With its own build directory, it does not wait for the builds of other stages.
         cargo.env("CARGO_TARGET_DIR", self.project.target.join("e2e"));
         cargo.envs(environment(&cluster, self.instance, python)?);
