@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const EPOCH: Epoch = Epoch(2);
+const CONFIG: &str = "server.1=127.0.0.1:1:2:participant\nversion=100000009";
 const PROPOSED_FILE: &str = "zoo.cfg.dynamic.next";
 
 /// A tree with one node besides the default ones.
@@ -66,6 +67,14 @@ fn create(database: &mut Database, path: &str, zxid: Zxid) -> LeaderMessage {
 fn send(leader: &mut TcpStream, message: LeaderMessage) {
     let bytes = FromLeader::Zab(message).into_vec();
     leader.write_all(&bytes).unwrap();
+}
+
+/// Sends a snapshot with the node `path`, whose last transaction has set [`CONFIG`].
+fn send_snapshot_with_config(leader: &mut TcpStream, path: &str) {
+    let zxid = Zxid::new(Epoch(1), 9);
+    let mut database = tree(path, zxid);
+    database.set_config(CONFIG.as_bytes(), zxid, WallMs(1));
+    write_snapshot(leader, zxid, &database.freeze()).unwrap();
 }
 
 /// Reads a packet without identities, and returns its type. Closing a socket with unread bytes
@@ -218,19 +227,15 @@ async fn a_member_sends_followerinfo_before_it_revalidates_sessions() {
 async fn a_member_stores_the_configuration_of_a_snapshot_that_no_newleader_follows() {
     let dir = tempfile::tempdir().unwrap();
     let (learner, engine) = start(dir.path(), Zxid::new(Epoch(1), 5)).await;
-    let zxid = Zxid::new(Epoch(1), 9);
-    let config = "server.1=127.0.0.1:1:2:participant\nversion=100000009";
-    let mut database = tree("/sent", zxid);
-    database.set_config(config.as_bytes(), zxid, WallMs(1));
     tokio::task::block_in_place(|| {
         let mut leader = learner.join();
-        write_snapshot(&mut leader, zxid, &database.freeze()).unwrap();
+        send_snapshot_with_config(&mut leader, "/sent");
         learner.wait("the snapshot", |learner| learner.has("/sent"));
     });
     learner.events.send(NodeEvent::Shutdown).unwrap();
     engine.join().unwrap().unwrap();
     let stored = std::fs::read_to_string(dir.path().join(PROPOSED_FILE));
-    assert_eq!(stored.unwrap().trim(), config);
+    assert_eq!(stored.unwrap().trim(), CONFIG);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -247,13 +252,9 @@ async fn a_member_keeps_its_proposed_configuration_if_a_snapshot_without_it_is_n
         };
         engine.storage.log.run_after_appends(job).unwrap();
     }));
-    let zxid = Zxid::new(Epoch(1), 9);
-    let config = "server.1=127.0.0.1:1:2:participant\nversion=100000009";
-    let mut database = tree("/first", zxid);
-    database.set_config(config.as_bytes(), zxid, WallMs(1));
     tokio::task::block_in_place(|| {
         let mut leader = learner.join();
-        write_snapshot(&mut leader, zxid, &database.freeze()).unwrap();
+        send_snapshot_with_config(&mut leader, "/first");
         drop(leader);
         let mut leader = learner.join();
         learner.events.send(NodeEvent::Query(fail_later)).unwrap();
@@ -266,7 +267,7 @@ async fn a_member_keeps_its_proposed_configuration_if_a_snapshot_without_it_is_n
     learner.events.send(NodeEvent::Shutdown).unwrap();
     engine.join().unwrap().unwrap();
     let stored = std::fs::read_to_string(dir.path().join(PROPOSED_FILE));
-    assert_eq!(stored.unwrap().trim(), config);
+    assert_eq!(stored.unwrap().trim(), CONFIG);
 }
 
 #[tokio::test(flavor = "multi_thread")]

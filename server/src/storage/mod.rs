@@ -55,4 +55,4 @@ pub use snapshot_dir::SnapshotDir;
 #[cfg(test)]
 mod damage_tests;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

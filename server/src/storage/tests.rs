@@ -11,7 +11,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-pub(super) const LOG: LogOptions = LogOptions {
+pub(crate) const LOG: LogOptions = LogOptions {
     pre_alloc_bytes: 4096,
     force_sync: true,
     size_limit_bytes: None,

@@ -393,7 +393,7 @@ fn receive(log: &Mutex<TxnLog>, commands: &mpsc::Receiver<Command>) -> Option<Co
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::LogOptions;
+    use crate::storage::tests::LOG;
     use crate::zab::Entry;
 
     /// Calls a function when it is dropped.
@@ -410,13 +410,7 @@ mod tests {
     #[test]
     fn a_failure_is_stored_before_the_next_command_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
-        let options = LogOptions {
-            pre_alloc_bytes: 0,
-            force_sync: false,
-            size_limit_bytes: None,
-            fsync_warning_threshold: Duration::MAX,
-        };
-        let log = TxnLog::open(dir.path(), options, Zxid::ZERO, &[]).unwrap();
+        let log = TxnLog::open(dir.path(), LOG, Zxid::ZERO, &[]).unwrap();
         drop(dir);
         let thread = LogThread::start(log, mpsc::channel().0, 0).unwrap();
         let (report, was_stored) = mpsc::channel();
