@@ -423,7 +423,8 @@ impl Session<'_> {
         let mut tests = self.cargo_test(&[]);
         tests.arg("--no-fail-fast");
         if self.is_fast {
-            tests.envs([("SIMULATION_SEEDS", "1000"), ("PROPTEST_CASES", "10")]);
+            // The simulation requires every rare event, and the first 1,000 seeds have no failed truncation.
+            tests.envs([("SIMULATION_SEEDS", "2000"), ("PROPTEST_CASES", "10")]);
             // Without examples in the documentation. To look for them takes 18 s.
             tests.arg("--tests");
         }
