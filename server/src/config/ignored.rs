@@ -52,9 +52,10 @@ impl IgnoredKey {
 /// The known key from which `key` differs by at most two letters.
 fn similar_key(key: &str) -> Option<&'static str> {
     let distance = |name: &str| strsim::damerau_levenshtein(key, name);
-    let names = reference::key_names();
-    names
-        .filter(|name| distance(name) <= 2)
+    // The distance takes time in proportion to the product of both lengths.
+    let length = key.chars().count();
+    reference::key_names()
+        .filter(|name| name.len().abs_diff(length) <= 2 && distance(name) <= 2)
         .min_by_key(|name| distance(name))
 }
 
