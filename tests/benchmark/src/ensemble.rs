@@ -1,6 +1,5 @@
 //! The servers that are measured. They run on the loopback interface and on a real disk.
 
-use crate::WARM_UP;
 use crate::floor::ReferenceServer;
 use crate::report::REPLICATES;
 use crate::tls::{self, Authority};
@@ -8,7 +7,6 @@ use crate::topics::Setup;
 use crate::tree;
 use harness::{Ensemble, Outcome, Programs, free_ports};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::Duration;
 use tempfile::TempDir;
 
 /// Members of most ensembles.
@@ -49,17 +47,6 @@ pub(crate) struct Candidate {
 }
 
 impl Candidate {
-    /// How long the load of a setup's `step` runs at least before it is measured. Java compiles most
-    /// of its code during the first load, and some more for each new kind of request.
-    pub(crate) fn warm_up(&self, step: usize) -> Duration {
-        match (self.is_apache, step) {
-            (true, 0) => 20 * WARM_UP,
-            (true, _) => 4 * WARM_UP,
-            (false, _) if self.programs.is_none() => WARM_UP / 3,
-            (false, _) => WARM_UP,
-        }
-    }
-
     /// Starts an ensemble.
     pub(crate) fn start(&self, setup: &Setup) -> Outcome<Servers> {
         let mut servers = Servers::default();

@@ -3,7 +3,7 @@
 use crate::ensemble::Target;
 use crate::results::{Figure, Figures};
 use harness::wire::{Decoder, Encoder, create_mode, op};
-use harness::{Client, Connect, Outcome, connect_tcp, request};
+use harness::{Client, Connect, Context, Outcome, connect_tcp, request};
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::ops::Range;
@@ -41,7 +41,7 @@ pub(crate) enum Requests {
 }
 
 /// Clients, spread over all members.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Load {
     pub(crate) requests: Requests,
     pub(crate) clients: usize,
@@ -131,9 +131,12 @@ impl Load {
                     let client = self.connect(number, server);
                     // Before any error, or the others would wait for ever.
                     connected.wait();
-                    let latencies_us = client.and_then(|it| self.run_client(it, window));
+                    let finished = client.and_then(|mut client| {
+                        let latencies_us = self.run_client(&mut client, window)?;
+                        Ok((client, latencies_us))
+                    });
                     measuring.unpark();
-                    latencies_us.map_err(|error| format!("client {number}: {error}"))
+                    finished.map_err(|error| format!("client {number}: {error}"))
                 })
             });
             let clients = clients.collect::<Vec<_>>();
@@ -152,7 +155,10 @@ impl Load {
             let cpu = cpu_time(members)?.saturating_sub(cpu_before);
             let mut latencies_us = Vec::new();
             for client in clients {
-                latencies_us.extend(client.join().map_err(|_| "a client panicked")??);
+                let (client, latencies) = client.join().map_err(|_| "a client panicked")??;
+                latencies_us.extend(latencies);
+                // Otherwise the session would expire during another measurement.
+                client.close().context("close a session")?;
             }
             if end() <= start {
                 return Ok(Figures::new());
@@ -191,7 +197,7 @@ impl Load {
     }
 
     /// Returns the latencies of the replies in the window, in microseconds.
-    fn run_client(self, mut client: Requester, window: &Window) -> io::Result<Vec<u32>> {
+    fn run_client(self, client: &mut Requester, window: &Window) -> io::Result<Vec<u32>> {
         let mut latencies_us = Vec::new();
         let mut body = Vec::new();
         let mut batch = Vec::new();
@@ -238,21 +244,29 @@ impl Load {
         let path = format!("/{kind:?}-{}-{}-{number}", self.clients, self.data_bytes);
         let data = vec![7; self.data_bytes];
         client.create(&path, &data, create_mode::PERSISTENT)?;
-        let mut left = usize::MAX;
-        if self.requests == Requests::Deletes {
-            let mut body = Encoder::default();
-            let reply = client.ask(op::GET_ALL_CHILDREN_NUMBER, &body.string(&path).0)?;
-            left = usize::try_from(Decoder(&reply.body).int()?).unwrap_or_default();
-        }
+        let numbers = match self.requests {
+            Requests::Creates => existing_children(&mut client, &path)?.end..usize::MAX,
+            Requests::Deletes => existing_children(&mut client, &path)?,
+            _ => 0..usize::MAX,
+        };
         Ok(Requester {
             load: self,
             path,
             data,
-            next: 0,
-            left,
+            numbers,
             stream: BufReader::with_capacity(64 << 10, client.stream),
         })
     }
+}
+
+/// The numbers of the children that earlier loads have left. Clients create and delete them in
+/// ascending order, and the parent's `cversion` counts both.
+fn existing_children(client: &mut Client<impl Stream>, path: &str) -> io::Result<Range<usize>> {
+    let mut body = Encoder::default();
+    let reply = client.ask(op::EXISTS, &body.string(path).boolean(false).0)?;
+    let stat = Decoder(&reply.body).stat()?;
+    let deleted = (stat.cversion - stat.num_children) / 2;
+    Ok(deleted as usize..(deleted + stat.num_children) as usize)
 }
 
 /// A client with a session.
@@ -260,24 +274,28 @@ struct Requester {
     load: Load,
     path: String,
     data: Vec<u8>,
-    /// The number of the next node to create or delete.
-    next: usize,
-    /// The nodes that it can still delete.
-    left: usize,
+    /// The numbers of the remaining requests, which are also the names of nodes to create or delete.
+    numbers: Range<usize>,
     stream: BufReader<Box<dyn Stream>>,
 }
 
 impl Requester {
+    fn close(mut self) -> io::Result<()> {
+        let stream = self.stream.get_mut();
+        stream.write_all(&request(1, op::CLOSE_SESSION, &[]))?;
+        stream.flush()?;
+        read_reply(&mut self.stream, &mut Vec::new())
+    }
+
     /// The frames of the next requests; none if there is nothing left to do.
     fn next_batch(&mut self) -> Vec<u8> {
         let outstanding = self.load.outstanding;
-        if self.left < outstanding {
+        if self.numbers.len() < outstanding {
             return Vec::new();
         }
-        self.left -= outstanding;
-        let first = self.next;
-        self.next += outstanding;
-        (first..self.next)
+        let first = self.numbers.start;
+        self.numbers.start += outstanding;
+        (first..self.numbers.start)
             .flat_map(|number| self.request(number))
             .collect()
     }

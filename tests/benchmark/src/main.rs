@@ -1,8 +1,8 @@
 //! Measures this project's server beside Apache ZooKeeper's: in turns, on the same machine and with the
 //! same configuration. `cargo xtask bench` builds and starts this program.
 //!
-//! Reading order: [`topics`] lists what is measured, [`load`] has the clients, [`ensemble`] the servers,
-//! [`results`] and [`report`] what comes of it.
+//! Reading order: [`topics`] lists what is measured, and [`mod@plan`] orders it. [`load`] has the
+//! clients, [`ensemble`] the servers, [`results`] and [`report`] the output.
 
 mod backup;
 mod client;
@@ -11,6 +11,7 @@ mod failover;
 mod floor;
 mod hostile;
 mod load;
+mod plan;
 mod plot;
 mod replication;
 mod report;
@@ -24,13 +25,14 @@ mod writers;
 use clap::Parser;
 use ensemble::{Candidate, Servers};
 use harness::{Context, Outcome, Programs};
-use load::Requests;
+use plan::{Run, plan};
 use results::{Figures, Sample};
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
-use topics::{Setup, Step, Topic, Work};
+use topics::{Step, Topic, Work};
 
 /// How long a load runs before it is measured.
 const WARM_UP: Duration = Duration::from_millis(1_500);
@@ -175,85 +177,8 @@ fn candidates(options: &Options, server: String) -> Vec<Candidate> {
     candidates
 }
 
-/// An ensemble of one server in one round.
-struct Run<'a> {
-    topic: Topic,
-    candidate: &'a Candidate,
-    setup: Setup,
-}
-
-impl Run<'_> {
-    /// A rough estimate, for the time left.
-    fn expected_length(&self, length: Duration) -> Duration {
-        let is_apache = self.candidate.is_apache;
-        let start = Duration::from_secs(if is_apache { 6 } else { 2 });
-        let steps = self
-            .setup
-            .steps
-            .iter()
-            .enumerate()
-            .map(|(number, step)| match step.work {
-                Work::Load(_) | Work::SecureLoad(_) | Work::Disk => {
-                    self.candidate.warm_up(number) + length
-                }
-                Work::FailOver(_) => Duration::from_secs(if is_apache { 8 } else { 5 }),
-                Work::Tree { nodes } => {
-                    let nodes_per_second = if is_apache { 30_000.0 } else { 100_000.0 };
-                    Duration::from_secs_f64(10.0 + nodes as f64 / nodes_per_second)
-                }
-                Work::Watches { watches } => Duration::from_millis(watches as u64 / 2),
-                Work::Sessions { clients } => Duration::from_millis(10_000 + clients as u64),
-            });
-        start + steps.sum::<Duration>()
-    }
-}
-
-/// All runs in their order: the servers take turns, so that a slow minute of the machine affects all.
-fn plan<'a>(options: &Options, topics: &[Topic], candidates: &'a [Candidate]) -> Vec<Run<'a>> {
-    let mut runs = Vec::new();
-    for topic in topics {
-        for _ in 0..options.rounds {
-            for candidate in candidates {
-                let is_reference = candidate.programs.is_none();
-                if (is_reference && *topic != Topic::Throughput)
-                    || (candidate.name == NETTY && !topic.compares_network_layers())
-                {
-                    continue;
-                }
-                for mut setup in topic.setups() {
-                    let only = options.only.as_deref().unwrap_or_default();
-                    setup.steps.retain(|step| {
-                        let is_for_candidate = match (candidate.name, step.work) {
-                            (name, Work::Disk) => name == report::NOTHING,
-                            (report::NOTHING, Work::Load(load)) => load.requests == Requests::Reads,
-                            (report::REPLICATES, Work::Load(load)) => {
-                                load.requests == Requests::Writes
-                            }
-                            _ => true,
-                        };
-                        let label = step.label(*topic);
-                        // The deletes need the nodes of the creates.
-                        (label.contains(only) || label.replace("creates", "deletes").contains(only))
-                            && is_for_candidate
-                    });
-                    if !setup.steps.is_empty() {
-                        runs.push(Run {
-                            topic: *topic,
-                            candidate,
-                            setup,
-                        });
-                    }
-                }
-            }
-        }
-    }
-    runs
-}
-
 fn measure(options: &Options, runs: &[Run<'_>]) -> Outcome<Vec<Sample>> {
     let length = Duration::from_secs(options.seconds);
-    let expected =
-        |runs: &[Run<'_>]| -> Duration { runs.iter().map(|run| run.expected_length(length)).sum() };
     let date = jiff::Timestamp::now().to_string();
     let date = date.get(..10).unwrap_or_default();
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
@@ -271,29 +196,31 @@ fn measure(options: &Options, runs: &[Run<'_>]) -> Outcome<Vec<Sample>> {
         seconds: options.seconds,
         figures,
     };
-    let (begun, total) = (Instant::now(), expected(runs));
+    let turns = runs.iter().flat_map(|run| &run.turns);
+    let count = turns.clone().count();
+    let total: Duration = turns.map(|turn| turn.expected_length(length)).sum();
+    let (begun, mut past) = (Instant::now(), Duration::ZERO);
     let mut samples = Vec::new();
-    for (done, run) in runs.iter().enumerate() {
-        let left = expected(&runs[done..]);
-        // Corrected by how wrong the estimate has been so far.
-        let speed = match total.saturating_sub(left) {
-            Duration::ZERO => 1.0,
-            past => begun.elapsed().as_secs_f64() / past.as_secs_f64(),
-        };
-        let minutes = (left.as_secs_f64() * speed / 60.0).ceil();
-        let (name, members) = (run.candidate.name, run.setup.layout.len());
-        eprintln!(
-            "[{} of {}, {minutes} min left] {:?}: {name}, members: {members}",
-            done + 1,
-            runs.len(),
-            run.topic
-        );
-        let mut servers = run.candidate.start(&run.setup)?;
-        for (number, step) in run.setup.steps.iter().enumerate() {
-            let warm_up = run.candidate.warm_up(number);
-            let figures = step.work.run(&mut servers, warm_up, length)?;
-            eprintln!("  {}: {}", step.label(run.topic), report::line(&figures));
-            samples.push(sample(run.topic, step, name, figures));
+    for run in runs {
+        let mut running = BTreeMap::new();
+        for turn in &run.turns {
+            // Corrects the estimate by how wrong it has been so far.
+            let speed = match past {
+                Duration::ZERO => 1.0,
+                past => begun.elapsed().div_duration_f64(past),
+            };
+            let minutes = (total.saturating_sub(past).as_secs_f64() * speed / 60.0).ceil();
+            let (name, label) = (turn.candidate.name, turn.step.label(run.topic));
+            let number = samples.len() + 1;
+            eprintln!("[{number} of {count}, {minutes} min left] {label}: {name}");
+            let servers = match running.entry(name) {
+                Entry::Occupied(started) => started.into_mut(),
+                Entry::Vacant(entry) => entry.insert(turn.candidate.start(&run.setup)?),
+            };
+            let figures = turn.step.work.run(servers, turn.warm_up, length)?;
+            eprintln!("  {}", report::line(&figures));
+            samples.push(sample(run.topic, &turn.step, name, figures));
+            past += turn.expected_length(length);
         }
     }
     Ok(samples)

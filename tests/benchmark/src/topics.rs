@@ -40,7 +40,7 @@ pub(crate) enum Topic {
 }
 
 /// What runs on one ensemble.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
     Load(Load),
     /// The same with TLS.
@@ -61,7 +61,7 @@ pub(crate) enum Work {
 }
 
 /// A measurement.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(crate) name: String,
     pub(crate) size: Option<u64>,
@@ -154,9 +154,16 @@ impl Topic {
 
     /// Whether Apache's server runs with each of its network layers.
     pub(crate) fn compares_network_layers(self) -> bool {
+        // TLS needs Netty, and most of a fail-over's time is the election.
+        !matches!(self, Topic::Tls | Topic::Failover)
+    }
+
+    /// Whether all rounds use the same ensembles. The other topics measure the memory or the start
+    /// of new servers, or leave sessions that would expire during another server's turn.
+    pub(crate) fn shares_ensembles(self) -> bool {
         matches!(
             self,
-            Topic::Throughput | Topic::Values | Topic::Members | Topic::Connections
+            Topic::Throughput | Topic::Values | Topic::Members | Topic::Tls | Topic::Connections
         )
     }
 
