@@ -1,11 +1,10 @@
 //! Builds cert-manager for the end-to-end tests.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::Result;
 use fs_err as fs;
-use local_cluster::command;
+use local_cluster::command::{self, go};
 use local_cluster::prerequisites::{GO, ensure_installed};
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
@@ -34,7 +33,8 @@ pub(crate) fn build(project: &Project, progress: &Progress, log: &Path) -> Resul
         let crds = built.join("crds");
         fs::create_dir_all(&crds)?;
         let program = built.join("cert-manager");
-        let mut build = go(&module, &["build", "-trimpath", "-mod=readonly", "-o"]);
+        // It issues a few certificates, so an optimised build would only cost time.
+        let mut build = go(&module, &["build", "-gcflags=all=-N -l -dwarf=false", "-o"]);
         command::run_logged(build.arg(program).args(["-ldflags=-s -w", "."]), log)?;
         let dependency = "github.com/cert-manager/cert-manager";
         let mut list = go(&module, &["list", "-m", "-f={{.Dir}}", dependency]);
@@ -49,14 +49,4 @@ pub(crate) fn build(project: &Project, progress: &Progress, log: &Path) -> Resul
         fs::write(&complete, "")?;
     }
     Ok(built)
-}
-
-fn go(module: &Path, arguments: &[&str]) -> Command {
-    let mut go = Command::new("go");
-    go.args(arguments)
-        .current_dir(module)
-        .env("CGO_ENABLED", "0")
-        .env("GOFLAGS", "")
-        .env("GOWORK", "off");
-    go
 }

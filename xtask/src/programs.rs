@@ -14,17 +14,23 @@ pub(crate) struct Program {
     options: &'static [&'static str],
 }
 
+/// For a program that runs for a few seconds, an optimised build would only cost time.
+const SHORT_BUILD: &[&str] = &[
+    "--no-default-features",
+    "--debug",
+    "--config=profile.dev.debug=false",
+];
+
 pub(crate) const MDBOOK: Program = Program {
     name: "mdbook",
     version: "0.5.4",
-    options: &["--no-default-features"],
+    options: SHORT_BUILD,
 };
 
 pub(crate) const CARGO_DENY: Program = Program {
     name: "cargo-deny",
     version: "0.22.3",
-    // It runs for a second, so an optimised build would only cost time.
-    options: &["--no-default-features", "--debug"],
+    options: SHORT_BUILD,
 };
 
 pub(crate) const S3_SERVER: Program = Program {

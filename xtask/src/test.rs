@@ -507,15 +507,8 @@ impl Session<'_> {
         ])?;
         let server = self.build_server(log)?;
         let checker = self.project.target.join("debug/histories-checker");
-        let mut go = Command::new("go");
-        go.args(["build", "-trimpath", "-mod=readonly", "-o"])
-            .arg(&checker)
-            .arg(".")
-            .current_dir(self.project.root.join("tests/histories/checker"))
-            .env("CGO_ENABLED", "0")
-            .env("GOFLAGS", "")
-            .env("GOWORK", "off");
-        command::run_logged(&mut go, log)?;
+        let module = self.project.root.join("tests/histories/checker");
+        command::run_logged(command::go(&module, &["build", "-o"]).arg(&checker), log)?;
         let slow_disk = ["build", "--package", "slow-disk", "--locked"];
         command::run_logged(&mut self.cargo(&slow_disk), log)?;
         let mut cargo = self.cargo_test(&["histories"]);

@@ -24,6 +24,23 @@ pub fn cargo() -> Command {
     cargo
 }
 
+/// Go in this module, without the user's flags and workspace.
+pub fn go(module: &Path, arguments: &[&str]) -> Command {
+    let mut go = Command::new("go");
+    go.args(arguments)
+        .current_dir(module)
+        .env("CGO_ENABLED", "0")
+        // The compiler otherwise generates debug information even if the linker drops it.
+        .env(
+            "GOFLAGS",
+            "-trimpath -mod=readonly -gcflags=all=-dwarf=false",
+        )
+        .env("GOWORK", "off")
+        // The compiler collects garbage less often, unless it needs much memory.
+        .envs([("GOGC", "400"), ("GOMEMLIMIT", "2GiB")]);
+    go
+}
+
 /// Runs the program and drops its output.
 pub fn run(command: &mut Command) -> Result<()> {
     output(command).map(drop)

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use anyhow::{Context, Result, bail};
 use fs_err as fs;
@@ -92,16 +92,11 @@ fn build(module: &Path, bin: &Path, log: &Path, step: &Step) -> Result<()> {
     // The directory gets its final name when the build is complete.
     let unfinished = bin.with_extension("unfinished");
     fs::create_dir_all(&unfinished)?;
-    let mut go = Command::new("go");
-    go.args(["build", "-v", "-trimpath", "-mod=readonly", "-ldflags"])
-        .arg(linker_flags(&version))
+    let mut go = command::go(module, &["build", "-v", "-ldflags"]);
+    go.arg(linker_flags(&version))
         .arg("-o")
         .arg(&unfinished)
-        .arg("tool")
-        .current_dir(module)
-        .env("CGO_ENABLED", "0")
-        .env("GOFLAGS", "")
-        .env("GOWORK", "off");
+        .arg("tool");
     let mut child = go
         .stdin(Stdio::null())
         .stdout(Stdio::null())
