@@ -4,7 +4,7 @@ use crate::ensemble::{self, Servers};
 use crate::load::{Load, Requests};
 use crate::report::{count, line, number};
 use crate::results::{Figure, Figures, medians};
-use crate::{Options, WARM_UP, tree};
+use crate::{Options, WARM_UP, no_match, tree};
 use harness::{Context, Outcome, Programs, S3, Server, wait_until};
 use serde_json::Value;
 use std::process::{Command, Stdio};
@@ -23,6 +23,13 @@ const LAG_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
     let is_selected = |name: &str| name.contains(options.only.as_deref().unwrap_or_default());
     let length = Duration::from_secs(options.seconds.max(SECONDS_MIN));
+    let trees =
+        [1_000_000, 10_000_000].map(|nodes| (nodes, format!("{} nodes", count(nodes as u64))));
+    let mut names = Vec::from(LOADS.map(|load| load.to_string()));
+    names.extend(trees.iter().map(|(_, name)| name.clone()));
+    if !names.iter().any(|name| is_selected(name)) {
+        return Err(no_match(&names));
+    }
     for load in LOADS
         .into_iter()
         .filter(|load| is_selected(&load.to_string()))
@@ -42,8 +49,7 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
             );
         }
     }
-    for nodes in [1_000_000, 10_000_000] {
-        let name = format!("{} nodes", count(nodes as u64));
+    for (nodes, name) in trees {
         if is_selected(&name) {
             println!("{name}: {}", measure_restore(programs, nodes)?);
         }

@@ -12,14 +12,17 @@ use tempfile::TempDir;
 /// Members of most ensembles.
 pub(crate) const MEMBERS: usize = 3;
 /// Lines of every `zoo.cfg`. A benchmark's own lines take their place.
-const CONFIG: [&str; 6] = [
+const CONFIG: [&str; 8] = [
     // As in Apache's sample configuration.
     "tickTime=2000",
     "initLimit=10",
     "syncLimit=5",
     "preAllocSize=65536",
     // With the default, the servers write snapshots all the time under these loads.
-    "snapCount=10000000",
+    "snapCount=1000000000",
+    "snapSizeLimitInKb=-1",
+    // The check of old files would run during another server's turn.
+    "diskCheckIntervalSeconds=0",
     // The default would throttle some of these loads.
     "globalOutstandingLimit=10000",
 ];

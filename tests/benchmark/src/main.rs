@@ -53,14 +53,19 @@ struct Options {
     /// Compare with this build of the server instead of Apache's; the results are only printed
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
-    /// Seconds of each measurement
+    /// Seconds for which each load is measured; `backup` takes at least 10
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     /// How often each is repeated; the tables have the medians
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// A further option of Apache's JVM; the results are only printed
-    #[arg(long, value_name = "OPTION", allow_hyphen_values = true)]
+    #[arg(
+        long,
+        value_name = "OPTION",
+        allow_hyphen_values = true,
+        conflicts_with = "baseline"
+    )]
     jvm: Vec<String>,
     /// Measure nothing, and generate the tables and plots from the last results
     #[arg(long)]
@@ -108,6 +113,10 @@ fn run(options: &Options) -> Outcome {
     if topics.is_empty() {
         topics = Topic::DEFAULT.into();
     }
+    let is_experiment = options.baseline.is_some() || !options.jvm.is_empty();
+    if is_experiment && topics.iter().any(|topic| topic.setups().is_empty()) {
+        return Err("hostile and backup measure only this build: omit --baseline and --jvm".into());
+    }
     if topics.contains(&Topic::Hostile) {
         hostile::run(&Programs::ours(&server), options.only.as_deref())?;
     }
@@ -121,20 +130,24 @@ fn run(options: &Options) -> Outcome {
             let steps = topic.setups().into_iter().flat_map(|setup| setup.steps);
             steps.map(|step| step.label(*topic))
         });
-        let labels = Vec::from_iter(labels.collect::<BTreeSet<_>>()).join("\n  ");
+        let labels = Vec::from_iter(labels.collect::<BTreeSet<_>>());
         if labels.is_empty() {
             return Ok(());
         }
-        return Err(format!(
-            "--only matches none of these measurements:\n  {labels}"
-        ));
+        return Err(no_match(&labels));
     }
     let samples = measure(options, &runs)?;
     println!("{}", report::tables(&samples));
-    if options.baseline.is_none() && options.jvm.is_empty() {
+    if !is_experiment {
         report::write(&options.page, &results::merge(&results, &samples)?)?;
     }
     Ok(())
+}
+
+/// The error for an `--only` that selects nothing.
+fn no_match(labels: &[String]) -> String {
+    let labels = labels.join("\n  ");
+    format!("--only matches none of these measurements:\n  {labels}")
 }
 
 /// This project's server is the last one.

@@ -153,11 +153,14 @@ fn conditions(samples: &[Sample], topic: Topic) -> String {
         let like = of_topic.iter().filter(|other| other.is_like(sample));
         like.filter(|other| other.server == sample.server).count()
     });
+    let length = match topic {
+        Topic::Failover | Topic::Watches | Topic::Sessions => String::new(),
+        _ => format!(", {} s each", all(|sample| sample.seconds.to_string())),
+    };
     format!(
-        "Measured on {} with {} CPUs, {} s each; medians of up to {}.",
+        "Measured on {} with {} CPUs{length}; medians of up to {}.",
         all(|sample| sample.date.clone()),
         all(|sample| sample.cpus.to_string()),
-        all(|sample| sample.seconds.to_string()),
         repeats.max().unwrap_or(1),
     )
 }
