@@ -73,6 +73,11 @@ impl Writer {
         self.bytes[at..at + 4].copy_from_slice(&value.to_be_bytes());
     }
 
+    /// As [`Writer::set_int`], for the length of a buffer.
+    pub fn set_length(&mut self, at: usize, len: usize) {
+        self.set_int(at, length(len));
+    }
+
     /// Bytes without a length.
     #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
@@ -114,7 +119,7 @@ impl Writer {
         self.int(0);
         let start = self.len();
         write(self);
-        self.set_int(length_at, length(self.len() - start));
+        self.set_length(length_at, self.len() - start);
     }
 
     /// A buffer, or -1 for null.

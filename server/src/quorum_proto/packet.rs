@@ -3,7 +3,7 @@
 
 use crate::jute::{JuteError, Reader, Record, Writer};
 use crate::proto::Id;
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use std::sync::Arc;
 
 /// A packet's type, as the number on the wire.
@@ -89,6 +89,35 @@ impl QuorumPacket {
         data.get(apaches_len + at).copied()
     }
 
+    /// The length of the complete packets at the start of `bytes`. They end after SNAP, and before a
+    /// packet that is invalid or has more than `data_max` bytes of data.
+    #[must_use]
+    pub fn complete_len(bytes: &[u8], data_max: usize) -> usize {
+        let (mut input, mut len) = (Reader::new(bytes), 0);
+        while let Some(kind) = skip_packet(&mut input, data_max) {
+            len = bytes.len() - input.rest().len();
+            if kind == PacketType::SNAP {
+                break;
+            }
+        }
+        len
+    }
+
+    /// The packet's bytes, without a copy of its data.
+    #[must_use]
+    pub fn into_buf(mut self) -> impl Buf {
+        /// The type and the zxid precede the data's length.
+        const LENGTH_AT: usize = 4 + 8;
+        let data = self.data.take();
+        let mut fields = Writer::append_to(self.to_vec());
+        if let Some(data) = &data {
+            fields.set_length(LENGTH_AT, data.len());
+        }
+        let mut header = Bytes::from(fields.into_vec());
+        let identities = header.split_off(LENGTH_AT + 4);
+        header.chain(data.unwrap_or_default()).chain(identities)
+    }
+
     /// Reads a packet. It shares the `previous` identities if it has the same ones, as in
     /// consecutive requests of one client.
     ///
@@ -124,6 +153,17 @@ impl QuorumPacket {
             auth,
         })
     }
+}
+
+/// Moves past a complete and valid packet, and returns its type.
+#[inline]
+fn skip_packet(input: &mut Reader<'_>, data_max: usize) -> Option<PacketType> {
+    let (kind, _zxid) = (PacketType(input.int().ok()?), input.long().ok()?);
+    let (data, identities) = (input.buffer().ok()?, input.int().ok()?);
+    for _ in 0..identities {
+        let (_scheme, _id) = (input.buffer().ok()?, input.buffer().ok()?);
+    }
+    (data.len() <= data_max && identities >= -1).then_some(kind)
 }
 
 /// Moves past `ids` if `input` begins with exactly these.

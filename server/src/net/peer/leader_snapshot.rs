@@ -2,6 +2,7 @@
 //! arrive, so they are not buffered, and the member can use the snapshot soon after the last one.
 //! Source: `Learner.java` syncWithLeader.
 
+use super::packets::invalid_data;
 use super::progress::ProgressReader;
 use super::stream::PeerReadHalf;
 use crate::ids::Zxid;
@@ -92,10 +93,6 @@ fn read_snapshot(
         database: Box::new(database),
         file,
     })
-}
-
-fn invalid_data(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
 /// Blocking reads from a link, until the future that awaits the snapshot is dropped.

@@ -13,10 +13,13 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 const IDENTITY_BYTES_MAX: usize = 1 << 20;
 
 fn invalid_length(what: &str, len: i32) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!("invalid quorum packet: {what} of length {len}"),
-    )
+    invalid_data(format!("invalid quorum packet: {what} of length {len}"))
+}
+
+pub(super) fn invalid_data(
+    error: impl Into<Box<dyn std::error::Error + Send + Sync>>,
+) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
 async fn read_bytes<R: AsyncRead + Unpin>(
@@ -32,8 +35,13 @@ async fn read_bytes<R: AsyncRead + Unpin>(
     if size > max {
         return Err(invalid_length(what, len));
     }
-    let mut data = vec![0; size];
-    input.read_exact(&mut data).await?;
+    // Unlike `read_exact`, this does not need memory that is filled with zeros.
+    let (mut data, mut rest) = (Vec::with_capacity(size), input.take(size as u64));
+    while data.len() < size {
+        if rest.read_buf(&mut data).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
     Ok(Some(data))
 }
 
@@ -84,33 +92,35 @@ pub(super) async fn read_packets<R: AsyncRead + Unpin, M>(
     mut decode: impl FnMut(QuorumPacket) -> Result<M, PacketError>,
     mut read_batch: impl FnMut(&mut Reader<'_>) -> Option<M>,
 ) -> io::Result<Vec<M>> {
-    let mut packet = read_packet(input, data_max).await?;
-    // The packets, and later the log's queue and the transactions, all use slices of this copy.
-    let buffered = Bytes::copy_from_slice(input.buffer());
-    let mut rest = Reader::sharing(&buffered);
     let mut messages = Vec::new();
-    loop {
-        let (is_snapshot, auth) = (packet.kind == PacketType::SNAP, packet.auth.clone());
-        let message = decode(packet);
-        messages.push(message.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?);
-        if is_snapshot {
-            break;
+    let mut len = QuorumPacket::complete_len(input.fill_buf().await?, data_max);
+    if len == 0 {
+        // This waits for the rest of the packet, or reports why it is invalid.
+        let packet = read_packet(input, data_max).await?;
+        if packet.kind != PacketType::SNAP {
+            len = QuorumPacket::complete_len(input.buffer(), data_max);
         }
-        messages.extend(read_batch(&mut rest));
-        if messages.len() == messages.capacity() {
-            messages.reserve(rest.rest().len() / USUAL_PACKET_BYTES);
-        }
-        // Incomplete and invalid packets are left to `read_packet`.
-        let mut after_next = rest.clone();
-        match QuorumPacket::read_after(auth.as_ref(), &mut after_next) {
-            Ok(next) if next.data.as_ref().map_or(0, Bytes::len) <= data_max => {
-                (packet, rest) = (next, after_next);
-            }
-            _ => break,
-        }
+        messages.push(decode(packet).map_err(invalid_data)?);
     }
-    let read = buffered.len() - rest.rest().len();
-    input.consume(read);
+    // The packets, and later the log's queue and the transactions, all use slices of this copy.
+    let packets = Bytes::copy_from_slice(&input.buffer()[..len]);
+    input.consume(len);
+    let (mut rest, mut auth) = (Reader::sharing(&packets), None);
+    while !rest.is_empty() {
+        if let Some(batch) = read_batch(&mut rest) {
+            messages.push(batch);
+            continue;
+        }
+        let packet = QuorumPacket::read_after(auth.as_ref(), &mut rest).map_err(invalid_data)?;
+        if packet.kind == PacketType::REQUEST && auth.is_none() {
+            // The other packets are probably requests, too.
+            messages.reserve(1 + rest.rest().len() / USUAL_PACKET_BYTES);
+        }
+        if packet.auth.is_some() {
+            auth.clone_from(&packet.auth);
+        }
+        messages.push(decode(packet).map_err(invalid_data)?);
+    }
     Ok(messages)
 }
 
@@ -140,6 +150,7 @@ pub(super) async fn read_packet<R: AsyncRead + Unpin>(
 mod tests {
     use super::*;
     use crate::jute::Record as _;
+    use bytes::BufMut as _;
 
     #[tokio::test]
     async fn each_request_of_a_batch_keeps_its_own_identities() {
@@ -192,12 +203,48 @@ mod tests {
             None
         };
         let read = read_packets(&mut input, 10, Ok, read_batch).await.unwrap();
-        assert_eq!(batch_starts, [PacketType::COMMIT, PacketType::SNAP]);
+        assert_eq!(batch_starts, [proposal.kind, commit.kind, snap.kind]);
         assert_eq!(read, [proposal, commit, snap]);
         assert!(
             read_packets(&mut input, 10, Ok, |_| None).await.is_err(),
             "it is incomplete"
         );
+    }
+
+    #[tokio::test]
+    async fn packets_are_the_same_wherever_a_read_ends() {
+        let packet = |kind, data: Option<&'static str>| QuorumPacket {
+            kind,
+            zxid: 7,
+            data: data.map(Bytes::from),
+            auth: (kind == PacketType::REQUEST).then(|| [Id::new("ip", "::1")].into()),
+        };
+        let sent = [
+            packet(PacketType::REQUEST, Some("data")),
+            packet(PacketType::ACK, None),
+            packet(PacketType::REQUEST, Some("")),
+            packet(PacketType::SNAP, None),
+        ];
+        let mut bytes = Vec::new();
+        for packet in &sent {
+            bytes.put(packet.clone().into_buf());
+        }
+        // A snapshot that looks like a packet.
+        let snapshot = sent[1].to_vec();
+        bytes.extend(&snapshot);
+        for capacity in 1..=bytes.len() {
+            let mut input = BufReader::with_capacity(capacity, &bytes[..]);
+            let (mut read, mut rest) = (Vec::new(), Vec::new());
+            while read.len() < sent.len() {
+                read.extend(read_packets(&mut input, 4, Ok, |_| None).await.unwrap());
+            }
+            input.read_to_end(&mut rest).await.unwrap();
+            assert_eq!((&read[..], &rest), (&sent[..], &snapshot));
+
+            let mut input = BufReader::with_capacity(capacity, &bytes[..]);
+            let too_long = read_packets(&mut input, 3, Ok, |_| None).await;
+            assert_eq!(too_long.unwrap_err().kind(), io::ErrorKind::InvalidData);
+        }
     }
 
     #[tokio::test]

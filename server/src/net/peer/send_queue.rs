@@ -22,8 +22,8 @@ use tokio::sync::Notify;
 
 /// More bytes than these are left to the task, so that the calling thread is not held up.
 const DIRECT_BYTES_MAX: usize = BUFFER_BYTES;
-/// A [`QuorumPacket`] with more data is encoded when it is sent. Until then, its data is shared with
-/// the other queues and the commit log.
+/// A [`QuorumPacket`] with more data is not copied. It shares its data with the other queues and the
+/// commit log.
 pub(super) const COPIED_BYTES_MAX: usize = 16 << 10;
 /// A packet's length without its data.
 const PACKET_BYTES: usize = 20;
@@ -54,7 +54,7 @@ impl Part {
     ) -> io::Result<Option<Transfer>> {
         match self {
             Part::Packets(packets) => socket.write_all(&packets).await?,
-            Part::LargePacket(packet) => socket.write_all(&packet.to_vec()).await?,
+            Part::LargePacket(packet) => socket.write_all_buf(&mut packet.into_buf()).await?,
             Part::Transfer(transfer) => return Ok(Some(transfer)),
         }
         socket.flush().await?;

@@ -13,7 +13,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::runtime::Handle;
@@ -108,7 +108,7 @@ impl PeerSecurity {
             // A handshake takes milliseconds. Strangers who begin many of them must not delay the
             // members' messages, which have a thread of their own.
             let tls = Arc::clone(tls);
-            let handshake = async move { tls.accept(stream, from.ip()).await };
+            let handshake = async move { tls.accept(buffered(stream), from.ip()).await };
             let handshake = AbortOnDropHandle::new(self.handshakes.spawn(handshake));
             let stream = handshake.await.map_err(io::Error::other)??;
             Ok(PeerStream::secured(stream))
@@ -128,12 +128,12 @@ impl PeerSecurity {
             return Ok(PeerStream::plain(stream));
         };
         let address = stream.peer_addr()?.ip();
-        let secured = match within(limit, tls.connect(stream, address)).await {
+        let secured = match within(limit, tls.connect(buffered(stream), address)).await {
             // Another machine may have the address now.
             Err(_) if recent_ip == Some(address) => {
                 let stream = address::connect(to, None, limit).await?;
                 let address = stream.peer_addr()?.ip();
-                within(limit, tls.connect(stream, address)).await?
+                within(limit, tls.connect(buffered(stream), address)).await?
             }
             result => result?,
         };
@@ -175,6 +175,13 @@ pub(super) async fn within<T>(
     })
 }
 
+type SecureStream = TlsStream<BufReader<TcpStream>>;
+
+/// Without a buffer, rustls makes a system call for every 4 KiB.
+fn buffered(stream: TcpStream) -> BufReader<TcpStream> {
+    BufReader::with_capacity(64 << 10, stream)
+}
+
 /// A connection to another member.
 pub(super) struct PeerStream {
     pub(super) read: PeerReadHalf,
@@ -191,13 +198,13 @@ pub(super) struct PeerReadHalf {
 
 enum ReadSocket {
     Plain(OwnedReadHalf),
-    Tls(tokio::io::ReadHalf<TlsStream<TcpStream>>),
+    Tls(tokio::io::ReadHalf<SecureStream>),
 }
 
 /// The sending half.
 pub(super) enum PeerWriteHalf {
     Plain(OwnedWriteHalf),
-    Tls(tokio::io::WriteHalf<TlsStream<TcpStream>>),
+    Tls(tokio::io::WriteHalf<SecureStream>),
 }
 
 impl PeerStream {
@@ -211,8 +218,8 @@ impl PeerStream {
         }
     }
 
-    fn secured(stream: TlsStream<TcpStream>) -> Self {
-        let remote = remote(stream.get_ref().0);
+    fn secured(stream: SecureStream) -> Self {
+        let remote = remote(stream.get_ref().0.get_ref());
         let (read, write) = tokio::io::split(stream);
         PeerStream {
             read: PeerReadHalf::new(ReadSocket::Tls(read)),
@@ -272,6 +279,21 @@ impl AsyncWrite for PeerWriteHalf {
             PeerWriteHalf::Plain(write) => Pin::new(write).poll_write(context, bytes),
             PeerWriteHalf::Tls(write) => Pin::new(write).poll_write(context, bytes),
         }
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            PeerWriteHalf::Plain(write) => Pin::new(write).poll_write_vectored(context, parts),
+            PeerWriteHalf::Tls(write) => Pin::new(write).poll_write_vectored(context, parts),
+        }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
