@@ -237,7 +237,7 @@ metrics! {
             "Time to apply a transaction and encode its reply and events."
     }
     "Log and snapshots" {
-        fsynctime: Series(Summary) "Milliseconds of each fsync of the log."
+        fsynctime: Series(Summary) "Milliseconds of each write to the log with its fsync."
         sync_processor_request_queued: Number(Counter) "Transactions passed to the log."
         sync_processor_queue_size: Series(Summary)
             "Batches that wait for the log when another one arrives."
@@ -312,7 +312,7 @@ metrics! {
              serving."
         current_epoch: Polled(Gauge)
             "The epoch of the last leader that this member synchronised with."
-        fsync_duration_seconds: Series(Histogram(SECONDS)) "Time of each fsync of the log."
+        fsync_duration_seconds: Series(Histogram(SECONDS)) "Time of each write to the log with its fsync."
         fsync_threshold_exceed_count: Number(Counter)
             "Writes to the log that took longer than `fsync.warningthresholdms`."
         proposal_commit_duration_seconds: Series(Histogram(SECONDS))

@@ -195,6 +195,8 @@ fn write_log(out: &mut dyn Write, range: &LogRange, sendable_end: &AtomicI64) ->
         if until <= last {
             return Ok(last);
         }
+        // What the cursor has read ahead is older than `until`, and may lack its transactions.
+        cursor.refresh().map_err(io::Error::other)?;
         while let Some((zxid, payload)) = cursor.next_until(until).map_err(io::Error::other)? {
             if range.role == Role::Participant {
                 write_proposal(zxid, &payload, &mut batch);
@@ -208,7 +210,6 @@ fn write_log(out: &mut dyn Write, range: &LogRange, sendable_end: &AtomicI64) ->
             }
         }
         out.write_all(&std::mem::take(&mut batch).into_vec())?;
-        cursor.refresh().map_err(io::Error::other)?;
     }
 }
 

@@ -44,13 +44,16 @@ impl FileSystem for FaultyFileSystem {
 }
 
 impl LogFile for FaultyFile {
-    fn write_all_at(&mut self, bytes: &[u8], at: u64) -> io::Result<()> {
+    fn bypass_page_cache(&mut self) {
+        self.1.bypass_page_cache();
+    }
+    fn write_all_at(&mut self, bytes: &[u8], at: u64, zeros: usize) -> io::Result<()> {
         if let Err(error) = self.0.check("write") {
             // A failed write has often written a part.
-            self.1.write_all_at(&bytes[..bytes.len() / 2], at)?;
+            self.1.write_all_at(&bytes[..bytes.len() / 2], at, 0)?;
             return Err(error);
         }
-        self.1.write_all_at(bytes, at)
+        self.1.write_all_at(bytes, at, zeros)
     }
     fn sync_data(&mut self) -> io::Result<()> {
         self.0.check("sync")?;

@@ -1,5 +1,7 @@
 //! The file operations of the log, as traits so that tests can make each of them fail.
 
+use super::uncached::UncachedWriter;
+use crate::storage::error::is_full;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -12,7 +14,10 @@ pub(super) trait FileSystem: Send {
 }
 
 pub(super) trait LogFile: Send {
-    fn write_all_at(&mut self, bytes: &[u8], at: u64) -> io::Result<()>;
+    /// Makes all further writes bypass the page cache, if the file system can.
+    fn bypass_page_cache(&mut self);
+    /// Writes `bytes`, and after them about `zeros` zeros. The file must have only zeros there.
+    fn write_all_at(&mut self, bytes: &[u8], at: u64, zeros: usize) -> io::Result<()>;
     fn sync_data(&mut self) -> io::Result<()>;
     /// Extends the file with zeros, and reserves the blocks if the file system can.
     fn grow(&mut self, from: u64, to: u64) -> io::Result<()>;
@@ -26,11 +31,15 @@ pub(super) struct RealFileSystem;
 impl FileSystem for RealFileSystem {
     fn create(&mut self, path: &Path) -> io::Result<Box<dyn LogFile>> {
         let file = OpenOptions::new()
+            .read(true)
             .write(true)
             .create(true)
             .truncate(true)
             .open(path)?;
-        Ok(Box::new(file))
+        Ok(Box::new(RealFile {
+            file,
+            uncached: None,
+        }))
     }
 
     fn sync_dir(&mut self, dir: &Path) -> io::Result<()> {
@@ -42,32 +51,52 @@ impl FileSystem for RealFileSystem {
     }
 }
 
-impl LogFile for File {
-    fn write_all_at(&mut self, bytes: &[u8], at: u64) -> io::Result<()> {
-        FileExt::write_all_at(self, bytes, at)
+struct RealFile {
+    file: File,
+    uncached: Option<UncachedWriter>,
+}
+
+impl LogFile for RealFile {
+    fn bypass_page_cache(&mut self) {
+        if self.uncached.is_none() {
+            self.uncached = UncachedWriter::enable(&self.file);
+        }
+    }
+
+    fn write_all_at(&mut self, bytes: &[u8], at: u64, zeros: usize) -> io::Result<()> {
+        if let Some(uncached) = &mut self.uncached {
+            return uncached.write_all_at(&self.file, bytes, at, zeros);
+        }
+        self.file.write_all_at(bytes, at)?;
+        let end = at + bytes.len() as u64;
+        match self.file.write_all_at(&vec![0; zeros], end) {
+            // The bytes do not need that space.
+            Err(error) if is_full(&error) => Ok(()),
+            written => written,
+        }
     }
 
     fn sync_data(&mut self) -> io::Result<()> {
-        File::sync_data(self)
+        self.file.sync_data()
     }
 
     fn grow(&mut self, from: u64, to: u64) -> io::Result<()> {
         let flags = rustix::fs::FallocateFlags::empty();
-        match rustix::fs::fallocate(&*self, flags, from, to - from) {
+        match rustix::fs::fallocate(&self.file, flags, from, to - from) {
             Ok(()) => Ok(()),
             // Without `fallocate` the file is sparse, as Java's always are.
-            Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => File::set_len(self, to),
+            Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => self.file.set_len(to),
             Err(error) => Err(error.into()),
         }
     }
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
-        File::set_len(self, len)
+        self.file.set_len(len)
     }
 
     fn release(&mut self, from: u64, to: u64) {
         use rustix::fs::FallocateFlags;
         let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        let _only_costs_space = rustix::fs::fallocate(&*self, flags, from, to - from);
+        let _only_costs_space = rustix::fs::fallocate(&self.file, flags, from, to - from);
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod format;
 mod read;
 mod tail;
 mod truncate;
+mod uncached;
 pub(crate) mod watermark;
 mod window;
 mod write;

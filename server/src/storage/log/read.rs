@@ -178,7 +178,16 @@ impl LogReader {
             None if file.window.is_rest_zero()? => return Ok(()),
             None => "data follows zeros",
         };
-        self.classify_tail(file.path, offset, reason)
+        let classified = self.classify_tail(file.path.clone(), offset, reason);
+        if let Err(StorageError::LogDamaged { .. }) = classified {
+            // A running server may have written the record after it was first read.
+            file.window.refresh()?;
+            if let Parsed::Record { .. } = file.window.peek_record()? {
+                self.file = Some(file);
+                return Ok(());
+            }
+        }
+        classified
     }
 
     /// Adds a torn end to `torn`; damage is an error.

@@ -3,7 +3,7 @@
 use super::faulty::{Faults, faulty_log};
 use super::format::{self, FILE_HEADER_LEN};
 use super::truncate::Truncation;
-use super::write::{ZEROED_BYTES, padded_size};
+use super::write::{LARGE_BATCH_BYTES, ZEROED_BYTES, padded_size};
 use super::*;
 use crate::ids::{Epoch, SessionId, WallMs, Xid, Zxid};
 use crate::jute::Record;
@@ -654,9 +654,7 @@ fn zeros_are_written_only_ahead_of_small_batches_and_overwrite_no_transaction() 
         file.write_all_at(&[1], mark_at).unwrap();
         let size = file.metadata().unwrap().len();
         while log.file_bytes() < ZEROED_BYTES * 3 / 2 {
-            let zxid = log.last_durable().next();
-            log.append(zxid, &payload(zxid, data_len)).unwrap();
-            log.commit().unwrap();
+            commit_next(&mut log, data_len).unwrap();
         }
         let bytes = fs::read(&path).unwrap();
         assert_eq!(
@@ -669,4 +667,44 @@ fn zeros_are_written_only_ahead_of_small_batches_and_overwrite_no_transaction() 
             Vec::from_iter(1..=log.last_durable().0)
         );
     }
+}
+
+fn commit_next(log: &mut TxnLog, data_len: usize) -> Result<(), StorageError> {
+    let zxid = log.last_durable().next();
+    log.append(zxid, &payload(zxid, data_len))?;
+    log.commit()
+}
+
+#[test]
+fn a_log_that_bypasses_the_page_cache_continues_after_a_full_disk_and_after_zeros() {
+    for pre_alloc_bytes in [0, 8192, 4 * ZEROED_BYTES] {
+        let dir = tempfile::tempdir().unwrap();
+        let options = LogOptions {
+            pre_alloc_bytes,
+            ..OPTIONS
+        };
+        let (mut log, faults) = faulty_log(dir.path(), options);
+        commit_next(&mut log, 1).unwrap();
+        commit_next(&mut log, LARGE_BATCH_BYTES).unwrap();
+        faults.fail_next("write", io::ErrorKind::StorageFull);
+        assert!(commit_next(&mut log, 20_000).unwrap_err().is_disk_full());
+        assert_eq!(zxids(dir.path(), 0), [1, 2]);
+        while log.file_bytes() < ZEROED_BYTES * 3 / 2 {
+            commit_next(&mut log, 5_000).unwrap();
+        }
+        assert_eq!(zxids(dir.path(), 0), range(1, log.last_durable().0));
+    }
+}
+
+#[test]
+fn a_log_that_grows_while_it_is_read_is_not_damaged() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut log = open(dir.path());
+    append(&mut log, [1]);
+    let mut read = read_log(dir.path(), Zxid::ZERO)
+        .unwrap()
+        .map(|entry| entry.unwrap().0.0);
+    assert_eq!(read.next(), Some(1));
+    append(&mut log, 2..=1_000);
+    assert_eq!(Vec::from_iter(read), range(2, 1_000));
 }

@@ -51,36 +51,35 @@ struct CurrentFile {
     size: u64,
     /// Batches that have ended in the current range of [`ZEROED_BYTES`].
     batches_in_range: u32,
+    /// Whether a batch had at least [`LARGE_BATCH_BYTES`].
+    has_large_batch: bool,
 }
 
+/// From its first batch of this size on, a file bypasses the page cache. It never switches back,
+/// because a cached write would first have to read its block from the disk.
+pub(super) const LARGE_BATCH_BYTES: usize = 32 << 10;
 /// Zeros are written in aligned ranges of this size.
 pub(super) const ZEROED_BYTES: u64 = 256 << 10;
 /// With fewer batches in a range, writing it twice costs more than it saves.
 const ZEROED_BATCHES_MIN: u32 = 16;
 
 impl CurrentFile {
-    /// If the batch just written has begun a range, and batches are small, writes zeros to the rest
-    /// of that range.
+    /// Counts the next batch, and returns the number of zeros to write after it: the rest of a
+    /// range if the batch begins it and batches are small.
     ///
     /// The first write to a preallocated block also changes the file's metadata, which makes
     /// fdatasync up to twice as slow. With the zeros, only one batch of each range has that cost.
-    fn write_zeros_after(&mut self, batch_bytes: usize) -> io::Result<()> {
+    fn plan_zeros_after(&mut self, batch_bytes: usize) -> usize {
         let end = self.position + batch_bytes as u64;
         let range = end / ZEROED_BYTES;
         self.batches_in_range += 1;
         if range == self.position / ZEROED_BYTES
             || std::mem::take(&mut self.batches_in_range) < ZEROED_BATCHES_MIN
         {
-            return Ok(());
+            return 0;
         }
-        let length = ((range + 1) * ZEROED_BYTES)
-            .min(self.size)
-            .saturating_sub(end);
-        match self.file.write_all_at(&vec![0; length as usize], end) {
-            // The batch does not need that space.
-            Err(error) if is_full(&error) => Ok(()),
-            written => written,
-        }
+        let zeros_end = ((range + 1) * ZEROED_BYTES).min(self.size);
+        zeros_end.saturating_sub(end) as usize
     }
 }
 
@@ -104,7 +103,7 @@ pub struct TxnLog {
     last_durable: Zxid,
     /// The first failure, after which the log accepts nothing.
     poison: Option<String>,
-    /// How long the last fsync took.
+    /// How long the last write with its fsync took.
     last_sync: Duration,
     /// Tells the next start how far the log was durable.
     watermark: Option<Watermark>,
@@ -212,7 +211,7 @@ impl TxnLog {
         self.pending.len()
     }
 
-    /// How long the last fsync took.
+    /// How long the last write with its fsync took.
     #[must_use]
     pub fn last_sync(&self) -> Duration {
         self.last_sync
@@ -447,6 +446,7 @@ impl TxnLog {
                     position: 0,
                     size: 0,
                     batches_in_range: 0,
+                    has_large_batch: false,
                 })
             }
         };
@@ -464,15 +464,22 @@ impl TxnLog {
                 Err(error) => return Err(Failure::fatal(&current.path, error)),
             }
         }
+        let mut zeros = 0;
+        // Without fsync, both would only make writes slower.
+        if self.options.force_sync {
+            zeros = current.plan_zeros_after(self.pending.len());
+            if self.pending.len() >= LARGE_BATCH_BYTES && !current.has_large_batch {
+                current.has_large_batch = true;
+                current.file.bypass_page_cache();
+            }
+        }
+        // A write that bypasses the page cache does most of the fsync's work.
+        let sync_start = Instant::now();
         current
             .file
-            .write_all_at(&self.pending, current.position)
+            .write_all_at(&self.pending, current.position, zeros)
             .map_err(Failure::recoverable(&current.path))?;
         if self.options.force_sync {
-            current
-                .write_zeros_after(self.pending.len())
-                .map_err(|error| Failure::fatal(&current.path, error))?;
-            let sync_start = Instant::now();
             // After a failed fsync the kernel may have dropped the pages. So the file's content is
             // unknown, even if the error says that the disk is full.
             current
