@@ -43,11 +43,14 @@ pub(crate) fn instructions(project: &Project, progress: &Progress, check: bool) 
         "zookeeper-server",
     ];
     let mut build = cargo(project, &package);
+    // In the project's build directory, it would block every test stage that needs the image.
+    let target = project.target.join(EXAMPLE);
+    build.env("CARGO_TARGET_DIR", &target);
     progress.step("Build the server", |_| {
         let log = project.logs().join("instructions.log");
         command::run_logged(build.args(["--example", EXAMPLE]), &log)
     })?;
-    let program = project.target.join("release/examples").join(EXAMPLE);
+    let program = target.join("release/examples").join(EXAMPLE);
     let steps = command::output(&mut Command::new(&program))?;
     let mut measured = String::new();
     progress.step("Count instructions", |bar| {
