@@ -68,6 +68,9 @@ impl LogFile for RealFile {
             return uncached.write_all_at(&self.file, bytes, at, zeros);
         }
         self.file.write_all_at(bytes, at)?;
+        if zeros == 0 {
+            return Ok(());
+        }
         let end = at + bytes.len() as u64;
         match self.file.write_all_at(&vec![0; zeros], end) {
             // The bytes do not need that space.

@@ -473,8 +473,6 @@ impl TxnLog {
                 current.file.bypass_page_cache();
             }
         }
-        // A write that bypasses the page cache does most of the fsync's work.
-        let sync_start = Instant::now();
         current
             .file
             .write_all_at(&self.pending, current.position, zeros)
@@ -491,12 +489,11 @@ impl TxnLog {
                     .sync_dir(&self.dir)
                     .map_err(|error| Failure::fatal(&current.path, error))?;
             }
-            self.last_sync = sync_start.elapsed();
-            METRICS.fsynctime.add(ms(self.last_sync));
-            METRICS
-                .fsync_duration_seconds
-                .add(self.last_sync.as_secs_f64());
+            // With the write, which does most of the work if it bypasses the page cache.
             let took = start.elapsed();
+            self.last_sync = took;
+            METRICS.fsynctime.add(ms(took));
+            METRICS.fsync_duration_seconds.add(took.as_secs_f64());
             if took > self.options.fsync_warning_threshold {
                 METRICS.fsync_threshold_exceed_count.add(1);
                 tracing::warn!(
