@@ -217,11 +217,10 @@ fn measure(options: &Options, runs: &[Run<'_>]) -> Outcome<Vec<Sample>> {
     for run in runs {
         let mut running = BTreeMap::new();
         for turn in &run.turns {
-            // Corrects the estimate by how wrong it has been so far.
-            let speed = match past {
-                Duration::ZERO => 1.0,
-                past => begun.elapsed().div_duration_f64(past),
-            };
+            // Corrects the estimate by how wrong it has been so far. The added minute keeps a short
+            // first turn, which also starts its ensemble, from distorting that.
+            let minute = Duration::from_secs(60);
+            let speed = (begun.elapsed() + minute).div_duration_f64(past + minute);
             let minutes = (total.saturating_sub(past).as_secs_f64() * speed / 60.0).ceil();
             let (name, label) = (turn.candidate.name, turn.step.label(run.topic));
             let number = samples.len() + 1;
