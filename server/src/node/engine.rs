@@ -179,10 +179,13 @@ impl Engine {
             self.propose_prepared()?;
         }
         match event {
-            NodeEvent::Submit(queued) => queued
-                .content
-                .into_iter()
-                .try_for_each(|request| self.receive_request(LeaderRequest::Submit(request))),
+            NodeEvent::Submit(queued) => {
+                self.prefetch(queued.content.iter().map(|it| &it.request.body));
+                queued
+                    .content
+                    .into_iter()
+                    .try_for_each(|request| self.receive_request(LeaderRequest::Submit(request)))
+            }
             NodeEvent::Revalidate {
                 conn,
                 session,
@@ -255,6 +258,10 @@ impl Engine {
                 // The consensus sees only its own messages.
                 if !messages.iter().all(|it| matches!(it, FromLearner::Zab(_))) {
                     self.step(Input::LearnerActive { conn })?;
+                    self.prefetch(messages.iter().filter_map(|message| match message {
+                        FromLearner::Request { body, .. } => Some(body),
+                        _ => None,
+                    }));
                 }
                 messages
                     .into_iter()

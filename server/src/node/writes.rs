@@ -55,6 +55,15 @@ impl Writes {
 }
 
 impl Engine {
+    /// Loads the nodes of requests that this server is about to prepare into the CPU's cache.
+    pub(super) fn prefetch<'a>(&self, bodies: impl Iterator<Item = &'a Bytes> + Clone) {
+        if self.may_propose() && bodies.clone().nth(1).is_some() {
+            // The body of a write to a single node starts with the path. Others match no node.
+            let paths = bodies.filter_map(|body| Reader::new(body).buffer().ok());
+            self.service.database.read().tree.prefetch(paths);
+        }
+    }
+
     /// Processes a write or sync of one of this server's clients.
     pub(super) fn submit(&mut self, request: WriteRequest) -> Result<(), NodeError> {
         if !self.serving {

@@ -107,6 +107,15 @@ impl<'a> Operation<'a> {
         })
     }
 
+    pub(crate) fn path(&self) -> &str {
+        match self {
+            Operation::Create(_, Create { path, .. })
+            | Operation::SetData(SetData { path, .. })
+            | Operation::Delete(path, _)
+            | Operation::Check(path, _) => path,
+        }
+    }
+
     pub(crate) fn op(&self) -> OpCode {
         match self {
             Operation::Create(op, _) => *op,

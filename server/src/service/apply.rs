@@ -85,6 +85,8 @@ impl Service {
         let (mut count, mut events) = (0, 0);
         let piece_sample = metrics::sample(Site::ApplyPiece);
         let mut db = self.database.write();
+        let paths = first_piece(batch).flat_map(|(entry, _)| paths_of(&entry.txn));
+        db.tree.prefetch(paths.map(str::as_bytes));
         let mut watches = WatchAccess::Locked(self.watches.lock());
         let registry = self.registry.lock();
         self.free_memory_for_events(&registry);
@@ -479,6 +481,18 @@ fn first_piece<'a>(batch: &'a [TxnEntry]) -> impl Iterator<Item = (&'a TxnEntry<
         total += operations;
         (is_first || total <= OPERATIONS_PER_LOCK).then_some((entry, operations))
     })
+}
+
+/// The path of a transaction, or those of a multi's operations.
+fn paths_of<'a>(txn: &'a Txn) -> impl Iterator<Item = &'a str> {
+    let operations = match txn {
+        Txn::Multi { txns } => &txns[..],
+        _ => &[],
+    };
+    operations
+        .iter()
+        .filter_map(|(_, it)| it.path())
+        .chain(txn.path())
 }
 
 fn operations_of(txn: &Txn) -> usize {

@@ -20,16 +20,22 @@ pub(super) fn spread(path_hash: u32) -> u64 {
 }
 
 impl Index {
-    pub(crate) fn hash(&self, path: &str) -> u32 {
+    pub(crate) fn hash(&self, path: &[u8]) -> u32 {
         #[allow(clippy::cast_possible_truncation)] // 32 bits are enough.
-        let hash = self.hasher.hash_one(path.as_bytes()) as u32;
+        let hash = self.hasher.hash_one(path) as u32;
         hash
     }
 
     pub(crate) fn find(&self, slab: &Slab, path: &str) -> Option<Slot> {
-        let hash = self.hash(path);
+        let hash = self.hash(path.as_bytes());
         let is_it = |slot: &Slot| is_at(slab, *slot, hash, path);
         self.slots.find(spread(hash), is_it).copied()
+    }
+
+    /// Like [`Index::find`], but reads no node. So a few percent of the results are other nodes.
+    #[inline]
+    pub(super) fn guess(&self, hash: u32) -> Option<Slot> {
+        self.slots.find(spread(hash), |_| true).copied()
     }
 
     /// The node must be in the slab with its `path_hash` set, and not in the index.

@@ -18,6 +18,7 @@ mod joined;
 mod node;
 mod path_set;
 pub mod paths;
+mod prefetch;
 pub mod quota;
 mod read;
 mod recount;

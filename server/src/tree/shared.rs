@@ -57,6 +57,12 @@ impl<T: Clone, const LEAF: usize> SharedVec<T, LEAF> {
         &mut Arc::make_mut(&mut branch[leaf])[item]
     }
 
+    /// The reference count of an item's leaf.
+    pub(super) fn leaf_owners(&self, at: usize) -> usize {
+        let (branch, leaf, _) = Self::locate(at);
+        Arc::strong_count(&self.root[branch][leaf])
+    }
+
     /// Returns the item's index.
     pub(crate) fn push(&mut self, item: T) -> usize {
         let at = self.len;

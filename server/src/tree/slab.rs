@@ -38,6 +38,11 @@ impl Slab {
         self.nodes.get_mut(slot.0 as usize)
     }
 
+    /// As [`SharedVec::leaf_owners`].
+    pub(super) fn leaf_owners(&self, slot: Slot) -> usize {
+        self.nodes.leaf_owners(slot.0 as usize)
+    }
+
     /// At 2^32 - 1 nodes.
     pub(crate) fn is_full(&self) -> bool {
         self.free == Slot::NONE && self.nodes.len() >= Slot::NONE.0 as usize

@@ -157,7 +157,7 @@ impl Tree {
         let outside = digest::is_outside_digest(path);
         let mut node = Node::new(name, data, stat, acl, outside);
         node.digest = digest::node_digest(path, data, stat);
-        node.path_hash = self.index.hash(path);
+        node.path_hash = self.index.hash(path.as_bytes());
         node.parent = parent.unwrap_or(Slot::NONE);
         self.digest = self.digest.wrapping_add(node.digest.into());
         self.data_size += node_size(path, data);

@@ -16,6 +16,8 @@ impl<'r> PrepareContext<'_, 'r> {
         let mut input = Reader::new(&self.request.body);
         let parts = Operation::read_all(&mut input).map_err(marshalling_error)?;
         let options = self.restore_options(input.rest())?;
+        let paths = parts.iter().map(|part| part.path().as_bytes());
+        self.db.tree.prefetch(paths);
         let mut txns = Vec::with_capacity(parts.len());
         let mut failed = false;
         let refusal_before = self.refusal.unwrap_or_default();
