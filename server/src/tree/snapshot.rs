@@ -10,7 +10,7 @@ use super::node::{Slot, StatPersisted};
 use super::secret::{SECRET_ACL_ID, SECRET_NODE, access_list, is_reserved};
 use super::store::Tree;
 use crate::ids::{SessionId, WallMs, Zxid};
-use crate::jute::{JuteError, Writer};
+use crate::jute::{JuteError, Reader, Writer};
 use crate::proto::{Acl, Id, Perms};
 use std::io::{self, Read, Write};
 
@@ -19,6 +19,8 @@ const PIECE_BYTES: usize = 64 * 1024;
 /// The longest string or buffer that is read. Java's limit depends on `jute.maxbuffer` and is 2 MiB
 /// by default. This one is far higher, since the snapshot's writer may have raised that setting.
 const FIELD_BYTES_MAX: usize = 128 * 1024 * 1024;
+/// Six longs and three ints. Source: `zookeeper.jute` StatPersisted.
+const STAT_BYTES: usize = 60;
 
 impl FrozenDatabase {
     /// Writes sessions, access lists and nodes. The caller adds the header, digest and checksum of
@@ -104,6 +106,20 @@ fn write_stat(stat: &StatPersisted, out: &mut Writer) {
     out.int(stat.aversion);
     out.long(stat.ephemeral_owner.0);
     out.long(stat.pzxid.0);
+}
+
+fn read_stat(input: &mut Reader<'_>) -> Result<StatPersisted, JuteError> {
+    Ok(StatPersisted {
+        czxid: Zxid(input.long()?),
+        mzxid: Zxid(input.long()?),
+        ctime: WallMs(input.long()?),
+        mtime: WallMs(input.long()?),
+        version: input.int()?,
+        cversion: input.int()?,
+        aversion: input.int()?,
+        ephemeral_owner: SessionId(input.long()?),
+        pzxid: Zxid(input.long()?),
+    })
 }
 
 /// Why a snapshot could not be read.
@@ -270,7 +286,7 @@ pub fn read_snapshot(input: &mut dyn Read) -> Result<Database, SnapshotError> {
     read_snapshot_with(input, false)
 }
 
-/// Reads jute from a stream, because [`crate::jute::Reader`] needs all bytes in memory.
+/// Reads jute from a stream, because [`Reader`] needs all bytes in memory.
 struct StreamReader<'a> {
     input: &'a mut dyn Read,
     nodes: usize,
@@ -340,16 +356,8 @@ impl StreamReader<'_> {
     }
 
     fn stat(&mut self) -> Result<StatPersisted, SnapshotError> {
-        Ok(StatPersisted {
-            czxid: Zxid(self.long()?),
-            mzxid: Zxid(self.long()?),
-            ctime: WallMs(self.long()?),
-            mtime: WallMs(self.long()?),
-            version: self.int()?,
-            cversion: self.int()?,
-            aversion: self.int()?,
-            ephemeral_owner: SessionId(self.long()?),
-            pzxid: Zxid(self.long()?),
-        })
+        // One read, because each passes through several layers.
+        let bytes = self.array::<STAT_BYTES>()?;
+        read_stat(&mut Reader::new(&bytes)).map_err(|error| self.damaged(error))
     }
 }
