@@ -24,8 +24,10 @@ section! {
         /// Step in KiB by which a log file grows, at most a quarter of the disk's reserve.
         /// 0: only by what is written.
         pre_alloc_bytes: u64 = kibibytes("preAllocSize", 0, 16 << 20, 65_536);
-        /// Transactions between two snapshots, at least 2.
-        snap_count: u32 = number("snapCount", 0, COUNT_MAX, 100_000);
+        /// Transactions between two snapshots, at least 2. If it is not set, a member with a large
+        /// tree also pauses after each snapshot, for up to ten times as long as that took.
+        snap_count: Option<u32> =
+            number("snapCount", 0, COUNT_MAX, 0).optional().default_text("100000");
         /// KiB of log between two snapshots. 0 or less sets no limit.
         snap_size_limit_bytes: u64 = kibibytes("snapSizeLimitInKb", -1, 1 << 40, 4 << 20);
         /// KiB after which a new log file begins. 0 or less sets no limit.
@@ -108,7 +110,7 @@ const RETAIN_MIN: usize = 3;
 pub(super) fn read(settings: &mut Settings) -> Result<StorageConfig, ConfigError> {
     let mut storage = StorageConfig::read(settings)?;
     // Java raises smaller ones to 2 without a message (`ZooKeeperServer.java` getSnapCount).
-    storage.snap_count = storage.snap_count.max(2);
+    storage.snap_count = storage.snap_count.map(|count| count.max(2));
     // Source: `ZKDatabase.java`, its constructor.
     if storage.snapshot_size_factor > 1.0 {
         settings.warnings.push(format!(

@@ -56,7 +56,7 @@ fn a_plain_standalone_configuration_has_javas_defaults() {
     assert_eq!(config.client.four_letter_words, ["srvr"]);
     assert_eq!(config.client.jute_buffer_bytes_max, 0xf_ffff);
     assert_eq!(config.storage.pre_alloc_bytes, 64 << 20);
-    assert_eq!(config.storage.snap_count, 100_000);
+    assert_eq!(config.storage.snap_count, None);
     assert_eq!(config.storage.snap_size_limit_bytes, 4 << 30);
     assert_eq!(config.storage.txn_log_size_limit_bytes, 0);
     assert!(config.storage.force_sync && config.storage.db_autocreate);
@@ -98,7 +98,7 @@ fn the_zookeeper_prefix_of_a_key_is_optional() {
     let config = dir
         .read("dataDir=DIR\nclientPort=1\nzookeeper.snapCount=7\nfsync.warningthresholdms=5\nzookeeper.admin.serverPort=9\n")
         .unwrap();
-    assert_eq!(config.storage.snap_count, 7);
+    assert_eq!(config.storage.snap_count, Some(7));
     assert_eq!(config.storage.fsync_warning_threshold_ms, 5);
     assert_eq!(config.admin.port, 9);
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
@@ -114,7 +114,7 @@ fn zoo_cfg_takes_precedence_over_overrides_and_overrides_over_defaults() {
         ("readonlymode.enabled".to_owned(), "true".to_owned()),
     ];
     let config = read_config(&cfg, &overrides, IdNeed::Required).unwrap();
-    assert_eq!(config.storage.snap_count, 50);
+    assert_eq!(config.storage.snap_count, Some(50));
     assert_eq!(config.storage.pre_alloc_bytes, 4096);
     assert!(config.client.read_only_mode);
     let invalid = [("zookeeper.preAllocSize".to_owned(), "x".to_owned())];
@@ -356,7 +356,7 @@ fn unknown_repeated_and_ineffective_keys_cause_warnings() {
             "DIR/zoo.cfg:4: nio.numWorkerThreads: has no effect: this server has no thread pools to size",
         ]
     );
-    assert_eq!(config.storage.snap_count, 6);
+    assert_eq!(config.storage.snap_count, Some(6));
 }
 
 #[test]

@@ -153,7 +153,7 @@ mod tests {
         let config = read(&generated);
         assert_eq!(config.ensemble.voters().count(), 3);
         assert_eq!(config.tick_time_ms, 1000);
-        assert_eq!(config.storage.snap_count, 5);
+        assert_eq!(config.storage.snap_count, Some(5));
         assert!(config.reconfig_enabled);
         assert_eq!(
             config.dynamic.versioned(0xa).unwrap().to_str(),

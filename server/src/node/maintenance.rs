@@ -62,7 +62,7 @@ impl DiskMaintenance {
 impl Maintenance for DiskMaintenance {
     fn take_snapshot(&self, frozen: &FrozenDatabase) -> Result<TakenSnapshot, StorageError> {
         let zxid = frozen.last_processed();
-        let path = self.dir.save_if_space_allows(zxid, frozen)?;
+        let path = self.dir.save_while_serving(zxid, frozen)?;
         info!(%zxid, file = %path.display(), "snapshot written on request");
         let opened = File::open(&path).and_then(|file| {
             let bytes = file.metadata()?.len();

@@ -342,7 +342,7 @@ pub(super) async fn prepare(
     }
     let snapshot_dir = disk.snapshots();
     let directories = disk.shared_directories();
-    let seed = me.0.unsigned_abs() ^ last_logged.0.unsigned_abs();
+    let seed = me.0.unsigned_abs();
     let storage = Storage::start(
         config,
         disk,

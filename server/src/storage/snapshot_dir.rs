@@ -7,7 +7,7 @@ use super::free_space;
 use super::log::read_log;
 use super::purge::{Purged, purge};
 use super::recover::follows;
-use super::snapshot::{self, SnapshotOptions, SnapshotWriter, list_snapshots, save_snapshot};
+use super::snapshot::{self, SnapshotOptions, SnapshotWriter, list_snapshots};
 use crate::config::{Compression, ServerConfig};
 use crate::ids::Zxid;
 use crate::metrics::{METRICS, Report};
@@ -58,13 +58,13 @@ impl SnapshotDir {
         (self.snapshots.clone(), self.logs.clone())
     }
 
-    /// Like [`SnapshotDir::save`], but fails at once if there is not enough free space for both the
-    /// snapshot and the log's next extension. A snapshot that fails halfway would use up the space
-    /// that the log needs meanwhile.
+    /// Like [`SnapshotDir::save`], for a member that serves. Fails at once if there is not enough
+    /// free space for both the snapshot and the log's next extension. A snapshot that fails halfway
+    /// would use up the space that the log needs meanwhile.
     ///
     /// # Errors
     /// As [`SnapshotDir::save`].
-    pub fn save_if_space_allows(
+    pub fn save_while_serving(
         &self,
         zxid: Zxid,
         frozen: &FrozenDatabase,
@@ -78,7 +78,7 @@ impl SnapshotDir {
                 full,
             ));
         }
-        self.save(zxid, frozen)
+        self.save_with(zxid, frozen, SnapshotWriter::sync_in_small_steps)
     }
 
     pub(crate) fn estimate_bytes(&self, frozen: &FrozenDatabase) -> u64 {
@@ -95,14 +95,25 @@ impl SnapshotDir {
         super::mark_gap(&self.snapshots, zxid)
     }
 
-    /// Writes a snapshot; durable on return. See [`save_snapshot`].
+    /// Writes a snapshot; durable on return. See [`snapshot::save_snapshot`].
     ///
     /// # Errors
     /// [`StorageError::Io`]; no file is left then.
     pub fn save(&self, zxid: Zxid, frozen: &FrozenDatabase) -> Result<PathBuf, StorageError> {
+        self.save_with(zxid, frozen, |_| {})
+    }
+
+    fn save_with(
+        &self,
+        zxid: Zxid,
+        frozen: &FrozenDatabase,
+        configure: fn(&mut SnapshotWriter),
+    ) -> Result<PathBuf, StorageError> {
         let _alone = self.write_lock.lock();
         let started = Instant::now();
-        save_snapshot(&self.snapshots, zxid, frozen, self.options)
+        let mut file = SnapshotWriter::create(&self.snapshots, zxid, self.options)?;
+        configure(&mut file);
+        file.save(frozen)
             .inspect(|_| METRICS.snapshottime.add_ms_since(started))
     }
 

@@ -12,6 +12,7 @@ mod held;
 mod log_thread;
 mod low_disks;
 mod replace;
+mod snapshot_schedule;
 mod snapshots;
 mod transfers;
 
@@ -32,6 +33,7 @@ use crate::zab::Batch;
 use full_disk::FullDiskBackoff;
 use held::HeldMessages;
 use low_disks::LowDisks;
+use snapshot_schedule::SnapshotSchedule;
 use snapshots::Snapshots;
 use std::mem;
 use std::sync::{Arc, mpsc};
@@ -79,9 +81,7 @@ impl Storage {
             log_source: LogSource::new(disk.directories().logs(), config.snapshot_size_factor),
             snapshots: Snapshots::new(
                 disk.snapshots(),
-                u64::from(config.snap_count),
-                config.snap_size_limit_bytes,
-                seed,
+                SnapshotSchedule::new(config.snap_count, config.snap_size_limit_bytes, seed),
                 events.clone(),
             ),
             service,
@@ -123,7 +123,7 @@ impl Storage {
 
     fn count_logged(&mut self) {
         let (count, bytes) = self.queued_size();
-        self.snapshots.count_logged(count, bytes);
+        self.snapshots.schedule.count_logged(count, bytes);
         count_logged(&self.service, count);
     }
 

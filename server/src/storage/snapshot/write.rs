@@ -15,6 +15,12 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// Bytes between two syncs. A single sync at the end could exceed the leader's timeout.
+const SYNC_BYTES: usize = 64 << 20;
+/// The same while the member serves. The log's sync waits for these bytes: 8 ms on a disk that
+/// writes 125 MB/s.
+const SERVING_SYNC_BYTES: usize = 1 << 20;
+
 /// How a snapshot is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SnapshotOptions {
@@ -59,10 +65,7 @@ pub fn save_snapshot(
     frozen: &FrozenDatabase,
     options: SnapshotOptions,
 ) -> Result<PathBuf, StorageError> {
-    let mut file = SnapshotWriter::create(dir, zxid, options)?;
-    let written = frozen.write_snapshot(&mut file);
-    written.map_err(|error| file.wrap_error(error))?;
-    file.complete(frozen.digest())?.publish()
+    SnapshotWriter::create(dir, zxid, options)?.save(frozen)
 }
 
 /// An unfinished snapshot file, written through [`Write`] in the format of
@@ -72,8 +75,9 @@ pub struct SnapshotWriter {
     out: SealedWriter<Compressor>,
     zxid: Zxid,
     options: SnapshotOptions,
-    /// Bytes since the last sync.
-    unsynced: u64,
+    /// Bytes since the last sync, before compression.
+    unsynced_bytes: usize,
+    unsynced_bytes_max: usize,
     file: UnpublishedSnapshot,
 }
 
@@ -119,9 +123,22 @@ impl SnapshotWriter {
             out: begun.map_err(StorageError::io("write the snapshot", &file.path))?,
             zxid,
             options,
-            unsynced: 0,
+            unsynced_bytes: 0,
+            unsynced_bytes_max: SYNC_BYTES,
             file,
         })
+    }
+
+    /// Makes the snapshot slower, but keeps it from delaying the log's syncs for long.
+    pub(crate) fn sync_in_small_steps(&mut self) {
+        self.unsynced_bytes_max = SERVING_SYNC_BYTES;
+    }
+
+    /// Writes the whole content, and publishes the file.
+    pub(crate) fn save(mut self, frozen: &FrozenDatabase) -> Result<PathBuf, StorageError> {
+        let written = frozen.write_snapshot(&mut self);
+        written.map_err(|error| self.wrap_error(error))?;
+        self.complete(frozen.digest())?.publish()
     }
 
     /// Wraps an error of a write to this file.
@@ -153,12 +170,10 @@ impl SnapshotWriter {
 
 impl Write for SnapshotWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        /// Syncs in steps: one sync at the end could exceed timeouts and block the log for as long.
-        const STEP_BYTES: u64 = 64 << 20;
         let written = self.out.write(bytes)?;
-        self.unsynced += written as u64;
-        if self.unsynced >= STEP_BYTES {
-            self.unsynced = 0;
+        self.unsynced_bytes += written;
+        if self.unsynced_bytes >= self.unsynced_bytes_max {
+            self.unsynced_bytes = 0;
             self.out.get_ref().file().sync_data()?;
         }
         Ok(written)
