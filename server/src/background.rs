@@ -1,4 +1,4 @@
-//! Low-priority threads for work that is not urgent.
+//! Threads for work that is not urgent.
 
 use std::io;
 use std::thread::{Builder, JoinHandle};
@@ -23,5 +23,13 @@ pub(crate) fn lower_priority() {
     // On Linux, this changes the calling thread only.
     if let Err(error) = rustix::process::setpriority_process(None, NICE) {
         tracing::debug!(%error, "could not lower the priority of a background thread");
+    }
+}
+
+/// Drops a value with up to millions of allocations on a new thread. That has normal priority,
+/// because the value's successor needs the memory.
+pub(crate) fn drop_on_thread(value: impl Send + 'static) {
+    if let Err(error) = Builder::new().name("drop".into()).spawn(|| drop(value)) {
+        tracing::debug!(%error, "can't start a thread to free memory; freed it here");
     }
 }

@@ -29,17 +29,21 @@ impl Service {
     /// [`CloseReason::TooManyConnections`] where maxCnxns or maxClientCnxns is reached.
     pub fn accept(&self, peer: SocketAddr) -> Result<Arc<Connection>, CloseReason> {
         let mut registry = self.registry.lock();
-        let settings = &self.settings;
-        if settings.client.max_cnxns > 0 && registry.len() >= settings.client.max_cnxns as usize {
-            tracing::error!(%peer, maxCnxns = settings.client.max_cnxns, "refusing a client: too many connections");
-            METRICS.connection_rejected.add(1);
-            return Err(CloseReason::TooManyConnections);
-        }
-        if settings.client.max_client_cnxns > 0
-            && registry.count_of_address(peer.ip()) >= settings.client.max_client_cnxns
-        {
-            tracing::warn!(%peer, maxClientCnxns = settings.client.max_client_cnxns,
-                "refusing a client: too many connections from its address");
+        let (total_max, address_max) = (
+            self.settings.client.max_cnxns,
+            self.settings.client.max_client_cnxns,
+        );
+        let is_full = total_max > 0 && registry.len() >= total_max as usize;
+        if is_full || (address_max > 0 && registry.count_of_address(peer.ip()) >= address_max) {
+            // Logging can block, and every write needs the registry.
+            drop(registry);
+            let should_log = |limit| self.connection_limit_log.allows_now(peer.ip(), limit);
+            if is_full && should_log("maxCnxns") {
+                tracing::error!(%peer, maxCnxns = total_max, "refusing a client: too many connections");
+            } else if !is_full && should_log("maxClientCnxns") {
+                tracing::warn!(%peer, maxClientCnxns = address_max,
+                    "refusing a client: too many connections from its address");
+            }
             METRICS.connection_rejected.add(1);
             return Err(CloseReason::TooManyConnections);
         }

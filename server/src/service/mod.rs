@@ -65,6 +65,7 @@ pub use status::{
 
 use crate::archive::Archiver;
 use crate::audit::AuditLog;
+use crate::background::drop_on_thread;
 use crate::ids::{ConnId, SessionId, Zxid};
 use crate::metrics::{Report, ReportCache};
 use crate::sessions::{Password, SessionPasswords};
@@ -162,6 +163,7 @@ pub struct Service {
     audit_log: OnceLock<AuditLog>,
     pub(crate) journal: OnceLock<journal::Journal>,
     wrong_password_log: LogLimit,
+    connection_limit_log: RefusalLogLimit,
     pub(crate) plaintext_log: LogLimit,
     pub(crate) tls_log: RefusalLogLimit,
     started: Instant,
@@ -217,6 +219,7 @@ impl Service {
             audit_log: OnceLock::new(),
             journal: OnceLock::new(),
             wrong_password_log: LogLimit::default(),
+            connection_limit_log: RefusalLogLimit::default(),
             plaintext_log: LogLimit::default(),
             tls_log: RefusalLogLimit::default(),
             started: Instant::now(),
@@ -328,7 +331,8 @@ impl Service {
             drop(state);
             connection.wake();
         }
-        *self.watches.lock() = self.settings.empty_watches();
+        let old = std::mem::replace(&mut *self.watches.lock(), self.settings.empty_watches());
+        drop_on_thread(old);
     }
 
     /// Sets the time until which clients are answered. The node extends it while it has contact
@@ -362,13 +366,7 @@ impl Service {
     /// Replaces the database, for instance by the leader's snapshot. Only while not serving.
     pub fn replace_database(&self, database: Database) {
         let old = std::mem::replace(&mut *self.database.write(), database);
-        // Dropping a million nodes takes long.
-        if let Err(error) = std::thread::Builder::new()
-            .name("forget".into())
-            .spawn(move || drop(old))
-        {
-            tracing::debug!(%error, "can't start a thread to drop the old database; dropped it here");
-        }
+        drop_on_thread(old);
     }
 
     /// Closes the session's connection on this server, if any, because the session has ended.
