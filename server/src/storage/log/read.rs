@@ -123,15 +123,24 @@ impl LogReader {
             return Ok(false);
         };
         let mut window = Window::open(&path)?;
-        let header = window.peek(FILE_HEADER_LEN)?;
-        let header = header[..header.len().min(FILE_HEADER_LEN)].to_vec();
+        let peek_header = |window: &mut Window| {
+            let start = window.peek(FILE_HEADER_LEN);
+            start.map(|start| start[..start.len().min(FILE_HEADER_LEN)].to_vec())
+        };
+        let is_zero = |header: &[u8]| header.iter().all(|byte| *byte == 0);
+        let mut header = peek_header(&mut window)?;
         // The process ended before the header was durable, so no record was durable either.
         let no_header = "a file with an incomplete header";
-        if header.iter().all(|byte| *byte == 0) && !window.is_rest_zero()? {
-            self.classify_tail(path, 0, no_header)?;
-            return Ok(true);
+        if is_zero(&header) && !window.is_rest_zero()? {
+            // A running server may have written the first batch after the header was read.
+            window.refresh()?;
+            header = peek_header(&mut window)?;
+            if is_zero(&header) {
+                self.classify_tail(path, 0, no_header)?;
+                return Ok(true);
+            }
         }
-        if header.iter().all(|byte| *byte == 0)
+        if is_zero(&header)
             || (header.len() < FILE_HEADER_LEN && format::file_header().starts_with(&header))
         {
             self.torn.push(TornTail {
