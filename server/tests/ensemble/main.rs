@@ -134,6 +134,36 @@ async fn all_members_killed_at_once_under_load_keep_every_acknowledged_write() {
     writer.stop_and_check(&ensemble).await;
 }
 
+/// On ext4 and XFS, these logs bypass the page cache. The other tests keep their files in memory.
+#[tokio::test(flavor = "multi_thread")]
+async fn logs_with_large_batches_on_a_real_disk_survive_kills_and_synchronise_a_follower() {
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
+    // A real disk can stall, so the timeouts are long.
+    let config = "initLimit=240\nsyncLimit=240\nmaxSessionTimeout=600000\n\
+        commitLogCount=0\nsnapshotSizeFactor=0\n";
+    let mut ensemble = Ensemble::configure_in(dir, &programs, "SSS", config).unwrap();
+    ensemble.start_all().unwrap();
+    let leader = ensemble.leader().unwrap();
+    let client = connect(ensemble.members[leader].client).await;
+    create(&client, "/large", &[7; 100_000]).await;
+    let writer = Writer::start(&ensemble).await;
+    let follower = &mut ensemble.members[(leader + 1) % 3];
+    // With an empty log, it would get a snapshot.
+    wait_for("the follower's log", PATIENCE, || {
+        follower.find_log_with(b"/large")
+    })
+    .unwrap();
+    follower.kill();
+    writer.wait_for_writes(50).await;
+    ensemble.start_all().unwrap();
+    let sent = ensemble.members[leader].wait_for_line(&["sending transactions from the log"]);
+    sent.unwrap();
+    ensemble.members.iter_mut().for_each(Server::kill);
+    ensemble.start_all().unwrap();
+    writer.stop_and_check(&ensemble).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_session_and_its_ephemeral_node_survive_the_loss_of_its_member() {
     let mut ensemble = start("SSS", "");

@@ -101,7 +101,9 @@ impl Storage {
         self.transfer(
             mode,
             conn,
-            Box::new(move |out| write_log(out, &range, &sendable_end)),
+            Box::new(move |out| {
+                write_log(out, &range, || Zxid(sendable_end.load(Ordering::Acquire)))
+            }),
         );
     }
 
@@ -179,7 +181,11 @@ struct LogRange {
 
 /// Writes the transactions after `range.after` up to `sendable_end`, which advances meanwhile.
 /// Returns the last one.
-fn write_log(out: &mut dyn Write, range: &LogRange, sendable_end: &AtomicI64) -> io::Result<Zxid> {
+fn write_log(
+    out: &mut dyn Write,
+    range: &LogRange,
+    mut sendable_end: impl FnMut() -> Zxid,
+) -> io::Result<Zxid> {
     let after = range.after;
     let cursor = LogCursor::open(&range.dir, after, range.log_from, &range.epoch_ends)
         .map_err(io::Error::other)?;
@@ -191,7 +197,7 @@ fn write_log(out: &mut dyn Write, range: &LogRange, sendable_end: &AtomicI64) ->
     let mut last = after;
     let mut batch = Writer::new();
     loop {
-        let until = Zxid(sendable_end.load(Ordering::Acquire));
+        let until = sendable_end();
         if until <= last {
             return Ok(last);
         }
@@ -220,6 +226,31 @@ fn encode(message: LeaderMessage, out: &mut Writer) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::storage::log::tests::{append, open};
+
+    #[test]
+    fn a_transfer_includes_what_is_logged_right_before_it_reads_the_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path());
+        append(&mut log, 1..=2);
+        let range = LogRange {
+            dir: dir.path().into(),
+            role: Role::Participant,
+            after: Zxid(1),
+            log_from: Zxid::ZERO,
+            epoch_ends: Vec::new(),
+        };
+        let mut later = 3..=5;
+        let sendable_end = || {
+            append(&mut log, later.next());
+            log.roll().unwrap();
+            log.last_durable()
+        };
+        assert_eq!(
+            write_log(&mut io::sink(), &range, sendable_end).unwrap(),
+            Zxid(5)
+        );
+    }
 
     #[test]
     fn the_log_is_sent_up_to_a_fraction_of_the_snapshots_size() {

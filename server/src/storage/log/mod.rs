@@ -15,7 +15,7 @@ mod write;
 #[cfg(test)]
 pub(crate) mod faulty;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use cursor::{LogCursor, search_log};
 pub(crate) use tail::BATCH_BYTES;

@@ -41,7 +41,7 @@ fn payload(zxid: Zxid, data_len: usize) -> Vec<u8> {
     .to_vec()
 }
 
-pub(super) fn append(log: &mut TxnLog, zxids: impl IntoIterator<Item = i64>) {
+pub(crate) fn append(log: &mut TxnLog, zxids: impl IntoIterator<Item = i64>) {
     for zxid in zxids {
         let zxid = Zxid(zxid);
         log.append(zxid, &payload(zxid, (zxid.0 % 40) as usize))
@@ -50,7 +50,7 @@ pub(super) fn append(log: &mut TxnLog, zxids: impl IntoIterator<Item = i64>) {
     log.commit().unwrap();
 }
 
-pub(super) fn open(dir: &Path) -> TxnLog {
+pub(crate) fn open(dir: &Path) -> TxnLog {
     open_with(dir, OPTIONS)
 }
 
