@@ -161,7 +161,7 @@ pub(crate) fn quorum(input: &[u8]) {
             }
             // A batch has the same proposals as its packets have one by one.
             let (mut input, mut packets) = (Reader::new(bytes), Reader::new(bytes));
-            let batch = read_proposals(&mut input, usize::MAX);
+            let batch = read_proposals(&mut input);
             for entry in batch.iter().flat_map(Batch::entries) {
                 let single = QuorumPacket::read(&mut packets).map(FromLeader::decode);
                 let expected = FromLeader::Zab(LeaderMessage::Proposals(entry.into()));

@@ -78,13 +78,11 @@ pub fn write_proposal(zxid: Zxid, payload: &[u8], out: &mut Writer) {
 
 /// Reads the complete PROPOSAL packets at the start of `input`, as long as their zxids are
 /// consecutive in one epoch. Stops before any other packet, and before an invalid one.
-pub fn read_proposals(input: &mut Reader<'_>, payload_bytes_max: usize) -> Option<Batch> {
+pub fn read_proposals(input: &mut Reader<'_>) -> Option<Batch> {
     const RESERVED_RANGES_MAX: usize = 128;
     let bytes = input.rest();
     let (mut first, mut end, mut ranges) = (Zxid::ZERO, 0, Vec::new());
-    while let Some((zxid, payload, packet_end)) = parse_proposal(bytes, end)
-        && payload.len() <= payload_bytes_max
-    {
+    while let Some((zxid, payload, packet_end)) = parse_proposal(bytes, end) {
         if ranges.is_empty() {
             first = zxid;
             ranges.reserve((bytes.len() / USUAL_PACKET_BYTES).min(RESERVED_RANGES_MAX));
@@ -130,9 +128,9 @@ mod tests {
     }
 
     /// The number of transactions in each batch, and the number of bytes that are left.
-    fn read_all(bytes: &[u8], payload_bytes_max: usize) -> (Vec<usize>, usize) {
+    fn read_all(bytes: &[u8]) -> (Vec<usize>, usize) {
         let mut input = Reader::new(bytes);
-        let batches = std::iter::from_fn(|| read_proposals(&mut input, payload_bytes_max));
+        let batches = std::iter::from_fn(|| read_proposals(&mut input));
         let counts = batches.map(|batch| batch.count()).collect();
         (counts, input.rest().len())
     }
@@ -140,7 +138,7 @@ mod tests {
     #[test]
     fn a_batch_has_the_bytes_of_its_single_packets() {
         let bytes = packets(&[7, 8, 9]);
-        let batch = read_proposals(&mut Reader::new(&bytes), 8).unwrap();
+        let batch = read_proposals(&mut Reader::new(&bytes)).unwrap();
         let mut payloads = batch.payloads();
         assert!(payloads.all(|(zxid, payload)| payload == zxid.0.to_be_bytes()));
         let message = FromLeader::Zab(LeaderMessage::Proposals(batch.clone()));
@@ -151,23 +149,19 @@ mod tests {
     fn a_batch_ends_at_a_gap_and_at_the_end_of_an_epoch() {
         let last = Zxid::COUNTER_MAX;
         let zxids = [1, 2, 4, 4, last - 1, last, last + 1, i64::MAX, i64::MIN];
-        assert_eq!(
-            read_all(&packets(&zxids), 8),
-            (vec![2, 1, 1, 2, 1, 1, 1], 0)
-        );
+        assert_eq!(read_all(&packets(&zxids)), (vec![2, 1, 1, 2, 1, 1, 1], 0));
     }
 
     #[test]
-    fn incomplete_packets_long_ones_and_those_of_other_types_are_left() {
+    fn incomplete_packets_and_those_of_other_types_are_left() {
         let bytes = packets(&[1, 2]);
         let length = bytes.len() / 2;
         for end in length..bytes.len() {
-            assert_eq!(read_all(&bytes[..end], 8), (vec![1], end - length));
+            assert_eq!(read_all(&bytes[..end]), (vec![1], end - length));
         }
-        assert_eq!(read_all(&bytes, 7), (vec![], bytes.len()));
         let commit = FromLeader::Zab(LeaderMessage::Commit { zxid: Zxid(3) }).into_vec();
         let mixed = [&bytes[..], &commit].concat();
-        assert_eq!(read_all(&mixed, 8), (vec![2], commit.len()));
+        assert_eq!(read_all(&mixed), (vec![2], commit.len()));
     }
 
     #[test]

@@ -301,7 +301,7 @@ async fn read_all(
         };
         let mut batch_kilobytes = 0;
         let read_batch = |rest: &mut Reader<'_>| {
-            let batch = read_proposals(rest, settings.data_max)?;
+            let batch = read_proposals(rest)?;
             batch_kilobytes += batch.payload_bytes() / 1024 + batch.count();
             Some(FromLeader::Zab(LeaderMessage::Proposals(batch)))
         };

@@ -23,9 +23,9 @@ use std::time::{Duration, Instant};
 
 /// If the last fsync took longer, the engine does not write to the log itself: other members and
 /// clients would have to wait for the disk.
-const DIRECT_SYNC_MAX: Duration = Duration::from_millis(1);
-/// The thread syncs the watermark at the latest this long after the engine's first direct write.
-const DIRECT_WRITES_MAX: Duration = Duration::from_secs(1);
+const ENGINE_SYNC_MAX: Duration = Duration::from_millis(1);
+/// The thread syncs the watermark at the latest this long after the engine's first write.
+const WATERMARK_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// Runs between two appends. An error ends the thread.
 type Job = Box<dyn FnOnce(&mut TxnLog) -> Result<(), StorageError> + Send>;
@@ -43,8 +43,8 @@ pub(crate) struct LogThread {
     shared: Arc<Shared>,
     /// Commands sent so far.
     sent: AtomicU64,
-    /// When the engine first wrote to the log directly since it last had the watermark synced.
-    direct_since: Option<Instant>,
+    /// When the engine first wrote to the log itself since it last had the watermark synced.
+    engine_wrote_at: Option<Instant>,
     /// `None` once the thread is to end.
     commands: Option<mpsc::Sender<Command>>,
     thread: Option<JoinHandle<()>>,
@@ -96,7 +96,7 @@ impl LogThread {
         Ok(LogThread {
             shared,
             sent: AtomicU64::new(0),
-            direct_since: None,
+            engine_wrote_at: None,
             commands: Some(commands),
             thread: Some(thread),
             events,
@@ -126,7 +126,7 @@ impl LogThread {
         Some(sample)
     }
 
-    /// Locks the log for direct writes, if the thread is idle and the disk is fast. For a few
+    /// Locks the log for the engine, if the thread is idle and the disk is fast. For a few
     /// transactions, waking the thread and being woken by it takes longer than the fsync.
     pub(super) fn lock_if_idle(&mut self) -> Option<MutexGuard<'_, TxnLog>> {
         let finished = self.shared.finished.load(Ordering::Acquire);
@@ -134,19 +134,19 @@ impl LogThread {
             return None;
         }
         let log = self.shared.log.try_lock()?;
-        if log.last_sync() > DIRECT_SYNC_MAX {
+        if log.last_sync() > ENGINE_SYNC_MAX {
             return None;
         }
-        self.direct_since.get_or_insert_with(Instant::now);
+        self.engine_wrote_at.get_or_insert_with(Instant::now);
         record_wait(self.sample_queue());
         Some(log)
     }
 
-    /// Has the thread sync the watermark after direct writes.
+    /// Has the thread sync the watermark after the engine's own writes.
     pub(crate) fn sync_watermark_if_due(&mut self) -> Result<(), StorageError> {
         if self
-            .direct_since
-            .take_if(|since| since.elapsed() >= DIRECT_WRITES_MAX)
+            .engine_wrote_at
+            .take_if(|since| since.elapsed() >= WATERMARK_DELAY_MAX)
             .is_some()
         {
             // The thread does it between commands.

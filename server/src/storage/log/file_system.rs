@@ -14,7 +14,7 @@ pub(super) trait FileSystem: Send {
 }
 
 pub(super) trait LogFile: Send {
-    /// Makes all further writes bypass the page cache, if the file system can.
+    /// Makes all further writes bypass the page cache, if the file system can. Call it at most once.
     fn bypass_page_cache(&mut self);
     /// Writes `bytes`, and after them about `zeros` zeros. The file must have only zeros there.
     fn write_all_at(&mut self, bytes: &[u8], at: u64, zeros: usize) -> io::Result<()>;
@@ -58,9 +58,7 @@ struct RealFile {
 
 impl LogFile for RealFile {
     fn bypass_page_cache(&mut self) {
-        if self.uncached.is_none() {
-            self.uncached = UncachedWriter::enable(&self.file);
-        }
+        self.uncached = UncachedWriter::enable(&self.file);
     }
 
     fn write_all_at(&mut self, bytes: &[u8], at: u64, zeros: usize) -> io::Result<()> {
