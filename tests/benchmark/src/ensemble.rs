@@ -3,7 +3,7 @@
 use crate::floor::ReferenceServer;
 use crate::report::REPLICATES;
 use crate::tls::{self, Authority};
-use crate::topics::Setup;
+use crate::topics::{Setup, TlsFor};
 use crate::tree;
 use harness::{Ensemble, Outcome, Programs, free_ports};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -70,17 +70,19 @@ impl Candidate {
         };
         let layout = setup.layout.replace('x', voter).replace('o', observer);
         let secure_port = free_ports(1)[0];
-        let mut config = String::new();
-        if setup.has_tls {
-            config = tls::config(secure_port, self.is_apache);
-        }
+        let mut config = match setup.tls {
+            None => String::new(),
+            Some(TlsFor::Clients) => tls::clients_config(secure_port, self.is_apache),
+            Some(TlsFor::Members) => tls::MEMBERS_CONFIG.into(),
+        };
         if setup.layout.contains('o') {
             config += tree::CONFIG;
         }
         let mut ensemble = configure(programs, &layout, &config)?;
-        if setup.has_tls {
+        if let Some(tls) = setup.tls {
+            let authority = Authority::new(&ensemble.members)?;
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, secure_port));
-            servers.secure = Some((address, Authority::new(&ensemble.members[0].dir)?));
+            servers.secure = (tls == TlsFor::Clients).then_some((address, authority));
         }
         if self.is_apache {
             for member in &mut ensemble.members {

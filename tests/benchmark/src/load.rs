@@ -2,6 +2,7 @@
 
 use crate::ensemble::Target;
 use crate::results::{Figure, Figures};
+use crate::tree;
 use harness::wire::{Decoder, Encoder, create_mode, op};
 use harness::{Client, Connect, Context, Outcome, connect_tcp, request};
 use std::fmt;
@@ -29,9 +30,13 @@ const WARM_UP_MAX: Duration = Duration::from_secs(300);
 pub(crate) enum Requests {
     /// setData
     Writes,
+    /// setData all over a tree that [`tree::fill`] has created.
+    ScatteredWrites {
+        nodes: usize,
+    },
     /// getData
     Reads,
-    /// Both.
+    /// setData and getData
     Mix,
     Creates,
     /// Deletes what the clients of [`Requests::Creates`] have created, and ends early when one client
@@ -54,6 +59,7 @@ impl fmt::Display for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.requests {
             Requests::Writes => "writes",
+            Requests::ScatteredWrites { .. } => "writes to random nodes",
             Requests::Reads => "reads",
             Requests::Mix => "90 % reads, 10 % writes",
             Requests::Creates => "creates",
@@ -201,8 +207,12 @@ impl Load {
         let mut latencies_us = Vec::new();
         let mut body = Vec::new();
         let mut batch = Vec::new();
+        let paths_vary = matches!(
+            self.requests,
+            Requests::Creates | Requests::Deletes | Requests::ScatteredWrites { .. }
+        );
         loop {
-            if batch.is_empty() || matches!(self.requests, Requests::Creates | Requests::Deletes) {
+            if batch.is_empty() || paths_vary {
                 batch = client.next_batch();
             }
             if batch.is_empty() {
@@ -247,6 +257,7 @@ impl Load {
         let numbers = match self.requests {
             Requests::Creates => existing_children(&mut client, &path)?.end..usize::MAX,
             Requests::Deletes => existing_children(&mut client, &path)?,
+            Requests::ScatteredWrites { .. } => number << 32..usize::MAX,
             _ => 0..usize::MAX,
         };
         Ok(Requester {
@@ -315,6 +326,12 @@ impl Requester {
             }
             Requests::Writes => {
                 body.string(&self.path).buffer(&self.data).int(-1);
+                op::SET_DATA
+            }
+            Requests::ScatteredWrites { nodes } => {
+                body.string(&tree::random_path(nodes, number))
+                    .buffer(&self.data)
+                    .int(-1);
                 op::SET_DATA
             }
             Requests::Creates => {

@@ -136,11 +136,13 @@ fn run(options: &Options) -> Outcome {
         }
         return Err(no_match(&labels));
     }
-    let samples = measure(options, &runs)?;
-    println!("{}", report::tables(&samples));
-    if !is_experiment {
-        report::write(&options.page, &results::merge(&results, &samples)?)?;
-    }
+    let save = |samples: &[Sample]| {
+        if is_experiment {
+            return Ok(());
+        }
+        report::write(&options.page, &results::merge(&results, samples)?)
+    };
+    println!("{}", report::tables(&measure(options, &runs, save)?));
     Ok(())
 }
 
@@ -190,7 +192,13 @@ fn candidates(options: &Options, server: String) -> Vec<Candidate> {
     candidates
 }
 
-fn measure(options: &Options, runs: &[Run<'_>]) -> Outcome<Vec<Sample>> {
+/// Calls `save` with all samples so far whenever a comparison is complete, so that an aborted
+/// benchmark keeps them.
+fn measure(
+    options: &Options,
+    runs: &[Run<'_>],
+    save: impl Fn(&[Sample]) -> Outcome,
+) -> Outcome<Vec<Sample>> {
     let length = Duration::from_secs(options.seconds);
     let date = jiff::Timestamp::now().to_string();
     let date = date.get(..10).unwrap_or_default();
@@ -214,7 +222,7 @@ fn measure(options: &Options, runs: &[Run<'_>]) -> Outcome<Vec<Sample>> {
     let total: Duration = turns.map(|turn| turn.expected_length(length)).sum();
     let (begun, mut past) = (Instant::now(), Duration::ZERO);
     let mut samples = Vec::new();
-    for run in runs {
+    for (index, run) in runs.iter().enumerate() {
         let mut running = BTreeMap::new();
         for turn in &run.turns {
             // Corrects the estimate by how wrong it has been so far. The added minute keeps a short
@@ -233,6 +241,12 @@ fn measure(options: &Options, runs: &[Run<'_>]) -> Outcome<Vec<Sample>> {
             eprintln!("  {}", report::line(&figures));
             samples.push(sample(run.topic, &turn.step, name, figures));
             past += turn.expected_length(length);
+        }
+        if runs
+            .get(index + 1)
+            .is_none_or(|next| next.setup != run.setup)
+        {
+            save(&samples)?;
         }
     }
     Ok(samples)

@@ -5,7 +5,7 @@
 
 use crate::ensemble::Candidate;
 use crate::load::Requests;
-use crate::topics::{Setup, Step, Topic, Work};
+use crate::topics::{Setup, Step, TlsFor, Topic, Work};
 use crate::{NETTY, Options, WARM_UP, report};
 use std::time::Duration;
 
@@ -82,7 +82,7 @@ impl<'a> Run<'a> {
         let mut turns = Vec::new();
         for step in steps {
             for candidate in candidates {
-                if is_measured(candidate, topic, step.work) {
+                if is_measured(candidate, topic, setup, step.work) {
                     turns.push(Turn {
                         candidate,
                         step: step.clone(),
@@ -99,7 +99,7 @@ impl<'a> Run<'a> {
     }
 }
 
-fn is_measured(candidate: &Candidate, topic: Topic, work: Work) -> bool {
+fn is_measured(candidate: &Candidate, topic: Topic, setup: &Setup, work: Work) -> bool {
     let is_throughput_of = |requests| {
         topic == Topic::Throughput && matches!(work, Work::Load(load) if load.requests == requests)
     };
@@ -107,7 +107,8 @@ fn is_measured(candidate: &Candidate, topic: Topic, work: Work) -> bool {
         (name, Work::Disk) => name == report::NOTHING,
         (report::NOTHING, _) => is_throughput_of(Requests::Reads),
         (report::REPLICATES, _) => is_throughput_of(Requests::Writes),
-        (NETTY, _) => topic.compares_network_layers(),
+        // Most of a fail-over's time is the election, and TLS for clients always uses Netty.
+        (NETTY, _) => topic != Topic::Failover && setup.tls != Some(TlsFor::Clients),
         _ => true,
     }
 }

@@ -11,8 +11,10 @@ use std::path::Path;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Figure {
+    ScatteredPerSecond,
     PerSecond,
     PerSecondDuringSnapshot,
+    GapDuringSnapshotMs,
     MedianMs,
     P99Ms,
     CpuUs,
@@ -31,8 +33,10 @@ impl Figure {
     /// The heading of its column.
     pub(crate) fn heading(self) -> &'static str {
         match self {
+            Figure::ScatteredPerSecond => "writes to random nodes per second",
             Figure::PerSecond => "requests per second",
             Figure::PerSecondDuringSnapshot => "during a snapshot",
+            Figure::GapDuringSnapshotMs => "longest pause during a snapshot",
             Figure::MedianMs => "median",
             Figure::P99Ms => "p99",
             Figure::CpuUs => "CPU per request",
@@ -50,8 +54,15 @@ impl Figure {
 
     pub(crate) fn unit(self) -> &'static str {
         match self {
-            Figure::PerSecond | Figure::PerSecondDuringSnapshot | Figure::OpenedPerSecond => "",
-            Figure::MedianMs | Figure::P99Ms | Figure::GapMs | Figure::LastEventMs => " ms",
+            Figure::ScatteredPerSecond
+            | Figure::PerSecond
+            | Figure::PerSecondDuringSnapshot
+            | Figure::OpenedPerSecond => "",
+            Figure::MedianMs
+            | Figure::P99Ms
+            | Figure::GapMs
+            | Figure::GapDuringSnapshotMs
+            | Figure::LastEventMs => " ms",
             Figure::CpuUs => " µs",
             Figure::IdleCpuPercent => " %",
             Figure::MemoryMib => " MiB",
@@ -62,9 +73,10 @@ impl Figure {
     /// How many times better `this` is than `other`.
     pub(crate) fn ratio(self, this: f64, other: f64) -> f64 {
         match self {
-            Figure::PerSecond | Figure::PerSecondDuringSnapshot | Figure::OpenedPerSecond => {
-                this / other
-            }
+            Figure::ScatteredPerSecond
+            | Figure::PerSecond
+            | Figure::PerSecondDuringSnapshot
+            | Figure::OpenedPerSecond => this / other,
             _ => other / this,
         }
     }

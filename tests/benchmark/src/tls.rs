@@ -1,17 +1,20 @@
 //! Connections with TLS.
 
-use harness::{Context, Outcome, connect_tcp};
+use harness::{Context, Outcome, Server, connect_tcp};
 use rcgen::{CertificateParams, KeyPair, SanType};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::path::Path;
 use std::sync::Arc;
 
-/// A configuration with a port for TLS.
-pub(crate) fn config(port: u16, is_apache: bool) -> String {
+/// A configuration with TLS between members.
+pub(crate) const MEMBERS_CONFIG: &str = "sslQuorum=true\n\
+    ssl.quorum.keyStore.location=DIR/key.pem\nssl.quorum.trustStore.location=DIR/trust.pem\n";
+
+/// A configuration with a port for clients with TLS.
+pub(crate) fn clients_config(port: u16, is_apache: bool) -> String {
     // Apache's default can't do TLS.
     let factory = if is_apache {
         "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n"
@@ -30,15 +33,17 @@ pub(crate) fn config(port: u16, is_apache: bool) -> String {
 pub(crate) struct Authority(Arc<ClientConfig>);
 
 impl Authority {
-    /// Creates a key and a certificate, and writes the server's stores to its directory.
-    pub(crate) fn new(dir: &Path) -> Outcome<Self> {
+    /// Creates a key and a certificate, and writes the stores to each member's directory.
+    pub(crate) fn new(members: &[Server]) -> Outcome<Self> {
         let key = KeyPair::generate().context("create a key")?;
         let mut params = CertificateParams::default();
         params.subject_alt_names = vec![SanType::IpAddress(Ipv4Addr::LOCALHOST.into())];
         let certificate = params.self_signed(&key).context("create a certificate")?;
         let store = format!("{}{}", key.serialize_pem(), certificate.pem());
-        std::fs::write(dir.join("key.pem"), store).context("write key.pem")?;
-        std::fs::write(dir.join("trust.pem"), certificate.pem()).context("write trust.pem")?;
+        for Server { dir, .. } in members {
+            std::fs::write(dir.join("key.pem"), &store).context("write key.pem")?;
+            std::fs::write(dir.join("trust.pem"), certificate.pem()).context("write trust.pem")?;
+        }
         let mut roots = RootCertStore::empty();
         let trusted = CertificateDer::from_pem_slice(certificate.pem().as_bytes());
         let trusted = trusted.context("read the certificate")?;

@@ -23,7 +23,7 @@ pub(crate) enum Topic {
     Values,
     /// Ensembles of one, three and five members
     Members,
-    /// Clients with and without TLS
+    /// TLS for clients, and between members
     Tls,
     /// 10 to 1,000 connections
     Connections,
@@ -78,13 +78,20 @@ impl Step {
     }
 }
 
+/// The connections that can use TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TlsFor {
+    /// On a second port of a single server.
+    Clients,
+    Members,
+}
+
 /// An ensemble and the measurements that run on it one after the other.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Setup {
     /// A letter for each member: `x` is a voter, `o` an observer.
     pub(crate) layout: &'static str,
-    /// The server has a port for TLS. It has to be the only one.
-    pub(crate) has_tls: bool,
+    pub(crate) tls: Option<TlsFor>,
     pub(crate) steps: Vec<Step>,
 }
 
@@ -92,7 +99,7 @@ impl Setup {
     fn new(layout: &'static str, steps: Vec<Step>) -> Self {
         Setup {
             layout,
-            has_tls: false,
+            tls: None,
             steps,
         }
     }
@@ -150,12 +157,6 @@ impl Topic {
             Topic::Sessions => "sessions",
             Topic::Throughput | Topic::Failover | Topic::Tls | Topic::Hostile | Topic::Backup => "",
         }
-    }
-
-    /// Whether Apache's server runs with each of its network layers.
-    pub(crate) fn compares_network_layers(self) -> bool {
-        // TLS needs Netty, and most of a fail-over's time is the election.
-        !matches!(self, Topic::Tls | Topic::Failover)
     }
 
     /// Whether all rounds use the same ensembles. The other topics measure the memory or the start
@@ -239,10 +240,23 @@ impl Topic {
                         step(format!("{load}, TLS"), Work::SecureLoad(load)),
                     ]
                 });
-                vec![Setup {
-                    has_tls: true,
-                    ..Setup::new("x", steps.collect())
-                }]
+                let between_members = [(30, 32), (1, 1)].map(|(clients, outstanding)| {
+                    let load = Load::new(Writes, clients, outstanding);
+                    step(
+                        format!("{load}, TLS between three members"),
+                        Work::Load(load),
+                    )
+                });
+                vec![
+                    Setup {
+                        tls: Some(TlsFor::Clients),
+                        ..Setup::new("x", steps.collect())
+                    },
+                    Setup {
+                        tls: Some(TlsFor::Members),
+                        ..Setup::new("xxx", between_members.into())
+                    },
+                ]
             }
             Topic::Connections => {
                 let counts = [10, 100, 1_000].into_iter();

@@ -8,6 +8,7 @@ use crate::writers::Writers;
 use harness::wire::create_mode;
 use harness::{Context, Ensemble, Memory, Outcome, Server, wait_for};
 use std::fs;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
@@ -24,7 +25,7 @@ pub(crate) const JVM_OPTIONS: [&str; 3] = ["-Xmx9g", "-XX:-UseParallelGC", "-XX:
 const CHILDREN: usize = 10_000;
 /// How long a member may take to serve.
 pub(crate) const LIMIT: Duration = Duration::from_secs(15 * 60);
-/// How long a writer writes before the observer starts.
+/// How long a writer writes before its pauses count.
 const BEFORE: Duration = Duration::from_secs(1);
 const LOAD: Load = Load::new(Requests::Writes, 16, 1);
 
@@ -50,37 +51,56 @@ pub(crate) fn measure(
         pid: leader.pid()?,
         authority: None,
     }];
-    let writes = LOAD.run(&target, warm_up, length)?;
-    figures.extend(
-        writes
+    let per_second = |load: Load, warm_up, length| {
+        let figures = load.run(&target, warm_up, length)?;
+        figures
             .get(&Figure::PerSecond)
-            .map(|per_second| (Figure::PerSecond, *per_second)),
+            .copied()
+            .ok_or(format!("{load} had no result"))
+    };
+    let scattered = Load {
+        data_bytes: 0,
+        ..Load::new(Requests::ScatteredWrites { nodes }, 30, 32)
+    };
+    figures.insert(
+        Figure::ScatteredPerSecond,
+        per_second(scattered, warm_up, length)?,
     );
+    figures.insert(Figure::PerSecond, per_second(LOAD, warm_up / 5, length)?);
     let port = leader.admin_port;
     let alone = time(|| take_snapshot(port))?;
     figures.insert(Figure::SnapshotS, alone.as_secs_f64());
     // The snapshot takes longer beside the writes, so they are measured only while it is written.
     let snapshot = std::thread::spawn(move || time(|| take_snapshot(port)));
-    let writes = LOAD.run(&target, Duration::ZERO, alone)?;
+    figures.insert(
+        Figure::PerSecondDuringSnapshot,
+        per_second(LOAD, Duration::ZERO, alone)?,
+    );
     snapshot
         .join()
         .map_err(|_| "taking a snapshot panicked")??;
-    let per_second = writes.get(&Figure::PerSecond);
-    figures.extend(per_second.map(|per_second| (Figure::PerSecondDuringSnapshot, *per_second)));
+    let (_, gap_ms) = time_beside_writer(leader, || take_snapshot(port))?;
+    figures.insert(Figure::GapDuringSnapshotMs, gap_ms);
 
     leader.kill();
     let restart = time(|| start(leader))?;
     figures.insert(Figure::RestartS, restart.as_secs_f64());
     observer.kill();
     fs::remove_dir_all(observer.dir.join("data/version-2")).context("empty a member's disk")?;
+    let (catch_up, gap_ms) = time_beside_writer(leader, || start(observer))?;
+    figures.insert(Figure::CatchUpS, catch_up.as_secs_f64());
+    figures.insert(Figure::GapMs, gap_ms);
+    Ok(figures)
+}
+
+/// Returns how long `work` takes, and a writer's longest pause meanwhile in milliseconds.
+fn time_beside_writer(leader: &Server, work: impl FnOnce() -> Outcome) -> Outcome<(Duration, f64)> {
     let writers = Writers::start(&[leader.client]);
     writers.wait_for_writes(BEFORE)?;
     let since = writers.now();
-    let catch_up = time(|| start(observer))?;
+    let took = time(work)?;
     let gap = writers.stop(since)?.longest_gap_of_all();
-    figures.insert(Figure::CatchUpS, catch_up.as_secs_f64());
-    figures.insert(Figure::GapMs, gap.as_secs_f64() * 1e3);
-    Ok(figures)
+    Ok((took, gap.as_secs_f64() * 1e3))
 }
 
 /// Creates nodes without data.
@@ -93,6 +113,12 @@ pub(crate) fn fill(leader: &Server, nodes: usize) -> Outcome {
         client.create_children(&path, children, create_mode::PERSISTENT)?;
     }
     Ok(())
+}
+
+/// One of the nodes that [`fill`] has created.
+pub(crate) fn random_path(nodes: usize, seed: usize) -> String {
+    let node = BuildHasherDefault::<DefaultHasher>::new().hash_one(seed) as usize % nodes;
+    format!("/{}/{}", node / CHILDREN, node % CHILDREN)
 }
 
 pub(crate) fn time(work: impl FnOnce() -> Outcome) -> Outcome<Duration> {
