@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn the_targets_are_those_of_the_fuzz_package() {
-        let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("../server/fuzz/Cargo.toml");
+        let manifest = Path::new("../server/fuzz/Cargo.toml");
         let text = fs::read_to_string(manifest).expect("the manifest");
         let bins = text.split("[[bin]]").skip(1).map(|bin| {
             let name = bin.lines().find_map(|line| line.strip_prefix("name = "));

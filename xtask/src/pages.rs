@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn the_commands_of_every_page_are_run() {
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
+        let docs = Path::new("../docs");
         let read = |page: &str| fs::read_to_string(docs.join(page)).expect("a page");
         let summary = read("SUMMARY.md");
         let links = summary.split("](").skip(1);

@@ -152,7 +152,7 @@ fn linker_flags(version: &str) -> String {
 mod tests {
     use super::*;
 
-    const GO_MOD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tools/go.mod");
+    const GO_MOD: &str = "tools/go.mod";
 
     #[test]
     fn the_linker_sets_the_version_in_go_mod() {
