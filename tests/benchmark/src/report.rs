@@ -26,7 +26,7 @@ struct Row<'a> {
     servers: Vec<(&'a str, Figures)>,
 }
 
-/// The measurements of a topic in the order in which they were made, with medians.
+/// The measurements of a topic by size, then in the order in which they were made, with medians.
 fn rows(samples: &[Sample], topic: Topic) -> Vec<Row<'_>> {
     let mut rows = Vec::<Row<'_>>::new();
     for sample in samples.iter().filter(|sample| sample.topic == topic) {
@@ -50,6 +50,7 @@ fn rows(samples: &[Sample], topic: Topic) -> Vec<Row<'_>> {
             servers,
         });
     }
+    rows.sort_by_key(|row| row.size);
     rows
 }
 

@@ -36,7 +36,7 @@ impl Figure {
             Figure::ScatteredPerSecond => "writes to random nodes per second",
             Figure::PerSecond => "requests per second",
             Figure::PerSecondDuringSnapshot => "during a snapshot",
-            Figure::GapDuringSnapshotMs => "longest pause during a snapshot",
+            Figure::GapDuringSnapshotMs => "time without writes during a snapshot",
             Figure::MedianMs => "median",
             Figure::P99Ms => "p99",
             Figure::CpuUs => "CPU per request",

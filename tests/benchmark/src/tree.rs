@@ -15,9 +15,10 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// One voter and one observer, which catches up like a follower: three of Apache's servers with ten
-/// million nodes would need too much memory. The digest is that of `super:test`.
+/// million nodes would need too much memory. The digest is that of `super:test`. Log files are
+/// small, because a restart reads the last one from its start.
 pub(crate) const CONFIG: &str = "standaloneEnabled=false\ninitLimit=300\nadmin.enableServer=true\n\
-    admin.rateLimiterIntervalInMS=0\n\
+    admin.rateLimiterIntervalInMS=0\ntxnLogSizeLimitInKb=16384\n\
     DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=\n";
 /// Memory for ten million nodes, and the garbage collector that returns free memory to the system.
 pub(crate) const JVM_OPTIONS: [&str; 3] = ["-Xmx9g", "-XX:-UseParallelGC", "-XX:+UseG1GC"];
