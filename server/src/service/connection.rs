@@ -196,8 +196,10 @@ pub(crate) struct ConnState {
     /// session. Until then, a transaction may answer a request of the session's former connection.
     /// See [`ConnState::barrier_sync`].
     pub(crate) has_passed_barrier: bool,
-    /// When this connection resumed its session; `None` for a new session.
-    pub(super) resumed_at: Option<Instant>,
+    /// When the session was opened on this connection; until then, when the client connected.
+    pub(crate) opened_at: Instant,
+    /// The session existed before this connection.
+    pub(super) is_resumed: bool,
     /// Arrival times of the input that waits at the request throttle.
     pub(crate) arrivals: Arrivals,
     /// The newest zxid sent to the client. A ping's reply must not have an older one: some clients
@@ -296,7 +298,7 @@ pub struct Connection {
     pub(crate) is_admitted: AtomicBool,
     /// The connection waits for a long read or a permit. It is not read from meanwhile, so the
     /// client's silence does not count.
-    pub(crate) waits_for_server: AtomicBool,
+    waits_for_server: AtomicBool,
 }
 
 impl Connection {
@@ -319,7 +321,8 @@ impl Connection {
                     queued_bytes: 0,
                     submitted: 0,
                     has_passed_barrier: false,
-                    resumed_at: None,
+                    opened_at: Instant::now(),
+                    is_resumed: false,
                     arrivals: Arrivals::default(),
                     newest_zxid: Zxid::ZERO,
                     session: SessionId(0),
@@ -385,16 +388,24 @@ impl Connection {
         self.waker.wake();
     }
 
-    /// Records activity of the session for the next report. Call it before taking the time from
-    /// which the client's silence is measured, so that no report misses earlier activity.
+    /// Records activity of the session for the next report.
     pub(crate) fn note_activity(&self) {
         self.was_active.store(true, Ordering::SeqCst);
     }
 
     /// Whether the session was active since the last call, or its connection was not read from.
     pub(crate) fn take_activity(&self) -> bool {
-        let heard = self.was_active.swap(false, Ordering::SeqCst);
-        heard || self.waits_for_server.load(Ordering::Relaxed)
+        // Read first, because the task notes activity before it ends the wait.
+        let waits = self.waits_for_server();
+        self.was_active.swap(false, Ordering::SeqCst) || waits
+    }
+
+    pub(crate) fn waits_for_server(&self) -> bool {
+        self.waits_for_server.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_waits_for_server(&self, waits: bool) {
+        self.waits_for_server.store(waits, Ordering::SeqCst);
     }
 
     /// Closes the connection once the buffered output is sent.
@@ -424,7 +435,7 @@ impl ConnState {
     /// limit was lowered. Some clients send other requests first, so only the time decides.
     pub(super) fn is_reconnecting(&self, now: Instant) -> bool {
         let timeout = Duration::from_millis(self.timeout_ms.unsigned_abs().into());
-        self.resumed_at.is_some_and(|at| now < at + timeout)
+        self.is_resumed && now < self.opened_at + timeout
     }
 
     pub(crate) fn enqueue(&mut self, queued: Queued) {

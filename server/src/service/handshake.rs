@@ -349,7 +349,8 @@ impl Service {
             read_only: state.supports_read_only.then_some(read_only),
         };
         state.phase = Phase::Open;
-        state.resumed_at = (!state.has_passed_barrier).then(Instant::now);
+        state.opened_at = Instant::now();
+        state.is_resumed = !state.has_passed_barrier;
         state.info.last_op = "SESS";
         // Always true for a new session.
         if state.has_passed_barrier {

@@ -45,6 +45,8 @@ mod usage;
 
 pub(crate) use apply::OPERATIONS_PER_LOCK;
 pub(crate) use auth::{identities, random_bytes, random_nonce};
+#[cfg(test)]
+pub(crate) use connection::PendingReply;
 pub use connection::{CloseReason, Connection};
 pub(crate) use connection::{IDLE_CAPACITY, Phase, Queued, TryWrite};
 pub(crate) use incoming::{NextFrame, next_frame};

@@ -3,6 +3,8 @@
 mod port;
 mod secure;
 mod task;
+#[cfg(test)]
+mod timeout_tests;
 mod writer;
 
 pub use port::{accept_clients, resolve};

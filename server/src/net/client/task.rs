@@ -91,8 +91,11 @@ pub(super) struct Task<S> {
     slow_word: Option<&'static str>,
     sending: Vec<u8>,
     sent: usize,
+    /// When the timeout last restarted. See [`Task::restart_timeout`].
     last_activity: Instant,
     last_read: Instant,
+    /// When the client last received output while its input was held back.
+    last_sent: Instant,
     timeout: Timeout,
 }
 
@@ -100,7 +103,9 @@ pub(super) struct Task<S> {
 #[derive(PartialEq, Eq)]
 enum Timeout {
     Handshake,
-    Session,
+    Session(Duration),
+    /// None, until a background thread has written the last reply of a closed connection.
+    Suspended,
     /// [`LINGER`], from when the client first did not accept all output.
     Linger,
 }
@@ -125,6 +130,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             sent: 0,
             last_activity: Instant::now(),
             last_read: Instant::now(),
+            last_sent: Instant::now(),
             timeout: Timeout::Handshake,
         }
     }
@@ -162,36 +168,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             if progress || self.held_back || self.must_retry {
                 self.serve_buffered();
             }
-            match self.poll_send(cx) {
-                Ok(sent) => {
-                    progress |= sent;
-                    if sent && self.held_back {
-                        // Its pings are not read meanwhile, but it receives: it is alive.
-                        self.connection.note_activity();
-                        self.last_activity = Instant::now();
-                    }
-                }
-                Err(_) => return Poll::Ready(End::Abrupt),
-            }
-            let phase = {
-                let state = self.connection.state.lock();
-                let waits_for_place =
-                    self.long_read_permit.is_some() || self.large_write_permit.is_some();
-                let waits_for_us = waits_for_place || !state.pending_replies.is_empty();
-                let known = &self.connection.waits_for_server;
-                known.store(waits_for_us, Ordering::Relaxed);
-                state.phase
+            let Ok(has_sent) = self.poll_send(cx) else {
+                return Poll::Ready(End::Abrupt);
             };
+            progress |= has_sent;
+            let phase = self.update_timeout(has_sent, timer.as_mut());
             if phase == Phase::Closed {
                 return self.poll_remaining_output(cx, timer.as_mut());
-            }
-            if phase == Phase::Open && self.timeout == Timeout::Handshake {
-                self.timeout = Timeout::Session;
-                self.connect_request = None;
-                self.connection.note_activity();
-                self.last_activity = Instant::now();
-                // The handshake's timeout may be longer than the session's.
-                timer.as_mut().reset(Instant::now());
             }
             match self.poll_receive(cx) {
                 Ok(received) => progress |= received,
@@ -199,14 +182,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             }
             if !progress {
                 if self.must_retry {
-                    let soon = if phase == Phase::Open {
-                        // The client is not silent: this task does not read.
-                        self.connection.note_activity();
-                        self.last_activity = Instant::now();
-                        self.last_activity + RETRY_DELAY
-                    } else {
-                        Instant::now() + CONNECT_RETRY_DELAY
+                    let delay = match phase {
+                        Phase::Open => RETRY_DELAY,
+                        _ => CONNECT_RETRY_DELAY,
                     };
+                    let soon = Instant::now() + delay;
                     if timer.deadline() > soon {
                         timer.as_mut().reset(soon);
                     }
@@ -247,17 +227,77 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         true
     }
 
+    /// Starts the timeout of a session that has opened, and restarts it while the server is the
+    /// reason for the client's silence. Returns the connection's phase.
+    fn update_timeout(&mut self, has_sent: bool, timer: Pin<&mut Sleep>) -> Phase {
+        let state = self.connection.state.lock();
+        if state.phase != Phase::Open {
+            self.connection.set_waits_for_server(false);
+            return state.phase;
+        }
+        let (timeout, opened_at) = (session_timeout(state.timeout_ms), state.opened_at);
+        let has_work = !state.pending_replies.is_empty()
+            || self.long_read_permit.is_some()
+            || self.large_write_permit.is_some();
+        drop(state);
+        let mut is_active = false;
+        if self.timeout == Timeout::Handshake {
+            self.timeout = Timeout::Session(timeout);
+            self.connect_request = None;
+            self.last_activity = opened_at.into();
+            is_active = true;
+            // The handshake's timeout may be longer than the session's.
+            timer.reset(Instant::now());
+        }
+        if has_sent && self.held_back {
+            // Its pings are not read meanwhile, but it receives: it is alive.
+            self.last_sent = Instant::now();
+            is_active = true;
+        }
+        // This task does not read, so it would not notice a disconnect. Clients disconnect if they
+        // receive nothing for two thirds of their timeout. Source: `ClientCnxn.java` readTimeout.
+        is_active |= self.must_retry && self.last_read.max(self.last_sent).elapsed() < timeout;
+        // With unsent output, the server waits for the client, which may be frozen.
+        let waits = has_work && self.sent == self.sending.len();
+        is_active |= waits != self.connection.waits_for_server();
+        if is_active {
+            if !self.restart_timeout() {
+                return Phase::Closed;
+            }
+            self.connection.set_waits_for_server(waits);
+        }
+        Phase::Open
+    }
+
+    /// Restarts the timeout, and renews the session if it is open. Once the session's timeout has
+    /// passed, closes the connection instead and returns false: the leader may have expired the
+    /// session, but after a reply the client would rely on it for another timeout.
+    fn restart_timeout(&mut self) -> bool {
+        let silent_since = mem::replace(&mut self.last_activity, Instant::now());
+        let Timeout::Session(timeout) = self.timeout else {
+            return true;
+        };
+        let is_in_every_report = self.connection.waits_for_server();
+        let is_in_time = |now| is_in_every_report || now < silent_since + timeout;
+        if is_in_time(self.last_activity) {
+            self.connection.note_activity();
+            // If this thread has just stalled, the last report before the timeout lacks the session.
+            if is_in_time(Instant::now()) {
+                return true;
+            }
+        }
+        self.connection.close(CloseReason::TimedOut);
+        false
+    }
+
     /// When the client times out; `None` if it has.
     fn idle_deadline(&mut self) -> Option<Instant> {
-        if self.connection.waits_for_server.load(Ordering::Relaxed) {
+        if self.connection.waits_for_server() {
             self.last_activity = Instant::now();
         }
-        let allowed = {
-            let state = self.connection.state.lock();
-            match state.phase {
-                Phase::Open => session_timeout(state.timeout_ms),
-                _ => Duration::from_millis(self.service.settings.handshake_timeout_ms),
-            }
+        let allowed = match self.timeout {
+            Timeout::Session(timeout) => timeout,
+            _ => Duration::from_millis(self.service.settings.handshake_timeout_ms),
         };
         let until = self.last_activity + allowed;
         (until > Instant::now()).then_some(until)
@@ -282,7 +322,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                     }
                     // A background thread is writing the last reply, and then wakes this task. The
                     // client gets its full time afterwards.
-                    self.timeout = Timeout::Session;
+                    self.timeout = Timeout::Suspended;
                     return Poll::Pending;
                 }
                 Ok(false) => break,
@@ -364,10 +404,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
 
     /// Reads once and serves the input. True if there was any.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
-        let (phase, timeout_ms) = {
-            let state = self.connection.state.lock();
-            (state.phase, state.timeout_ms)
-        };
         let opening = self.connect_request.is_some();
         let kept = self.held_back && self.waits_at_throttle;
         let full = self.input.len() >= READ_BYTES;
@@ -382,7 +418,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 Poll::Ready(Ok(())) if buffer.filled().is_empty() => {
                     Err(io::ErrorKind::UnexpectedEof.into())
                 }
-                // Not activity yet: the input counts as unread until the throttle admits it.
+                Poll::Ready(Ok(())) if !self.restart_timeout() => Ok(true),
                 Poll::Ready(Ok(())) if kept => {
                     let bytes = buffer.filled();
                     METRICS.bytes_received_count.add(bytes.len());
@@ -392,17 +428,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                     Ok(true)
                 }
                 Poll::Ready(Ok(())) => {
-                    if phase == Phase::Open {
-                        self.connection.note_activity();
-                    }
-                    let silent_since = mem::replace(&mut self.last_activity, Instant::now());
-                    let silent = self.last_activity.duration_since(silent_since);
-                    if phase == Phase::Open && silent >= session_timeout(timeout_ms) {
-                        // The leader may have expired the session. After a reply, the client would
-                        // rely on it for another timeout.
-                        self.connection.close(CloseReason::TimedOut);
-                        return Ok(true);
-                    }
                     self.receive(buffer.filled());
                     Ok(true)
                 }

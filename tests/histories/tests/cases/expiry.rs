@@ -38,13 +38,13 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
     let renewed_at = &mut history.clients[0].renewed_at;
     let mut clients = Vec::new();
     // A timeout may begin as late as the response, also that to a connect request.
-    let mut uncertainty = Duration::ZERO;
+    let mut slowest_response = Duration::ZERO;
     for number in 0..SESSIONS {
         let sent_at = started.elapsed();
         let address = ensemble.members[number % 3].client;
         let connection = connect(address, &new_session(TIMEOUT), PATIENCE)
             .map_err(|error| format!("can't open a session: {error}"))?;
-        uncertainty = uncertainty.max(started.elapsed().saturating_sub(sent_at));
+        slowest_response = slowest_response.max(started.elapsed().saturating_sub(sent_at));
         renewed_at.insert(connection.session.id, nanos(sent_at));
         clients.push(IdleClient {
             connection,
@@ -66,12 +66,10 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
             if silence < nanos(TIMEOUT) {
                 return Err(format!("no response to a ping: {error}"));
             }
-            // A member that refuses a late ping still reports it as activity.
-            uncertainty = uncertainty.max(Duration::from_nanos(silence));
             clients.swap_remove(index);
             continue;
         }
-        uncertainty = uncertainty.max(started.elapsed().saturating_sub(sent_at));
+        slowest_response = slowest_response.max(started.elapsed().saturating_sub(sent_at));
         renewed_at.insert(session, nanos(sent_at));
         if sent_at >= opened + client.last_ping_at {
             let client = clients.swap_remove(index);
@@ -83,7 +81,7 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
         (expiries.len() >= SESSIONS).then_some(expiries)
     })?;
     drop(silent);
-    let delay_max = TICK * 2 + uncertainty;
+    let delay_max = TICK * 2 + slowest_response;
     let violations = check(&history, &expiries, TIMEOUT, Some(delay_max));
     if violations.is_empty() {
         Ok(format!("{SESSIONS} sessions expired in time"))
