@@ -5,7 +5,7 @@ use super::membership::Peers;
 use super::read_only::ReadOnly;
 use super::standalone::Standalone;
 use crate::ids::Zxid;
-use crate::net::peer::{LeaderLink, LeaderSnapshot, ReadAheadPermit, ToLearner};
+use crate::net::peer::{LeaderLink, LeaderSnapshot, ReadAheadPermit};
 use crate::quorum_proto::FromLeader;
 use crate::service::Serving;
 use crate::zab::{Input, LearnerConn, NowMs, Output, Role, Zab, ZabState};
@@ -123,8 +123,9 @@ impl Mode {
     }
 
     pub(super) fn send_to_learner(&self, conn: LearnerConn, message: FromLeader) {
-        if let Some(peers) = self.peers() {
-            peers.learners.queue(conn, ToLearner::Message(message));
+        if let Some(Member { zab, peers, .. }) = self.member() {
+            let uncommitted_bytes = zab.history().pending_bytes();
+            peers.learners.queue(conn, message, uncommitted_bytes);
         }
     }
 

@@ -69,6 +69,7 @@ impl Engine {
             }
             Output::Lead => {
                 self.stop_read_only();
+                self.sessions.start_lease();
                 info!("elected; waiting for a quorum to synchronise");
                 self.status_is_stale = true;
                 if let Some(peers) = self.mode.peers() {
@@ -199,7 +200,9 @@ impl Engine {
         self.service
             .set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
         self.resume_session_closes()?;
-        self.sessions.start_lease();
+        if serving != Serving::Leader {
+            self.sessions.start_lease();
+        }
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
         self.measurements.note_serving(serving);

@@ -8,12 +8,12 @@ use crate::ensemble::HostPort;
 use crate::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use crate::jute::Record;
 use crate::net::peer::{Destination, LeaderLink, LinkSettings, PeerEvent, PeerSink};
-use crate::net::peer::{LearnerNet, LearnerSettings, PeerSecurity, ToLearner};
+use crate::net::peer::{LearnerNet, LearnerSettings, PeerSecurity, ReadAhead};
 use crate::proto::change::ReconfigRequest;
 use crate::proto::{ErrorCode, OpCode};
 use crate::quorum_proto::{FromLeader, FromLearner, Hello};
 use crate::service::test_client::{Client, create, sync};
-use crate::service::{CloseReason, Service, WriteRequest};
+use crate::service::{CloseReason, MemberState, Service, WriteRequest};
 use crate::storage::{Directories, SnapshotDir, SnapshotOptions};
 use crate::txn::{ENDING_TIMEOUT_MS, Request, Txn, TxnEntry, TxnHeader};
 use crate::zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage};
@@ -224,7 +224,7 @@ struct Leader {
 
 impl Leader {
     fn send(&self, message: FromLeader) {
-        self.net.queue(self.conn, ToLearner::Message(message));
+        self.net.queue(self.conn, message, 0);
         self.net.flush();
     }
 
@@ -271,6 +271,7 @@ impl Learner {
             dial_timeout: PATIENCE,
             total_dial_timeout: PATIENCE,
             data_max: DATA_MAX,
+            read_ahead: ReadAhead::default(),
             extended_types: false,
             snapshots: SnapshotDir::new(&directories, SnapshotOptions::default()),
             init_limit: PATIENCE,
@@ -712,4 +713,49 @@ async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stoppe
     assert_eq!(tracker.expired(earliest_ms - 1), []);
     let two_ticks_ms = 2 * i64::from(config.tick_time_ms);
     assert_eq!(tracker.expired(earliest_ms + two_ticks_ms), [session]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_silent_observer_does_not_end_the_leaders_lease() {
+    let (follower, mut its_leader) = Member::following().await;
+    let observer = Learner::join(&follower, ServerId(4), Role::Observer);
+    let (leader, learners) = Member::leading().await;
+    let answer_ping = |leader: &mut Leader, stamp| {
+        leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp }));
+        leader.receive(|it| matches!(it, FromLearner::Ping { .. }).then(|| it.clone()))
+    };
+    answer_ping(&mut its_leader, 0);
+    observer.forward(SessionId(77), (0, OpCode::CREATE_SESSION, vec![0; 4]));
+    its_leader.receive(|it| matches!(it, FromLearner::Request { .. }).then_some(()));
+    let report = answer_ping(&mut its_leader, 1_000_000);
+    assert!(matches!(report, FromLearner::Ping { stamp: 0, .. }));
+    let lease_end = leader.service.answer_deadline();
+    leader.wait_for("a longer lease", |service| {
+        learners[0].send(report.clone());
+        service.answer_deadline() > lease_end
+    });
+}
+
+/// The leader can't know how long the acknowledgement has waited.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping() {
+    let settings = [
+        ("tickTime", "100"),
+        ("syncLimit", "20"),
+        ("initLimit", "600"),
+    ];
+    let leader = Member::start(ME, &free_ports(7), &settings).await;
+    leader.wait_for("the election", |service| {
+        service.status.read().state == MemberState::Leading
+    });
+    thread::sleep(Duration::from_secs(2));
+    let learner = Learner::join(&leader, ServerId(1), Role::Participant);
+    let refusal = || Client::connect(&leader.service, SessionId(0)).closed();
+    assert!(leader.service.serving().is_some());
+    assert_eq!(refusal(), Some(CloseReason::NotServing));
+    learner.send(FromLearner::Ping {
+        stamp: i64::MAX,
+        touched: Vec::new(),
+    });
+    leader.wait_for("the lease", |_| refusal().is_none());
 }

@@ -128,7 +128,7 @@ impl Engine {
             FromLearner::Ping { stamp, touched } => {
                 self.storage.low_disks.note_ping(conn, &touched);
                 self.sessions
-                    .note_report(owner, ActivityReport { stamp, touched });
+                    .note_report(&self.mode, owner, ActivityReport { stamp, touched });
             }
             FromLearner::Revalidate {
                 session,

@@ -111,7 +111,13 @@ impl Service {
             // Waiting does not help an invalid request.
             return true;
         };
-        self.serving().is_some() && request.last_zxid_seen <= self.applied()
+        self.serving_with_lease().is_some() && request.last_zxid_seen <= self.applied()
+    }
+
+    /// A client relies on its session after a connect response, as after any other reply.
+    fn serving_with_lease(&self) -> Option<Serving> {
+        self.serving()
+            .filter(|_| Instant::now() < self.answer_deadline())
     }
 
     /// Processes the connection's first packet. Call it again whenever the phase is
@@ -137,7 +143,7 @@ impl Service {
     }
 
     fn process_connect_request(&self, connection: &Arc<Connection>, request: &ConnectRequest) {
-        let Some(serving) = self.serving() else {
+        let Some(serving) = self.serving_with_lease() else {
             METRICS.cnxn_closed_without_zk_server_running.add(1);
             connection.close(CloseReason::NotServing);
             return;

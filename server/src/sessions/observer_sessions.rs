@@ -41,7 +41,8 @@ impl<C: Copy + Ord> ObserverSessions<C> {
 
     /// Notes that the session is at this observer from now on.
     pub fn add_session(&mut self, observer: C, session: SessionId, timeout_ms: i32) {
-        self.observers.entry(observer).or_insert(i64::MIN);
+        // An observer without clients had nothing to report.
+        self.observers.entry(observer).or_insert(self.last_ping);
         self.sessions.insert(session, (observer, timeout_ms));
     }
 
@@ -53,7 +54,12 @@ impl<C: Copy + Ord> ObserverSessions<C> {
         }
         self.observers.insert(observer, ping);
         for (session, timeout_ms) in touched {
-            self.sessions.insert(session, (observer, timeout_ms));
+            // The report may be older than the session's move to another observer, or its end.
+            if let Some((at, known_ms)) = self.sessions.get_mut(&session)
+                && *at == observer
+            {
+                *known_ms = timeout_ms;
+            }
             self.touched.insert(session, timeout_ms);
         }
     }

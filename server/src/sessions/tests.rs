@@ -125,11 +125,8 @@ fn all_clients_of_a_lost_observer_are_reported() {
     relay.note_ping(10);
     assert_eq!(relay.take_report(), (10, vec![]));
     relay.add_session('a', SessionId(1), 4000);
-    assert_eq!(
-        relay.take_report(),
-        (i64::MIN, vec![]),
-        "it has reported nothing"
-    );
+    relay.note_ping(15);
+    assert_eq!(relay.take_report(), (10, vec![]), "it has reported nothing");
     relay.report('a', 10, vec![(SessionId(1), 4000)]);
     relay.report('b', 10, vec![]);
     assert_eq!(relay.take_report(), (10, vec![(SessionId(1), 4000)]));
@@ -138,4 +135,25 @@ fn all_clients_of_a_lost_observer_are_reported() {
     relay.remove_observer('a');
     let timeout_ms = 4000 + i32::try_from(LOST_MEMBER_GRACE_MS).unwrap();
     assert_eq!(relay.take_report(), (20, vec![(SessionId(1), timeout_ms)]));
+}
+
+#[test]
+fn a_late_report_of_its_former_observer_does_not_move_a_session_back() {
+    let mut relay = ObserverSessions::default();
+    relay.add_session('a', SessionId(1), 4000);
+    relay.add_session('b', SessionId(1), 4000);
+    relay.report('a', 10, vec![(SessionId(1), 4000)]);
+    relay.take_report();
+    relay.remove_observer('b');
+    assert_eq!(relay.take_report().1.len(), 1);
+}
+
+/// The client may miss the answer, and return to the previous leader.
+#[test]
+fn a_revalidation_does_not_shorten_the_wait_for_the_previous_leader() {
+    let mut tracker = SessionTracker::new(2000);
+    tracker.add(SessionId(1), 4000, 10_000);
+    assert!(tracker.touch(SessionId(1), 4000, 100));
+    assert_eq!(tracker.expired(13_999), []);
+    assert_eq!(tracker.expired(14_000), [SessionId(1)]);
 }

@@ -157,6 +157,8 @@ impl SessionTracker {
         if known.closing {
             return false;
         }
+        // A previous leader or a lost member may still answer the client.
+        let heard_ms = heard_ms.max(known.expires_ms.saturating_sub(known.timeout_ms.into()));
         known.timeout_ms = timeout_ms;
         known.expires_ms = heard_ms + i64::from(timeout_ms);
         // Needed if the timeout became shorter, or if the session is in no bucket any more.
@@ -195,12 +197,6 @@ impl SessionTracker {
         let until_ms = until_ms.min(now_ms);
         let reported = self.reported_until.entry(member).or_insert(until_ms);
         *reported = until_ms.max(*reported);
-    }
-
-    /// Until when a connected member has reported everything.
-    #[must_use]
-    pub fn reported_until(&self, member: ServerId) -> Option<i64> {
-        self.reported_until.get(&member).copied()
     }
 
     /// Notes that a member's connection has ended: what it had not reported yet is lost.

@@ -31,6 +31,7 @@ pub struct History {
     recent_bytes_max: usize,
     /// Logged after `committed`, oldest first.
     pending: VecDeque<Batch>,
+    pending_bytes: usize,
     /// The end of the log; `None` for a disk never initialised.
     last_logged: Option<Zxid>,
     /// Everything up to here has been delivered.
@@ -57,6 +58,7 @@ impl History {
             recent_max,
             recent_bytes_max,
             pending: VecDeque::new(),
+            pending_bytes: 0,
             last_logged: durable.last_logged,
             committed: end,
             persisted: end,
@@ -132,6 +134,11 @@ impl History {
         &self.pending
     }
 
+    /// Bytes of [`History::pending`].
+    pub(crate) fn pending_bytes(&self) -> usize {
+        self.pending_bytes
+    }
+
     /// Whether the transaction at `zxid` is logged and not committed yet.
     pub(super) fn is_pending(&self, zxid: Zxid) -> bool {
         let at = self.pending.partition_point(|batch| batch.last() < zxid);
@@ -143,6 +150,7 @@ impl History {
             self.epoch_ends.push(self.end());
         }
         self.last_logged = Some(batch.last());
+        self.pending_bytes += batch.payload_bytes();
         self.pending.push_back(batch);
     }
 
@@ -187,7 +195,9 @@ impl History {
         let batch = Batch::pop_up_to(&mut self.pending, end)?;
         self.committed = batch.last();
         self.recent_count += batch.count();
-        self.recent_bytes += batch.payload_bytes();
+        let bytes = batch.payload_bytes();
+        self.pending_bytes -= bytes;
+        self.recent_bytes += bytes;
         self.recent.push_back(batch.clone());
         self.trim_recent();
         Some(batch)
@@ -202,6 +212,7 @@ impl History {
         }
         self.recent_count = self.recent.iter().map(Batch::count).sum();
         self.recent_bytes = self.recent.iter().map(Batch::payload_bytes).sum();
+        self.pending_bytes = self.pending.iter().map(Batch::payload_bytes).sum();
         let undelivers = self.committed > to;
         self.last_logged = Some(to.min(self.end()));
         self.committed = self.committed.min(to);
@@ -223,6 +234,7 @@ impl History {
         self.recent_count = 0;
         self.recent_bytes = 0;
         self.pending.clear();
+        self.pending_bytes = 0;
         self.last_logged = Some(zxid);
         self.committed = zxid;
         self.persisted = zxid;
@@ -254,6 +266,9 @@ impl History {
                 "committed {} or persisted {} is past the log's end {end}",
                 self.committed, self.persisted
             ));
+        }
+        if self.pending.is_empty() && self.pending_bytes > 0 {
+            return Err("bytes count as pending without a pending transaction".into());
         }
         if let Some(front) = self.pending.front()
             && front.first() <= self.committed

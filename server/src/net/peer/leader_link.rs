@@ -36,6 +36,17 @@ const UNKNOWN_ADDRESS_DELAY: Duration = Duration::from_millis(200);
 /// leader that sends faster than our disk writes has to wait.
 const READ_AHEAD_KB: usize = 64 * 1024;
 
+/// What is left of `READ_AHEAD_KB`. All links of a member share it: a member whose disk hangs keeps
+/// reconnecting, and the transactions of earlier links stay in memory.
+#[derive(Clone)]
+pub struct ReadAhead(Arc<Semaphore>);
+
+impl Default for ReadAhead {
+    fn default() -> Self {
+        ReadAhead(Arc::new(Semaphore::new(READ_AHEAD_KB)))
+    }
+}
+
 /// A transaction's share of `READ_AHEAD_KB`. To be dropped once the log has written it.
 #[derive(Debug)]
 pub struct ReadAheadPermit {
@@ -53,6 +64,8 @@ pub struct LinkSettings {
     pub total_dial_timeout: Duration,
     /// The longest data of a packet, in bytes.
     pub data_max: usize,
+    /// Limits the transactions that wait for the log.
+    pub read_ahead: ReadAhead,
     /// Whether snapshots distinguish TTL nodes from ephemeral ones.
     pub extended_types: bool,
     /// Where the leader's snapshots are written.
@@ -279,7 +292,7 @@ async fn read_all(
         progress: ProgressReporter::new(report),
     };
     let mut input: Input = BufReader::with_capacity(256 * 1024, read);
-    let free_kilobytes = Arc::new(Semaphore::new(READ_AHEAD_KB));
+    let ReadAhead(free_kilobytes) = &settings.read_ahead;
     let mut epoch_start = None;
     let expect_ack = |epoch_start| *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
     loop {
@@ -313,7 +326,7 @@ async fn read_all(
         };
         if !messages.is_empty() {
             let share = u32::try_from(kilobytes.min(READ_AHEAD_KB)).unwrap_or(u32::MAX);
-            let share = Arc::clone(&free_kilobytes).acquire_many_owned(share).await;
+            let share = Arc::clone(free_kilobytes).acquire_many_owned(share).await;
             let read_ahead = ReadAheadPermit {
                 _permit: share.map_err(io::Error::other)?,
             };

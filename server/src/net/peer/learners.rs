@@ -21,7 +21,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncWriteExt, BufReader};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
@@ -39,20 +39,13 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// that our leader stepped down; otherwise it has to look for the leader again.
 const FOLLOWING_TIMEOUT: Duration = Duration::from_millis(500);
 const LEARNERS_MAX: usize = 1_024;
-/// Limits for connections that have not identified themselves: their number, and the data of the
+/// Limits for connections that have not identified themselves: their number, and the length of the
 /// packet by which a learner does so.
 const UNIDENTIFIED_MAX: usize = 256;
 const LEARNER_INFO_BYTES_MAX: usize = 1_024;
 
-/// Something to send to a learner.
-pub enum ToLearner {
-    /// A message.
-    Message(FromLeader),
-    /// Data that may not fit into memory. [`PeerEvent::TransferSent`] reports its end.
-    Transfer(Transfer),
-}
-
-/// Writes packets, on a blocking thread, and returns the last zxid in them.
+/// Data that may not fit into memory. Writes packets, on a blocking thread, and returns the last zxid
+/// in them.
 pub type Transfer = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<Zxid> + Send>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -230,22 +223,27 @@ impl LearnerNet {
 
     /// Queues a message for a learner, for the next [`LearnerNet::flush`]. Does nothing if the learner
     /// has disconnected.
-    pub fn queue(&self, conn: LearnerConn, message: ToLearner) {
-        let queued = match (self.shared.conns.lock().get_mut(&conn), message) {
-            (Some(conn), ToLearner::Message(message)) => {
-                conn.push(message, self.shared.settings.keyed_passwords)
-            }
-            (Some(conn), ToLearner::Transfer(transfer)) => {
-                conn.queue.push_transfer(transfer);
-                0
-            }
-            (None, _) => 0,
+    ///
+    /// The queue's limit grows by `uncommitted_bytes`. Those proposals don't show that the learner
+    /// lags: on a slow network they wait for all learners, and the limits of clients bound them.
+    pub fn queue(&self, conn: LearnerConn, message: FromLeader, uncommitted_bytes: usize) {
+        let settings = &self.shared.settings;
+        let queued = match self.shared.conns.lock().get_mut(&conn) {
+            Some(conn) => conn.push(message, settings.keyed_passwords),
+            None => return,
         };
-        if queued > self.shared.settings.queue_bytes_max {
-            let limit = self.shared.settings.queue_bytes_max;
+        let limit = settings.queue_bytes_max.saturating_add(uncommitted_bytes);
+        if queued > limit {
             let reason =
                 format!("{queued} bytes are queued for it, more than the limit of {limit}");
             self.disconnect(conn, &reason);
+        }
+    }
+
+    /// Queues a transfer like a message. [`PeerEvent::TransferSent`] reports its end.
+    pub fn queue_transfer(&self, conn: LearnerConn, transfer: Transfer) {
+        if let Some(conn) = self.shared.conns.lock().get(&conn) {
+            conn.queue.push_transfer(transfer);
         }
     }
 
@@ -460,7 +458,8 @@ impl LearnerNet {
             // The node closed the connection.
             Ok(()) => {
                 if let Some(mut socket) = queue.take_socket() {
-                    let _closed = socket.shutdown().await;
+                    // With TLS, this writes to the socket, which a frozen learner may have filled.
+                    let _closed = timeout(CLOSE_TIMEOUT, socket.shutdown()).await;
                 }
             }
             Err(error) => self.disconnect(conn, &error.to_string()),
@@ -546,7 +545,9 @@ struct Introduction {
 
 /// Reads FOLLOWERINFO or OBSERVERINFO; `None` if anything else arrives.
 async fn read_learner_info(read: &mut PeerReadHalf) -> Option<Introduction> {
-    let packet = read_packet(read, LEARNER_INFO_BYTES_MAX).await.ok()?;
+    // Also limits the identities, which have a much higher limit in later packets.
+    let mut read = read.take(LEARNER_INFO_BYTES_MAX as u64);
+    let packet = read_packet(&mut read, LEARNER_INFO_BYTES_MAX).await.ok()?;
     let checks_keyed_passwords = packet.is_marked_keyed_passwords();
     let message = FromLearner::decode(packet).ok()?;
     match message {
@@ -588,7 +589,6 @@ mod tests {
     use crate::jute::Record as _;
     use crate::zab::Role;
     use std::net::SocketAddr;
-    use tokio::io::AsyncReadExt as _;
 
     const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -20,9 +20,9 @@ mod transfer_tests;
 
 pub use address::{BindAddress, listen};
 pub use election::ElectionNet;
-pub use leader_link::{Destination, LeaderLink, LinkSettings, ReadAheadPermit};
+pub use leader_link::{Destination, LeaderLink, LinkSettings, ReadAhead, ReadAheadPermit};
 pub use leader_snapshot::LeaderSnapshot;
-pub use learners::{LearnerNet, LearnerSettings, ToLearner, Transfer};
+pub use learners::{LearnerNet, LearnerSettings, Transfer};
 pub use stream::PeerSecurity;
 
 use crate::ids::{ServerId, Zxid};
@@ -57,7 +57,7 @@ pub enum PeerEvent {
         /// The learner's connection.
         conn: LearnerConn,
     },
-    /// A [`ToLearner::Transfer`] was sent completely.
+    /// A [`Transfer`] was sent completely.
     TransferSent {
         /// The learner's connection.
         conn: LearnerConn,

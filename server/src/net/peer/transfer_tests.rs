@@ -41,9 +41,8 @@ async fn next_event<T>(events: &mut Events, wanted: impl Fn(PeerEvent) -> Option
     timeout(TIMEOUT, found).await.expect("an event in time")
 }
 
-/// A leader's side with one learner, which the test plays.
-async fn leader_with_a_learner() -> (LearnerNet, LearnerConn, TcpStream, Events) {
-    let (sink, mut events) = event_channel();
+async fn leader_with_a_connection() -> (LearnerNet, TcpStream, Events) {
+    let (sink, events) = event_channel();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let settings = LearnerSettings {
@@ -54,7 +53,23 @@ async fn leader_with_a_learner() -> (LearnerNet, LearnerConn, TcpStream, Events)
     };
     let net = LearnerNet::start(listener, settings, PeerSecurity::plain(), sink);
     net.set_leading(true);
-    let mut learner = TcpStream::connect(address).await.unwrap();
+    (net, TcpStream::connect(address).await.unwrap(), events)
+}
+
+#[tokio::test]
+async fn a_first_packet_with_long_identities_closes_the_connection() {
+    let (_net, mut stranger, _events) = leader_with_a_connection().await;
+    // Type, zxid, no data, one identity, and the length of its scheme.
+    let header = [11, 0, 0, -1, 1, 1_000_000].map(i32::to_be_bytes);
+    let start = [header.as_flattened(), &[0; 2_000]].concat();
+    stranger.write_all(&start).await.unwrap();
+    let closed = timeout(TIMEOUT / 2, stranger.read(&mut [0])).await;
+    assert!(matches!(closed, Ok(Ok(0) | Err(_))));
+}
+
+/// A leader's side with one learner, which the test plays.
+async fn leader_with_a_learner() -> (LearnerNet, LearnerConn, TcpStream, Events) {
+    let (net, mut learner, mut events) = leader_with_a_connection().await;
     let info = LearnerMessage::Info {
         id: ServerId(1),
         role: Role::Participant,
@@ -96,7 +111,7 @@ async fn a_transfer_is_produced_at_the_learners_pace_and_ends_with_the_connectio
     const AHEAD_MAX: usize = 32 * MB;
     let (net, conn, mut learner, mut events) = leader_with_a_learner().await;
     let (transfer, made, end) = endless_transfer();
-    net.queue(conn, ToLearner::Transfer(transfer));
+    net.queue_transfer(conn, transfer);
     net.flush();
     let mut piece = vec![0; MB];
     let mut taken = 0;
@@ -115,7 +130,7 @@ async fn a_transfer_is_produced_at_the_learners_pace_and_ends_with_the_connectio
 async fn closing_a_learners_connection_aborts_its_transfer() {
     let (net, conn, mut learner, _events) = leader_with_a_learner().await;
     let (transfer, _, end) = endless_transfer();
-    net.queue(conn, ToLearner::Transfer(transfer));
+    net.queue_transfer(conn, transfer);
     net.flush();
     // A transfer that has not started yet would never start.
     learner.read_exact(&mut [0]).await.unwrap();
@@ -130,18 +145,22 @@ async fn a_learner_that_reads_nothing_is_disconnected_when_its_queue_is_full() {
     let mut sent = 0;
     // Nothing is sent meanwhile: this test blocks the only thread.
     while !matches!(events.try_recv(), Ok(PeerEvent::LearnerDisconnected { .. })) {
-        assert!(sent < 4, "{sent} MB are queued");
+        assert!(sent < 6, "{sent} MB are queued");
         sent += 1;
         let zxid = Zxid::new(Epoch(1), sent);
         let payload = payload.clone();
         let proposal = LeaderMessage::Proposals(Entry { zxid, payload }.into());
-        net.queue(conn, ToLearner::Message(FromLeader::Zab(proposal)));
+        net.queue(conn, FromLeader::Zab(proposal), 2 * MB);
     }
-    assert_eq!(sent, 4);
+    assert_eq!(sent, 6, "the limit plus the uncommitted bytes");
 }
 
 /// A link to a leader, which the test plays.
-async fn start_link(dir: &Path, init_limit: Duration) -> (LeaderLink, Events, TcpStream) {
+async fn start_link(
+    dir: &Path,
+    init_limit: Duration,
+    read_ahead: ReadAhead,
+) -> (LeaderLink, Events, TcpStream) {
     let (sink, events) = event_channel();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -152,6 +171,7 @@ async fn start_link(dir: &Path, init_limit: Duration) -> (LeaderLink, Events, Tc
         dial_timeout: TIMEOUT,
         total_dial_timeout: TIMEOUT,
         data_max: 2 * MB,
+        read_ahead,
         extended_types: false,
         snapshots: SnapshotDir::new(&directories, SnapshotOptions::default()),
         init_limit,
@@ -181,8 +201,9 @@ async fn a_link_stops_reading_while_too_much_is_unwritten() {
 /// The link stops between `bytes_min` and 64 MB, and continues after `released` events are written.
 async fn check_read_ahead(payload_bytes: usize, bytes_min: usize, released: usize) {
     let dir = tempfile::tempdir().unwrap();
-    let (_link, mut events, mut leader) = start_link(dir.path(), TIMEOUT).await;
-    let sending = tokio::spawn(async move {
+    let read_ahead = ReadAhead::default();
+    let (link, mut events, leader) = start_link(dir.path(), TIMEOUT, read_ahead.clone()).await;
+    let send_proposals = move |mut leader: TcpStream| async move {
         for counter in 1.. {
             let zxid = Zxid::new(Epoch(1), counter);
             let payload = vec![0; payload_bytes].into();
@@ -191,7 +212,8 @@ async fn check_read_ahead(payload_bytes: usize, bytes_min: usize, released: usiz
                 return;
             }
         }
-    });
+    };
+    tokio::spawn(send_proposals(leader));
     let said = |event| match event {
         PeerEvent::FromLeader {
             read_ahead,
@@ -217,6 +239,17 @@ async fn check_read_ahead(payload_bytes: usize, bytes_min: usize, released: usiz
         assert!(bytes <= 64 * MB, "the link holds more than 64 MB");
     }
     assert!(bytes >= bytes_min, "the link stopped after {bytes} bytes");
+    drop(link);
+    let (_link, mut events, leader) = start_link(dir.path(), TIMEOUT, read_ahead).await;
+    let sending = tokio::spawn(send_proposals(leader));
+    let silence = Duration::from_millis(200);
+    while let Ok((permit, messages)) = timeout(silence, next_event(&mut events, said)).await {
+        unwritten.push(permit);
+        for message in messages {
+            message.encode(|_| bytes += payload_bytes);
+        }
+        assert!(bytes <= 64 * MB, "both links together hold more than 64 MB");
+    }
     // As if the log had written them.
     unwritten.truncate(unwritten.len() - released);
     next_event(&mut events, said).await;
@@ -226,7 +259,8 @@ async fn check_read_ahead(payload_bytes: usize, bytes_min: usize, released: usiz
 #[tokio::test(flavor = "multi_thread")]
 async fn an_aborted_snapshot_transfer_leaves_no_file() {
     let dir = tempfile::tempdir().unwrap();
-    let (link, mut events, mut leader) = start_link(dir.path(), TIMEOUT).await;
+    let (link, mut events, mut leader) =
+        start_link(dir.path(), TIMEOUT, ReadAhead::default()).await;
     let zxid = Zxid::new(Epoch(1), 7);
     let mut tree = encode(LeaderMessage::Snap { zxid });
     Database::new().freeze().write_snapshot(&mut tree).unwrap();
@@ -265,7 +299,8 @@ async fn an_aborted_snapshot_transfer_leaves_no_file() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_received_snapshot_is_on_disk_when_it_is_reported() {
     let dir = tempfile::tempdir().unwrap();
-    let (_link, mut events, mut leader) = start_link(dir.path(), TIMEOUT).await;
+    let (_link, mut events, mut leader) =
+        start_link(dir.path(), TIMEOUT, ReadAhead::default()).await;
     let zxid = Zxid::new(Epoch(1), 7);
     let mut bytes = encode(LeaderMessage::Snap { zxid });
     Database::new().freeze().write_snapshot(&mut bytes).unwrap();
@@ -289,7 +324,8 @@ async fn a_received_snapshot_is_on_disk_when_it_is_reported() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_link_sends_keepalive_bytes_until_newleader_is_acknowledged() {
     let dir = tempfile::tempdir().unwrap();
-    let (link, mut events, mut leader) = start_link(dir.path(), Duration::from_millis(40)).await;
+    let (link, mut events, mut leader) =
+        start_link(dir.path(), Duration::from_millis(40), ReadAhead::default()).await;
     let epoch = Epoch(3);
     let zxid = epoch.start();
     let mut said = encode(LeaderMessage::Info {

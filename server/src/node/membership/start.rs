@@ -4,7 +4,8 @@ use super::{ObserverMasters, Peers, bind_address};
 use crate::config::ServerConfig;
 use crate::ids::ServerId;
 use crate::net::peer::{
-    ElectionNet, LearnerNet, LearnerSettings, LinkSettings, PeerSecurity, PeerSink, listen,
+    ElectionNet, LearnerNet, LearnerSettings, LinkSettings, PeerSecurity, PeerSink, ReadAhead,
+    listen,
 };
 use crate::node::{NodeError, settings};
 use crate::storage::{DynamicConfigFiles, EpochFiles, SnapshotDir};
@@ -99,6 +100,7 @@ pub(crate) async fn start_peers(
             dial_timeout,
             total_dial_timeout: handshake_timeout,
             data_max,
+            read_ahead: ReadAhead::default(),
             extended_types: config.container.extended_types_enabled,
             snapshots,
             init_limit: Duration::from_millis(tick_ms * init_ticks),

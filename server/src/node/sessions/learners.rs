@@ -12,8 +12,27 @@ use crate::zab::LearnerConn;
 
 /// The active sessions and their timeouts, which a learner sends to its leader in a ping.
 pub(crate) struct ActivityReport {
+    /// The newest ping that the learner and its observers have all answered.
     pub(crate) stamp: i64,
     pub(crate) touched: Vec<(SessionId, i32)>,
+}
+
+impl ActivityReport {
+    /// Adds that the learner itself has received a newer ping, so that a silent observer does not
+    /// end the leader's lease. The entry has the negative difference as the timeout of session 0.
+    /// Other leaders ignore unknown sessions (`SessionTrackerImpl.java` touchSession).
+    fn set_own_stamp(&mut self, own: i64) {
+        if let Ok(difference @ ..0) = i32::try_from(self.stamp.saturating_sub(own)) {
+            self.touched.insert(0, (SessionId(0), difference));
+        }
+    }
+
+    fn own_stamp(&self) -> i64 {
+        match self.touched.first() {
+            Some(&(SessionId(0), difference @ ..0)) => self.stamp.saturating_sub(difference.into()),
+            _ => self.stamp,
+        }
+    }
 }
 
 impl Sessions {
@@ -34,9 +53,16 @@ impl Sessions {
         }
     }
 
-    /// Extends the sessions that a learner reports to this leader.
-    pub(crate) fn note_report(&mut self, from: ServerId, report: ActivityReport) {
+    /// Extends this leader's lease, and the sessions that a learner reports.
+    pub(crate) fn note_report(&mut self, mode: &Mode, from: ServerId, report: ActivityReport) {
         let now_ms = self.clock.now_ms();
+        if mode
+            .zab()
+            .is_some_and(|zab| zab.config().membership.voters().contains(&from))
+        {
+            self.lease
+                .note_answered_ping(from, report.own_stamp().min(now_ms));
+        }
         self.tracker
             .report(from, report.stamp, report.touched, now_ms);
     }
@@ -45,7 +71,9 @@ impl Sessions {
     pub(crate) fn answer_ping(&mut self, stamp: i64) -> ActivityReport {
         let active = self.take_active_sessions();
         self.observer_sessions.note_ping(stamp);
-        self.take_report(active)
+        let mut report = self.take_report(active);
+        report.set_own_stamp(stamp);
+        report
     }
 
     fn take_report(&mut self, mut touched: Vec<(SessionId, i32)>) -> ActivityReport {

@@ -7,8 +7,10 @@
 //! the end of the lease themselves ([`crate::service::Service::answer_until`]), without the engine.
 
 use super::{Sessions, SyncOrigin};
+use crate::ids::ServerId;
 use crate::node::consensus::Mode;
 use crate::zab::{Zab, ZabState};
+use hashbrown::HashMap;
 
 /// The last contact to the ensemble, and how long it allows answers.
 pub(super) struct Lease {
@@ -18,6 +20,8 @@ pub(super) struct Lease {
     last_contact_ms: i64,
     /// While this is set, the leader's messages may be old, and do not renew the lease.
     suspended_at_ms: Option<i64>,
+    /// On a leader, when it sent the newest ping that each voter has answered.
+    answered_pings_ms: HashMap<ServerId, i64>,
 }
 
 impl Lease {
@@ -26,6 +30,7 @@ impl Lease {
             length_ms,
             last_contact_ms: 0,
             suspended_at_ms: None,
+            answered_pings_ms: HashMap::new(),
         }
     }
 
@@ -44,9 +49,14 @@ impl Lease {
         }
     }
 
-    /// Begins a new lease when this member starts serving.
+    pub(super) fn note_answered_ping(&mut self, voter: ServerId, sent_ms: i64) {
+        let newest_ms = self.answered_pings_ms.entry(voter).or_insert(sent_ms);
+        *newest_ms = sent_ms.max(*newest_ms);
+    }
+
     pub(super) fn start(&mut self, now_ms: i64) {
         (self.last_contact_ms, self.suspended_at_ms) = (now_ms, None);
+        self.answered_pings_ms.clear();
     }
 
     /// The leader has answered the sync of [`Sessions::suspend_lease_renewal`].
@@ -57,6 +67,8 @@ impl Lease {
 }
 
 impl Sessions {
+    /// A learner's lease begins when it starts serving. A leader's begins at its election, because
+    /// the acknowledgements that let it serve may have waited during a pause of this process.
     pub(crate) fn start_lease(&mut self) {
         self.lease.start(self.clock.now_ms());
     }
@@ -79,25 +91,14 @@ impl Sessions {
     /// When this leader sent the newest ping that a quorum has answered. Until then, that quorum
     /// did not follow another leader.
     fn last_quorum_contact_ms(&self, zab: &Zab) -> i64 {
-        let tracker = &self.tracker;
-        let membership = &zab.config().membership;
-        let has_reported = |at_ms| {
-            membership.is_quorum_of(|id| {
-                id == self.me
-                    || tracker
-                        .reported_until(id)
-                        .is_some_and(|until| until >= at_ms)
-            })
+        let (membership, now_ms) = (&zab.config().membership, self.clock.now_ms());
+        let contact_ms = |id| match id == self.me {
+            true => Some(now_ms),
+            false => self.lease.answered_pings_ms.get(&id).copied(),
         };
-        let reports = membership.voters().iter().map(|id| {
-            if *id == self.me {
-                self.clock.now_ms()
-            } else {
-                tracker.reported_until(*id).unwrap_or(i64::MIN)
-            }
-        });
-        reports
-            .filter(|at_ms| has_reported(*at_ms))
+        let contacts = membership.voters().iter().filter_map(|id| contact_ms(*id));
+        contacts
+            .filter(|at_ms| membership.is_quorum_of(|id| contact_ms(id) >= Some(*at_ms)))
             .max()
             .unwrap_or(i64::MIN)
     }

@@ -34,7 +34,8 @@ impl Sessions {
         let local = self.local.as_mut();
         if local.is_some_and(|local| local.touch(session, timeout_ms, now_ms)) {
             self.service.complete_revalidation(conn, session, true);
-        } else if mode.orders_transactions() {
+        } else if mode.link().is_none() {
+            // Also during a handover, which may fail.
             let origin = RevalidationOrigin::Client(conn);
             self.validate_session(mode, origin, session, timeout_ms, self.me);
         } else {

@@ -4,7 +4,7 @@
 use super::Storage;
 use crate::ids::Zxid;
 use crate::jute::{Record, Writer};
-use crate::net::peer::{ToLearner, Transfer};
+use crate::net::peer::Transfer;
 use crate::node::NodeEvent;
 use crate::node::consensus::Mode;
 use crate::quorum_proto::{FromLeader, SNAPSHOT_SIGNATURE, write_proposal};
@@ -115,7 +115,7 @@ impl Storage {
     fn transfer(&self, mode: &Mode, conn: LearnerConn, transfer: Transfer) {
         self.publish_syncing_from(mode);
         if let Some(peers) = mode.peers() {
-            peers.learners.queue(conn, ToLearner::Transfer(transfer));
+            peers.learners.queue_transfer(conn, transfer);
         }
     }
 
