@@ -209,8 +209,8 @@ impl Engine {
         self.service.status.write().serving_since = Instant::now();
         self.status_is_stale = true;
         self.update_status();
-        self.service.start_serving(serving);
         self.sessions.renew_lease(&self.mode, self.serving);
+        self.service.start_serving(serving);
         if let (Serving::Follower, Some(peers)) = (serving, self.mode.peers()) {
             peers.start_observer_master();
         }

@@ -168,6 +168,22 @@ fn a_long_read_that_is_queued_before_a_write_does_not_see_it() {
 }
 
 #[test]
+fn a_long_reply_before_a_write_closes_its_connection_if_the_memory_limit_is_exceeded() {
+    let (service, connection) = service();
+    let other = service.accept(connection.peer).unwrap();
+    other.state.lock().queued_bytes = service.settings.client.connection_bytes_max + 1;
+    connection.state.lock().enqueue(Queued::Read {
+        xid: Xid(1),
+        op: OpCode::GET_CHILDREN,
+        body: watched_read("/p").into(),
+        at: Instant::now(),
+    });
+    service.apply(&[create(CHILDREN + 2, "/p/new")]);
+    assert_eq!(connection.state.lock().phase, Phase::Closed);
+    assert_eq!(packets(&connection), []);
+}
+
+#[test]
 fn few_long_reads_run_at_a_time_and_a_waiting_one_has_no_effect() {
     let (service, connection) = service();
     let list = request(1, OpCode::GET_CHILDREN, &watched_read("/p"));

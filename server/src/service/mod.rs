@@ -301,10 +301,12 @@ impl Service {
             .store(checks_keyed, Ordering::Relaxed);
     }
 
-    /// Starts serving clients.
+    /// Starts serving clients. A member must have set the end of its lease, except for read-only mode.
     pub fn start_serving(&self, serving: Serving) {
-        self.answer_deadline_ms
-            .store(NO_LIMIT_MS, Ordering::Release);
+        if serving == Serving::ReadOnly {
+            self.answer_deadline_ms
+                .store(NO_LIMIT_MS, Ordering::Release);
+        }
         {
             let db = self.database.read();
             self.note_applied(&db);

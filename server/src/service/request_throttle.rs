@@ -5,7 +5,8 @@
 //! Java queues all requests of all clients and admits them one by one. Here, requests wait in their
 //! connection's input, of which only a limited part is read until there is capacity. Java drops
 //! "stale" requests, which have waited longer than their session's timeout. Here, the connection of
-//! such a request is closed: input that waits does not count as activity.
+//! such a request is closed: unread input does not count as activity. With
+//! `throttled_op_wait_time`, pings are still read, and a late request is refused in its turn.
 
 use super::connection::Connection;
 use crate::config::ClientConfig;

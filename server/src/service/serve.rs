@@ -85,6 +85,7 @@ impl Service {
             state: &mut state,
             latency: Latency::default(),
             received: 0,
+            lacks_memory: false,
             now,
             budget: ReadBudget::new(&self.long_reads, None, false),
         };
@@ -245,7 +246,7 @@ impl Service {
         // Reads that wait for space in the output are retried once some of it is sent.
         if is_ready(batch.state.queue.front()) {
             served.held_back = true;
-            served.lacks_memory |= self.memory.is_scarce();
+            served.lacks_memory |= batch.lacks_memory || self.memory.is_scarce();
         }
         served.held_back |= batch.state.watch_restore.is_some();
         served.needs_read_permit = batch.budget.needs_permit;
@@ -293,10 +294,14 @@ impl Service {
             state,
             latency: Latency::default(),
             received: 0,
+            lacks_memory: false,
             now: Instant::now(),
             budget: ReadBudget::new(&self.long_reads, None, true),
         };
-        let bytes_max = self.settings.output_bytes_max;
+        let mut bytes_max = self.settings.output_bytes_max;
+        if self.memory.is_exhausted() {
+            bytes_max = bytes_max.min(OUTPUT_HIGH_WATER);
+        }
         batch.answer_ready_reads(db, watches, bytes_max);
         let is_overloaded = batch.budget.needs_permit;
         batch.finish();
@@ -306,8 +311,9 @@ impl Service {
             state.close(CloseReason::Overloaded);
         } else if state.phase == Phase::Open && is_ready(state.queue.front()) {
             tracing::warn!(peer = %connection.peer, session = %state.session, bytes_max,
-                "closing a client's connection: it reads its replies too slowly");
+                "closing a client's connection: replies that must precede its next write exceed its share of connectionMemoryMaxBytes");
             state.close(CloseReason::SlowReader);
+            state.clear_buffers();
         }
     }
 }
@@ -319,6 +325,8 @@ struct Batch<'a> {
     state: &'a mut ConnState,
     latency: Latency,
     received: u64,
+    /// A queued read was postponed. It needs a retry even if memory was freed since.
+    lacks_memory: bool,
     now: Instant,
     budget: ReadBudget<'a>,
 }
@@ -420,7 +428,7 @@ impl Batch<'_> {
             && self.state.unsent_bytes() < bytes_max
             && !self.must_postpone_reads()
             && is_ready(self.state.queue.front())
-            && (self.budget.is_urgent || !self.first_lacks_memory(db))
+            && !self.first_lacks_memory(db)
             && let Some(mut queued) = self.state.dequeue()
         {
             let request = queued.take_request();
@@ -457,13 +465,17 @@ impl Batch<'_> {
         }
     }
 
-    fn first_lacks_memory(&self, db: &Database) -> bool {
-        match self.state.queue.front() {
-            Some(Queued::Read { op, body, .. }) => {
-                self.service.memory.is_scarce() && has_long_reply(db, *op, body)
-            }
-            _ => false,
-        }
+    fn first_lacks_memory(&mut self, db: &Database) -> bool {
+        let Some(Queued::Read { op, body, .. }) = self.state.queue.front() else {
+            return false;
+        };
+        // An urgent read can't wait, so it may use the last quarter, too.
+        let is_used_up = match self.budget.is_urgent {
+            true => self.service.memory.is_exhausted(),
+            false => self.service.memory.is_scarce(),
+        };
+        self.lacks_memory = is_used_up && has_long_reply(db, *op, body);
+        self.lacks_memory
     }
 
     /// Returns false where the read is postponed and nothing was done.

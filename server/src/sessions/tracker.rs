@@ -21,9 +21,11 @@
 //! | event | what replaces `r` |
 //! | --- | --- |
 //! | the member's connection to the leader ends | when it ended, plus [`LOST_MEMBER_GRACE_MS`]: the member may have answered until then |
-//! | another leader takes over | when it took over, plus syncLimit: the old leader answers for that long without a quorum |
+//! | another leader takes over | when it took over, plus syncLimit, even if the client reconnects sooner: the old leader answers for that long without a quorum |
 //! | the session moves | when the new member asked for it; `c` is the earlier of both members' values, since the client may have returned to the old member meanwhile |
 //! | the leader's process was paused | `r` plus the pause |
+//!
+//! `docs/inside/histories.md` describes a partition that the wait for the old leader does not cover.
 //!
 //! **Never late.** The leader asks for reports twice a tick, so `r` and `c` are each half a tick
 //! and a round trip late at most. A bucket is an eighth of a tick. With a stable leader and a
@@ -53,6 +55,8 @@ struct Tracked {
     timeout_ms: i32,
     /// `r + t`: the session does not expire earlier.
     expires_ms: i64,
+    /// The timeout never begins earlier: until then, the client may return to the previous leader.
+    timeout_from_ms: i64,
     /// The session's bucket, which is due at `expires_ms` or earlier.
     bucket_ms: i64,
     /// Its end is proposed or about to be: activity no longer extends it.
@@ -138,6 +142,7 @@ impl SessionTracker {
             let tracked = Tracked {
                 timeout_ms,
                 expires_ms: i64::MIN,
+                timeout_from_ms: heard_ms,
                 bucket_ms: NO_BUCKET,
                 closing: false,
                 owner: None,
@@ -157,10 +162,8 @@ impl SessionTracker {
         if known.closing {
             return false;
         }
-        // A previous leader or a lost member may still answer the client.
-        let heard_ms = heard_ms.max(known.expires_ms.saturating_sub(known.timeout_ms.into()));
         known.timeout_ms = timeout_ms;
-        known.expires_ms = heard_ms + i64::from(timeout_ms);
+        known.expires_ms = heard_ms.max(known.timeout_from_ms) + i64::from(timeout_ms);
         // Needed if the timeout became shorter, or if the session is in no bucket any more.
         self.schedule(session, i64::MIN);
         true

@@ -309,7 +309,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         cx: &mut Context<'_>,
         mut timer: Pin<&mut Sleep>,
     ) -> Poll<End> {
-        let reason = self.connection.state.lock().close;
+        let reason = {
+            let mut state = self.connection.state.lock();
+            // Other connections may wait for these permits.
+            (state.long_read_permit, state.large_write_permit) = (None, None);
+            (self.long_read_permit, self.large_write_permit) = (None, None);
+            state.close
+        };
         if let Some(CloseReason::SlowReader | CloseReason::Overloaded) = reason {
             return Poll::Ready(End::Abrupt);
         }
