@@ -95,6 +95,8 @@ fn java_split_count(text: &str, separator: char) -> usize {
 const AUTH_EXPANSION_BYTES_MIN: usize = 64 << 10;
 /// How many more bytes are allowed for each byte of the request.
 const AUTH_EXPANSION_FACTOR: usize = 8;
+/// Keeps the transaction of a large request within the limit of a packet between members.
+const AUTH_EXPANSION_BYTES_MAX: usize = 16 << 20;
 
 /// Limits the bytes that the `auth` entries of a request expand to. Each stands for all identities
 /// of the connection, so a small request could become a huge transaction. Java has no limit;
@@ -106,7 +108,8 @@ impl AuthExpansionLimit {
     /// For a request of `len_bytes`.
     #[must_use]
     pub fn for_request(len_bytes: usize) -> Self {
-        AuthExpansionLimit(AUTH_EXPANSION_BYTES_MIN + AUTH_EXPANSION_FACTOR * len_bytes)
+        let bytes = AUTH_EXPANSION_BYTES_MIN + AUTH_EXPANSION_FACTOR * len_bytes;
+        AuthExpansionLimit(bytes.min(AUTH_EXPANSION_BYTES_MAX))
     }
 
     fn consume(&mut self, len_bytes: usize) -> Option<()> {

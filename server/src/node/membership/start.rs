@@ -41,8 +41,9 @@ pub(crate) async fn start_peers(
         u64::try_from(config.quorum.connect_to_learner_master_limit_ticks).unwrap_or(1);
     let handshake_timeout = Duration::from_millis(tick_ms * connect_ticks);
     let init_ticks = u64::try_from(config.quorum.init_limit_ticks).unwrap_or(1);
+    // Replacing invalid UTF-8 can triple a request, and its `auth` entries add up to 16 MiB.
     let data_max =
-        PACKET_LIMIT_BYTES_MIN.max(config.client.jute_buffer_bytes_max.saturating_mul(2));
+        PACKET_LIMIT_BYTES_MIN.max(config.client.jute_buffer_bytes_max.saturating_mul(4));
 
     let election_bind = bind(own.election());
     let election = ElectionNet::start(

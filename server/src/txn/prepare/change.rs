@@ -72,7 +72,10 @@ impl<'r> PrepareContext<'_, 'r> {
             return Err(ErrorCode::NOT_EMPTY);
         }
         let extended = self.settings.extended_types;
-        if EphemeralKind::of(node.stat().ephemeral_owner, extended).is_session() {
+        // The leader chose the node by the tree. A proposed write may have renewed or replaced it.
+        if EphemeralKind::of(node.stat().ephemeral_owner, extended).is_session()
+            || self.changes.contains(&path)
+        {
             return Err(ErrorCode::BAD_VERSION);
         }
         self.delete_unchecked(&path)?;

@@ -180,6 +180,11 @@ impl Changes {
         }
     }
 
+    /// Whether a change of this node is proposed but not applied.
+    pub(super) fn contains(&self, path: &str) -> bool {
+        self.last_change(path).is_some()
+    }
+
     fn last_change(&self, path: &str) -> Option<&Change> {
         let path = key(path);
         let is_at_path = |number: &u64| self.paths.get(&self.change(*number).path) == path;

@@ -51,7 +51,6 @@ impl<'r> PrepareContext<'_, 'r> {
 
         let (parent_length, counter) = (parent_path.len(), parent.stat().cversion);
         if mode.is_sequential() {
-            // Signed, as Java's `%010d`: the counter may have wrapped.
             path = format!("{path}{counter:010}").into();
         }
         let parent_path = &path[..parent_length];
@@ -92,10 +91,13 @@ impl<'r> PrepareContext<'_, 'r> {
         let stat = StatPersisted::created(self.zxid, self.now, owner);
         let shared = self.db.tree.shared_list(&acl);
         let node = NodeState::created(&path, data, stat, shared);
-        parent.change_stat(|stat| {
-            stat.cversion = parent_cversion;
-            stat.pzxid = self.zxid;
-        });
+        // Applying never lowers the counter, so it stays at its maximum.
+        if parent_cversion > counter {
+            parent.change_stat(|stat| {
+                stat.cversion = parent_cversion;
+                stat.pzxid = self.zxid;
+            });
+        }
         parent.num_children = parent.num_children.saturating_add(1);
         self.push(parent_path, parent);
         self.push(&path, node);

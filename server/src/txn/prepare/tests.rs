@@ -14,6 +14,8 @@ use crate::tree::{DigestCheck, Watches, open_unsafe};
 use bytes::Bytes;
 use std::sync::Arc;
 
+const CONTAINER: i32 = 4;
+
 struct Leader {
     db: Database,
     preparer: Preparer,
@@ -310,12 +312,46 @@ fn a_session_with_few_nodes_ends_in_one_transaction() {
 #[test]
 fn a_client_may_not_send_delete_container() {
     let mut leader = Leader::new();
-    const CONTAINER: i32 = 4;
     leader.ask(OpCode::CREATE_CONTAINER, &creation("/a", CONTAINER));
+    leader.apply_waiting();
     let refused = leader.ask_from(7, OpCode::DELETE_CONTAINER, path_body("/a"));
     assert_eq!(refused, error(ErrorCode::UNIMPLEMENTED));
     let done = leader.ask_from(0, OpCode::DELETE_CONTAINER, path_body("/a"));
     assert!(matches!(done, Txn::Delete { .. }));
+    leader.apply_waiting();
+}
+
+#[test]
+fn the_cleanup_keeps_a_node_that_a_proposed_write_renews_or_replaces() {
+    let mut leader = Leader::new();
+    let paths = ["/renewed", "/replaced"];
+    for path in paths {
+        leader.ask(OpCode::CREATE_CONTAINER, &creation(path, CONTAINER));
+    }
+    leader.apply_waiting();
+    leader.ask(OpCode::SET_DATA, &set_data("/renewed", -1));
+    leader.ask(OpCode::DELETE, &version("/replaced", -1));
+    leader.create("/replaced", 0);
+    for path in paths {
+        let deletion = leader.ask_from(0, OpCode::DELETE_CONTAINER, path_body(path));
+        assert_eq!(deletion, error(ErrorCode::BAD_VERSION));
+    }
+}
+
+#[test]
+fn a_sequence_counter_stays_at_its_maximum_with_correct_digests() {
+    let mut leader = Leader::new();
+    leader.create("/a", 0);
+    let first = &mut leader.waiting[0];
+    if let Txn::Create {
+        parent_cversion, ..
+    } = &mut first.txn
+    {
+        (*parent_cversion, first.digest) = (i32::MAX, None);
+    }
+    leader.apply_waiting();
+    assert!(matches!(leader.create("/n", 2), Txn::Create { path, .. } if path == "/n2147483647"));
+    assert_eq!(leader.create("/n", 2), error(ErrorCode::NODE_EXISTS));
     leader.apply_waiting();
 }
 
@@ -601,4 +637,21 @@ fn a_failed_multi_spends_nothing_of_a_refusals_budget() {
         let created = leader.ask(OpCode::CREATE, &request);
         assert!(matches!(created, Txn::Create { .. }), "{creates}");
     }
+}
+
+#[test]
+fn auth_entries_do_not_make_a_large_request_too_long_for_followers() {
+    let mut leader = Leader::new();
+    leader.auth = [Id::new("digest", "x".repeat(15_000) + ":hash")].into();
+    let entry = |number: i32| Acl {
+        perms: Perms::ALL,
+        id: Id::new("auth", number.to_string()),
+    };
+    let request = CreateRequest {
+        data: Some(vec![0; 8_000_000].into()),
+        acl: (0..4_200).map(entry).collect(),
+        ..creation("/a", 0)
+    };
+    // `assert_eq` would print megabytes.
+    assert!(leader.ask(OpCode::CREATE, &request) == error(ErrorCode::INVALID_ACL));
 }
