@@ -428,6 +428,26 @@ fn a_connection_that_does_not_use_the_capacity_of_the_throttle_wakes_the_next() 
 }
 
 #[test]
+fn a_connection_that_is_overtaken_at_the_throttle_stays_first() {
+    let mut settings = Settings::default();
+    settings.client.request_throttle_max_requests = 1;
+    let service = Service::new(settings, Database::new(), 0);
+    let write = request(1, OpCode::MULTI, &[0; 100]);
+    let connect_and_write = || {
+        let connection = service.accept((Ipv4Addr::LOCALHOST, 1).into()).unwrap();
+        connection.state.lock().phase = Phase::Open;
+        serve(&service, &connection, &write);
+        connection
+    };
+    let [outstanding, overtaken, _later] = [(); 3].map(|()| connect_and_write());
+    service.remove_connection(&outstanding);
+    let newcomer = connect_and_write();
+    assert_eq!(serve(&service, &overtaken, &write).consumed, 0);
+    service.remove_connection(&newcomer);
+    assert!(overtaken.is_admitted.load(Ordering::Acquire));
+}
+
+#[test]
 fn refused_writes_count_as_outstanding_only_for_their_connection() {
     let mut settings = Settings::default();
     let limit = Limit {

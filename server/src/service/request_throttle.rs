@@ -64,14 +64,23 @@ impl RequestThrottle {
     }
 
     /// Whether one more write may be submitted beside `outstanding` ones. If not, the connection is
-    /// woken once there may be capacity.
-    pub(super) fn admit_or_enqueue(&self, connection: &Arc<Connection>, outstanding: i64) -> bool {
+    /// woken once there may be capacity. It stays first if it `was_woken` for capacity that another
+    /// connection has taken.
+    pub(super) fn admit_or_enqueue(
+        &self,
+        connection: &Arc<Connection>,
+        outstanding: i64,
+        was_woken: bool,
+    ) -> bool {
         if self.requests_max == 0 || outstanding < self.requests_max {
             return true;
         }
         if !connection.waits_at_throttle.swap(true, Ordering::AcqRel) {
             METRICS.request_throttle_wait_count.add(1);
-            self.waiting.lock().push_back(Arc::clone(connection));
+            match was_woken {
+                true => self.waiting.lock().push_front(Arc::clone(connection)),
+                false => self.waiting.lock().push_back(Arc::clone(connection)),
+            }
         }
         false
     }
@@ -177,10 +186,10 @@ mod tests {
     fn waiting_connections_are_woken_in_order_and_only_up_to_the_capacity() {
         let throttle = throttle(2, None);
         let all: Vec<_> = (1..=3).map(connection).collect();
-        assert!(throttle.admit_or_enqueue(&all[0], 1));
+        assert!(throttle.admit_or_enqueue(&all[0], 1, false));
         for waiting in &all {
-            assert!(!throttle.admit_or_enqueue(waiting, 2));
-            assert!(!throttle.admit_or_enqueue(waiting, 2), "asked again");
+            assert!(!throttle.admit_or_enqueue(waiting, 2, false));
+            assert!(!throttle.admit_or_enqueue(waiting, 2, false), "asked again");
         }
         throttle.wake(2);
         assert!(!all.iter().any(|one| signalled(one)), "no capacity");
@@ -197,7 +206,7 @@ mod tests {
     #[test]
     fn without_a_limit_no_connection_waits() {
         let throttle = throttle(0, None);
-        assert!(throttle.admit_or_enqueue(&connection(1), i64::MAX));
+        assert!(throttle.admit_or_enqueue(&connection(1), i64::MAX, false));
         assert!(throttle.has_capacity(usize::MAX) && throttle.reserve(usize::MAX));
     }
 

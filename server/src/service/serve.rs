@@ -124,7 +124,8 @@ impl Service {
             }
             let waits_for_all = is_set_watches(op) && !batch.state.queue.is_empty();
             let _until_counted = is_write.then(|| self.request_throttle.lock_admission());
-            if batch.is_at_limit() || waits_for_all || batch.is_throttled(op) {
+            let was_woken = was_admitted && writes.is_empty();
+            if batch.is_at_limit() || waits_for_all || batch.is_throttled(op, was_woken) {
                 served.held_back = true;
                 break;
             }
@@ -352,7 +353,7 @@ impl Batch<'_> {
         mine > 0 && stats.outstanding() > i64::from(settings.client.global_outstanding_limit)
     }
 
-    fn is_throttled(&self, op: OpCode) -> bool {
+    fn is_throttled(&self, op: OpCode, was_woken: bool) -> bool {
         let Service {
             stats,
             request_throttle,
@@ -362,7 +363,8 @@ impl Batch<'_> {
         if class_of_op(op) != Class::Write || op == OpCode::CLOSE_SESSION {
             return false;
         }
-        let let_in = request_throttle.admit_or_enqueue(self.connection, stats.outstanding());
+        let let_in =
+            request_throttle.admit_or_enqueue(self.connection, stats.outstanding(), was_woken);
         if !let_in {
             // A write that finished before the connection was enqueued has not woken it.
             request_throttle.wake(stats.outstanding());

@@ -152,8 +152,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             state.close
         };
         tracing::debug!(peer = %self.connection.peer, ?reason, "connection closed");
-        // Other connections may wait for these permits.
-        drop((self.long_read_permit, self.large_write_permit, self.guard));
+        drop(self.guard);
         if matches!(end, End::Graceful) {
             // After the timeout, the client only loses output that it has not read.
             let _ = tokio::time::timeout(LINGER, shut_down(&mut self.stream)).await;
