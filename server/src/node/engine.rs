@@ -269,9 +269,9 @@ impl Engine {
             }
             PeerEvent::LearnerActive { conn } => self.step(Input::LearnerActive { conn }),
             PeerEvent::TransferSent { conn, zxid } => self.step(Input::TransferSent { conn, zxid }),
-            PeerEvent::LearnerDisconnected { conn } => {
+            PeerEvent::LearnerDisconnected { conn, is_lagging } => {
                 self.status_is_stale = true;
-                self.remove_learner(conn);
+                self.remove_learner(conn, is_lagging);
                 self.step(Input::LearnerDisconnected { conn })
             }
             PeerEvent::LeaderConnected { link, ip } if self.mode.is_current_link(link) => {
@@ -296,6 +296,9 @@ impl Engine {
             }
             PeerEvent::LeaderActive { link } if self.mode.is_current_link(link) => {
                 self.step(Input::LeaderActive)
+            }
+            PeerEvent::ReadDelayed { link } if self.mode.is_current_link(link) => {
+                self.suspend_lease_renewal()
             }
             PeerEvent::SnapshotStarted { link } if self.mode.is_current_link(link) => {
                 self.release_tree()
@@ -323,6 +326,7 @@ impl Engine {
             PeerEvent::LeaderConnected { .. }
             | PeerEvent::FromLeader { .. }
             | PeerEvent::LeaderActive { .. }
+            | PeerEvent::ReadDelayed { .. }
             | PeerEvent::SnapshotStarted { .. }
             | PeerEvent::SnapshotReceived { .. }
             | PeerEvent::SnapshotWriteFailed { .. }
@@ -556,6 +560,12 @@ impl Engine {
             return self.step(Input::StepDown { reason });
         }
         Ok(())
+    }
+
+    /// See [`Sessions::suspend_lease_renewal`].
+    pub(super) fn suspend_lease_renewal(&mut self) -> Result<(), NodeError> {
+        let origin = self.sessions.suspend_lease_renewal();
+        self.sync_without_session(origin)
     }
 
     /// Completes pending writes, so that clients get their results, for at most `PATIENCE`. A

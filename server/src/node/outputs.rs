@@ -11,7 +11,7 @@ use crate::ids::{ServerId, Zxid};
 use crate::net::peer::LeaderLink;
 use crate::quorum_proto::{BatchEncoder, FromLeader, FromLearner};
 use crate::service::Serving;
-use crate::zab::{Config, LearnerConn, Output, Role, ZabState};
+use crate::zab::{Config, LearnerConn, NOT_ACKNOWLEDGING, Output, Role, ZabState};
 use std::time::Instant;
 use tracing::{info, warn};
 
@@ -106,7 +106,7 @@ impl Engine {
                 .send_log(&self.mode, conn, role, after, log_from),
             Output::CloseLearner { conn, reason } => {
                 self.status_is_stale = true;
-                self.remove_learner(conn);
+                self.remove_learner(conn, reason == NOT_ACKNOWLEDGING);
                 if let Some(peers) = self.mode.peers() {
                     peers.learners.close(conn, reason);
                 }
@@ -169,10 +169,10 @@ impl Engine {
         }
     }
 
-    pub(super) fn remove_learner(&mut self, conn: LearnerConn) {
+    pub(super) fn remove_learner(&mut self, conn: LearnerConn, is_lagging: bool) {
         self.measurements.remove_learner(conn);
         self.storage.low_disks.remove_learner(conn);
-        self.sessions.remove_learner(&self.mode, conn);
+        self.sessions.remove_learner(&self.mode, conn, is_lagging);
     }
 
     fn connect_to_leader(&mut self, leader: ServerId) {

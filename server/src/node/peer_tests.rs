@@ -1,5 +1,7 @@
 //! Tests of an engine with real connections to other members, whose messages the tests send.
 
+use super::engine::Engine;
+use super::maintenance::Query;
 use super::membership::read_config_node;
 use super::start::prepare;
 use super::{NodeError, NodeEvent};
@@ -154,7 +156,7 @@ impl Member {
             keyed_passwords: true,
             handshake_timeout: PATIENCE,
             data_max: DATA_MAX,
-            queue_bytes_max: DATA_MAX,
+            queue_bytes_max: usize::MAX,
         };
         let net = LearnerNet::start(port.unwrap(), settings, PeerSecurity::plain(), sink);
         net.set_leading(true);
@@ -201,6 +203,14 @@ impl Member {
             assert!(Instant::now() < deadline, "timed out waiting for {what}");
             thread::sleep(Duration::from_millis(1));
         }
+    }
+
+    /// Runs `query` on the engine, after all earlier events.
+    fn query<T: Send + 'static>(&self, query: impl FnOnce(&Engine) -> T + Send + 'static) -> T {
+        let (sender, result) = mpsc::channel();
+        let query = Query(Box::new(move |engine| drop(sender.send(query(engine)))));
+        self.events.send(NodeEvent::Query(query)).unwrap();
+        result.recv_timeout(PATIENCE).unwrap()
     }
 
     /// Connects a client to the leader, with a new session.
@@ -724,11 +734,10 @@ async fn a_silent_observer_does_not_end_the_leaders_lease() {
         leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp }));
         leader.receive(|it| matches!(it, FromLearner::Ping { .. }).then(|| it.clone()))
     };
-    answer_ping(&mut its_leader, 0);
     observer.forward(SessionId(77), (0, OpCode::CREATE_SESSION, vec![0; 4]));
     its_leader.receive(|it| matches!(it, FromLearner::Request { .. }).then_some(()));
     let report = answer_ping(&mut its_leader, 1_000_000);
-    assert!(matches!(report, FromLearner::Ping { stamp: 0, .. }));
+    assert!(matches!(report, FromLearner::Ping { stamp: ..0, .. }));
     let lease_end = leader.service.answer_deadline();
     leader.wait_for("a longer lease", |service| {
         learners[0].send(report.clone());
@@ -758,4 +767,72 @@ async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping(
         touched: Vec::new(),
     });
     leader.wait_for("the lease", |_| refusal().is_none());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_sessions_of_a_follower_that_stops_acknowledging_outlast_its_lease() {
+    const TIMEOUT_MS: i32 = 60_000;
+    let settings = [
+        ("tickTime", "100"),
+        ("syncLimit", "30"),
+        ("initLimit", "600"),
+    ];
+    let (leader, learners) = Member::leading_with(&settings).await;
+    let [stalled, healthy] = &learners;
+    let begun_ms = leader.query(|engine| engine.clock.now_ms());
+    stalled.forward(
+        SessionId(77),
+        (0, OpCode::CREATE_SESSION, TIMEOUT_MS.to_be_bytes().into()),
+    );
+    healthy.ack(healthy.next_proposal().0);
+    leader.wait_for("the disconnect", |_| {
+        for learner in &learners {
+            let (stamp, touched) = (i64::MAX, Vec::new());
+            learner.send(FromLearner::Ping { stamp, touched });
+        }
+        let mut events = stalled.events.try_iter();
+        events.any(|event| matches!(event, PeerEvent::LeaderDisconnected { .. }))
+    });
+    let (expires_ms, lease_ms) =
+        leader.query(|it| (it.sessions.expiries()[0].1, it.sessions.lease_length_ms()));
+    // One syncLimit until the disconnect, and one after it.
+    assert!(expires_ms > begun_ms + 2 * lease_ms + i64::from(TIMEOUT_MS));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
+    const PROPOSALS: u32 = 70;
+    let (follower, mut leader) = Member::following().await;
+    follower.wait_for("the service", |service| service.serving().is_some());
+    let (resume, resumed) = mpsc::channel::<()>();
+    let stall = move || resumed.recv().or(Ok(()));
+    follower
+        .query(|engine| engine.storage.log.run_after_appends(stall))
+        .unwrap();
+    let zxid = |counter| Zxid::new(Epoch(1), counter);
+    for zxid in (1..=PROPOSALS).map(zxid) {
+        let mut entry = session_creation(SessionId(77), 0);
+        (entry.header.zxid, entry.header.op) = (zxid, OpCode::SET_DATA);
+        entry.txn = Txn::SetData {
+            path: "/".into(),
+            data: Some(vec![0; DATA_MAX].into()),
+            version: 1,
+        };
+        let payload = entry.to_vec().into();
+        leader.send(FromLeader::Zab(LeaderMessage::Proposals(
+            Entry { zxid, payload }.into(),
+        )));
+    }
+    let received = || follower.query(|engine| engine.mode.zab().unwrap().history().end());
+    follower.wait_for("a full read-ahead", |_| received() == zxid(63));
+    thread::sleep(Duration::from_secs(2));
+    let lease_end = follower.service.answer_deadline();
+    drop(resume);
+    let last_ack = FromLearner::Zab(LearnerMessage::Ack {
+        zxid: zxid(PROPOSALS),
+    });
+    leader.receive(|message| (*message == last_ack).then_some(()));
+    assert_eq!(follower.service.answer_deadline(), lease_end);
+    leader.send(FromLeader::Sync);
+    follower.wait_for("a longer lease", |it| it.answer_deadline() > lease_end);
 }

@@ -280,8 +280,7 @@ impl Engine {
             member.read_ahead.clear();
         }
         if begun.elapsed() > WRITE_MAX && self.mode.link().is_some() {
-            let origin = self.sessions.suspend_lease_renewal();
-            self.sync_without_session(origin)?;
+            self.suspend_lease_renewal()?;
         }
         self.step(Input::Persisted { zxid })
     }

@@ -349,7 +349,7 @@ impl World {
             if self.disconnect_if_silent(observer) {
                 self.members[member]
                     .observer_sessions
-                    .remove_observer(observer);
+                    .remove_observer(observer, 0);
             }
             while let Some(message) = self.receive_from(observer) {
                 match message {

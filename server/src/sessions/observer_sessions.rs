@@ -64,10 +64,11 @@ impl<C: Copy + Ord> ObserverSessions<C> {
         }
     }
 
-    /// Removes an observer whose connection has ended, and reports its clients as active.
-    pub fn remove_observer(&mut self, observer: C) {
+    /// Removes an observer whose connection has ended, and reports its clients as active. It may
+    /// still answer them for `lease_ms`.
+    pub fn remove_observer(&mut self, observer: C, lease_ms: i64) {
         self.observers.remove(&observer);
-        let grace_ms = i32::try_from(LOST_MEMBER_GRACE_MS).unwrap_or(i32::MAX);
+        let grace_ms = i32::try_from(lease_ms + LOST_MEMBER_GRACE_MS).unwrap_or(i32::MAX);
         for (session, (at, timeout_ms)) in &self.sessions {
             if *at == observer {
                 let timeout_ms = timeout_ms.saturating_add(grace_ms);

@@ -92,6 +92,8 @@ fn sessions_of_a_lost_member_have_a_full_timeout_after_its_loss() {
     tracker.set_owner(session, member);
     tracker.report(member, 3000, [], 3000);
     tracker.note_lost_member(member, 3500);
+    // A late revalidation at another member.
+    tracker.touch(session, 4000, 3600);
     assert_eq!(tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 3999), []);
     assert_eq!(
         tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 4000),
@@ -132,8 +134,8 @@ fn all_clients_of_a_lost_observer_are_reported() {
     assert_eq!(relay.take_report(), (10, vec![(SessionId(1), 4000)]));
     relay.note_ping(20);
     assert_eq!(relay.take_report(), (10, vec![]), "it has not answered yet");
-    relay.remove_observer('a');
-    let timeout_ms = 4000 + i32::try_from(LOST_MEMBER_GRACE_MS).unwrap();
+    relay.remove_observer('a', 10_000);
+    let timeout_ms = 14_000 + i32::try_from(LOST_MEMBER_GRACE_MS).unwrap();
     assert_eq!(relay.take_report(), (20, vec![(SessionId(1), timeout_ms)]));
 }
 
@@ -144,7 +146,7 @@ fn a_late_report_of_its_former_observer_does_not_move_a_session_back() {
     relay.add_session('b', SessionId(1), 4000);
     relay.report('a', 10, vec![(SessionId(1), 4000)]);
     relay.take_report();
-    relay.remove_observer('b');
+    relay.remove_observer('b', 0);
     assert_eq!(relay.take_report().1.len(), 1);
 }
 

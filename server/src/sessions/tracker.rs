@@ -21,6 +21,7 @@
 //! | event | what replaces `r` |
 //! | --- | --- |
 //! | the member's connection to the leader ends | when it ended, plus [`LOST_MEMBER_GRACE_MS`]: the member may have answered until then |
+//! | the leader disconnects the member because it lags | the same plus syncLimit: the member may not notice that before its lease ends |
 //! | another leader takes over | when it took over, plus syncLimit, even if the client reconnects sooner: the old leader answers for that long without a quorum |
 //! | the session moves | when the new member asked for it; `c` is the earlier of both members' values, since the client may have returned to the old member meanwhile |
 //! | the leader's process was paused | `r` plus the pause |
@@ -55,7 +56,7 @@ struct Tracked {
     timeout_ms: i32,
     /// `r + t`: the session does not expire earlier.
     expires_ms: i64,
-    /// The timeout never begins earlier: until then, the client may return to the previous leader.
+    /// The timeout never begins earlier: until then, a lost member or leader may answer the client.
     timeout_from_ms: i64,
     /// The session's bucket, which is due at `expires_ms` or earlier.
     bucket_ms: i64,
@@ -202,12 +203,14 @@ impl SessionTracker {
         *reported = until_ms.max(*reported);
     }
 
-    /// Notes that a member's connection has ended: what it had not reported yet is lost.
-    pub fn note_lost_member(&mut self, member: ServerId, now_ms: i64) {
+    /// Notes that a member's connection has ended: what it had not reported yet is lost. It
+    /// stops answering clients at `stopped_ms`.
+    pub fn note_lost_member(&mut self, member: ServerId, stopped_ms: i64) {
         self.reported_until.remove(&member);
         for known in self.sessions.values_mut() {
             if [known.owner, known.former_owner].contains(&Some(member)) {
-                let heard_ms = now_ms + LOST_MEMBER_GRACE_MS;
+                let heard_ms = stopped_ms + LOST_MEMBER_GRACE_MS;
+                known.timeout_from_ms = known.timeout_from_ms.max(heard_ms);
                 known.expires_ms = known.expires_ms.max(heard_ms + i64::from(known.timeout_ms));
             }
         }

@@ -7,6 +7,10 @@ use super::{Core, LearnerConn, NowMs, Output};
 use crate::ids::{ServerId, Zxid};
 use std::collections::BTreeMap;
 
+/// The reason to close the connection of a follower that still answers pings.
+pub const NOT_ACKNOWLEDGING: &str =
+    "it acknowledged no proposal for syncLimit: its disk may be slow";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     /// FOLLOWERINFO or OBSERVERINFO has arrived; LEADERINFO is sent once there is an epoch.
@@ -135,7 +139,7 @@ impl LearnerState {
                 "it sent nothing for initLimit while it was synchronising"
             })
         } else if is_synced && self.unacked_since.is_some_and(is_over) {
-            Some("it acknowledged no proposal for syncLimit: its disk may be slow")
+            Some(NOT_ACKNOWLEDGING)
         } else {
             None
         }

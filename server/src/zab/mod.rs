@@ -42,7 +42,7 @@ pub use config::{Codec, Config};
 pub use election::{Notification, PeerState, Vote};
 pub use history::History;
 pub use io::{Input, Output};
-pub use learners::LearnerView;
+pub use learners::{LearnerView, NOT_ACKNOWLEDGING};
 pub use membership::{Membership, Role};
 pub use message::{LeaderMessage, LearnerMessage};
 pub use settings::{DurableState, Settings, SyncSettings};

@@ -35,6 +35,9 @@ const UNKNOWN_ADDRESS_DELAY: Duration = Duration::from_millis(200);
 /// KiB of transactions that a link may read before the log has written them. It bounds memory: a
 /// leader that sends faster than our disk writes has to wait.
 const READ_AHEAD_KB: usize = 64 * 1024;
+/// The sum of such waits that causes a [`PeerEvent::ReadDelayed`]. A shorter delay is well within
+/// [`crate::sessions::LOST_MEMBER_GRACE_MS`].
+const READ_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// What is left of `READ_AHEAD_KB`. All links of a member share it: a member whose disk hangs keeps
 /// reconnecting, and the transactions of earlier links stay in memory.
@@ -44,6 +47,18 @@ pub struct ReadAhead(Arc<Semaphore>);
 impl Default for ReadAhead {
     fn default() -> Self {
         ReadAhead(Arc::new(Semaphore::new(READ_AHEAD_KB)))
+    }
+}
+
+impl ReadAhead {
+    /// Waits until `kilobytes` are free. Also returns how long that took.
+    async fn acquire(&self, kilobytes: usize) -> io::Result<(ReadAheadPermit, Duration)> {
+        let share = u32::try_from(kilobytes.min(READ_AHEAD_KB)).unwrap_or(u32::MAX);
+        let wait_began = (self.0.available_permits() < kilobytes).then(Instant::now);
+        let permit = Arc::clone(&self.0).acquire_many_owned(share).await;
+        let _permit = permit.map_err(io::Error::other)?;
+        let waited = wait_began.map_or(Duration::ZERO, |at| at.elapsed());
+        Ok((ReadAheadPermit { _permit }, waited))
     }
 }
 
@@ -292,7 +307,7 @@ async fn read_all(
         progress: ProgressReporter::new(report),
     };
     let mut input: Input = BufReader::with_capacity(256 * 1024, read);
-    let ReadAhead(free_kilobytes) = &settings.read_ahead;
+    let mut delay = Duration::ZERO;
     let mut epoch_start = None;
     let expect_ack = |epoch_start| *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
     loop {
@@ -325,11 +340,12 @@ async fn read_all(
             _ => None,
         };
         if !messages.is_empty() {
-            let share = u32::try_from(kilobytes.min(READ_AHEAD_KB)).unwrap_or(u32::MAX);
-            let share = Arc::clone(free_kilobytes).acquire_many_owned(share).await;
-            let read_ahead = ReadAheadPermit {
-                _permit: share.map_err(io::Error::other)?,
-            };
+            let (read_ahead, waited) = settings.read_ahead.acquire(kilobytes).await?;
+            delay += waited;
+            if delay > READ_DELAY_MAX {
+                delay = Duration::ZERO;
+                sink(PeerEvent::ReadDelayed { link });
+            }
             sink(PeerEvent::FromLeader {
                 link,
                 messages,

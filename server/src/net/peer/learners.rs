@@ -54,6 +54,15 @@ enum Port {
     ObserverMaster,
 }
 
+/// Why a connection ends although the consensus has not closed it.
+#[derive(Debug, thiserror::Error)]
+enum Disconnect {
+    #[error(transparent)]
+    Io(io::Error),
+    #[error("{queued} bytes are queued for it, more than the limit of {limit}")]
+    QueueFull { queued: usize, limit: usize },
+}
+
 struct Conn {
     member: ServerId,
     address: SocketAddr,
@@ -234,9 +243,7 @@ impl LearnerNet {
         };
         let limit = settings.queue_bytes_max.saturating_add(uncommitted_bytes);
         if queued > limit {
-            let reason =
-                format!("{queued} bytes are queued for it, more than the limit of {limit}");
-            self.disconnect(conn, &reason);
+            self.disconnect(conn, &Disconnect::QueueFull { queued, limit });
         }
     }
 
@@ -427,7 +434,7 @@ impl LearnerNet {
             let read = read_packets(&mut input, data_max, FromLearner::decode, |_| None);
             let messages = match read.await {
                 Ok(messages) => messages,
-                Err(error) => break error.to_string(),
+                Err(error) => break Disconnect::Io(error),
             };
             {
                 let is_request = |it: &&FromLearner| matches!(it, FromLearner::Request { .. });
@@ -462,7 +469,7 @@ impl LearnerNet {
                     let _closed = timeout(CLOSE_TIMEOUT, socket.shutdown()).await;
                 }
             }
-            Err(error) => self.disconnect(conn, &error.to_string()),
+            Err(error) => self.disconnect(conn, &Disconnect::Io(error)),
         }
     }
 
@@ -518,11 +525,12 @@ impl LearnerNet {
         ProgressReporter::new(move || sink(PeerEvent::LearnerActive { conn }))
     }
 
-    fn disconnect(&self, conn: LearnerConn, reason: &str) {
+    fn disconnect(&self, conn: LearnerConn, reason: &Disconnect) {
         let removed = self.shared.conns.lock().remove(&conn);
         if let Some(removed) = removed {
-            removed.log_end(reason);
-            (self.shared.sink)(PeerEvent::LearnerDisconnected { conn });
+            removed.log_end(&reason.to_string());
+            let is_lagging = matches!(reason, Disconnect::QueueFull { .. });
+            (self.shared.sink)(PeerEvent::LearnerDisconnected { conn, is_lagging });
             // Queued messages can't be delivered any more.
             removed.writer.abort();
             close(removed);

@@ -77,8 +77,11 @@ async fn read_string<R: AsyncRead + Unpin>(
         };
     };
     *bytes_left = left;
-    let mut bytes = vec![0; size];
-    input.read_exact(&mut bytes).await?;
+    // The buffer grows with what arrives, so that a limit on the input also limits memory.
+    let mut bytes = Vec::new();
+    if input.take(size as u64).read_to_end(&mut bytes).await? < size {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 

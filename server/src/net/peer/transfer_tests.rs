@@ -140,19 +140,23 @@ async fn closing_a_learners_connection_aborts_its_transfer() {
 
 #[tokio::test]
 async fn a_learner_that_reads_nothing_is_disconnected_when_its_queue_is_full() {
-    let (net, conn, _learner, mut events) = leader_with_a_learner().await;
-    let payload = bytes::Bytes::from(vec![0; MB]);
-    let mut sent = 0;
-    // Nothing is sent meanwhile: this test blocks the only thread.
-    while !matches!(events.try_recv(), Ok(PeerEvent::LearnerDisconnected { .. })) {
-        assert!(sent < 6, "{sent} MB are queued");
-        sent += 1;
-        let zxid = Zxid::new(Epoch(1), sent);
-        let payload = payload.clone();
-        let proposal = LeaderMessage::Proposals(Entry { zxid, payload }.into());
-        net.queue(conn, FromLeader::Zab(proposal), 2 * MB);
+    for (uncommitted_bytes, accepted) in [(0, 3), (2 * MB, 5)] {
+        let (net, conn, _learner, mut events) = leader_with_a_learner().await;
+        // Nothing is sent meanwhile: this test blocks the only thread.
+        for counter in 1..=accepted + 1 {
+            let (zxid, payload) = (Zxid::new(Epoch(1), counter), vec![0; MB].into());
+            let proposal = LeaderMessage::Proposals(Entry { zxid, payload }.into());
+            net.queue(conn, FromLeader::Zab(proposal), uncommitted_bytes);
+            let is_disconnected = matches!(
+                events.try_recv(),
+                Ok(PeerEvent::LearnerDisconnected {
+                    is_lagging: true,
+                    ..
+                })
+            );
+            assert_eq!(is_disconnected, counter > accepted);
+        }
     }
-    assert_eq!(sent, 6, "the limit plus the uncommitted bytes");
 }
 
 /// A link to a leader, which the test plays.
@@ -198,62 +202,54 @@ async fn a_link_stops_reading_while_too_much_is_unwritten() {
     check_read_ahead((16 << 10) - 1, 56 * MB, 32).await;
 }
 
-/// The link stops between `bytes_min` and 64 MB, and continues after `released` events are written.
+/// Two links in a row each stop when `bytes_min` to 64 MB of both are unwritten. They continue
+/// after `released` events are written.
 async fn check_read_ahead(payload_bytes: usize, bytes_min: usize, released: usize) {
     let dir = tempfile::tempdir().unwrap();
     let read_ahead = ReadAhead::default();
-    let (link, mut events, leader) = start_link(dir.path(), TIMEOUT, read_ahead.clone()).await;
-    let send_proposals = move |mut leader: TcpStream| async move {
-        for counter in 1.. {
-            let zxid = Zxid::new(Epoch(1), counter);
-            let payload = vec![0; payload_bytes].into();
-            let proposal = encode(LeaderMessage::Proposals(Entry { zxid, payload }.into()));
-            if leader.write_all(&proposal).await.is_err() {
-                return;
-            }
-        }
-    };
-    tokio::spawn(send_proposals(leader));
-    let said = |event| match event {
-        PeerEvent::FromLeader {
+    let permit_and_bytes = |event| {
+        let PeerEvent::FromLeader {
             read_ahead,
             messages,
             ..
-        } => Some((read_ahead, messages)),
-        _ => None,
+        } = event
+        else {
+            return None;
+        };
+        let mut bytes = 0;
+        for message in messages {
+            message.encode(|_| bytes += payload_bytes);
+        }
+        Some((read_ahead, bytes))
     };
-    let (mut unwritten, mut bytes) = (Vec::new(), 0);
-    loop {
-        let wait = if bytes < bytes_min {
-            TIMEOUT
-        } else {
-            Duration::from_millis(200)
-        };
-        let Ok((permit, messages)) = timeout(wait, next_event(&mut events, said)).await else {
-            break;
-        };
-        unwritten.push(permit);
-        for message in messages {
-            message.encode(|_| bytes += payload_bytes);
+    let mut unwritten = Vec::new();
+    for _ in 0..2 {
+        let (_link, mut events, mut leader) =
+            start_link(dir.path(), TIMEOUT, read_ahead.clone()).await;
+        tokio::spawn(async move {
+            for counter in 1.. {
+                let zxid = Zxid::new(Epoch(1), counter);
+                let payload = vec![0; payload_bytes].into();
+                let proposal = encode(LeaderMessage::Proposals(Entry { zxid, payload }.into()));
+                if leader.write_all(&proposal).await.is_err() {
+                    return;
+                }
+            }
+        });
+        loop {
+            let bytes: usize = unwritten.iter().map(|(_, bytes)| bytes).sum();
+            assert!(bytes <= 64 * MB, "{bytes} bytes are unwritten");
+            let next = next_event(&mut events, permit_and_bytes);
+            match timeout(Duration::from_millis(200), next).await {
+                Ok(event) => unwritten.push(event),
+                Err(_) if bytes >= bytes_min => break,
+                Err(_) => unwritten.push(next_event(&mut events, permit_and_bytes).await),
+            }
         }
-        assert!(bytes <= 64 * MB, "the link holds more than 64 MB");
+        // As if the log had written them.
+        unwritten.truncate(unwritten.len() - released);
+        unwritten.push(next_event(&mut events, permit_and_bytes).await);
     }
-    assert!(bytes >= bytes_min, "the link stopped after {bytes} bytes");
-    drop(link);
-    let (_link, mut events, leader) = start_link(dir.path(), TIMEOUT, read_ahead).await;
-    let sending = tokio::spawn(send_proposals(leader));
-    let silence = Duration::from_millis(200);
-    while let Ok((permit, messages)) = timeout(silence, next_event(&mut events, said)).await {
-        unwritten.push(permit);
-        for message in messages {
-            message.encode(|_| bytes += payload_bytes);
-        }
-        assert!(bytes <= 64 * MB, "both links together hold more than 64 MB");
-    }
-    // As if the log had written them.
-    unwritten.truncate(unwritten.len() - released);
-    next_event(&mut events, said).await;
-    sending.abort();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -22,6 +22,8 @@ impl ActivityReport {
     /// end the leader's lease. The entry has the negative difference as the timeout of session 0.
     /// Other leaders ignore unknown sessions (`SessionTrackerImpl.java` touchSession).
     fn set_own_stamp(&mut self, own: i64) {
+        // An observer that came before the first ping has no stamp. Any old one is true for it.
+        self.stamp = self.stamp.max(own.saturating_add(i32::MIN.into()));
         if let Ok(difference @ ..0) = i32::try_from(self.stamp.saturating_sub(own)) {
             self.touched.insert(0, (SessionId(0), difference));
         }
@@ -41,15 +43,23 @@ impl Sessions {
     }
 
     /// Removes a disconnected learner. Session activity that it has not reported is lost.
-    pub(crate) fn remove_learner(&mut self, mode: &Mode, conn: LearnerConn) {
+    ///
+    /// A lagging learner has not read up to the end of its connection, so it may answer clients
+    /// until its lease ends. Other learners have noticed the end, or have timed out themselves.
+    pub(crate) fn remove_learner(&mut self, mode: &Mode, conn: LearnerConn, is_lagging: bool) {
         let Some(member) = self.learners.remove(&conn) else {
             return;
         };
-        if mode.link().is_some() {
-            self.observer_sessions.remove_observer(conn);
+        let lease_ms = if is_lagging {
+            self.lease.length_ms()
         } else {
-            let now_ms = self.clock.now_ms();
-            self.tracker.note_lost_member(member, now_ms);
+            0
+        };
+        if mode.link().is_some() {
+            self.observer_sessions.remove_observer(conn, lease_ms);
+        } else {
+            let stopped_ms = self.clock.now_ms() + lease_ms;
+            self.tracker.note_lost_member(member, stopped_ms);
         }
     }
 
@@ -58,7 +68,7 @@ impl Sessions {
         let now_ms = self.clock.now_ms();
         if mode
             .zab()
-            .is_some_and(|zab| zab.config().membership.voters().contains(&from))
+            .is_some_and(|zab| zab.config().membership.is_voter(from))
         {
             self.lease
                 .note_answered_ping(from, report.own_stamp().min(now_ms));

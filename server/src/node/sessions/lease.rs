@@ -103,8 +103,8 @@ impl Sessions {
             .unwrap_or(i64::MIN)
     }
 
-    /// Call this after the disk has blocked a learner's engine. Messages that arrived meanwhile do
-    /// not show that the leader is still there. Those after the answer to the returned sync do.
+    /// Call this after the disk has blocked a learner. Messages that arrived meanwhile do not
+    /// show that the leader is still there. Those after the answer to the returned sync do.
     pub(crate) fn suspend_lease_renewal(&mut self) -> SyncOrigin {
         let sent_ms = self.clock.now_ms();
         self.lease.suspended_at_ms = Some(sent_ms);
