@@ -85,7 +85,7 @@ impl Containers {
         debug!(path, "deleting an unused container or TTL node");
         let mut body = Writer::new();
         body.string(&path);
-        // The request fails if the creation of a child has been proposed since.
+        // The request fails if a change of the node or of its children is proposed.
         Some(Request::internal(
             SessionId(0),
             OpCode::DELETE_CONTAINER,

@@ -556,7 +556,7 @@ impl Engine {
     fn step_down_if_lease_expired(&mut self) -> Result<(), NodeError> {
         let follows = self.serving && self.mode.link().is_some();
         if follows && self.sessions.is_lease_expired() {
-            let reason = "no message from the leader was processed for syncLimit: check the network, and whether this member was paused or its disk is slow";
+            let reason = "the leader was silent or this member lagged for syncLimit: check the network, and whether this member was paused or its disk is slow";
             return self.step(Input::StepDown { reason });
         }
         Ok(())

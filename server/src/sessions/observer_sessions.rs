@@ -60,7 +60,8 @@ impl<C: Copy + Ord> ObserverSessions<C> {
             {
                 *known_ms = timeout_ms;
             }
-            self.touched.insert(session, timeout_ms);
+            let reported_ms = self.touched.entry(session).or_insert(timeout_ms);
+            *reported_ms = timeout_ms.max(*reported_ms);
         }
     }
 

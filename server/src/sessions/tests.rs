@@ -102,6 +102,20 @@ fn sessions_of_a_lost_member_have_a_full_timeout_after_its_loss() {
 }
 
 #[test]
+fn late_messages_do_not_shorten_the_sessions_of_a_lagging_observer() {
+    let session = SessionId(1);
+    let (mut relay, mut tracker) = (ObserverSessions::default(), SessionTracker::new(TICK_MS));
+    tracker.add(session, 4000, 0);
+    relay.add_session('a', session, 4000);
+    relay.remove_observer('a', 10_000);
+    relay.report('b', 0, vec![(session, 4000)]);
+    tracker.report(ServerId(2), 0, relay.take_report().1, 0);
+    tracker.touch(session, 4000, 100);
+    assert_eq!(tracker.expired(13_999 + LOST_MEMBER_GRACE_MS), []);
+    assert_eq!(tracker.expired(14_000 + LOST_MEMBER_GRACE_MS), [session]);
+}
+
+#[test]
 fn a_session_that_has_moved_is_refused_at_its_old_member() {
     let mut tracker = SessionTracker::new(TICK_MS);
     assert_eq!(

@@ -67,6 +67,14 @@ struct Tracked {
     former_owner: Option<ServerId>,
 }
 
+impl Tracked {
+    /// The timeout begins at `from_ms` or later, even if the client reconnects sooner.
+    fn extend_from(&mut self, from_ms: i64) {
+        self.timeout_from_ms = self.timeout_from_ms.max(from_ms);
+        self.expires_ms = self.expires_ms.max(from_ms + i64::from(self.timeout_ms));
+    }
+}
+
 /// Sessions with their timeouts and owners. All times are milliseconds of one monotonic clock.
 #[derive(Debug)]
 pub struct SessionTracker {
@@ -195,7 +203,9 @@ impl SessionTracker {
     ) {
         for (session, timeout_ms) in touched {
             if let Some(known) = self.sessions.get_mut(&session) {
-                known.expires_ms = known.expires_ms.max(now_ms + i64::from(timeout_ms));
+                // A follower reports a longer timeout for the clients of an observer that it has lost.
+                let expires_ms = now_ms + i64::from(timeout_ms);
+                known.extend_from(expires_ms - i64::from(known.timeout_ms));
             }
         }
         let until_ms = until_ms.min(now_ms);
@@ -209,9 +219,7 @@ impl SessionTracker {
         self.reported_until.remove(&member);
         for known in self.sessions.values_mut() {
             if [known.owner, known.former_owner].contains(&Some(member)) {
-                let heard_ms = stopped_ms + LOST_MEMBER_GRACE_MS;
-                known.timeout_from_ms = known.timeout_from_ms.max(heard_ms);
-                known.expires_ms = known.expires_ms.max(heard_ms + i64::from(known.timeout_ms));
+                known.extend_from(stopped_ms + LOST_MEMBER_GRACE_MS);
             }
         }
     }

@@ -35,8 +35,8 @@ const UNKNOWN_ADDRESS_DELAY: Duration = Duration::from_millis(200);
 /// KiB of transactions that a link may read before the log has written them. It bounds memory: a
 /// leader that sends faster than our disk writes has to wait.
 const READ_AHEAD_KB: usize = 64 * 1024;
-/// The sum of such waits that causes a [`PeerEvent::ReadDelayed`]. A shorter delay is well within
-/// [`crate::sessions::LOST_MEMBER_GRACE_MS`].
+/// The total wait for the log that causes a [`PeerEvent::ReadDelayed`]. A shorter one is well
+/// within [`crate::sessions::LOST_MEMBER_GRACE_MS`].
 const READ_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// What is left of `READ_AHEAD_KB`. All links of a member share it: a member whose disk hangs keeps

@@ -22,7 +22,7 @@ impl ActivityReport {
     /// end the leader's lease. The entry has the negative difference as the timeout of session 0.
     /// Other leaders ignore unknown sessions (`SessionTrackerImpl.java` touchSession).
     fn set_own_stamp(&mut self, own: i64) {
-        // An observer that came before the first ping has no stamp. Any old one is true for it.
+        // An observer that joined before the first ping gets the oldest stamp that fits the entry.
         self.stamp = self.stamp.max(own.saturating_add(i32::MIN.into()));
         if let Ok(difference @ ..0) = i32::try_from(self.stamp.saturating_sub(own)) {
             self.touched.insert(0, (SessionId(0), difference));

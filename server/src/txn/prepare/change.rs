@@ -72,7 +72,7 @@ impl<'r> PrepareContext<'_, 'r> {
             return Err(ErrorCode::NOT_EMPTY);
         }
         let extended = self.settings.extended_types;
-        // The leader chose the node by the tree. A proposed write may have renewed or replaced it.
+        // The cleanup sees only applied transactions. A proposed one may renew or replace the node.
         if EphemeralKind::of(node.stat().ephemeral_owner, extended).is_session()
             || self.changes.contains(&path)
         {
