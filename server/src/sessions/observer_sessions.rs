@@ -60,8 +60,7 @@ impl<C: Copy + Ord> ObserverSessions<C> {
             {
                 *known_ms = timeout_ms;
             }
-            let reported_ms = self.touched.entry(session).or_insert(timeout_ms);
-            *reported_ms = timeout_ms.max(*reported_ms);
+            keep_longest(&mut self.touched, session, timeout_ms);
         }
     }
 
@@ -72,8 +71,11 @@ impl<C: Copy + Ord> ObserverSessions<C> {
         let grace_ms = i32::try_from(lease_ms + LOST_MEMBER_GRACE_MS).unwrap_or(i32::MAX);
         for (session, (at, timeout_ms)) in &self.sessions {
             if *at == observer {
-                let timeout_ms = timeout_ms.saturating_add(grace_ms);
-                self.touched.insert(*session, timeout_ms);
+                keep_longest(
+                    &mut self.touched,
+                    *session,
+                    timeout_ms.saturating_add(grace_ms),
+                );
             }
         }
         self.sessions.retain(|_, (at, _)| *at != observer);
@@ -93,4 +95,9 @@ impl<C: Copy + Ord> ObserverSessions<C> {
         let complete = answered.fold(self.last_ping, i64::min);
         (complete, self.touched.drain().collect())
     }
+}
+
+fn keep_longest(touched: &mut HashMap<SessionId, i32>, session: SessionId, timeout_ms: i32) {
+    let longest_ms = touched.entry(session).or_insert(timeout_ms);
+    *longest_ms = timeout_ms.max(*longest_ms);
 }

@@ -108,7 +108,9 @@ fn late_messages_do_not_shorten_the_sessions_of_a_lagging_observer() {
     tracker.add(session, 4000, 0);
     relay.add_session('a', session, 4000);
     relay.remove_observer('a', 10_000);
+    relay.add_session('b', session, 4000);
     relay.report('b', 0, vec![(session, 4000)]);
+    relay.remove_observer('b', 0);
     tracker.report(ServerId(2), 0, relay.take_report().1, 0);
     tracker.touch(session, 4000, 100);
     assert_eq!(tracker.expired(13_999 + LOST_MEMBER_GRACE_MS), []);
