@@ -4,7 +4,7 @@
 //! of its nodes' digests. Each node stores its digest, so that a change computes only the new one.
 
 use super::joined::with_joined;
-use super::node::StatPersisted;
+use super::node::{STAT_BYTES, StatPersisted};
 use crc32fast::Hasher;
 use std::sync::LazyLock;
 
@@ -19,8 +19,6 @@ const OUTSIDE_DIGEST_PREFIX: &str = "/zookeeper/";
 pub(crate) fn is_outside_digest(path: &str) -> bool {
     path.starts_with(OUTSIDE_DIGEST_PREFIX)
 }
-
-const STAT_BYTES: usize = 60;
 
 /// 0 for a node that digests exclude. `path` is "" for the root.
 #[must_use]

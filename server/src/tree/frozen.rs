@@ -1,7 +1,7 @@
 //! Frozen views of a database.
 
 use super::acl_table::Lists;
-use super::node::{OwnedList, Slot};
+use super::node::{OwnedList, STAT_BYTES, Slot};
 use super::read::{NodeRef, NodeSlot, Nodes};
 use super::secret::Secret;
 use super::shared::SessionMap;
@@ -92,7 +92,7 @@ impl FrozenDatabase {
     #[must_use]
     pub fn snapshot_bytes(&self) -> u64 {
         // Two lengths, the access list's id and the stat.
-        const NODE_BYTES: u64 = 4 + 4 + 8 + 60;
+        const NODE_BYTES: u64 = 4 + 4 + 8 + STAT_BYTES as u64;
         const SESSION_BYTES: u64 = 8 + 4;
         let names_and_data = u64::try_from(self.data_size).unwrap_or(0);
         names_and_data

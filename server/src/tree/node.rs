@@ -18,6 +18,9 @@ impl Slot {
     }
 }
 
+/// The encoded length of a [`StatPersisted`]: six longs and three ints.
+pub(super) const STAT_BYTES: usize = 60;
+
 /// The part of a stat that is stored on disk. Source: `zookeeper.jute` StatPersisted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StatPersisted {

@@ -6,7 +6,7 @@
 
 use super::Database;
 use super::frozen::FrozenDatabase;
-use super::node::{Slot, StatPersisted};
+use super::node::{STAT_BYTES, Slot, StatPersisted};
 use super::secret::{SECRET_ACL_ID, SECRET_NODE, access_list, is_reserved};
 use super::store::Tree;
 use crate::ids::{SessionId, WallMs, Zxid};
@@ -17,10 +17,8 @@ use std::io::{self, Read, Write};
 /// Snapshots are written, and long fields read, in pieces of about this many bytes.
 const PIECE_BYTES: usize = 64 * 1024;
 /// The longest string or buffer that is read. Java's limit depends on `jute.maxbuffer` and is 2 MiB
-/// by default. This one is far higher, since the snapshot's writer may have raised that setting.
-const FIELD_BYTES_MAX: usize = 128 * 1024 * 1024;
-/// Six longs and three ints. Source: `zookeeper.jute` StatPersisted.
-const STAT_BYTES: usize = 60;
+/// by default. This is the maximum of that setting, since the snapshot's writer may have used it.
+const FIELD_BYTES_MAX: usize = 1 << 30;
 
 impl FrozenDatabase {
     /// Writes sessions, access lists and nodes. The caller adds the header, digest and checksum of
