@@ -4,6 +4,7 @@ use super::directories::Directories;
 use super::epochs::EpochFiles;
 use super::error::StorageError;
 use super::identity;
+use super::inventory::list_gaps;
 use super::log::{LogOptions, TornTail, TxnLog, read_log, watermark};
 use super::quarantine::quarantine_files;
 use super::snapshot::{self, LoadedSnapshot, SnapshotOptions, list_snapshots, save_snapshot};
@@ -443,6 +444,11 @@ fn replay(
     // The last change of epochs since the tree's digest last matched. Transactions missing at the
     // end of an epoch leave no gap between zxids, but the next digest reveals them.
     let mut changed_epoch: Option<(Zxid, Zxid, PathBuf)> = None;
+    // Positions that damaged snapshots had. If a leader sent one, the log skips it. The start of an
+    // epoch is in no log, so it counts only if it is marked as a gap.
+    let mut required = list_gaps(&directories.snapshots())?;
+    required.retain(|gap| *gap <= at_least);
+    required.extend((at_least.counter() > 0).then_some(at_least));
     let mut reader = read_log(&directories.logs(), Zxid(start.0.saturating_add(1)))?;
     while end != Some(last)
         && let Some(entry) = reader.next()
@@ -453,10 +459,11 @@ fn replay(
             .map(|(path, end)| (path.to_owned(), end))
             .unwrap_or_default();
         let nothing_before = replayed == 0 && snapshot.is_none();
-        if nothing_before || !follows(last, zxid) {
+        let is_next = follows(last, zxid) && !required.iter().any(|at| last < *at && *at < zxid);
+        if nothing_before || !is_next {
             log_from = zxid;
         }
-        if !nothing_before && !follows(last, zxid) {
+        if !nothing_before && !is_next {
             if !options.trust_empty_snapshot {
                 return Err(StorageError::LogGap {
                     from: last,

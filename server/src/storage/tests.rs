@@ -428,6 +428,33 @@ fn a_history_continues_after_a_snapshot_ahead_of_the_log() {
     assert_eq!(recovered.database.digest(), member.database.digest());
 }
 
+/// The missing transactions leave the digest unchanged, like those that create sessions.
+#[test]
+fn the_log_does_not_replace_a_damaged_snapshot_that_a_leader_sent() {
+    let epoch_start = Epoch(2).start();
+    for (zxid, is_marked, is_complete) in [
+        (Zxid(100), false, false),
+        (epoch_start, true, false),
+        (epoch_start, false, true),
+        (Zxid(3), true, true),
+    ] {
+        let mut member = Member::new();
+        member.write(1..=3);
+        if is_marked {
+            member.snapshots.mark_gap(zxid).unwrap();
+        }
+        damage(
+            &member
+                .snapshots
+                .save(zxid, &member.database.freeze())
+                .unwrap(),
+        );
+        member.log.continue_after_snapshot(zxid).unwrap();
+        member.write([epoch_start.next().0]);
+        assert_eq!(member.recover().is_ok(), is_complete, "{zxid}");
+    }
+}
+
 #[test]
 fn truncation_also_deletes_newer_snapshots() {
     let mut member = Member::new();
