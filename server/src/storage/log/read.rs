@@ -112,9 +112,16 @@ impl LogReader {
             return Ok(());
         };
         file.window.refresh()?;
-        let logs = files::list_logs(dir)?.into_iter();
-        let from_here = logs.skip_while(|(_, path)| *path != file.path);
-        self.remaining_files = from_here.skip(1).collect();
+        let mut logs = files::list_logs(dir)?;
+        let last = self.last.unwrap_or_default();
+        let next = match logs.iter().position(|(_, path)| *path == file.path) {
+            Some(open) => Some(open + 1),
+            // The open file was purged. The caller detects further purged files only within an epoch.
+            None => logs
+                .iter()
+                .position(|(first, _)| *first > last && first.epoch() == last.epoch()),
+        };
+        self.remaining_files = logs.split_off(next.unwrap_or(logs.len())).into();
         Ok(())
     }
 

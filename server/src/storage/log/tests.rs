@@ -708,3 +708,20 @@ fn a_log_that_grows_while_it_is_read_is_not_damaged() {
     append(&mut log, 2..=1_000);
     assert_eq!(Vec::from_iter(read), range(2, 1_000));
 }
+
+#[test]
+fn a_reader_whose_file_is_purged_continues_only_within_its_epoch() {
+    for (next, continues) in [(Zxid(2), true), (Zxid::new(Epoch(1), 1), false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path());
+        append(&mut log, [1]);
+        let mut reader = read_log(dir.path(), Zxid::ZERO).unwrap();
+        reader.next().unwrap().unwrap();
+        log.roll().unwrap();
+        append(&mut log, [next.0]);
+        fs::remove_file(dir.path().join("log.1")).unwrap();
+        reader.refresh(dir.path()).unwrap();
+        let read = reader.next().map(|entry| entry.unwrap().0);
+        assert_eq!(read, continues.then_some(next));
+    }
+}

@@ -3,7 +3,7 @@
 //!
 //! It is written after each fsync of the log, and synced about once a second. So it is never ahead
 //! of the log: a history that ends before it lacks transactions, even if its end looks intact.
-//! It is exact after a crash of the process, and may lag by a second after a crash of the machine.
+//! It is exact after a crash of the process, but not after a crash of the machine.
 //!
 //! A log file is recorded here before it is written. A newer log file was written by Java or
 //! without fsync, so the zxid does not tell how far that file was durable.
@@ -102,23 +102,27 @@ impl Watermark {
     /// recorded remains: only [`Watermark::lower`] reduces it.
     pub(super) fn open(dir: &Path, zxid: Zxid) -> Result<Self, StorageError> {
         let path = dir.join(WATERMARK_FILE);
-        let found = Content::read(dir);
-        let content = Content {
-            zxid: found.map_or(zxid, |found| found.zxid.max(zxid)),
-            newest_log: found.map_or(Zxid::ZERO, |found| found.newest_log),
-        };
+        let content = Content::read(dir).unwrap_or(Content {
+            zxid,
+            newest_log: Zxid::ZERO,
+        });
         // Compared as text: the line of an earlier release is shorter.
         if fs::read_to_string(&path).ok() != Some(content.to_line()) {
             files::replace(&path, content.to_line().as_bytes())?;
         }
         let file = OpenOptions::new().write(true).open(&path);
-        Ok(Watermark {
+        let mut watermark = Watermark {
             file: file.map_err(StorageError::io("write", &path))?,
             path,
             content,
             is_unsynced: false,
             synced: Instant::now(),
-        })
+        };
+        // In place, so that a member can start on a full disk after a power cut.
+        if zxid > content.zxid {
+            watermark.set_durably(zxid)?;
+        }
+        Ok(watermark)
     }
 
     /// Records that the history is durable up to `zxid`, without a sync.
@@ -152,6 +156,10 @@ impl Watermark {
         if zxid >= self.content.zxid {
             return Ok(());
         }
+        self.set_durably(zxid)
+    }
+
+    fn set_durably(&mut self, zxid: Zxid) -> Result<(), StorageError> {
         let content = Content {
             zxid,
             ..self.content
@@ -207,6 +215,19 @@ mod tests {
         mark.begin_log(Zxid(8));
         assert_eq!(read(dir.path()), Some(Zxid(7)));
         assert_eq!(covered(), [true, true, false]);
+    }
+
+    #[test]
+    fn a_start_advances_the_watermark_without_a_new_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let before = Watermark::open(dir.path(), Zxid(7)).unwrap();
+        let same_file = File::open(before.path).unwrap();
+        let after = Watermark::open(dir.path(), Zxid(9)).unwrap();
+        assert_eq!(read(dir.path()), Some(Zxid(9)));
+        assert_eq!(
+            io::read_to_string(same_file).unwrap(),
+            after.content.to_line()
+        );
     }
 
     #[test]
