@@ -7,7 +7,7 @@ use super::commands::NOT_SERVING;
 use super::connection::Origin;
 use super::http::{AdminState, error_body, page};
 use crate::metrics::{METRICS, Number};
-use crate::service::{Maintenance, RestoreError, identities};
+use crate::service::{Maintenance, RestoreError, Serving, identities};
 use axum::body::{Body, HttpBody};
 use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::request::Parts;
@@ -158,7 +158,8 @@ pub(super) async fn snapshot(
     request: &Parts,
     from: SocketAddr,
 ) -> Response {
-    if admin.service.serving().is_none() {
+    // In read-only mode, the tree may have transactions that were never committed.
+    if matches!(admin.service.serving(), None | Some(Serving::ReadOnly)) {
         return unavailable(asked);
     }
     let (enabled, limit) = (admin.config.snapshot_enabled, &admin.rate_limits.snapshot);

@@ -4,6 +4,7 @@
 use super::NodeEvent;
 use super::consensus::Mode;
 use super::engine::Engine;
+use super::storage::LOG_TIMEOUT;
 use crate::archive::{Committed, Member, Secret};
 use crate::history::{DataDir, Position, now};
 use crate::ids::{WallMs, Zxid};
@@ -50,19 +51,31 @@ impl DiskMaintenance {
     }
 
     fn query<T: Send + 'static>(&self, read: fn(&Engine) -> T) -> Option<T> {
+        self.query_within(QUERY_TIMEOUT, read)
+    }
+
+    fn query_within<T: Send + 'static>(
+        &self,
+        timeout: Duration,
+        read: fn(&Engine) -> T,
+    ) -> Option<T> {
         let (result, receiver) = mpsc::channel();
         let query = Query(Box::new(move |engine| {
             let _receiver_dropped = result.send(read(engine));
         }));
         self.events.send(NodeEvent::Query(query)).ok()?;
-        receiver.recv_timeout(QUERY_TIMEOUT).ok()
+        receiver.recv_timeout(timeout).ok()
     }
 }
 
 impl Maintenance for DiskMaintenance {
     fn take_snapshot(&self, frozen: &FrozenDatabase) -> Result<TakenSnapshot, StorageError> {
         let zxid = frozen.last_processed();
-        let path = self.dir.save_while_serving(zxid, frozen)?;
+        let job = self.query_within(LOG_TIMEOUT, |engine| {
+            engine.serving.then(|| engine.storage.snapshot_job())
+        });
+        let saved = job.flatten().and_then(|job| job.run(&self.dir, frozen));
+        let path = saved.unwrap_or(Err(StorageError::SnapshotCancelled))?;
         info!(%zxid, file = %path.display(), "snapshot written on request");
         let opened = File::open(&path).and_then(|file| {
             let bytes = file.metadata()?.len();

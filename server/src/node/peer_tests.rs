@@ -691,6 +691,17 @@ fn session_creation(session: SessionId, timeout_ms: i32) -> TxnEntry<'static> {
     }
 }
 
+fn large_write(zxid: Zxid) -> TxnEntry<'static> {
+    let mut entry = session_creation(SessionId(77), 0);
+    (entry.header.zxid, entry.header.op) = (zxid, OpCode::SET_DATA);
+    entry.txn = Txn::SetData {
+        path: "/".into(),
+        data: Some(vec![0; DATA_MAX].into()),
+        version: 1,
+    };
+    entry
+}
+
 /// Apache's leader does not know that the session is closing.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_asks_its_leader_to_finish_closing_a_session() {
@@ -811,14 +822,7 @@ async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
         .unwrap();
     let zxid = |counter| Zxid::new(Epoch(1), counter);
     for zxid in (1..=PROPOSALS).map(zxid) {
-        let mut entry = session_creation(SessionId(77), 0);
-        (entry.header.zxid, entry.header.op) = (zxid, OpCode::SET_DATA);
-        entry.txn = Txn::SetData {
-            path: "/".into(),
-            data: Some(vec![0; DATA_MAX].into()),
-            version: 1,
-        };
-        let payload = entry.to_vec().into();
+        let payload = large_write(zxid).to_vec().into();
         leader.send(FromLeader::Zab(LeaderMessage::Proposals(
             Entry { zxid, payload }.into(),
         )));
@@ -835,4 +839,21 @@ async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
     assert_eq!(follower.service.answer_deadline(), lease_end);
     leader.send(FromLeader::Sync);
     follower.wait_for("a longer lease", |it| it.answer_deadline() > lease_end);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_frees_its_tree_cancels_only_the_snapshots_in_progress() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = config(dir.path(), &free_ports(7), &[]);
+    let (events, _received) = mpsc::channel();
+    let prepared = prepare(&config, &events, &Handle::current()).await.unwrap();
+    let snapshots = prepared.snapshot_dir.clone();
+    let mut engine = (prepared.build_engine)();
+    engine.service.apply(&[large_write(Zxid(1))]);
+    let frozen = engine.service.database.read().freeze();
+    let earlier = engine.storage.snapshot_job();
+    engine.storage.drop_tree();
+    assert!(earlier.run(&snapshots, &frozen).is_none());
+    let later = engine.storage.snapshot_job();
+    later.run(&snapshots, &frozen).unwrap().unwrap();
 }

@@ -260,7 +260,7 @@ async fn bind_client(
 pub(super) struct PreparedNode {
     pub(super) service: Arc<Service>,
     peer_security: PeerSecurity,
-    snapshot_dir: SnapshotDir,
+    pub(super) snapshot_dir: SnapshotDir,
     directories: Arc<Directories>,
     /// Changes when a reconfiguration moves the client port.
     client_address: watch::Receiver<Option<HostPort>>,

@@ -18,6 +18,11 @@ pub enum StorageError {
         /// The cause.
         source: io::Error,
     },
+    /// A snapshot was not written.
+    #[error(
+        "the snapshot was cancelled, because this member stopped serving or the disk of its log hangs"
+    )]
+    SnapshotCancelled,
     /// A directory is missing, and `datadir.autocreate` is off.
     #[error("{} is missing and datadir.autocreate is false; create it, or check dataDir and dataLogDir", path.display())]
     DirectoryMissing {
@@ -209,7 +214,8 @@ impl StorageError {
             StorageError::Io { doing, source, .. } => {
                 *doing == "read" && source.raw_os_error() == Some(Errno::IO.raw_os_error())
             }
-            StorageError::DirectoryMissing { .. }
+            StorageError::SnapshotCancelled
+            | StorageError::DirectoryMissing { .. }
             | StorageError::DirectoriesMixedUp { .. }
             | StorageError::InUse { .. }
             | StorageError::DiskFull { .. }

@@ -18,6 +18,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
+use tokio_util::sync::CancellationToken;
 
 /// The directory of a server's snapshots, and how they are written.
 #[derive(Clone, Debug)]
@@ -27,7 +28,7 @@ pub struct SnapshotDir {
     options: SnapshotOptions,
     /// Free bytes that a snapshot must leave for the log.
     log_reserve_bytes: u64,
-    /// Only one snapshot is written at a time, because two of the same tree have the same name.
+    /// This value and its clones write one snapshot at a time, which limits the load on the disk.
     write_lock: Arc<Mutex<()>>,
 }
 
@@ -63,11 +64,11 @@ impl SnapshotDir {
     /// would use up the space that the log needs meanwhile.
     ///
     /// # Errors
-    /// As [`SnapshotDir::save`].
+    /// As [`SnapshotDir::save`], and if `cancel` ends the snapshot early.
     pub fn save_while_serving(
         &self,
-        zxid: Zxid,
         frozen: &FrozenDatabase,
+        cancel: CancellationToken,
     ) -> Result<PathBuf, StorageError> {
         let wanted = self.estimate_bytes(frozen) + self.log_reserve_bytes;
         let free = free_space::available_bytes(&self.snapshots)
@@ -78,7 +79,8 @@ impl SnapshotDir {
                 full,
             ));
         }
-        self.save_with(zxid, frozen, SnapshotWriter::sync_in_small_steps)
+        let file = self.create(frozen.last_processed())?;
+        self.write(file.sync_in_small_steps(cancel), frozen)
     }
 
     pub(crate) fn estimate_bytes(&self, frozen: &FrozenDatabase) -> u64 {
@@ -100,28 +102,25 @@ impl SnapshotDir {
     /// # Errors
     /// [`StorageError::Io`]; no file is left then.
     pub fn save(&self, zxid: Zxid, frozen: &FrozenDatabase) -> Result<PathBuf, StorageError> {
-        self.save_with(zxid, frozen, |_| {})
+        self.write(self.create(zxid)?, frozen)
     }
 
-    fn save_with(
+    fn write(
         &self,
-        zxid: Zxid,
+        file: SnapshotWriter,
         frozen: &FrozenDatabase,
-        configure: fn(&mut SnapshotWriter),
     ) -> Result<PathBuf, StorageError> {
         let _alone = self.write_lock.lock();
         let started = Instant::now();
-        let mut file = SnapshotWriter::create(&self.snapshots, zxid, self.options)?;
-        configure(&mut file);
         file.save(frozen)
             .inspect(|_| METRICS.snapshottime.add_ms_since(started))
     }
 
-    /// Creates the file for a tree that a leader sends.
+    /// Creates the file of a snapshot, under a temporary name.
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn receive(&self, zxid: Zxid) -> Result<SnapshotWriter, StorageError> {
+    pub fn create(&self, zxid: Zxid) -> Result<SnapshotWriter, StorageError> {
         SnapshotWriter::create(&self.snapshots, zxid, self.options)
     }
 

@@ -70,7 +70,7 @@ fn read_snapshot(
 ) -> Result<LeaderSnapshot, ReceiveError> {
     let mut copied = TeeReader {
         stream,
-        file: snapshots.receive(zxid).map_err(ReceiveError::Disk)?,
+        file: snapshots.create(zxid).map_err(ReceiveError::Disk)?,
         failure: None,
     };
     let read = read_snapshot_with(&mut copied, extended_types);

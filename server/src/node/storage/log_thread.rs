@@ -234,18 +234,18 @@ impl LogThread {
 
     /// Waits until everything appended is durable.
     pub(crate) fn flush(&self) -> Result<(), StorageError> {
-        self.start_flush()?.recv().map_err(|_| self.failure())
+        self.start_flush().recv().map_err(|_| self.failure())
     }
 
     /// Returns a channel that gets a message once all earlier writes are durable. It closes without
     /// a message if a write fails.
-    pub(super) fn start_flush(&self) -> Result<mpsc::Receiver<()>, StorageError> {
+    pub(super) fn start_flush(&self) -> mpsc::Receiver<()> {
         let (done, flushed) = mpsc::channel();
-        self.run_after_appends(move || {
+        self.try_send(Command::Run(Box::new(move |_| {
             let _nobody_waits = done.send(());
             Ok(())
-        })?;
-        Ok(flushed)
+        })));
+        flushed
     }
 
     /// Waits until the thread has run all commands, and ends it.
@@ -284,11 +284,13 @@ impl LogThread {
     }
 
     fn send(&self, command: Command) -> Result<(), StorageError> {
+        self.try_send(command).ok_or_else(|| self.failure())
+    }
+
+    /// `None` if the thread has ended. This leaves its error for the engine's loop.
+    fn try_send(&self, command: Command) -> Option<()> {
         self.sent.fetch_add(1, Ordering::Relaxed);
-        match &self.commands {
-            Some(commands) => commands.send(command).map_err(|_| self.failure()),
-            None => Err(self.failure()),
-        }
+        self.commands.as_ref()?.send(command).ok()
     }
 }
 
@@ -339,6 +341,12 @@ fn run(
                             commit(&mut log)?;
                             // Under a backlog, this loop may not end for a long time.
                             permits.drain(..std::mem::take(&mut earlier_permits));
+                            if log
+                                .watermark_sync_at()
+                                .is_some_and(|at| at <= Instant::now())
+                            {
+                                log.sync_watermark();
+                            }
                         }
                     }
                     earlier_permits = permits.len();

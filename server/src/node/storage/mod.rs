@@ -19,6 +19,7 @@ mod transfers;
 pub(super) use disk::{Disk, HEARTBEAT, OpenDisk};
 pub(super) use log_thread::LogThread;
 pub(super) use replace::Truncation;
+pub(super) use snapshots::LOG_TIMEOUT;
 #[cfg(test)]
 pub(super) use transfers::write_snapshot;
 

@@ -35,6 +35,7 @@ impl Storage {
 
     /// Frees the tree before another one is read, because there may not be enough memory for both.
     pub(crate) fn drop_tree(&mut self) {
+        self.snapshots.cancel_running();
         let last = self.service.database.read().last_processed();
         let mut empty = Database::new();
         // Keep a negative zxid: it marks a disk without a usable history.

@@ -7,10 +7,37 @@ use crate::metrics::METRICS;
 use crate::node::{NodeError, NodeEvent};
 use crate::storage::{SnapshotDir, StorageError};
 use crate::tree::FrozenDatabase;
+use std::path::PathBuf;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
+use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
+
+/// How long a snapshot waits for a write to the log.
+pub(crate) const LOG_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A snapshot that another thread writes. Freeze its tree before [`Storage::snapshot_job`].
+pub(crate) struct SnapshotJob {
+    /// The log thread also stores configurations. A crash must not leave a snapshot with a
+    /// reconfiguration whose files are missing.
+    log_flushed: mpsc::Receiver<()>,
+    cancel: CancellationToken,
+}
+
+impl SnapshotJob {
+    /// Writes the snapshot. `None` if the log fails or hangs, or the member has freed its tree.
+    pub(crate) fn run(
+        self,
+        dir: &SnapshotDir,
+        frozen: &FrozenDatabase,
+    ) -> Option<Result<PathBuf, StorageError>> {
+        self.log_flushed.recv_timeout(LOG_TIMEOUT).ok()?;
+        info!(zxid = %frozen.last_processed(), "writing a snapshot");
+        let saved = dir.save_while_serving(frozen, self.cancel.clone());
+        (saved.is_ok() || !self.cancel.is_cancelled()).then_some(saved)
+    }
+}
 
 /// Starts snapshots.
 pub(crate) struct Snapshots {
@@ -18,6 +45,7 @@ pub(crate) struct Snapshots {
     pub(super) schedule: SnapshotSchedule,
     is_requested: bool,
     failed_at: Option<Instant>,
+    cancel: CancellationToken,
     events: mpsc::Sender<NodeEvent>,
 }
 
@@ -32,6 +60,7 @@ impl Snapshots {
             schedule,
             is_requested: false,
             failed_at: None,
+            cancel: CancellationToken::new(),
             events,
         }
     }
@@ -41,6 +70,11 @@ impl Snapshots {
         const RETRY_AFTER: Duration = Duration::from_secs(30);
         let has_failed = self.failed_at.is_some_and(|at| at.elapsed() < RETRY_AFTER);
         self.is_requested = !self.schedule.is_writing() && !has_failed;
+    }
+
+    /// Ends the running snapshots, which keep their trees in memory.
+    pub(super) fn cancel_running(&mut self) {
+        std::mem::take(&mut self.cancel).cancel();
     }
 
     /// Writes a snapshot; durable on return.
@@ -61,8 +95,8 @@ impl Snapshots {
         self.dir.clone()
     }
 
-    /// Writes a snapshot on a new thread, after a message from `log_flushed`.
-    fn start(&mut self, frozen: FrozenDatabase, log_flushed: mpsc::Receiver<()>) {
+    /// Writes a snapshot on a new thread.
+    fn start(&mut self, frozen: FrozenDatabase, job: SnapshotJob) {
         let zxid = frozen.last_processed();
         self.is_requested = false;
         self.schedule
@@ -72,10 +106,7 @@ impl Snapshots {
         let spawned = thread::Builder::new()
             .name("snapshot".into())
             .spawn(move || {
-                let result = log_flushed.recv().ok().map(|()| {
-                    info!(%zxid, "writing a snapshot");
-                    dir.save_while_serving(zxid, &frozen).map(|_| zxid)
-                });
+                let result = job.run(&dir, &frozen).map(|saved| saved.map(|_| zxid));
                 let _engine_ended = events.send(NodeEvent::SnapshotDone(result));
             });
         if let Err(error) = spawned {
@@ -87,7 +118,7 @@ impl Snapshots {
     pub(crate) fn finish(&mut self, result: Option<Result<Zxid, StorageError>>) {
         self.schedule.note_finished(Instant::now());
         match result {
-            None => info!("the snapshot was cancelled, because a write to the log failed"),
+            None => info!("{}", StorageError::SnapshotCancelled),
             Some(Ok(zxid)) => info!(%zxid, "snapshot written"),
             Some(Err(error)) => {
                 self.failed_at = Some(Instant::now());
@@ -111,9 +142,14 @@ impl Storage {
         }
         self.log.roll()?;
         let frozen = self.service.database.read().freeze();
-        // The log thread also stores configurations. A crash must not leave a snapshot with a
-        // reconfiguration whose files are missing.
-        self.snapshots.start(frozen, self.log.start_flush()?);
+        self.snapshots.start(frozen, self.snapshot_job());
         Ok(())
+    }
+
+    pub(crate) fn snapshot_job(&self) -> SnapshotJob {
+        SnapshotJob {
+            log_flushed: self.log.start_flush(),
+            cancel: self.snapshots.cancel.clone(),
+        }
     }
 }

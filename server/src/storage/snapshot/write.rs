@@ -14,6 +14,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use tokio_util::sync::CancellationToken;
 
 /// Bytes between two syncs. A single sync at the end could exceed the leader's timeout.
 const SYNC_BYTES: usize = 64 << 20;
@@ -78,6 +79,7 @@ pub struct SnapshotWriter {
     /// Bytes since the last sync, before compression.
     unsynced_bytes: usize,
     unsynced_bytes_max: usize,
+    cancel: CancellationToken,
     file: UnpublishedSnapshot,
 }
 
@@ -125,13 +127,19 @@ impl SnapshotWriter {
             options,
             unsynced_bytes: 0,
             unsynced_bytes_max: SYNC_BYTES,
+            cancel: CancellationToken::new(),
             file,
         })
     }
 
     /// Makes the snapshot slower, but keeps it from delaying the log's syncs for long.
-    pub(crate) fn sync_in_small_steps(&mut self) {
-        self.unsynced_bytes_max = SERVING_SYNC_BYTES;
+    /// After `cancel`, the next step fails.
+    pub(crate) fn sync_in_small_steps(self, cancel: CancellationToken) -> Self {
+        SnapshotWriter {
+            unsynced_bytes_max: SERVING_SYNC_BYTES,
+            cancel,
+            ..self
+        }
     }
 
     /// Writes the whole content, and publishes the file.
@@ -173,6 +181,9 @@ impl Write for SnapshotWriter {
         let written = self.out.write(bytes)?;
         self.unsynced_bytes += written;
         if self.unsynced_bytes >= self.unsynced_bytes_max {
+            if self.cancel.is_cancelled() {
+                return Err(io::Error::other("the snapshot was cancelled"));
+            }
             self.unsynced_bytes = 0;
             self.out.get_ref().file().sync_data()?;
         }
