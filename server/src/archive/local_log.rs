@@ -3,7 +3,9 @@
 use super::{ArchiveError, Result};
 use crate::history::Transaction;
 use crate::ids::Zxid;
-use crate::storage::{LogReader, StorageError, follows, list_gaps, list_snapshots, read_log};
+use crate::storage::{
+    LogReader, StorageError, follows, is_next, list_gaps, list_snapshots, read_log,
+};
 use bytes::Bytes;
 use std::iter;
 use std::path::Path;
@@ -33,14 +35,7 @@ pub(super) fn find_overlap(
         .map(|file| file.zxid)
         .collect();
     // Where a new epoch starts, only the leader's snapshot or its gap file shows a hole.
-    let is_next = |last: Zxid, next: Zxid| {
-        next == last.next()
-            || (follows(last, next)
-                && !snapshots
-                    .iter()
-                    .chain(&gaps)
-                    .any(|at| last < *at && *at < next))
-    };
+    let known = [&snapshots[..], &gaps].concat();
     let read = |reader: &mut LogReader| match reader.next().transpose() {
         Err(error @ StorageError::Io { .. }) => Err(error),
         // Damage is a hole, too.
@@ -53,11 +48,11 @@ pub(super) fn find_overlap(
         Some((zxid, _)) if head < committed => {
             let passes = reader
                 .last_skipped()
-                .is_some_and(|before| is_next(before, zxid));
+                .is_some_and(|before| is_next(before, zxid, &known));
             overlap.has_forked = passes && head.counter() > 0;
             // Otherwise, purged files may have had the rest of the epoch.
             let starts_here = zxid == head.next() || snapshots.contains(&head);
-            if !starts_here || !is_next(head, zxid) {
+            if !starts_here || !is_next(head, zxid, &known) {
                 return Ok(overlap);
             }
             last = zxid;
@@ -66,7 +61,7 @@ pub(super) fn find_overlap(
     }
     while last < committed
         && let Some((zxid, _)) = read(&mut reader)?
-        && is_next(last, zxid)
+        && is_next(last, zxid, &known)
     {
         last = zxid;
     }

@@ -74,8 +74,8 @@ impl Maintenance for DiskMaintenance {
         let job = self.query_within(LOG_TIMEOUT, |engine| {
             engine.serving.then(|| engine.storage.snapshot_job())
         });
-        let saved = job.flatten().and_then(|job| job.run(&self.dir, frozen));
-        let path = saved.unwrap_or(Err(StorageError::SnapshotCancelled))?;
+        let job = job.flatten().ok_or(StorageError::SnapshotCancelled)?;
+        let path = job.run(&self.dir, frozen)?;
         info!(%zxid, file = %path.display(), "snapshot written on request");
         let opened = File::open(&path).and_then(|file| {
             let bytes = file.metadata()?.len();

@@ -90,8 +90,8 @@ pub(crate) enum NodeEvent {
         conn: LearnerConn,
         found: Option<Zxid>,
     },
-    /// A snapshot was written, or writing it failed. `None` if it was cancelled.
-    SnapshotDone(Option<Result<Zxid, StorageError>>),
+    /// A snapshot was written, failed or was cancelled.
+    SnapshotDone(Result<Zxid, StorageError>),
     /// Sent once a tick by [`storage::disk_monitor`].
     DiskMeasured {
         is_low: bool,

@@ -16,7 +16,7 @@ use crate::proto::{ErrorCode, OpCode};
 use crate::quorum_proto::{FromLeader, FromLearner, Hello};
 use crate::service::test_client::{Client, create, sync};
 use crate::service::{CloseReason, MemberState, Service, WriteRequest};
-use crate::storage::{Directories, SnapshotDir, SnapshotOptions};
+use crate::storage::{Directories, SnapshotDir, SnapshotOptions, StorageError};
 use crate::txn::{ENDING_TIMEOUT_MS, Request, Txn, TxnEntry, TxnHeader};
 use crate::zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage};
 use crate::zab::{Notification, PeerState, Role, Vote};
@@ -738,6 +738,11 @@ async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stoppe
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_observer_does_not_end_the_leaders_lease() {
+    check_silent_observer(Some(0), 0).await;
+    check_silent_observer(None, 1_000_000 + i64::from(i32::MIN)).await;
+}
+
+async fn check_silent_observer(earlier_ping: Option<i64>, reported_stamp: i64) {
     let (follower, mut its_leader) = Member::following().await;
     let observer = Learner::join(&follower, ServerId(4), Role::Observer);
     let (leader, learners) = Member::leading().await;
@@ -745,10 +750,13 @@ async fn a_silent_observer_does_not_end_the_leaders_lease() {
         leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp }));
         leader.receive(|it| matches!(it, FromLearner::Ping { .. }).then(|| it.clone()))
     };
+    if let Some(stamp) = earlier_ping {
+        answer_ping(&mut its_leader, stamp);
+    }
     observer.forward(SessionId(77), (0, OpCode::CREATE_SESSION, vec![0; 4]));
     its_leader.receive(|it| matches!(it, FromLearner::Request { .. }).then_some(()));
     let report = answer_ping(&mut its_leader, 1_000_000);
-    assert!(matches!(report, FromLearner::Ping { stamp: ..0, .. }));
+    assert!(matches!(report, FromLearner::Ping { stamp, .. } if stamp == reported_stamp));
     let lease_end = leader.service.answer_deadline();
     leader.wait_for("a longer lease", |service| {
         learners[0].send(report.clone());
@@ -853,7 +861,8 @@ async fn a_member_that_frees_its_tree_cancels_only_the_snapshots_in_progress() {
     let frozen = engine.service.database.read().freeze();
     let earlier = engine.storage.snapshot_job();
     engine.storage.drop_tree();
-    assert!(earlier.run(&snapshots, &frozen).is_none());
+    let saved = earlier.run(&snapshots, &frozen);
+    assert!(matches!(saved, Err(StorageError::SnapshotCancelled)));
     let later = engine.storage.snapshot_job();
-    later.run(&snapshots, &frozen).unwrap().unwrap();
+    later.run(&snapshots, &frozen).unwrap();
 }

@@ -86,19 +86,22 @@ fn a_late_report_of_its_former_member_does_not_shorten_a_session() {
 
 #[test]
 fn sessions_of_a_lost_member_have_a_full_timeout_after_its_loss() {
-    let mut tracker = SessionTracker::new(TICK_MS);
-    let (session, member) = (SessionId(1), ServerId(2));
-    tracker.add(session, 4000, 0);
-    tracker.set_owner(session, member);
-    tracker.report(member, 3000, [], 3000);
-    tracker.note_lost_member(member, 3500);
-    // A late revalidation at another member.
-    tracker.touch(session, 4000, 3600);
-    assert_eq!(tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 3999), []);
-    assert_eq!(
-        tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 4000),
-        [session]
-    );
+    for has_late_revalidation in [false, true] {
+        let mut tracker = SessionTracker::new(TICK_MS);
+        let (session, member) = (SessionId(1), ServerId(2));
+        tracker.add(session, 4000, 0);
+        tracker.set_owner(session, member);
+        tracker.report(member, 3000, [], 3000);
+        tracker.note_lost_member(member, 3500);
+        if has_late_revalidation {
+            tracker.touch(session, 4000, 3600);
+        }
+        assert_eq!(tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 3999), []);
+        assert_eq!(
+            tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 4000),
+            [session]
+        );
+    }
 }
 
 #[test]
@@ -150,8 +153,8 @@ fn all_clients_of_a_lost_observer_are_reported() {
     assert_eq!(relay.take_report(), (10, vec![(SessionId(1), 4000)]));
     relay.note_ping(20);
     assert_eq!(relay.take_report(), (10, vec![]), "it has not answered yet");
-    relay.remove_observer('a', 10_000);
-    let timeout_ms = 14_000 + i32::try_from(LOST_MEMBER_GRACE_MS).unwrap();
+    relay.remove_observer('a', 0);
+    let timeout_ms = 4000 + i32::try_from(LOST_MEMBER_GRACE_MS).unwrap();
     assert_eq!(relay.take_report(), (20, vec![(SessionId(1), timeout_ms)]));
 }
 

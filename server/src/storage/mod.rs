@@ -45,7 +45,7 @@ pub use purge::{Purged, purge};
 pub(crate) use quarantine::add_to_quarantine;
 pub use quarantine::{QUARANTINE_DIR, delete_quarantined, quarantine_files};
 pub use recover::{Damage, RecoverOptions, Recovered, recover, recover_epochs, recover_with};
-pub(crate) use recover::{follows, inspect};
+pub(crate) use recover::{follows, inspect, is_next};
 pub use snapshot::{
     SnapshotFile, SnapshotInfo, SnapshotOptions, SnapshotWriter, UnpublishedSnapshot,
     list_snapshots, open_snapshot, read_snapshot_stream, save_snapshot, verify_snapshot,

@@ -459,7 +459,7 @@ fn replay(
             .map(|(path, end)| (path.to_owned(), end))
             .unwrap_or_default();
         let nothing_before = replayed == 0 && snapshot.is_none();
-        let is_next = follows(last, zxid) && !required.iter().any(|at| last < *at && *at < zxid);
+        let is_next = is_next(last, zxid, &required);
         if nothing_before || !is_next {
             log_from = zxid;
         }
@@ -591,4 +591,11 @@ fn check_end(
 /// Whether `next` can directly follow `last`: the next of its epoch, or the first of a later one.
 pub(crate) fn follows(last: Zxid, next: Zxid) -> bool {
     next == last.next() || (next.epoch() > last.epoch() && next.counter() == 1)
+}
+
+/// Like [`follows`], and none of the `known` positions of the history lies in between. The zxids
+/// alone do not show that the end of an epoch, or a whole epoch, is missing.
+pub(crate) fn is_next(last: Zxid, next: Zxid, known: &[Zxid]) -> bool {
+    let is_skipped = |at: &Zxid| last < *at && *at < next;
+    next == last.next() || (follows(last, next) && !known.iter().any(is_skipped))
 }

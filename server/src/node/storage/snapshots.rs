@@ -26,16 +26,20 @@ pub(crate) struct SnapshotJob {
 }
 
 impl SnapshotJob {
-    /// Writes the snapshot. `None` if the log fails or hangs, or the member has freed its tree.
+    /// Writes the snapshot. It is cancelled if the log fails or hangs, or the member frees its tree.
     pub(crate) fn run(
         self,
         dir: &SnapshotDir,
         frozen: &FrozenDatabase,
-    ) -> Option<Result<PathBuf, StorageError>> {
-        self.log_flushed.recv_timeout(LOG_TIMEOUT).ok()?;
+    ) -> Result<PathBuf, StorageError> {
+        if self.log_flushed.recv_timeout(LOG_TIMEOUT).is_err() {
+            return Err(StorageError::SnapshotCancelled);
+        }
         info!(zxid = %frozen.last_processed(), "writing a snapshot");
-        let saved = dir.save_while_serving(frozen, self.cancel.clone());
-        (saved.is_ok() || !self.cancel.is_cancelled()).then_some(saved)
+        match dir.save_while_serving(frozen, self.cancel.clone()) {
+            Err(_) if self.cancel.is_cancelled() => Err(StorageError::SnapshotCancelled),
+            saved => saved,
+        }
     }
 }
 
@@ -106,7 +110,7 @@ impl Snapshots {
         let spawned = thread::Builder::new()
             .name("snapshot".into())
             .spawn(move || {
-                let result = job.run(&dir, &frozen).map(|saved| saved.map(|_| zxid));
+                let result = job.run(&dir, &frozen).map(|_| zxid);
                 let _engine_ended = events.send(NodeEvent::SnapshotDone(result));
             });
         if let Err(error) = spawned {
@@ -115,12 +119,12 @@ impl Snapshots {
         }
     }
 
-    pub(crate) fn finish(&mut self, result: Option<Result<Zxid, StorageError>>) {
+    pub(crate) fn finish(&mut self, result: Result<Zxid, StorageError>) {
         self.schedule.note_finished(Instant::now());
         match result {
-            None => info!("{}", StorageError::SnapshotCancelled),
-            Some(Ok(zxid)) => info!(%zxid, "snapshot written"),
-            Some(Err(error)) => {
+            Err(cancelled @ StorageError::SnapshotCancelled) => info!("{cancelled}"),
+            Ok(zxid) => info!(%zxid, "snapshot written"),
+            Err(error) => {
                 self.failed_at = Some(Instant::now());
                 METRICS.snapshot_error_count.add(1);
                 error!(%error, "can't write a snapshot; the log still has all transactions")

@@ -5,7 +5,7 @@ use super::read::{LogReader, read_log};
 use crate::ids::Zxid;
 use crate::storage::error::StorageError;
 use crate::storage::files;
-use crate::storage::recover::follows;
+use crate::storage::recover::is_next;
 use bytes::Bytes;
 use std::path::{Path, PathBuf};
 
@@ -101,13 +101,6 @@ impl LogCursor {
     pub fn refresh(&mut self) -> Result<(), StorageError> {
         self.reader.refresh(&self.dir)
     }
-}
-
-/// Whether no transaction lies between `last` and `next`. The zxids alone do not show that the end
-/// of an epoch, or a whole epoch, is missing.
-fn is_next(last: Zxid, next: Zxid, epoch_ends: &[Zxid]) -> bool {
-    let is_skipped = |end: &Zxid| last < *end && *end < next;
-    next == last.next() || (follows(last, next) && !epoch_ends.iter().any(is_skipped))
 }
 
 /// The most bytes of log files that a search reads. The learner receives nothing during a search,
