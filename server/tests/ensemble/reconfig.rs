@@ -331,8 +331,8 @@ async fn all_members_move_to_other_ports_and_connect_to_each_other_again() {
         let config = reconfigure(&servers, &moved, &[]).await;
         assert!(config.contains(&ports[0].to_string()), "{config}");
     }
-    let next = ensemble.leader().unwrap();
-    assert_ne!(next, first, "a leader that moves must step down");
+    // A leader that moves steps down, but only after it has sent the reply.
+    ensemble.members[first].wait_for_mode("follower").unwrap();
     ensemble.wait_until_all_serve().unwrap();
     // Both running and restarted members must find each other at the new ports.
     for _ in 0..2 {
