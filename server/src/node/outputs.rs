@@ -11,7 +11,7 @@ use crate::ids::{ServerId, Zxid};
 use crate::net::peer::LeaderLink;
 use crate::quorum_proto::{BatchEncoder, FromLeader, FromLearner};
 use crate::service::Serving;
-use crate::zab::{Config, LearnerConn, NOT_ACKNOWLEDGING, Output, Role, ZabState};
+use crate::zab::{Config, DisconnectReason, LearnerConn, Output, Role, ZabState};
 use std::time::Instant;
 use tracing::{info, warn};
 
@@ -106,9 +106,9 @@ impl Engine {
                 .send_log(&self.mode, conn, role, after, log_from),
             Output::CloseLearner { conn, reason } => {
                 self.status_is_stale = true;
-                self.remove_learner(conn, reason == NOT_ACKNOWLEDGING);
+                self.remove_learner(conn, reason == DisconnectReason::Lagging);
                 if let Some(peers) = self.mode.peers() {
-                    peers.learners.close(conn, reason);
+                    peers.learners.close(conn, &reason.to_string());
                 }
             }
             Output::WriteAcceptedEpoch(epoch) => {

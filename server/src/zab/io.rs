@@ -175,7 +175,7 @@ pub enum Output {
         /// Its connection.
         conn: LearnerConn,
         /// Why.
-        reason: &'static str,
+        reason: DisconnectReason,
     },
     /// Make `acceptedEpoch` durable before sending any later message.
     WriteAcceptedEpoch(Epoch),
@@ -217,4 +217,51 @@ pub enum Output {
         /// The ping's number, to be returned.
         stamp: i64,
     },
+}
+
+/// Why a learner's connection is closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DisconnectReason {
+    /// This member neither leads nor serves this learner as an observer master.
+    #[error("this member does not lead")]
+    NotLeading,
+    /// The learner has a newer connection.
+    #[error("the member has reconnected")]
+    Reconnected,
+    /// The learner would have won the election.
+    #[error("its history is ahead of ours")]
+    NewerHistory,
+    /// The learner knows a later reconfiguration.
+    #[error("its configuration is newer than ours")]
+    NewerConfig,
+    /// The learner knows a later leader.
+    #[error("it accepted a later epoch than ours")]
+    NewerEpoch,
+    /// The follower still answers pings, so it may still answer clients.
+    #[error("it acknowledged no proposal for syncLimit: its disk may be slow")]
+    Lagging,
+    /// A synchronised learner has timed out.
+    #[error("it sent nothing for syncLimit")]
+    Silent,
+    /// A learner has timed out before it was synchronised.
+    #[error("it sent nothing for initLimit while it was synchronising")]
+    SilentDuringSync,
+    /// The learner reconnects and tries again. Source: `LearnerSyncThrottler.java` beginSync.
+    #[error("too many learners are being synchronised")]
+    TooManySyncs,
+    /// The learner must start its synchronisation again.
+    #[error("a reconfiguration came while it was synchronised")]
+    Reconfigured,
+    /// A second FOLLOWERINFO or OBSERVERINFO.
+    #[error("it registered twice")]
+    RegisteredTwice,
+    /// An ACKEPOCH that answers no LEADERINFO.
+    #[error("it sent an unexpected ACKEPOCH")]
+    UnexpectedEpochAck,
+    /// An ACK that does not fit the learner's stage.
+    #[error("it sent an unexpected ACK")]
+    UnexpectedAck,
+    /// An ACK beyond the last proposal.
+    #[error("it acknowledged a zxid that it was not sent")]
+    AckOfUnsent,
 }

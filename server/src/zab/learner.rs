@@ -5,8 +5,8 @@ use super::batch::{Batch, Entry};
 use super::config::Config;
 use super::membership::Role;
 use super::message::{LeaderMessage, LearnerMessage};
-use super::observer_master::{NOT_LEADING, ObserverMaster};
-use super::{Core, LearnerConn, Next, NowMs, Output};
+use super::observer_master::ObserverMaster;
+use super::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
 use crate::ids::{Epoch, ServerId, Zxid};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -107,7 +107,7 @@ impl Learner {
         } else {
             out.push(Output::CloseLearner {
                 conn,
-                reason: NOT_LEADING,
+                reason: DisconnectReason::NotLeading,
             });
         }
     }

@@ -3,13 +3,9 @@
 use super::membership::Role;
 use super::message::LeaderMessage;
 use super::settings::SyncSettings;
-use super::{Core, LearnerConn, NowMs, Output};
+use super::{Core, DisconnectReason, LearnerConn, NowMs, Output};
 use crate::ids::{ServerId, Zxid};
 use std::collections::BTreeMap;
-
-/// The reason to close the connection of a follower that still answers pings.
-pub const NOT_ACKNOWLEDGING: &str =
-    "it acknowledged no proposal for syncLimit: its disk may be slow";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
@@ -127,19 +123,19 @@ impl LearnerState {
     }
 
     /// Why the learner must be disconnected, if it has timed out.
-    fn timeout_reason(&self, core: &Core, now: NowMs) -> Option<&'static str> {
+    fn timeout_reason(&self, core: &Core, now: NowMs) -> Option<DisconnectReason> {
         let limit_ms = self.timeout_ms(core);
         let is_over = |since: NowMs| now > since.plus(limit_ms);
         let is_synced = self.stage == Stage::Synced;
         // Check for silence first: a learner with a slow disk still answers pings.
         if is_over(self.last_activity) {
             Some(if is_synced {
-                "it sent nothing for syncLimit"
+                DisconnectReason::Silent
             } else {
-                "it sent nothing for initLimit while it was synchronising"
+                DisconnectReason::SilentDuringSync
             })
         } else if is_synced && self.unacked_since.is_some_and(is_over) {
-            Some(NOT_ACKNOWLEDGING)
+            Some(DisconnectReason::Lagging)
         } else {
             None
         }
@@ -254,7 +250,7 @@ impl Learners {
         // A member that reconnects has lost its old connection, even if it still looks open here.
         let stale = self.iter().filter(|(_, learner)| learner.id == new.id);
         for conn in stale.map(|(conn, _)| conn).collect::<Vec<_>>() {
-            self.disconnect(conn, "the member has reconnected", out);
+            self.disconnect(conn, DisconnectReason::Reconnected, out);
         }
         self.by_conn.insert(conn, new);
     }
@@ -263,7 +259,7 @@ impl Learners {
     pub(super) fn disconnect(
         &mut self,
         conn: LearnerConn,
-        reason: &'static str,
+        reason: DisconnectReason,
         out: &mut Vec<Output>,
     ) {
         self.by_conn.remove(&conn);

@@ -41,8 +41,8 @@ pub use batch::{Batch, Entry};
 pub use config::{Codec, Config};
 pub use election::{Notification, PeerState, Vote};
 pub use history::History;
-pub use io::{Input, Output};
-pub use learners::{LearnerView, NOT_ACKNOWLEDGING};
+pub use io::{DisconnectReason, Input, Output};
+pub use learners::LearnerView;
 pub use membership::{Membership, Role};
 pub use message::{LeaderMessage, LearnerMessage};
 pub use settings::{DurableState, Settings, SyncSettings};
@@ -208,7 +208,7 @@ impl Zab {
                 Phase::Looking => {
                     out.push(Output::CloseLearner {
                         conn,
-                        reason: observer_master::NOT_LEADING,
+                        reason: DisconnectReason::NotLeading,
                     });
                     Next::Stay
                 }

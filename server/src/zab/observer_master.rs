@@ -6,11 +6,9 @@ use super::learners::{LearnerState, Learners, Stage};
 use super::membership::Role;
 use super::message::{LeaderMessage, LearnerMessage};
 use super::sync::{SyncEvent, SyncParams, commit_message};
-use super::{Core, LearnerConn, NowMs, Output};
+use super::{Core, DisconnectReason, LearnerConn, NowMs, Output};
 use crate::ids::{Epoch, ServerId, Zxid};
 use std::sync::Arc;
-
-pub(super) const NOT_LEADING: &str = "this member does not lead";
 
 pub(super) struct ObserverMaster {
     leader: ServerId,
@@ -58,13 +56,13 @@ impl ObserverMaster {
                 is_cumulative: _,
             } => {
                 if role != Role::Observer {
-                    Some(NOT_LEADING)
+                    Some(DisconnectReason::NotLeading)
                 } else if config_version > core.configs.active().version.0 {
-                    Some("its configuration is newer than ours")
+                    Some(DisconnectReason::NewerConfig)
                 } else if accepted_epoch > core.current_epoch {
-                    Some("it accepted a later epoch than ours")
+                    Some(DisconnectReason::NewerEpoch)
                 } else if self.observers.contains(conn) {
-                    Some("it registered twice")
+                    Some(DisconnectReason::RegisteredTwice)
                 } else {
                     self.register(core.current_epoch, now, conn, id, out);
                     None
@@ -130,13 +128,13 @@ impl ObserverMaster {
         conn: LearnerConn,
         last_logged: Option<Zxid>,
         out: &mut Vec<Output>,
-    ) -> Option<&'static str> {
+    ) -> Option<DisconnectReason> {
         let Some(observer) = self.observers.get_mut(conn) else {
             // The connection was made while this member led.
-            return Some(NOT_LEADING);
+            return Some(DisconnectReason::NotLeading);
         };
         if observer.stage != Stage::AwaitingEpochAck {
-            return Some("it sent an unexpected ACKEPOCH");
+            return Some(DisconnectReason::UnexpectedEpochAck);
         }
         match last_logged {
             Some(end)
@@ -158,10 +156,10 @@ impl ObserverMaster {
         conn: LearnerConn,
         zxid: Zxid,
         out: &mut Vec<Output>,
-    ) -> Option<&'static str> {
+    ) -> Option<DisconnectReason> {
         let stage = self.observers.get_mut(conn)?.stage;
         if zxid != core.current_epoch.start() {
-            return Some("it acknowledged a zxid that it was not sent");
+            return Some(DisconnectReason::AckOfUnsent);
         }
         match stage {
             Stage::AwaitingNewLeaderAck => {
@@ -170,7 +168,7 @@ impl ObserverMaster {
             }
             // The second one answers UPTODATE.
             Stage::Synced => None,
-            _ => Some("it sent an unexpected ACK"),
+            _ => Some(DisconnectReason::UnexpectedAck),
         }
     }
 

@@ -12,13 +12,9 @@ use super::history::History;
 use super::learners::{LearnerState, Learners, Stage, Transfer, TransferCounts};
 use super::membership::Role;
 use super::message::LeaderMessage;
-use super::{Core, LearnerConn, NowMs, Output};
+use super::{Core, DisconnectReason, LearnerConn, NowMs, Output};
 use crate::ids::{Epoch, ServerId, Zxid};
 use std::sync::Arc;
-
-/// The learner reconnects and tries again. Source: `LearnerSyncThrottler.java` beginSync.
-pub(super) const TOO_MANY_SYNCS: &str = "too many learners are being synchronised";
-const RECONFIGURED: &str = "a reconfiguration came while it was synchronised";
 
 pub(super) struct SyncParams {
     pub(super) epoch: Epoch,
@@ -39,8 +35,6 @@ pub(super) enum SyncEvent {
     /// Everything up to NEWLEADER is durable on the learner.
     NewLeaderAcked,
 }
-
-type Refusal = &'static str;
 
 struct LearnerSync<'a> {
     core: &'a Core,
@@ -82,7 +76,7 @@ impl Learners {
 }
 
 impl LearnerSync<'_> {
-    fn handle(&mut self, step: SyncEvent, out: &mut Vec<Output>) -> Result<(), Refusal> {
+    fn handle(&mut self, step: SyncEvent, out: &mut Vec<Output>) -> Result<(), DisconnectReason> {
         match (step, self.learner.stage) {
             (SyncEvent::Start(last_logged), _) => self.begin(last_logged, out),
             (SyncEvent::LogSearched(found), Stage::Searching { end }) => {
@@ -102,7 +96,11 @@ impl LearnerSync<'_> {
         }
     }
 
-    fn begin(&mut self, last_logged: Option<Zxid>, out: &mut Vec<Output>) -> Result<(), Refusal> {
+    fn begin(
+        &mut self,
+        last_logged: Option<Zxid>,
+        out: &mut Vec<Output>,
+    ) -> Result<(), DisconnectReason> {
         self.learner.sync_began = self.now;
         let plan = if self.core.settings.sync.force_snapshot {
             Plan::Snap
@@ -112,7 +110,7 @@ impl LearnerSync<'_> {
         self.carry_out(plan, out)
     }
 
-    fn carry_out(&mut self, plan: Plan, out: &mut Vec<Output>) -> Result<(), Refusal> {
+    fn carry_out(&mut self, plan: Plan, out: &mut Vec<Output>) -> Result<(), DisconnectReason> {
         let committed = self.core.history.committed();
         let transfer = match plan {
             Plan::Snap => Transfer::Snapshot,
@@ -125,7 +123,7 @@ impl LearnerSync<'_> {
                 .transfers
                 .is_at_limit(&self.core.settings.sync, transfer);
         if is_refused {
-            return Err(TOO_MANY_SYNCS);
+            return Err(DisconnectReason::TooManySyncs);
         }
         self.learner.transfer = Some(transfer);
         let conn = self.conn;
@@ -162,13 +160,13 @@ impl LearnerSync<'_> {
 
     /// Sends what is committed after `sent`, from memory or from disk. Then sends NEWLEADER or,
     /// once that is acknowledged, the proposed transactions and UPTODATE.
-    fn send_next(&mut self, out: &mut Vec<Output>) -> Result<(), Refusal> {
+    fn send_next(&mut self, out: &mut Vec<Output>) -> Result<(), DisconnectReason> {
         let (core, conn) = (self.core, self.conn);
         let Some(missing) = core.history.committed_after(self.learner.sent) else {
             let is_changed = core.configs.active().version > self.learner.new_leader_config_version;
             if self.learner.has_acked_new_leader && is_changed {
                 // A transfer from disk does not know which COMMIT activates the configuration.
-                return Err(RECONFIGURED);
+                return Err(DisconnectReason::Reconfigured);
             }
             self.learner.stage = Stage::Sending;
             out.push(Output::LogToLearner {

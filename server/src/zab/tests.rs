@@ -539,9 +539,8 @@ fn a_silent_follower_and_one_with_a_slow_disk_are_disconnected_for_different_rea
             _ => None,
         });
     let reasons = reasons.collect::<Vec<_>>();
-    assert!(reasons.contains(&(silent, "it sent nothing for syncLimit")));
-    let slow = "it acknowledged no proposal for syncLimit: its disk may be slow";
-    assert!(reasons.contains(&(CONN, slow)));
+    assert!(reasons.contains(&(silent, DisconnectReason::Silent)));
+    assert!(reasons.contains(&(CONN, DisconnectReason::Lagging)));
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use super::simulation::{Simulation, server_id};
 use super::spec::IllegalStep;
 use crate::ids::{Epoch, ServerId, Zxid};
-use crate::zab::{Config, Input, LeaderMessage, LearnerMessage, Output, Role, ZabState};
+use crate::zab::{
+    Config, DisconnectReason, Input, LeaderMessage, LearnerMessage, Output, Role, ZabState,
+};
 use std::fmt;
 
 /// Whether a sync follows this proposal.
@@ -98,24 +100,26 @@ impl Simulation {
 
     /// A leader may close a learner's connection for the reasons listed first. Any other reason
     /// means that one of the two sent an incorrect message.
-    pub(crate) fn check_close_reason(&mut self, id: usize, reason: &str) {
+    pub(crate) fn check_close_reason(&mut self, id: usize, reason: DisconnectReason) {
         let step = match reason {
-            "this member does not lead"
-            | "the member has reconnected"
-            | "its history is ahead of ours"
-            | "its configuration is newer than ours"
-            | "it accepted a later epoch than ours"
-            | "it acknowledged no proposal for syncLimit: its disk may be slow"
-            | "it sent nothing for syncLimit"
-            | "it sent nothing for initLimit while it was synchronising"
-            | "too many learners are being synchronised"
-            | "a reconfiguration came while it was synchronised" => return,
-            "it sent an unexpected ACKEPOCH" | "it registered twice" => {
+            DisconnectReason::NotLeading
+            | DisconnectReason::Reconnected
+            | DisconnectReason::NewerHistory
+            | DisconnectReason::NewerConfig
+            | DisconnectReason::NewerEpoch
+            | DisconnectReason::Lagging
+            | DisconnectReason::Silent
+            | DisconnectReason::SilentDuringSync
+            | DisconnectReason::TooManySyncs
+            | DisconnectReason::Reconfigured => return,
+            DisconnectReason::UnexpectedEpochAck | DisconnectReason::RegisteredTwice => {
                 IllegalStep::StateInconsistent
             }
-            _ => IllegalStep::AckInconsistent,
+            DisconnectReason::UnexpectedAck | DisconnectReason::AckOfUnsent => {
+                IllegalStep::AckInconsistent
+            }
         };
-        self.checker.reject(id, step, reason);
+        self.checker.reject(id, step, &reason.to_string());
     }
 
     /// A learner processes a message of its leader. The message may end its role only if the

@@ -8,7 +8,7 @@ use crate::zab::learners::Stage;
 use crate::zab::membership::Role;
 use crate::zab::message::LeaderMessage;
 use crate::zab::sync::{SyncEvent, commit_message};
-use crate::zab::{Core, LearnerConn, Next, NowMs, Output};
+use crate::zab::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
 
 impl Leader {
     pub(super) fn acked(
@@ -20,7 +20,7 @@ impl Leader {
         out: &mut Vec<Output>,
     ) -> Next {
         if zxid > self.last_proposed.max(self.epoch.start()) {
-            return self.disconnect(conn, "it acknowledged a zxid that was never proposed", out);
+            return self.disconnect(conn, DisconnectReason::AckOfUnsent, out);
         }
         let Some(learner) = self.learners.get_mut(conn) else {
             return Next::Stay;
@@ -42,7 +42,7 @@ impl Leader {
                 }
                 Next::Stay
             }
-            _ => self.disconnect(conn, "it sent an unexpected ACK", out),
+            _ => self.disconnect(conn, DisconnectReason::UnexpectedAck, out),
         }
     }
 

@@ -7,7 +7,7 @@ use crate::zab::election::Candidate;
 use crate::zab::learners::{LearnerState, Stage};
 use crate::zab::message::LeaderMessage;
 use crate::zab::sync::{SyncEvent, SyncParams};
-use crate::zab::{Core, LearnerConn, Next, NowMs, Output};
+use crate::zab::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
 use std::sync::Arc;
 
 impl Leader {
@@ -21,7 +21,7 @@ impl Leader {
         out: &mut Vec<Output>,
     ) -> Next {
         if self.learners.contains(conn) {
-            return self.disconnect(conn, "it registered twice", out);
+            return self.disconnect(conn, DisconnectReason::RegisteredTwice, out);
         }
         let id = learner.id;
         self.learners.admit(conn, learner, out);
@@ -71,7 +71,7 @@ impl Leader {
             return Next::Stay;
         };
         if learner.stage != Stage::AwaitingEpochAck {
-            return self.disconnect(conn, "it sent an unexpected ACKEPOCH", out);
+            return self.disconnect(conn, DisconnectReason::UnexpectedEpochAck, out);
         }
         learner.stage = Stage::EpochAcked { last_logged };
         if self.progress == Progress::EpochProposed
@@ -83,7 +83,7 @@ impl Leader {
                 if core.configs.may_lead(id) && !core.configs.active().membership.is_voter(id) {
                     self.ahead = self.ahead.max(Some(Candidate { epoch, zxid, id }));
                 }
-                return self.disconnect(conn, "its history is ahead of ours", out);
+                return self.disconnect(conn, DisconnectReason::NewerHistory, out);
             }
             if last_logged.is_some() && core.configs.is_voter(learner.id) {
                 self.electing.insert(learner.id);

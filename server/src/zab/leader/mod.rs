@@ -10,7 +10,7 @@ use super::learners::{LearnerState, Learners, Stage};
 use super::membership::Role;
 use super::message::{LeaderMessage, LearnerMessage};
 use super::sync::SyncEvent;
-use super::{Core, LearnerConn, Next, NowMs, Output};
+use super::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
 use crate::ids::{Epoch, ServerId, Zxid};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -139,7 +139,7 @@ impl Leader {
                     if !self.is_broadcasting() && core.configs.is_member(id) {
                         return Next::Look(format!("member {id} has a newer configuration"));
                     }
-                    return self.disconnect(conn, "its configuration is newer than ours", out);
+                    return self.disconnect(conn, DisconnectReason::NewerConfig, out);
                 }
                 let mut learner = LearnerState::new(id, role, Stage::Registered, now);
                 learner.is_cumulative = is_cumulative && role == Role::Participant;
@@ -299,7 +299,7 @@ impl Leader {
     fn disconnect(
         &mut self,
         conn: LearnerConn,
-        reason: &'static str,
+        reason: DisconnectReason,
         out: &mut Vec<Output>,
     ) -> Next {
         self.learners.disconnect(conn, reason, out);
