@@ -416,7 +416,7 @@ pub struct Learner {
     pub id: u8,
     /// participant or observer.
     pub role: Role,
-    /// Whether the learner has received the leader's whole history.
+    /// Whether the learner has received the leader's whole history, and is not far behind a majority.
     pub synced: bool,
 }
 

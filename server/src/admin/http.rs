@@ -255,7 +255,7 @@ fn member_page(service: &Service, certificates: &Certificates) -> Value {
         json!({
             "id": learner.id.0,
             "role": learner.role,
-            "synced": learner.synced,
+            "synced": status.is_in_sync(learner),
             "zxid": learner.zxid.to_string(),
         })
     };

@@ -215,10 +215,10 @@ fn decide(
     }
 }
 
-/// The leader and its synced followers.
+/// The leader and its followers that are in sync.
 fn serving_voters(status: &NodeStatus) -> BTreeSet<ServerId> {
     { status.learners.iter() }
-        .filter(|learner| learner.synced && learner.role == Role::Participant)
+        .filter(|learner| status.is_in_sync(learner) && learner.role == Role::Participant)
         .map(|learner| learner.id)
         .chain([status.server_id])
         .collect()
@@ -372,6 +372,22 @@ mod tests {
             let arguments = Query(id.into_iter().collect());
             let response = leave(State(Arc::clone(&admin)), from, arguments).await.0;
             assert_eq!(response.answer, expected, "{host}: {}", response.because);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_member_keeps_running_if_the_quorum_would_need_a_follower_that_lags() {
+        use LeavePermission::{Go, Hold};
+        for (lags_ms, expected) in [([0, 1_000], Go), ([0, 3_000], Hold), ([5_000, 6_000], Go)] {
+            let admin = leader();
+            {
+                let mut status = admin.service.status.write();
+                status.voters = [1, 2, 3].map(ServerId).into();
+                [status.learners[0].lag.ms, status.learners[1].lag.ms] = lags_ms;
+            }
+            let answer = |id| decide(&admin, ServerId(id), &StopRequestAges::new(), false).answer;
+            assert_eq!([answer(1), answer(2)], [expected; 2], "{lags_ms:?}");
+            assert_ne!(answer(3), Hold, "{lags_ms:?}");
         }
     }
 

@@ -111,6 +111,22 @@ pub struct Lag {
     pub ms: u64,
 }
 
+impl NodeStatus {
+    /// Whether the learner is synchronised, and commits would not stall if the quorum needed it.
+    /// A follower is compared with the slowest one that commits wait for now. So a quorum is in sync
+    /// even if all members are overloaded.
+    pub(crate) fn is_in_sync(&self, learner: &LearnerStatus) -> bool {
+        /// Longer than the usual stalls of a disk, and much shorter than the usual `syncLimit`.
+        const LAG_MS_MAX: u64 = 2_000;
+        let votes = |it: &&LearnerStatus| it.synced && self.voters.contains(&it.id);
+        let is_far_ahead = |it: &&LearnerStatus| it.lag.ms + LAG_MS_MAX < learner.lag.ms;
+        let ahead = self.learners.iter().filter(votes).filter(is_far_ahead);
+        // This member is part of the majority, too.
+        let lags = votes(&learner) && ahead.count() >= self.voters.len() / 2;
+        learner.synced && !lags
+    }
+}
+
 /// The state of this member's disks. The sizes are those of the volume nearest to its reserve.
 #[derive(Clone, Debug, Default)]
 pub struct DiskStatus {
