@@ -53,6 +53,8 @@ impl Service {
             let (count, barriers) = self.apply_piece(rest, &mut wake, &mut finished);
             rest = &rest[count..];
             self.submit(barriers);
+            // Before the replies, after which clients cause the next lines.
+            self.record_writes(&mut finished);
             // With several pieces, sending here delays the later ones. A learner can afford a few
             // sends, because it prepares no transactions.
             let is_only_piece = is_only_part && count == batch.len();
@@ -70,7 +72,6 @@ impl Service {
                     connection.wake();
                 }
             }
-            self.record_writes(&mut finished);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Logs with flipped bits, and logs that a power failure left half-written.
 
 use crate::clients::{connect, create_with_retries, has_node};
-use crate::{http, start};
+use crate::{http, start, wait_until_logged};
 use harness::{PATIENCE, Server, wait_for};
 use std::fs;
 use std::process::Command;
@@ -76,12 +76,6 @@ async fn a_member_whose_log_is_damaged_in_the_middle_is_synced_by_the_leader_and
     for path in ["/a", "/b", "/c", "/d", "/e"] {
         assert!(has_node(&ensemble.members[damaged], path).await, "{path}");
     }
-}
-
-/// A quorum is enough to acknowledge a write, so a member may log it later.
-fn wait_until_logged(member: &Server, bytes: &[u8]) {
-    let what = format!("{member} to log the write");
-    wait_for(&what, PATIENCE, || member.find_log_with(bytes)).unwrap();
 }
 
 /// A record with a high zxid. Source of the format: `FileTxnLog.java`.

@@ -76,6 +76,12 @@ fn delete_data(member: &Server) {
     fs::remove_dir_all(member.dir.join("data/version-2")).unwrap();
 }
 
+/// A quorum is enough to acknowledge a write, so a member may log it later.
+fn wait_until_logged(member: &Server, bytes: &[u8]) {
+    let what = format!("{member} to log the write");
+    wait_for(&what, PATIENCE, || member.find_log_with(bytes)).unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_written_through_one_member_is_read_through_each() {
     let ensemble = start("SSS", "");
@@ -150,10 +156,7 @@ async fn logs_with_large_batches_on_a_real_disk_survive_kills_and_synchronise_a_
     let writer = Writer::start(&ensemble).await;
     let follower = &mut ensemble.members[(leader + 1) % 3];
     // With an empty log, it would get a snapshot.
-    wait_for("the follower's log", PATIENCE, || {
-        follower.find_log_with(b"/large")
-    })
-    .unwrap();
+    wait_until_logged(follower, b"/large");
     follower.kill();
     writer.wait_for_writes(50).await;
     ensemble.start_all().unwrap();
@@ -198,6 +201,8 @@ async fn a_session_without_a_client_expires_and_its_ephemeral_node_is_deleted() 
     let mut client = harness::Client::connect(address, &Connect::default()).unwrap();
     let created = client.create("/ephemeral", b"", create_mode::EPHEMERAL);
     assert_eq!(created.unwrap(), code::OK);
+    observer.sync("/").await.unwrap();
+    assert!(observer.check_stat("/ephemeral").await.unwrap().is_some());
     // The timeout becomes short only now, so that the session can't expire before it has the node.
     let short = Connect::resume(&client.session.with_timeout(2_000));
     // A slow server may expire the session before it confirms it.

@@ -1,7 +1,7 @@
 //! Session passwords: another client cannot compute them, and they stay valid whatever happens to the
 //! ensemble.
 
-use crate::{configure, delete_data, start};
+use crate::{configure, delete_data, start, wait_until_logged};
 use harness::wire::{code, create_mode::EPHEMERAL, password};
 use harness::{Client, Connect, Ensemble, PATIENCE, Server, Session, wait_for, wait_until};
 
@@ -167,7 +167,9 @@ fn the_upgrade_of_an_idle_ensemble_can_be_undone_for_a_day() {
 fn a_session_continues_after_its_client_has_met_a_read_only_member_that_cannot_know_it() {
     let config = format!("{LONG_SESSIONS}readonlymode.enabled=true\n");
     let mut ensemble = start("SSS", &config);
-    open_keyed(&ensemble.members[0]);
+    let created = open_keyed(&ensemble.members[0]).create("/keyed", b"", 0);
+    assert_eq!(created.unwrap(), code::OK);
+    wait_until_logged(&ensemble.members[0], b"/keyed");
     ensemble.members[0].kill();
     let session = open(&ensemble.members[1]).session;
     ensemble.members.iter_mut().for_each(Server::kill);

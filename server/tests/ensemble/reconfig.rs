@@ -356,7 +356,8 @@ async fn a_reconfiguration_that_lists_all_members_changes_their_weights() {
             lines.push(server_line(member, "participant"));
             lines.push(format!("weight.{}={weight}", member.id));
         }
-        let client = connect(ensemble.connect_string()).await;
+        // Only its own reply shows that the member has the commit.
+        let client = connect(ensemble.members[heavy].client).await;
         let update = EnsembleUpdate::New {
             ensemble: lines.iter().map(String::as_str),
         };

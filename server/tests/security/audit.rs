@@ -58,11 +58,14 @@ fn the_audit_log_has_logins_refused_requests_and_changes_of_access_lists() {
     assert_eq!(log_in(&mut alice, "alice", "her secret").error, 0);
     assert_eq!(alice.create_with_acl("/mine", &OPEN), 0);
     assert_eq!(set_acl(&mut alice, "/mine", &[(ALL, "sasl", "alice")]), 0);
+    // A busy connection can send the reply to a write before the engine has queued its line.
+    server.members[0].wait_for_line(&["setAcl"]).unwrap();
     let mut bob = connect(&server);
     assert_eq!(bob.auth("digest", "bob:his secret"), 0);
     assert_eq!(bob.read("/mine"), code::NO_AUTH);
     assert_eq!(set_acl(&mut bob, "/mine", &OPEN), code::NO_AUTH);
     assert_eq!(bob.create_with_acl("/mine/a", &OPEN), code::NO_AUTH);
+    server.members[0].wait_for_line(&["/mine/a"]).unwrap();
     assert_eq!(bob.read("/none"), code::NO_NODE);
     assert_eq!(
         log_in(&mut bob, "alice", "a wrong secret").error,
