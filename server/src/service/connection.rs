@@ -107,6 +107,8 @@ pub(crate) enum Queued {
         op: OpCode,
         body: Bytes,
         at: Instant,
+        /// See [`super::reads::estimate_cost`].
+        cost: usize,
     },
 }
 
@@ -128,6 +130,13 @@ impl Queued {
         match self {
             Queued::Write { identity_bytes, .. } => self.len_bytes() + identity_bytes,
             Queued::Read { .. } => self.len_bytes(),
+        }
+    }
+
+    fn read_cost(&self) -> usize {
+        match self {
+            Queued::Write { .. } => 0,
+            Queued::Read { cost, .. } => *cost,
         }
     }
 
@@ -172,6 +181,8 @@ pub(crate) struct WatchRestore {
     pub(crate) op: OpCode,
     pub(crate) at: Instant,
     pub(crate) watches: SetWatches,
+    /// The request is so long that the client may have split its watches.
+    pub(crate) may_have_more: bool,
 }
 
 /// The part of a connection that is behind its lock.
@@ -186,10 +197,12 @@ pub(crate) struct ConnState {
     pub(crate) large_write_permit: Option<Permit>,
     /// Packets in `out`.
     pub(crate) out_packets: u64,
-    /// In the client's order. Change it only by methods that also update `queued_bytes`.
+    /// In the client's order. Change it only by methods that also update the two sums below.
     pub(crate) queue: VecDeque<Queued>,
     /// The sum of [`Queued::held_bytes`] in `queue`.
     pub(crate) queued_bytes: usize,
+    /// The sum of the costs of the reads in `queue`, in nodes.
+    pub(super) queued_read_cost: usize,
     /// Writes and syncs submitted so far.
     pub(crate) submitted: u64,
     /// Whether a sync has returned since this connection resumed its session; always true for a new
@@ -319,6 +332,7 @@ impl Connection {
                     out_packets: 0,
                     queue: VecDeque::new(),
                     queued_bytes: 0,
+                    queued_read_cost: 0,
                     submitted: 0,
                     has_passed_barrier: false,
                     opened_at: Instant::now(),
@@ -440,6 +454,7 @@ impl ConnState {
 
     pub(crate) fn enqueue(&mut self, queued: Queued) {
         self.queued_bytes += queued.held_bytes();
+        self.queued_read_cost += queued.read_cost();
         self.queue.push_back(queued);
     }
 
@@ -447,6 +462,7 @@ impl ConnState {
     pub(crate) fn dequeue(&mut self) -> Option<Queued> {
         let queued = self.queue.pop_front()?;
         self.queued_bytes -= queued.held_bytes();
+        self.queued_read_cost -= queued.read_cost();
         Some(queued)
     }
 
@@ -492,6 +508,7 @@ impl ConnState {
 
     pub(crate) fn put_back(&mut self, queued: Queued) {
         self.queued_bytes += queued.held_bytes();
+        self.queued_read_cost += queued.read_cost();
         self.queue.push_front(queued);
     }
 

@@ -3,12 +3,13 @@
 
 use super::connection::{Connection, Phase, Queued};
 use super::long_reads::ReadBudget;
-use super::serve::ServeOutcome;
+use super::serve::{LOGINS_AT_ONCE, ServeOutcome};
 use super::test_client;
 use super::{Consensus, Service, Settings, WriteRequest};
 use crate::ids::{ConnId, SessionId, WallMs, Xid, Zxid};
-use crate::jute::{Reader, Writer};
+use crate::jute::{Reader, Record, Writer};
 use crate::proto::OpCode;
+use crate::proto::multi::MultiHeader;
 use crate::sessions::Password;
 use crate::tree::{Database, Watches, open_unsafe};
 use crate::txn::{Txn, TxnEntry, TxnHeader};
@@ -157,6 +158,7 @@ fn a_long_read_that_is_queued_before_a_write_does_not_see_it() {
                 op,
                 body: watched_read("/p").into(),
                 at: Instant::now(),
+                cost: 1,
             });
         }
     }
@@ -165,6 +167,89 @@ fn a_long_read_that_is_queued_before_a_write_does_not_see_it() {
     let children = i32::try_from(CHILDREN).unwrap();
     let packets = packets(&connection);
     assert_eq!(packets[..2], [(1, last, children), (2, last, children)]);
+}
+
+#[test]
+fn a_write_waits_for_expensive_reads_before_it_but_not_for_cheap_ones() {
+    let (xid, op, body) = test_client::create(1, "/a");
+    let write = request(xid, op, &body);
+    let multi_read = |path| {
+        let mut body = Writer::new();
+        let (op, done, err) = (OpCode::GET_CHILDREN, false, -1);
+        MultiHeader { op, done, err }.write(&mut body);
+        body.raw(&watched_read(path));
+        MultiHeader::END.write(&mut body);
+        body.into_vec()
+    };
+    for (op, body, is_expensive) in [
+        (OpCode::GET_CHILDREN, watched_read("/p"), true),
+        (OpCode::GET_CHILDREN, watched_read("/"), false),
+        (OpCode::GET_DATA, watched_read("/large"), true),
+        (OpCode::GET_DATA, watched_read("/p"), false),
+        (OpCode::MULTI_READ, multi_read("/p"), true),
+        (OpCode::MULTI_READ, multi_read("/"), false),
+    ] {
+        let (service, connection) = service();
+        let mut large = create(CHILDREN + 2, "/large");
+        if let Txn::Create { data, .. } = &mut large.txn {
+            *data = Some(vec![0; 1 << 20].into());
+        }
+        service.apply(&[large]);
+        connection.state.lock().has_passed_barrier = true;
+        let input = [&write[..], &request(2, op, &body), &write].concat();
+        let rest = &input[serve(&service, &connection, &input).consumed..];
+        assert_eq!(rest, if is_expensive { &write[..] } else { &[] }, "{op:?}");
+
+        service.apply(&[create(CHILDREN + 3, "/a")]);
+        serve(&service, &connection, &[]);
+        assert_eq!(packets(&connection).len(), 2);
+        assert_eq!(serve(&service, &connection, rest).consumed, rest.len());
+    }
+}
+
+#[test]
+fn many_short_lists_before_a_write_start_no_threads() {
+    let (service, connection) = service();
+    for _ in 0..ReadBudget::NODES {
+        connection.state.lock().enqueue(Queued::Read {
+            xid: Xid(1),
+            op: OpCode::GET_CHILDREN,
+            body: watched_read("/").into(),
+            at: Instant::now(),
+            cost: 1,
+        });
+    }
+    service.apply(&[create(CHILDREN + 2, "/p/new")]);
+    assert!(connection.state.lock().pending_replies.is_empty());
+    assert_eq!(packets(&connection).len(), ReadBudget::NODES);
+}
+
+#[test]
+fn a_burst_of_logins_takes_several_turns() {
+    let (service, connection) = service();
+    let mut body = Writer::new();
+    body.int(0);
+    body.string("digest");
+    body.string("alice:secret");
+    let login = request(-4, OpCode::AUTH, body.as_slice());
+    let served = serve(&service, &connection, &login.repeat(100));
+    assert_eq!(served.consumed, LOGINS_AT_ONCE * login.len());
+    assert!(connection.signalled.load(Ordering::Acquire));
+}
+
+#[test]
+fn a_client_gets_no_newer_zxid_until_all_its_watches_are_restored() {
+    let (service, connection) = service();
+    for (path_bytes, zxid) in [(128 << 10, -1), (10, CHILDREN + 1)] {
+        let mut body = Writer::new();
+        body.long(1);
+        body.count(0);
+        body.strings(&[format!("/{}", "x".repeat(path_bytes))]);
+        body.count(0);
+        let input = request(2, OpCode::SET_WATCHES, body.as_slice());
+        serve(&service, &connection, &input);
+        assert_eq!(packets(&connection), [(2, zxid, -1)]);
+    }
 }
 
 #[test]
@@ -177,6 +262,7 @@ fn a_long_reply_before_a_write_closes_its_connection_if_the_memory_limit_is_exce
         op: OpCode::GET_CHILDREN,
         body: watched_read("/p").into(),
         at: Instant::now(),
+        cost: 1,
     });
     service.apply(&[create(CHILDREN + 2, "/p/new")]);
     assert_eq!(connection.state.lock().phase, Phase::Closed);

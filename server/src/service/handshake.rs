@@ -58,7 +58,7 @@ impl Service {
         let (session, timeout_ms, queued, sync) = {
             let mut state = connection.state.lock();
             state.close(CloseReason::ClientGone);
-            state.queued_bytes = 0;
+            (state.queued_bytes, state.queued_read_cost) = (0, 0);
             state.clear_buffers();
             (state.long_read_permit, state.large_write_permit) = (None, None);
             let sync = self.orphaned_writes.add(&state).map(|permit| WriteRequest {

@@ -18,7 +18,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Long reads that run at a time, each on its own thread.
 const PERMITS: usize = 4;
 /// More permits, for reads that need their view before a write of the same session is applied.
-const URGENT_PERMITS: usize = 64;
+/// That is rare: the write waits unless the read's nodes were small when the read arrived.
+const URGENT_PERMITS: usize = 4;
 
 /// The right to run a long read or to have a large write outstanding. Dropping it releases it.
 pub(crate) type Permit = OwnedSemaphorePermit;
@@ -121,11 +122,12 @@ impl<'a> ReadBudget<'a> {
     /// # Errors
     /// [`Refusal::Postponed`] where the read must wait for the next budget or for a permit.
     pub(super) fn try_spend(&mut self, nodes: usize) -> Result<bool, Refusal> {
-        if nodes <= self.nodes_left {
+        let is_short = nodes <= Self::NODES;
+        if nodes <= self.nodes_left || (is_short && self.is_urgent) {
             self.spend(nodes);
             return Ok(true);
         }
-        if nodes <= Self::NODES && !self.is_urgent {
+        if is_short {
             self.nodes_left = 0;
             return Err(Refusal::Postponed);
         }

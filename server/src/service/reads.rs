@@ -381,10 +381,7 @@ impl<'a> ReadContext<'a, '_, '_> {
         for (op, path) in reads {
             let Some(path) = path else { break };
             let node = self.find_readable(&path);
-            cost += 1 + node.as_ref().map_or(0, |node| match op {
-                OpCode::GET_CHILDREN => node.num_children(),
-                _ => node.data().map_or(0, <[u8]>::len) / BYTES_PER_NODE,
-            });
+            cost += cost_of_node(op, node.as_ref().ok());
             found.push((op, node));
         }
         let end = move || match whole {
@@ -406,6 +403,34 @@ impl<'a> ReadContext<'a, '_, '_> {
             end()
         })
     }
+}
+
+/// What a read would cost now, in nodes. Permissions are ignored, because they may still change.
+pub(super) fn estimate_cost(db: &Database, op: OpCode, body: &[u8]) -> usize {
+    let cost = |op, path: &str| cost_of_node(op, db.tree.get(path).as_ref());
+    let mut input = Reader::new(body);
+    match op {
+        OpCode::GET_DATA | OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 | OpCode::GET_ACL => {
+            read_path(&mut input).map_or(1, |path| cost(op, &path))
+        }
+        OpCode::MULTI_READ => match MultiRead::read(&mut input) {
+            Ok(MultiRead::Reads(reads)) => (reads.iter().take(ReadBudget::NODES))
+                .map(|(op, path)| path.as_ref().map_or(1, |path| cost(*op, path)))
+                .sum(),
+            _ => 1,
+        },
+        // An estimate would take as long as these rare reads themselves.
+        OpCode::GET_ALL_CHILDREN_NUMBER | OpCode::GET_EPHEMERALS => ReadBudget::NODES,
+        _ => 1,
+    }
+}
+
+fn cost_of_node(op: OpCode, node: Option<&NodeRef<'_>>) -> usize {
+    1 + node.map_or(0, |node| match op {
+        OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => node.num_children(),
+        OpCode::GET_ACL => node.acl().len(),
+        _ => node.data().map_or(0, <[u8]>::len) / BYTES_PER_NODE,
+    })
 }
 
 /// Restores the first `count` watches of a request and removes them from it. Returns the events

@@ -10,7 +10,9 @@ use super::incoming::{
 use super::long_reads::{LongReads, Permit, ReadBudget};
 use super::measurements::record_read;
 use super::memory::has_long_reply;
-use super::reads::{Answer, ReadContext, Refusal, WatchAccess, WriteBody, restore_watches};
+use super::reads::{
+    Answer, ReadContext, Refusal, WatchAccess, WriteBody, estimate_cost, restore_watches,
+};
 use super::stats::Latency;
 use super::status::Serving;
 use super::usage::{LARGE_BYTES, Sample};
@@ -39,6 +41,13 @@ const RESERVED_WRITES_MAX: usize = 64;
 
 /// Watches that are set again or removed while the locks are held once.
 pub(super) const WATCHES_AT_ONCE: usize = 1_000;
+
+/// Logins while the connection's lock is held once. The engine may wait for that lock.
+pub(super) const LOGINS_AT_ONCE: usize = 8;
+
+/// Half of the length at which clients split their watches into several requests. Source:
+/// `ClientCnxn.java` SET_WATCHES_MAX_LENGTH.
+const SPLIT_WATCHES_BYTES_MIN: usize = 64 << 10;
 
 /// The result of [`Service::serve`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -165,7 +174,8 @@ impl Service {
                 Class::Read if op == OpCode::PING && batch.state.queue.is_empty() => {
                     batch.answer_ping();
                 }
-                Class::Read if batch.state.queue.is_empty() => {
+                Class::Read if op == OpCode::PING => batch.enqueue_read(xid, op, body, 1),
+                Class::Read => {
                     let Some(db) = &db else {
                         // The read is behind those that `needs_tree` checked, or behind an
                         // authentication, which released the lock. Or it is a malformed write.
@@ -176,22 +186,15 @@ impl Service {
                         connection.wake();
                         break;
                     };
-                    if !batch.read(db, &mut watches, xid, op, body, now) {
+                    if !batch.state.queue.is_empty() {
+                        batch.enqueue_read(xid, op, body, estimate_cost(db, op, body));
+                    } else if !batch.read(db, &mut watches, xid, op, body, now) {
                         batch.received -= 1;
                         served.consumed -= len;
                         served.held_back = true;
                         break;
                     }
                 }
-                Class::Read if self.request_throttle.reserve(body.len()) => {
-                    batch.state.enqueue(Queued::Read {
-                        xid,
-                        op,
-                        body: Bytes::copy_from_slice(body),
-                        at: now,
-                    })
-                }
-                Class::Read => batch.refuse_large(body.len()),
                 Class::Write => {
                     let sample = self.usage.sample(batch.state);
                     let is_admitted = self.admit(connection, batch.state, op, body);
@@ -216,6 +219,7 @@ impl Service {
                     // Hashing credentials takes long, and thousands of them may arrive at once.
                     watches = WatchAccess::Unlocked(&self.watches);
                     db = None;
+                    batch.budget.spend(ReadBudget::NODES / LOGINS_AT_ONCE);
                     let login = if op == OpCode::SASL {
                         batch.state.authenticate_sasl(auth, connection, xid, body)
                     } else {
@@ -346,6 +350,8 @@ impl Batch<'_> {
             || self.state.unsent_bytes() >= OUTPUT_HIGH_WATER
             || mine >= settings.connection_outstanding_limit
             || self.state.queued_bytes >= settings.connection_outstanding_bytes
+            // Before a later write, the engine would have to answer these reads at once.
+            || self.state.queued_read_cost >= ReadBudget::NODES
         {
             return true;
         }
@@ -435,7 +441,9 @@ impl Batch<'_> {
         {
             let request = queued.take_request();
             match &queued {
-                Queued::Read { xid, op, body, at } => {
+                Queued::Read {
+                    xid, op, body, at, ..
+                } => {
                     if !self.read(db, watches, *xid, *op, body, *at) {
                         self.state.put_back(queued);
                         break;
@@ -545,6 +553,7 @@ impl Batch<'_> {
                     op,
                     at,
                     watches: watches_lost,
+                    may_have_more: body.len() >= SPLIT_WATCHES_BYTES_MIN,
                 }));
                 self.record_usage(
                     Some(Sample::start(1)),
@@ -700,7 +709,14 @@ impl Batch<'_> {
             Err(WatchesFull) => ErrorCode::QUOTA_EXCEEDED,
         };
         let WatchRestore { xid, op, at, .. } = *restoring;
-        self.write_reply(db.last_processed(), xid, op, err, at);
+        // After a reconnect, the client asks for the events since its last reply, even if that was
+        // an error. So its zxid must not advance until all its watches are restored.
+        let zxid = if err == ErrorCode::QUOTA_EXCEEDED || restoring.may_have_more {
+            self.state.info.last_zxid
+        } else {
+            db.last_processed()
+        };
+        self.write_reply(zxid, xid, op, err, at);
         if err == ErrorCode::QUOTA_EXCEEDED {
             // Clients ignore this error and would miss events.
             tracing::warn!(peer = %self.connection.peer, session = %self.state.session,
@@ -750,6 +766,20 @@ impl Batch<'_> {
         state.info.last_op = short_name(op);
         state.info.last_cxid = i64::from(xid.0);
         state.info.last_zxid = zxid;
+    }
+
+    fn enqueue_read(&mut self, xid: Xid, op: OpCode, body: &[u8], cost: usize) {
+        if !self.service.request_throttle.reserve(body.len()) {
+            self.refuse_large(body.len());
+            return;
+        }
+        self.state.enqueue(Queued::Read {
+            xid,
+            op,
+            body: Bytes::copy_from_slice(body),
+            at: self.now,
+            cost,
+        });
     }
 
     fn enqueue_write(

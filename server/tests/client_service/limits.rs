@@ -149,8 +149,10 @@ fn watches_beyond_the_memory_limit_are_refused_and_the_connection_stays_open() {
         let mut body = Encoder::default();
         body.long(0).strings(&[]);
         body.strings(&[&"x".repeat(900_000)]).strings(&[]);
+        let seen = second.exchange(&ping()).zxid;
+        connect(server);
         let reply = second.exchange(&request(xid::SET_WATCHES, op::SET_WATCHES, &body.0));
-        assert_eq!(reply.error, code::QUOTA_EXCEEDED);
+        assert_eq!((reply.error, reply.zxid), (code::QUOTA_EXCEEDED, seen));
         assert_closed(&mut second.stream);
         drop(first);
         wait_until("the memory to be released", PATIENCE, || bytes() == 0).unwrap();
@@ -221,7 +223,7 @@ fn beyond_the_global_outstanding_limit_each_connection_has_one_write_and_reads_c
         for xid in 1..=3 {
             assert_eq!(second.next_reply().xid, xid);
         }
-        assert_eq!(server.service.stats.outstanding(), 0);
+        wait_for_outstanding(server, 0);
     });
 }
 
@@ -247,7 +249,7 @@ fn the_request_throttle_limits_outstanding_writes_and_keeps_their_order() {
                 assert_eq!((reply.xid, reply.error), (xid, 0));
             }
         }
-        assert_eq!(server.service.stats.outstanding(), 0);
+        wait_for_outstanding(server, 0);
     });
 }
 
@@ -287,7 +289,7 @@ fn requests_that_waited_too_long_at_the_throttle_are_refused_with_those_behind_t
         assert_eq!((pong.xid, pong.error), (xid::PING, 0));
         // The throttle is free again.
         late.exchange_ok(&create(5, "/late", b"", 0));
-        assert_eq!(server.service.stats.outstanding(), 0);
+        wait_for_outstanding(server, 0);
     });
 }
 
