@@ -3,9 +3,7 @@
 use super::{ArchiveError, Result};
 use crate::history::Transaction;
 use crate::ids::Zxid;
-use crate::storage::{
-    LogReader, StorageError, follows, is_next, list_gaps, list_snapshots, read_log,
-};
+use crate::storage::{LogReader, StorageError, is_next, list_gaps, list_snapshots, read_log};
 use bytes::Bytes;
 use std::iter;
 use std::path::Path;
@@ -19,6 +17,8 @@ pub(super) struct Overlap {
     pub(super) has_forked: bool,
     /// The log has all committed transactions after it.
     pub(super) continues: bool,
+    /// The last transaction that was read of each epoch.
+    pub(super) epoch_ends: Vec<Zxid>,
 }
 
 /// Reads the whole log from `head` to `committed`. A leader's snapshot leaves a hole in the log,
@@ -63,8 +63,12 @@ pub(super) fn find_overlap(
         && let Some((zxid, _)) = read(&mut reader)?
         && is_next(last, zxid, &known)
     {
+        if zxid.epoch() != last.epoch() {
+            overlap.epoch_ends.push(last);
+        }
         last = zxid;
     }
+    overlap.epoch_ends.push(last);
     overlap.continues = last == committed;
     Ok(overlap)
 }
@@ -74,11 +78,17 @@ pub(super) struct Tail {
     pub(super) last: Zxid,
     /// Never reads beyond the durable records: a reader that has reached the end stays there.
     reader: Option<LogReader>,
+    /// From [`find_overlap`]. They show if the rest of an epoch was purged since.
+    epoch_ends: Vec<Zxid>,
 }
 
 impl Tail {
-    pub(super) fn after(last: Zxid) -> Self {
-        Tail { last, reader: None }
+    pub(super) fn after(last: Zxid, epoch_ends: &[Zxid]) -> Self {
+        Tail {
+            last,
+            reader: None,
+            epoch_ends: epoch_ends.to_vec(),
+        }
     }
 
     pub(super) fn read_until(
@@ -98,7 +108,7 @@ impl Tail {
 
     fn read_next(&mut self) -> Result<Transaction> {
         match self.reader.as_mut().and_then(Iterator::next).transpose()? {
-            Some((zxid, record)) if follows(self.last, zxid) => {
+            Some((zxid, record)) if is_next(self.last, zxid, &self.epoch_ends) => {
                 self.last = zxid;
                 Ok(Transaction::new(record)?)
             }
@@ -116,9 +126,13 @@ mod tests {
     use crate::storage::log::format::{file_header, write_record};
     use std::fs;
 
-    /// A zxid's first digit is its epoch. Returns `has_forked` and `continues`.
-    fn overlap(snapshot: i64, log: &[i64], head: i64, committed: i64) -> (bool, bool) {
-        let zxid = |digits: i64| ((digits / 10) << 32) + digits % 10;
+    /// The first digit is the epoch.
+    fn zxid(digits: i64) -> i64 {
+        ((digits / 10) << 32) + digits % 10
+    }
+
+    /// Each transaction gets its own file.
+    fn write_files(snapshot: i64, log: &[i64]) -> tempfile::TempDir {
         let temp = tempfile::tempdir().unwrap();
         let dir = temp.path();
         fs::write(dir.join(format!("snapshot.{:x}", zxid(snapshot))), "").unwrap();
@@ -131,6 +145,13 @@ mod tests {
             );
             fs::write(dir.join(format!("log.{zxid:x}")), file).unwrap();
         }
+        temp
+    }
+
+    /// Returns `has_forked` and `continues`.
+    fn overlap(snapshot: i64, log: &[i64], head: i64, committed: i64) -> (bool, bool) {
+        let temp = write_files(snapshot, log);
+        let dir = temp.path();
         let found = find_overlap(dir, dir, Zxid(zxid(head)), Zxid(zxid(committed))).unwrap();
         assert_eq!(found.record.is_some(), log.contains(&head));
         if snapshot != head {
@@ -161,5 +182,18 @@ mod tests {
     #[test]
     fn a_log_that_lost_archived_transactions_has_forked() {
         assert_eq!(overlap(12, &[11, 12, 21], 13, 21), (true, false));
+    }
+
+    #[test]
+    fn the_end_of_an_epoch_that_is_purged_after_the_proof_is_not_skipped() {
+        let temp = write_files(0, &[11, 12, 21]);
+        let (dir, head, end) = (temp.path(), Zxid(zxid(11)), Zxid(zxid(21)));
+        let overlap = find_overlap(dir, dir, head, end).unwrap();
+        for purged in [11, 12] {
+            fs::remove_file(dir.join(format!("log.{:x}", zxid(purged)))).unwrap();
+        }
+        let mut tail = Tail::after(head, &overlap.epoch_ends);
+        assert!(tail.read_until(dir, end).unwrap().next().unwrap().is_err());
+        assert_eq!(tail.last, head);
     }
 }

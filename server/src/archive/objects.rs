@@ -263,6 +263,19 @@ impl Objects {
         self.list_from(catalog.head().map(|head| head.last), catalog)
     }
 
+    /// Lists all objects while an archiver may add more.
+    pub(super) fn list_all(&self) -> Result<Catalog> {
+        let mut catalog = self.list(Catalog::default())?;
+        let end = catalog.highest_zxid();
+        // The listing of a directory has no order: it can miss a new segment and have a newer one.
+        if let Some(last) = catalog.ranges().pop().filter(|last| last.to.zxid < end) {
+            let again = self.list_from(Some(last.to.zxid), Catalog::default())?;
+            let missed = again.segments.into_iter().filter(|it| it.after < end);
+            catalog.segments.extend(missed);
+        }
+        Ok(catalog)
+    }
+
     /// The last snapshot before `time` and all later objects; all objects if there is none.
     pub(super) fn list_since(&self, time: WallMs) -> Result<Catalog> {
         let mut base = None;
@@ -539,5 +552,27 @@ mod tests {
         }
         let listed = |time| objects.list_since(WallMs(time)).unwrap().snapshots.len();
         assert_eq!([1, 3, 9].map(listed), [3, 2, 1]);
+    }
+
+    #[test]
+    fn a_directory_that_grows_during_its_listing_has_no_gap() {
+        let dir = tempfile::tempdir().unwrap();
+        let objects = connect(dir.path(), None).create().unwrap();
+        let add = |name: String| {
+            let path = dir
+                .path()
+                .join(objects.path(&format!("{name}-0-{:016x}", 0)));
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
+        };
+        add(format!("snapshots/{:016x}", 0));
+        std::thread::scope(|scope| {
+            let segment = |last: i64| add(format!("logs/{last:016x}-{:016x}", last - 1));
+            let uploads = scope.spawn(move || (1..5_000).for_each(segment));
+            while !uploads.is_finished() {
+                assert_eq!(objects.list_all().unwrap().gaps(), []);
+            }
+        });
+        assert_eq!(objects.list_all().unwrap().highest_zxid(), Zxid(4_999));
     }
 }

@@ -52,7 +52,7 @@ impl Archive {
     }
 
     pub(super) fn list(objects: Objects) -> Result<Self> {
-        let catalog = objects.list(Catalog::default())?;
+        let catalog = objects.list_all()?;
         Ok(Archive { objects, catalog })
     }
 

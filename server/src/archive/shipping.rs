@@ -33,6 +33,7 @@ pub(super) fn run(archiver: &Archiver) {
         archiver,
         connection: None,
         proved: None,
+        epoch_ends: Vec::new(),
         tail: None,
         synced_at: None,
         snapshot: None,
@@ -82,6 +83,8 @@ struct Shipper<'a> {
     connection: Option<Connection>,
     /// Outlasts failures of the storage, because a new proof reads the whole backlog.
     proved: Option<Shipped>,
+    /// [`Overlap::epoch_ends`] of the last part of the log that was found complete.
+    epoch_ends: Vec<Zxid>,
     /// Continues `proved`.
     tail: Option<Tail>,
     /// The start of this round's sync with the leader, if it succeeded.
@@ -143,25 +146,28 @@ impl Shipper<'_> {
     ) -> Result<Option<Objects>> {
         let archiver = self.archiver;
         let serving_since = committed.serving_since;
-        let previous = self.proved.take().filter(|it| {
-            // Where an epoch starts, a new reader would not notice purged files.
-            it.serving_since == serving_since
-                && (self.tail.is_some() || it.last.epoch() == committed.durable.epoch())
-        });
+        let previous = self
+            .proved
+            .take()
+            .filter(|it| it.serving_since == serving_since);
         self.snapshot
             .take_if(|it| it.serving_since != serving_since);
         let (objects, mut tail) = match (found, previous, self.tail.take()) {
             (Some(objects), Some(previous), tail)
                 if objects.history == previous.objects.history =>
             {
-                (objects, tail.unwrap_or_else(|| Tail::after(previous.last)))
+                (
+                    objects,
+                    tail.unwrap_or_else(|| Tail::after(previous.last, &self.epoch_ends)),
+                )
             }
             (found, ..) => {
                 *archiver.shipped.lock() = None;
+                self.epoch_ends.clear();
                 let Some((objects, last)) = self.resume(connection, found)? else {
                     return Ok(None);
                 };
-                (objects, Tail::after(last))
+                (objects, Tail::after(last, &self.epoch_ends))
             }
         };
         let mut is_first = archiver.shipped.lock().is_none();
@@ -243,15 +249,9 @@ impl Shipper<'_> {
 
     /// The start of a recent gap that this member's log covers. An archiver leaves such a gap if it
     /// restarts and gets its leader's snapshot before another member has taken over.
-    fn find_fillable_gap(&self) -> Result<Option<Zxid>> {
-        let Archiver {
-            catalog,
-            snapshots,
-            logs,
-            ..
-        } = self.archiver;
+    fn find_fillable_gap(&mut self) -> Result<Option<Zxid>> {
         let gap = {
-            let (_, catalog) = &*catalog.lock();
+            let (_, catalog) = &*self.archiver.catalog.lock();
             // The same segment would get the same name, which is marked.
             let is_damage = |start| catalog.damaged.iter().any(|it| it.after == start);
             catalog.gaps().pop().filter(|gap| !is_damage(gap.from.zxid))
@@ -260,9 +260,18 @@ impl Shipper<'_> {
             return Ok(None);
         };
         let (start, durable) = (gap.from.zxid, self.archiver.committed()?.durable);
-        Ok(find_overlap(snapshots, logs, start, durable)?
+        Ok(self
+            .read_backlog(start, durable)?
             .continues
             .then_some(start))
+    }
+
+    fn read_backlog(&mut self, head: Zxid, durable: Zxid) -> Result<Overlap> {
+        let overlap = find_overlap(&self.archiver.snapshots, &self.archiver.logs, head, durable)?;
+        if overlap.continues {
+            self.epoch_ends.clone_from(&overlap.epoch_ends);
+        }
+        Ok(overlap)
     }
 
     /// Writes a lost manifest again, if this member's history still has objects.
@@ -335,7 +344,7 @@ impl Shipper<'_> {
     }
 
     /// Fails unless the archive has this member's history. Returns whether the log continues it.
-    fn prove(&self, objects: &Objects, head: &Object) -> Result<bool> {
+    fn prove(&mut self, objects: &Objects, head: &Object) -> Result<bool> {
         let (archiver, zxid) = (self.archiver, head.last);
         // Another archiver can be ahead of this member for a moment.
         let mut committed = archiver.committed()?;
@@ -346,7 +355,7 @@ impl Shipper<'_> {
         if committed.durable < zxid {
             return Err(self.foreign("it has later transactions than this member"));
         }
-        let overlap = find_overlap(&archiver.snapshots, &archiver.logs, zxid, committed.durable)?;
+        let overlap = self.read_backlog(zxid, committed.durable)?;
         let is_same = match compare(archiver, objects, head, &overlap, &committed) {
             // The verification marks it and uploads a snapshot.
             Err(ArchiveError::Damaged { .. }) if self.is_proved(objects)? => None,
