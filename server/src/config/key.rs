@@ -171,15 +171,24 @@ pub(super) fn flag(name: &'static str, default: bool) -> Key<bool> {
     })
 }
 
-/// `yes` or `no`, which some old keys use, or `true` and `false`.
+/// `yes` or `no`, which some old keys use. Apache's server keeps the default for every spelling but
+/// the exact other word. So `skipACL=true` in its configuration must not turn off a protection here.
 pub(super) fn yes_no(name: &'static str, default: bool) -> Key<bool> {
-    let shown = if default { "yes" } else { "no" };
-    Key::new(name, default, shown, "yes, no", |text| {
-        match text.to_ascii_lowercase().as_str() {
-            "yes" | "true" => Ok(Some(true)),
-            "no" | "false" => Ok(Some(false)),
-            _ => Err("must be yes or no".to_owned()),
+    let (shown, other) = if default {
+        ("yes", "no")
+    } else {
+        ("no", "yes")
+    };
+    Key::new(name, default, shown, "yes, no", move |text| {
+        let value = match text.to_ascii_lowercase().as_str() {
+            "yes" | "true" => true,
+            "no" | "false" => false,
+            _ => return Err("must be yes or no".to_owned()),
+        };
+        if value != default && text != other {
+            return Err(format!("means {shown} to Apache's server: write yes or no"));
         }
+        Ok(Some(value))
     })
 }
 

@@ -42,7 +42,7 @@ pub use peer_auth::PeerAuthConfig;
 pub use quorum::QuorumConfig;
 pub use reference::reference;
 pub use server::{IdNeed, ServerConfig, read_config};
-pub(crate) use settings::is_secret;
+pub(crate) use settings::{is_secret, without_prefix};
 pub use storage::{Compression, ContainerConfig, PurgeConfig, StorageConfig};
 pub use tls::{ClientAuth, PeerTlsConfig, StoreFile, StoreKind, TlsConfig, TlsFiles};
 pub(crate) use variables::{Generated, generate, system_properties};

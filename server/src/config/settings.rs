@@ -39,7 +39,7 @@ pub(super) struct Settings {
 }
 
 /// `zookeeper.x` and `x` are one key: Java reads `x` of zoo.cfg as the property `zookeeper.x`.
-fn without_prefix(key: &str) -> &str {
+pub(crate) fn without_prefix(key: &str) -> &str {
     key.strip_prefix("zookeeper.").unwrap_or(key)
 }
 

@@ -200,6 +200,14 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
             "DIR/zoo.cfg:2: reconfigEnabled: `` must be true or false",
         ),
         (
+            "forceSync=false",
+            "DIR/zoo.cfg:2: forceSync: `false` means yes to Apache's server: write yes or no",
+        ),
+        (
+            "skipACL=true",
+            "DIR/zoo.cfg:2: skipACL: `true` means no to Apache's server: write yes or no",
+        ),
+        (
             "forceSync=maybe",
             "DIR/zoo.cfg:2: forceSync: `maybe` must be yes or no",
         ),

@@ -1,7 +1,7 @@
 //! Converts zoo.cfg's settings to those of the other modules.
 
 use super::membership;
-use crate::config::{Property, ServerConfig, is_secret, parse_properties};
+use crate::config::{Property, ServerConfig, is_secret, parse_properties, without_prefix};
 use crate::ids::{ServerId, Zxid};
 use crate::service::Settings as ServiceSettings;
 use crate::tree::acl::Schemes;
@@ -87,7 +87,13 @@ fn initial_configuration(config: &ServerConfig) -> String {
     let bytes = config.file.as_ref().map(std::fs::read);
     let bytes = bytes.and_then(Result::ok).unwrap_or_default();
     let line = |Property { key, value, .. }| {
-        let value = if is_secret(&key) { "***" } else { &value };
+        // An unknown key may be a misspelt password's.
+        let is_known = (config.properties.iter()).any(|(known, _)| known == without_prefix(&key));
+        let value = if is_secret(&key) || !is_known {
+            "***"
+        } else {
+            &value
+        };
         format!("{key}={value}\n")
     };
     parse_properties(&bytes).into_iter().map(line).collect()
@@ -157,6 +163,7 @@ fn configuration_lines(config: &ServerConfig, me: ServerId) -> Vec<(String, Stri
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::{IdNeed, read_config};
 
     #[test]
     fn the_whole_commit_log_and_two_requests_may_be_queued_for_a_learner() {
@@ -190,15 +197,16 @@ mod tests {
         let file = dir.path().join("zoo.cfg");
         let text = "dataDir=/data\nclientPort=2181\nssl.keyStore.password=hush\n\
                     DigestAuthenticationProvider.superDigest=super:x=\nsasl.user.alice=hush\n\
-                    SASLAuthenticationProvider.superPassword: hush\nssl.trustStore.pass\\\nword hush\n";
+                    SASLAuthenticationProvider.superPassword: hush\nssl.trustStore.pass\\\nword hush\n\
+                    sasl.users.bob=hush\n";
         std::fs::write(&file, text).unwrap();
-        let mut config = ServerConfig::without_file(&[]).unwrap();
-        config.file = Some(file);
+        let config = read_config(&file, &[], IdNeed::Required).unwrap();
         assert_eq!(
             initial_configuration(&config),
             "dataDir=/data\nclientPort=2181\nssl.keyStore.password=***\n\
              DigestAuthenticationProvider.superDigest=***\nsasl.user.alice=***\n\
-             SASLAuthenticationProvider.superPassword=***\nssl.trustStore.password=***\n"
+             SASLAuthenticationProvider.superPassword=***\nssl.trustStore.password=***\n\
+             sasl.users.bob=***\n"
         );
     }
 }

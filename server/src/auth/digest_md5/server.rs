@@ -37,6 +37,9 @@ pub enum LoginError {
     /// The user does not exist.
     #[error("unknown user `{0}`")]
     UnknownUser(String),
+    /// The server has an empty password for the user.
+    #[error("user `{0}` has an empty password in the server's configuration; set one")]
+    EmptyPassword(String),
     /// The password is wrong.
     #[error("wrong password for user `{0}`")]
     WrongPassword(String),
@@ -148,6 +151,10 @@ impl Exchange {
         let Some(password) = users.password(&name) else {
             return Err(LoginError::UnknownUser(name));
         };
+        // Usually a variable that was not set in a template.
+        if password.is_empty() {
+            return Err(LoginError::EmptyPassword(name));
+        }
         let login = Login {
             name: &name,
             realm: self.realm.host,

@@ -58,6 +58,15 @@ fn the_challenge_and_the_rspauth_match_the_jdks() {
 }
 
 #[test]
+fn a_user_with_an_empty_password_cannot_log_in() {
+    let users = Users::parse(b"user=");
+    assert_eq!(
+        challenged().respond(&users, response(NONCE, "").as_bytes()),
+        Err(LoginError::EmptyPassword("user".into()))
+    );
+}
+
+#[test]
 fn a_wrong_password_or_an_unknown_user_fails_for_good() {
     let mut exchange = challenged();
     assert_eq!(
