@@ -2473,26 +2473,6 @@ spec:
                 members' disks. Set it back
               rule: '(has(self.firstServerId) ? self.firstServerId : 1) == (has(oldSelf.firstServerId)
                 ? oldSelf.firstServerId : 1)'
-            - message: 'storage.data.size cannot shrink, because Kubernetes cannot
-                make a volume smaller. Keep the old size, or set a larger one (default:
-                10Gi)'
-              rule: '!isQuantity((has(self.storage) && has(self.storage.data) && has(self.storage.data.size)
-                ? self.storage.data.size : ''10Gi'')) || !isQuantity((has(oldSelf.storage)
-                && has(oldSelf.storage.data) && has(oldSelf.storage.data.size) ? oldSelf.storage.data.size
-                : ''10Gi'')) || quantity((has(self.storage) && has(self.storage.data)
-                && has(self.storage.data.size) ? self.storage.data.size : ''10Gi'')).compareTo(quantity((has(oldSelf.storage)
-                && has(oldSelf.storage.data) && has(oldSelf.storage.data.size) ? oldSelf.storage.data.size
-                : ''10Gi''))) >= 0'
-            - message: 'storage.log.size cannot shrink, because Kubernetes cannot
-                make a volume smaller. Keep the old size, or set a larger one (default:
-                10Gi)'
-              rule: '!isQuantity((has(self.storage) && has(self.storage.log) && has(self.storage.log.size)
-                ? self.storage.log.size : ''10Gi'')) || !isQuantity((has(oldSelf.storage)
-                && has(oldSelf.storage.log) && has(oldSelf.storage.log.size) ? oldSelf.storage.log.size
-                : ''10Gi'')) || quantity((has(self.storage) && has(self.storage.log)
-                && has(self.storage.log.size) ? self.storage.log.size : ''10Gi'')).compareTo(quantity((has(oldSelf.storage)
-                && has(oldSelf.storage.log) && has(oldSelf.storage.log.size) ? oldSelf.storage.log.size
-                : ''10Gi''))) >= 0'
             - message: 'storage.data.storageClassName is immutable: a volume cannot
                 change its class. Set it back, or create a second cluster'
               rule: '(has(self.storage) && has(self.storage.data) && has(self.storage.data.storageClassName)
@@ -2884,6 +2864,30 @@ spec:
         - message: 'choose a name of at most 40 lower-case letters, digits and ''-''
             that begins with a letter: it becomes part of the names of pods and Services'
           rule: self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: 'storage.data.size cannot shrink, because Kubernetes cannot make
+            a volume smaller. Keep the old size, or set a larger one (default: 10Gi)'
+          rule: '!isQuantity((has(self.spec.storage) && has(self.spec.storage.data)
+            && has(self.spec.storage.data.size) ? self.spec.storage.data.size : ''10Gi''))
+            || !isQuantity((has(oldSelf.spec.storage) && has(oldSelf.spec.storage.data)
+            && has(oldSelf.spec.storage.data.size) ? oldSelf.spec.storage.data.size
+            : ''10Gi'')) || quantity((has(self.spec.storage) && has(self.spec.storage.data)
+            && has(self.spec.storage.data.size) ? self.spec.storage.data.size : ''10Gi'')).compareTo(quantity((has(oldSelf.spec.storage)
+            && has(oldSelf.spec.storage.data) && has(oldSelf.spec.storage.data.size)
+            ? oldSelf.spec.storage.data.size : ''10Gi''))) >= 0 || (has(oldSelf.status)
+            && has(oldSelf.status.conditions) && oldSelf.status.conditions.exists(c,
+            c.type == ''Degraded'' && c.status == ''True''))'
+        - message: 'storage.log.size cannot shrink, because Kubernetes cannot make
+            a volume smaller. Keep the old size, or set a larger one (default: 10Gi)'
+          rule: '!isQuantity((has(self.spec.storage) && has(self.spec.storage.log)
+            && has(self.spec.storage.log.size) ? self.spec.storage.log.size : ''10Gi''))
+            || !isQuantity((has(oldSelf.spec.storage) && has(oldSelf.spec.storage.log)
+            && has(oldSelf.spec.storage.log.size) ? oldSelf.spec.storage.log.size
+            : ''10Gi'')) || quantity((has(self.spec.storage) && has(self.spec.storage.log)
+            && has(self.spec.storage.log.size) ? self.spec.storage.log.size : ''10Gi'')).compareTo(quantity((has(oldSelf.spec.storage)
+            && has(oldSelf.spec.storage.log) && has(oldSelf.spec.storage.log.size)
+            ? oldSelf.spec.storage.log.size : ''10Gi''))) >= 0 || (has(oldSelf.status)
+            && has(oldSelf.status.conditions) && oldSelf.status.conditions.exists(c,
+            c.type == ''Degraded'' && c.status == ''True''))'
         - message: 'restoreFrom cannot be added to an existing cluster: create another
             cluster with it, or restore nodes with `kubectl zk restore`'
           rule: '!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom)'

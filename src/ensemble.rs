@@ -21,6 +21,7 @@ use std::time::Duration;
 use zookeeper_client::{Client, EnsembleUpdate, Error};
 
 const RECONFIG_TIMEOUT: Duration = Duration::from_secs(20);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(8);
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: usize = 16 * 1024;
@@ -34,6 +35,9 @@ pub enum EnsembleError {
     /// It is unknown whether the ensemble made the change. The next reconciliation finds out.
     #[error("{0}")]
     Unconfirmed(String),
+    /// The request was not sent.
+    #[error("cannot connect to the leader's client port: {0}")]
+    Unreachable(String),
     /// The ensemble refused the request.
     #[error("{0}")]
     Refused(String),
@@ -147,10 +151,10 @@ impl EnsembleAdmin for EnsembleClient {
     }
 }
 
-fn with_timeout<'a>(
+fn with_timeout<'a, T>(
     limit: Duration,
-    work: impl Future<Output = Result<(), EnsembleError>> + Send + 'a,
-) -> BoxFuture<'a, Result<(), EnsembleError>> {
+    work: impl Future<Output = Result<T, EnsembleError>> + Send + 'a,
+) -> BoxFuture<'a, Result<T, EnsembleError>> {
     async move {
         tokio::time::timeout(limit, work).await.unwrap_or_else(|_| {
             let seconds = limit.as_secs();
@@ -168,7 +172,10 @@ async fn reconfigure(
     password: &Password,
     change: &MembershipChange,
 ) -> Result<(), EnsembleError> {
-    let client = connect(leader_ip, tls, password).await?;
+    let client = match with_timeout(CONNECT_TIMEOUT, connect(leader_ip, tls, password)).await {
+        Err(EnsembleError::Unconfirmed(why)) => return Err(EnsembleError::Unreachable(why)),
+        connected => connected?,
+    };
     let line = format!("server.{}={}", change.id, change.address);
     let leaving = change.id.to_string();
     let (joining, leaving): (Vec<&str>, Vec<&str>) = match change.change {

@@ -387,13 +387,16 @@ fn volume_field(object: &str, volume: &str, field: &str, otherwise: &str) -> Str
     )
 }
 
+/// A degraded cluster is exempt, so that a size can be set back after its expansion was refused.
 pub(super) fn volume_never_shrinks(volume: &str) -> Rule {
-    let new = volume_field("self", volume, "size", DEFAULT_VOLUME_SIZE);
-    let old = volume_field("oldSelf", volume, "size", DEFAULT_VOLUME_SIZE);
+    let new = volume_field("self.spec", volume, "size", DEFAULT_VOLUME_SIZE);
+    let old = volume_field("oldSelf.spec", volume, "size", DEFAULT_VOLUME_SIZE);
     rule(
         format!(
             "!isQuantity({new}) || !isQuantity({old}) || \
-             quantity({new}).compareTo(quantity({old})) >= 0"
+             quantity({new}).compareTo(quantity({old})) >= 0 || \
+             (has(oldSelf.status) && has(oldSelf.status.conditions) && \
+             oldSelf.status.conditions.exists(c, c.type == 'Degraded' && c.status == 'True'))"
         ),
         format!(
             "storage.{volume}.size cannot shrink, because Kubernetes cannot make a volume smaller. \

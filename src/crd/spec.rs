@@ -87,6 +87,8 @@ use std::collections::BTreeMap;
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = rules::cluster_name_is_valid(),
+    validation = rules::volume_never_shrinks("data"),
+    validation = rules::volume_never_shrinks("log"),
     validation = rules::restore_is_not_added(),
     validation = rules::restore_is_not_abandoned(),
     validation = rules::completed_restore_is_immutable()
@@ -94,8 +96,6 @@ use std::collections::BTreeMap;
 #[x_kube(
     validation = rules::server_ids_in_range(),
     validation = rules::first_server_id_is_immutable(),
-    validation = rules::volume_never_shrinks("data"),
-    validation = rules::volume_never_shrinks("log"),
     validation = rules::storage_class_is_immutable("data"),
     validation = rules::storage_class_is_immutable("log"),
     validation = rules::log_volume_is_immutable(),

@@ -152,6 +152,13 @@ impl Roster {
         }
     }
 
+    /// The members with a pod, except removed ones that keep their pod until higher ordinals are gone.
+    pub fn listed_members(&self) -> impl Iterator<Item = &Member> {
+        let is_listed =
+            |member: &&Member| self.server_list.iter().any(|(it, _)| it.id == member.id);
+        self.members.iter().filter(is_listed)
+    }
+
     /// The StatefulSet's number of replicas.
     pub fn pods(&self) -> u8 {
         u8::try_from(self.members.len()).unwrap_or(u8::MAX)

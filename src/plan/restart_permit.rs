@@ -296,7 +296,7 @@ impl RestartContext<'_> {
                 ContainerView::Stuck { reason, .. } => reason == UNSCHEDULABLE,
             }
         };
-        let mut newcomers = self.roster.members.iter().filter(|m| !self.is_member(m));
+        let mut newcomers = self.roster.listed_members().filter(|m| !self.is_member(m));
         match newcomers.find(|member| !may_run(member)) {
             None => Ok(()),
             Some(member) => Err(Refusal {

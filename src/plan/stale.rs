@@ -2,7 +2,7 @@
 
 use super::certificates::stored_peer_tls;
 use super::membership::{Membership, Roster, stored_membership};
-use super::observed::{Observed, PodView};
+use super::observed::{MemberState, Observed, PodView};
 use super::quorum::Ensemble;
 use super::recovery::Recovery;
 use super::rollout::{IDLE_GRACE, stateful_set_is_observed};
@@ -78,8 +78,8 @@ pub fn stale_pods(
             None
         }
     };
-    let members = roster.members.iter();
-    members
+    roster
+        .listed_members()
         .filter_map(|member| {
             let why = why(member, observed.pods.get(&member.pod)?)?;
             Some((member.pod.clone(), why))
@@ -96,9 +96,13 @@ fn restarts_for_recovery(
     member: &Member,
     pod: &PodView,
 ) -> bool {
+    // Without this report, the pod may still start or receive a snapshot.
+    let still_has_no_vote = { observed.reports.get(&member.id) }
+        .and_then(|report| report.as_ref().ok())
+        .is_some_and(|report| report.state == MemberState::Looking && report.has_no_vote());
     ensemble.leader.is_none()
         && recovery.voting.contains(&member.id)
-        && (pod.created < recovery.since || is_idle_long(observed, pod))
+        && (pod.created < recovery.since || (still_has_no_vote && is_idle_long(observed, pod)))
 }
 
 fn is_idle_long(observed: &Observed, pod: &PodView) -> bool {

@@ -131,7 +131,8 @@ fn quorum_lost(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Opti
         return Some((
             Reason::QuorumLost,
             format!(
-                "the quorum is being recovered: servers {} may vote with empty or damaged disks. {found}",
+                "the quorum is being recovered: servers {} may vote with empty or damaged disks. \
+                 They must run: if the node of one is lost, delete its pod and volume claims. {found}",
                 ids.join(", ")
             ),
         ));

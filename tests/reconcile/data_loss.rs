@@ -112,3 +112,23 @@ async fn an_ensemble_that_lost_every_disk_does_not_start_empty_and_reports_what_
     );
     cluster.assert_restarts(0);
 }
+
+#[tokio::test]
+async fn a_recovery_restarts_a_slow_member_again_only_if_it_still_has_no_vote() {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    cluster.state().lose_quorum(&[1, 2]);
+    cluster.run(3).await;
+    let consent = cluster.requested_consent().expect("a request for consent");
+    cluster.annotate("recover-quorum", &consent);
+    cluster.run(1).await;
+    // The pod is newer than the recovery, and has not been ready for a long time.
+    cluster.edit_object(&pod_path(0), |pod| {
+        pod["metadata"]["creationTimestamp"] = json!("2100-01-01T00:00:00Z");
+    });
+    cluster.state().unreachable = [1].into();
+    cluster.run(3).await;
+    cluster.assert_restarts(0);
+    cluster.state().unreachable.clear();
+    cluster.run(3).await;
+    cluster.assert_restarts(1);
+}

@@ -140,3 +140,14 @@ async fn even_sizes_are_warned_about() {
         "{warnings:?}"
     );
 }
+
+#[tokio::test]
+async fn a_removed_member_whose_pod_cannot_run_does_not_block_a_rollout() {
+    let mut cluster = TestCluster::ready(size(5, 0)).await;
+    cluster.state().objects.remove(&pod_path(3));
+    cluster.state().failing_pods = [3].into();
+    cluster.tick();
+    cluster.set_spec(json!({"replicas": 3, "config": {"tickTime": 3000}}));
+    cluster.settle_ready().await;
+    assert_eq!(cluster.pod_count(), 3);
+}

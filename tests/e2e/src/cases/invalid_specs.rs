@@ -153,5 +153,8 @@ fn create_two_spellings(kube: &Kube) -> Outcome {
     ensure(objects.is_empty(), || {
         format!("the operator created objects for an invalid spec: {objects:?}")
     })?;
+    // The size of a degraded cluster can be set back.
+    let smaller = r#"{"spec": {"storage": {"data": {"size": "512Mi"}}}}"#;
+    kube.run(&["patch", "zk", name, "--type=merge", "--patch", smaller])?;
     kube.run(&["delete", "zk", name, "--timeout=30s"]).map(drop)
 }
