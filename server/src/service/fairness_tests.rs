@@ -196,13 +196,18 @@ fn a_write_waits_for_expensive_reads_before_it_but_not_for_cheap_ones() {
         }
         service.apply(&[large]);
         connection.state.lock().has_passed_barrier = true;
-        let input = [&write[..], &request(2, op, &body), &write].concat();
+        let ping = request(-2, OpCode::PING, &[]);
+        let input = [&write[..], &request(2, op, &body), &ping, &write].concat();
         let rest = &input[serve(&service, &connection, &input).consumed..];
         assert_eq!(rest, if is_expensive { &write[..] } else { &[] }, "{op:?}");
 
         service.apply(&[create(CHILDREN + 3, "/a")]);
-        serve(&service, &connection, &[]);
-        assert_eq!(packets(&connection).len(), 2);
+        // The ping is answered once a long reply was sent.
+        let replies = [(); 2].map(|()| {
+            serve(&service, &connection, &[]);
+            packets(&connection)
+        });
+        assert_eq!(replies.concat().len(), 3);
         assert_eq!(serve(&service, &connection, rest).consumed, rest.len());
     }
 }
@@ -240,7 +245,7 @@ fn a_burst_of_logins_takes_several_turns() {
 #[test]
 fn a_client_gets_no_newer_zxid_until_all_its_watches_are_restored() {
     let (service, connection) = service();
-    for (path_bytes, zxid) in [(128 << 10, -1), (10, CHILDREN + 1)] {
+    for (path_bytes, zxid) in [(128 << 10, 1), (10, CHILDREN + 1)] {
         let mut body = Writer::new();
         body.long(1);
         body.count(0);

@@ -167,15 +167,15 @@ pub(super) fn needs_tree(mut input: &[u8], jute_max_buffer: usize, read_only: bo
     false
 }
 
-/// Copies the bodies of writes out of one input. Consecutive small writes share an allocation.
+/// Copies the bodies of queued requests out of one input. Consecutive small ones share an allocation.
 #[derive(Default)]
-pub(super) struct WriteBodies {
+pub(super) struct RequestBodies {
     copy: Bytes,
     /// The position of `copy` in the input.
     start: usize,
 }
 
-impl WriteBodies {
+impl RequestBodies {
     /// Returns `input[body]`, which must come after the body of the previous call.
     pub(super) fn copy(&mut self, input: &[u8], body: Range<usize>) -> Bytes {
         const SHARED_BYTES_MAX: usize = 4 << 10;
@@ -183,7 +183,6 @@ impl WriteBodies {
             let mut end = body.end;
             while let NextFrame::Complete(frame) = next_frame(&input[end..], SHARED_BYTES_MAX)
                 && end - body.start + frame.len() <= SHARED_BYTES_MAX
-                && parse(frame).is_some_and(|(_, op, _)| class_of_op(op) == Class::Write)
             {
                 end += FRAME_PREFIX + frame.len();
             }

@@ -96,11 +96,17 @@ pub(super) struct ReadBudget<'a> {
 impl<'a> ReadBudget<'a> {
     /// Reading this many nodes takes less than a millisecond.
     pub(super) const NODES: usize = 4096;
+    /// Queued reads are limited to [`Self::NODES`], but their nodes can grow while they wait.
+    const URGENT_NODES: usize = 16 * Self::NODES;
 
     pub(super) fn new(long_reads: &'a LongReads, permit: Option<Permit>, is_urgent: bool) -> Self {
         ReadBudget {
             long_reads,
-            nodes_left: Self::NODES,
+            nodes_left: if is_urgent {
+                Self::URGENT_NODES
+            } else {
+                Self::NODES
+            },
             is_urgent,
             permit,
             needs_permit: false,
@@ -123,11 +129,11 @@ impl<'a> ReadBudget<'a> {
     /// [`Refusal::Postponed`] where the read must wait for the next budget or for a permit.
     pub(super) fn try_spend(&mut self, nodes: usize) -> Result<bool, Refusal> {
         let is_short = nodes <= Self::NODES;
-        if nodes <= self.nodes_left || (is_short && self.is_urgent) {
+        if is_short && nodes <= self.nodes_left {
             self.spend(nodes);
             return Ok(true);
         }
-        if is_short {
+        if is_short && !self.is_urgent {
             self.nodes_left = 0;
             return Err(Refusal::Postponed);
         }

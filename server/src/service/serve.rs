@@ -4,7 +4,7 @@ use super::connection::{
     CloseReason, ConnState, Connection, Phase, Queued, WatchRestore, is_ready,
 };
 use super::incoming::{
-    Class, NextFrame, WriteBodies, class_of_op, class_of_request, is_set_watches, is_throttlable,
+    Class, NextFrame, RequestBodies, class_of_op, class_of_request, is_set_watches, is_throttlable,
     needs_tree, next_frame, parse, short_name,
 };
 use super::long_reads::{LongReads, Permit, ReadBudget};
@@ -101,7 +101,7 @@ impl Service {
         batch.budget.permit = batch.state.long_read_permit.take();
         let mut change_place = batch.state.large_write_permit.take();
         let mut served = ServeOutcome::default();
-        let mut write_bodies = WriteBodies::default();
+        let mut bodies = RequestBodies::default();
         if let Some(db) = &db {
             batch.continue_watch_restore(db, &mut watches);
             batch.answer_ready_reads(db, &mut watches, OUTPUT_HIGH_WATER);
@@ -131,10 +131,10 @@ impl Service {
                 served.is_paused = true;
                 break;
             }
-            let waits_for_all = is_set_watches(op) && !batch.state.queue.is_empty();
             let _until_counted = is_write.then(|| self.request_throttle.lock_admission());
             let was_woken = was_admitted && writes.is_empty();
-            if batch.is_at_limit() || waits_for_all || batch.is_throttled(op, was_woken) {
+            if batch.is_at_limit() || batch.waits_for_queue(op) || batch.is_throttled(op, was_woken)
+            {
                 served.held_back = true;
                 break;
             }
@@ -170,11 +170,12 @@ impl Service {
                 batch.refuse_throttled(xid, op);
                 continue;
             }
+            let mut copy_body = |end| bodies.copy(input, end - body.len()..end);
             match class {
                 Class::Read if op == OpCode::PING && batch.state.queue.is_empty() => {
                     batch.answer_ping();
                 }
-                Class::Read if op == OpCode::PING => batch.enqueue_read(xid, op, body, 1),
+                Class::Read if op == OpCode::PING => batch.enqueue_read(xid, op, Bytes::new(), 0),
                 Class::Read => {
                     let Some(db) = &db else {
                         // The read is behind those that `needs_tree` checked, or behind an
@@ -187,7 +188,8 @@ impl Service {
                         break;
                     };
                     if !batch.state.queue.is_empty() {
-                        batch.enqueue_read(xid, op, body, estimate_cost(db, op, body));
+                        let cost = estimate_cost(db, op, body);
+                        batch.enqueue_read(xid, op, copy_body(served.consumed), cost);
                     } else if !batch.read(db, &mut watches, xid, op, body, now) {
                         batch.received -= 1;
                         served.consumed -= len;
@@ -205,8 +207,7 @@ impl Service {
                             let others = (input.len() - served.consumed) / len;
                             writes.reserve_exact(1 + others.min(RESERVED_WRITES_MAX));
                         }
-                        let body =
-                            write_bodies.copy(input, served.consumed - body.len()..served.consumed);
+                        let body = copy_body(served.consumed);
                         batch.enqueue_write(serving, xid, op, body, place, &mut writes);
                     } else {
                         batch.refuse_throttled(xid, op);
@@ -350,13 +351,20 @@ impl Batch<'_> {
             || self.state.unsent_bytes() >= OUTPUT_HIGH_WATER
             || mine >= settings.connection_outstanding_limit
             || self.state.queued_bytes >= settings.connection_outstanding_bytes
-            // Before a later write, the engine would have to answer these reads at once.
-            || self.state.queued_read_cost >= ReadBudget::NODES
         {
             return true;
         }
         // Source: ZooKeeperServer.java shouldThrottle: one outstanding request is always allowed.
         mine > 0 && stats.outstanding() > i64::from(settings.client.global_outstanding_limit)
+    }
+
+    fn waits_for_queue(&self, op: OpCode) -> bool {
+        match op {
+            OpCode::PING => false,
+            _ if is_set_watches(op) => !self.state.queue.is_empty(),
+            // Before a later write, the engine would have to answer all queued reads at once.
+            _ => self.state.queued_read_cost >= ReadBudget::NODES,
+        }
     }
 
     fn is_throttled(&self, op: OpCode, was_woken: bool) -> bool {
@@ -712,7 +720,8 @@ impl Batch<'_> {
         // After a reconnect, the client asks for the events since its last reply, even if that was
         // an error. So its zxid must not advance until all its watches are restored.
         let zxid = if err == ErrorCode::QUOTA_EXCEEDED || restoring.may_have_more {
-            self.state.info.last_zxid
+            let seen = restoring.watches.relative_zxid.min(db.last_processed());
+            seen.max(self.state.info.last_zxid)
         } else {
             db.last_processed()
         };
@@ -768,7 +777,7 @@ impl Batch<'_> {
         state.info.last_zxid = zxid;
     }
 
-    fn enqueue_read(&mut self, xid: Xid, op: OpCode, body: &[u8], cost: usize) {
+    fn enqueue_read(&mut self, xid: Xid, op: OpCode, body: Bytes, cost: usize) {
         if !self.service.request_throttle.reserve(body.len()) {
             self.refuse_large(body.len());
             return;
@@ -776,7 +785,7 @@ impl Batch<'_> {
         self.state.enqueue(Queued::Read {
             xid,
             op,
-            body: Bytes::copy_from_slice(body),
+            body,
             at: self.now,
             cost,
         });
