@@ -2875,7 +2875,7 @@ spec:
             && has(oldSelf.spec.storage.data) && has(oldSelf.spec.storage.data.size)
             ? oldSelf.spec.storage.data.size : ''10Gi''))) >= 0 || (has(oldSelf.status)
             && has(oldSelf.status.conditions) && oldSelf.status.conditions.exists(c,
-            c.type == ''Degraded'' && c.status == ''True''))'
+            c.reason in [''VolumeNotExpandable'', ''ReconcileFailed'']))'
         - message: 'storage.log.size cannot shrink, because Kubernetes cannot make
             a volume smaller. Keep the old size, or set a larger one (default: 10Gi)'
           rule: '!isQuantity((has(self.spec.storage) && has(self.spec.storage.log)
@@ -2887,7 +2887,7 @@ spec:
             && has(oldSelf.spec.storage.log) && has(oldSelf.spec.storage.log.size)
             ? oldSelf.spec.storage.log.size : ''10Gi''))) >= 0 || (has(oldSelf.status)
             && has(oldSelf.status.conditions) && oldSelf.status.conditions.exists(c,
-            c.type == ''Degraded'' && c.status == ''True''))'
+            c.reason in [''VolumeNotExpandable'', ''ReconcileFailed'']))'
         - message: 'restoreFrom cannot be added to an existing cluster: create another
             cluster with it, or restore nodes with `kubectl zk restore`'
           rule: '!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom)'

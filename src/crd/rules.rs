@@ -2,6 +2,7 @@
 //!
 //! Unlike a webhook, they work while the operator is down. Each message says what to change.
 
+use crate::reasons::Reason;
 use kube::core::{Message, Rule};
 
 /// zoo.cfg keys that the operator sets.
@@ -387,7 +388,7 @@ fn volume_field(object: &str, volume: &str, field: &str, otherwise: &str) -> Str
     )
 }
 
-/// A degraded cluster is exempt, so that a size can be set back after its expansion was refused.
+/// A size can be set back while the status has a reason that a refused expansion causes.
 pub(super) fn volume_never_shrinks(volume: &str) -> Rule {
     let new = volume_field("self.spec", volume, "size", DEFAULT_VOLUME_SIZE);
     let old = volume_field("oldSelf.spec", volume, "size", DEFAULT_VOLUME_SIZE);
@@ -396,7 +397,9 @@ pub(super) fn volume_never_shrinks(volume: &str) -> Rule {
             "!isQuantity({new}) || !isQuantity({old}) || \
              quantity({new}).compareTo(quantity({old})) >= 0 || \
              (has(oldSelf.status) && has(oldSelf.status.conditions) && \
-             oldSelf.status.conditions.exists(c, c.type == 'Degraded' && c.status == 'True'))"
+             oldSelf.status.conditions.exists(c, c.reason in ['{}', '{}']))",
+            Reason::VolumeNotExpandable.name(),
+            Reason::ReconcileFailed.name()
         ),
         format!(
             "storage.{volume}.size cannot shrink, because Kubernetes cannot make a volume smaller. \

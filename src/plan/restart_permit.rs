@@ -173,7 +173,7 @@ impl RestartContext<'_> {
         // There is no leader. Members that run with the old template may still elect one. If the
         // newest template cannot run, restarting them would prevent that.
         self.check_every_pod_is_there()?;
-        let broken = self.roster.members.iter().find(|member| {
+        let broken = self.roster.listed_members().find(|member| {
             observed
                 .pods
                 .get(&member.pod)
@@ -235,8 +235,7 @@ impl RestartContext<'_> {
         };
         let absent: Vec<&str> = self
             .roster
-            .members
-            .iter()
+            .listed_members()
             .filter(|other| self.is_member(other))
             .filter(|other| !self.stale.iter().any(|(pod, _)| pod == &other.pod))
             .filter(|other| !is_back(other))
@@ -261,7 +260,7 @@ impl RestartContext<'_> {
     }
 
     pub(super) fn check_every_pod_is_there(self) -> Result<(), Refusal> {
-        let members = self.roster.members.iter();
+        let members = self.roster.listed_members();
         let absent: Vec<&str> = members
             .filter(|member| self.is_member(member))
             .map(|member| member.pod.as_str())

@@ -47,6 +47,7 @@ pub(super) fn worst_problem(
         .or_else(|| older_volumes(cluster, observed, plan))
         .or_else(|| members_unreachable(cluster, observed, plan))
         .or_else(|| member_does_not_serve(cluster, observed, plan))
+        .or_else(|| member_lags(observed, plan))
         .or_else(|| wrong_member(observed))
         .or_else(|| sidecar_failed(observed, plan))
         .or_else(|| wrong_cluster_domain(cluster, observed))
@@ -127,13 +128,14 @@ fn quorum_lost(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Opti
     }
     let found = describe_voters_not_serving(cluster, observed, plan).join("; ");
     if let Some(recovery) = plan.recovery.as_ref().filter(|r| !r.voting.is_empty()) {
-        let ids: Vec<String> = recovery.voting.iter().map(ServerId::to_string).collect();
+        let pod = |id: &ServerId| Some(cluster.member_with_id(*id)?.pod);
+        let pods: Vec<String> = recovery.voting.iter().filter_map(pod).collect();
         return Some((
             Reason::QuorumLost,
             format!(
-                "the quorum is being recovered: servers {} may vote with empty or damaged disks. \
-                 They must run: if the node of one is lost, delete its pod and volume claims. {found}",
-                ids.join(", ")
+                "the quorum is being recovered, and needs {} to run and to vote with an empty or damaged \
+                 disk. Replace such a pod and its volume only if their machine is off for good. {found}",
+                pods.join(", ")
             ),
         ));
     }
@@ -454,6 +456,20 @@ fn member_does_not_serve(
             ),
         ))
     })
+}
+
+/// A member serves and its pod is ready, but its leader does not report it as in sync.
+fn member_lags(observed: &Observed, plan: &Plan) -> Option<Problem> {
+    let lagging = plan.roster.listed_members().find(|member| {
+        matches!(observed.reports.get(&member.id), Some(Ok(report)) if report.serving)
+            && !plan.ensemble.serving.contains(&member.id)
+    })?;
+    let message = format!(
+        "{} stays behind the leader, so restarts of other members wait. Check its disk, CPU and network",
+        lagging.pod
+    );
+    (plan.ensemble.leader.is_some() && is_undisturbed_and_unready(observed))
+        .then_some((Reason::MemberNotServing, message))
 }
 
 fn wrong_member(observed: &Observed) -> Option<Problem> {

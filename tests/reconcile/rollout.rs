@@ -231,3 +231,15 @@ async fn a_member_that_does_not_serve_is_reported_although_its_sidecar_is_unread
     let message = cluster.assert_degraded("MemberNotServing");
     assert!(message.starts_with("demo-1 "), "{message}");
 }
+
+#[tokio::test]
+async fn a_follower_that_lags_for_five_minutes_is_reported() {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    cluster.state().ensemble.lagging = [1].into();
+    cluster.run(1).await;
+    assert!(!cluster.is_true("Degraded"));
+    cluster.state().now += SignedDuration::from_mins(6);
+    cluster.run(1).await;
+    let message = cluster.assert_degraded("MemberNotServing");
+    assert!(message.contains("demo-0 stays behind"), "{message}");
+}

@@ -204,7 +204,10 @@ fn decide(
         serving: &serving,
     };
     let mut permissions = status.shutdown_permissions.clone();
-    let verdict = permissions.decide(now, who, &present, heard);
+    // A member that is back has completed its earlier shutdown, even if it lags.
+    let mut heard = heard.clone();
+    heard.retain(|id, _| !status.learners.iter().any(|it| it.id == *id && it.synced));
+    let verdict = permissions.decide(now, who, &present, &heard);
     let leaving = permissions.request_ages(now).into_iter();
     if is_recorded {
         status.shutdown_permissions = permissions;
@@ -385,7 +388,12 @@ mod tests {
                 status.voters = [1, 2, 3].map(ServerId).into();
                 [status.learners[0].lag.ms, status.learners[1].lag.ms] = lags_ms;
             }
-            let answer = |id| decide(&admin, ServerId(id), &StopRequestAges::new(), false).answer;
+            let restarted = StopRequestAges::from([(ServerId(3), Duration::ZERO)]);
+            let answer = |id| {
+                let response = decide(&admin, ServerId(id), &restarted, false);
+                assert_eq!(Vec::from_iter(response.leaving.into_keys()), [id]);
+                response.answer
+            };
             assert_eq!([answer(1), answer(2)], [expected; 2], "{lags_ms:?}");
             assert_ne!(answer(3), Hold, "{lags_ms:?}");
         }

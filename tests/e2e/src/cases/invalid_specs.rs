@@ -77,6 +77,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     create_invalid(kube)?;
     create_duplicate_key(kube)?;
     make_invalid_changes(kube)?;
+    set_refused_size_back(kube)?;
     create_two_spellings(kube)
 }
 
@@ -139,6 +140,38 @@ fn make_invalid_changes(kube: &Kube) -> Outcome {
     kube.run(&[&PATCH[..], &[valid]].concat()).map(drop)
 }
 
+/// Without its storage class, a claim stays unbound, and Kubernetes refuses to expand it.
+fn set_refused_size_back(kube: &Kube) -> Outcome {
+    let (name, claim, limit) = ("unbound", "data-unbound-0", Duration::from_secs(120));
+    let spec = json!({"replicas": 1, "storage": {"data": {"storageClassName": "missing"}}});
+    kube.create(&manifest(name, &spec))?;
+    wait_until("the claim exists", limit, || kube.get(&["pvc", claim]))?;
+    let set_size = |size: &str| {
+        let patch = json!({"spec": {"storage": {"data": {"size": size}}}}).to_string();
+        kube.run(&["patch", "zk", name, "--type=merge", "--patch", &patch])
+    };
+    set_size("1000Gi")?;
+    wait_until("the expansion is refused", limit, || {
+        degraded(&kube.get(&["zk", name])?, "ReconcileFailed", &[claim])
+    })?;
+    set_size("1Gi")?;
+    kube.run(&[
+        "delete",
+        "zk",
+        name,
+        "--cascade=foreground",
+        "--timeout=120s",
+    ])?;
+    kube.run(&[
+        "delete",
+        "pvc",
+        claim,
+        "--ignore-not-found",
+        "--timeout=120s",
+    ])
+    .map(drop)
+}
+
 /// Rules of the API server cannot find two unusual spellings of one key, so the operator does.
 fn create_two_spellings(kube: &Kube) -> Outcome {
     let name = "spelling";
@@ -153,8 +186,5 @@ fn create_two_spellings(kube: &Kube) -> Outcome {
     ensure(objects.is_empty(), || {
         format!("the operator created objects for an invalid spec: {objects:?}")
     })?;
-    // The size of a degraded cluster can be set back.
-    let smaller = r#"{"spec": {"storage": {"data": {"size": "512Mi"}}}}"#;
-    kube.run(&["patch", "zk", name, "--type=merge", "--patch", smaller])?;
     kube.run(&["delete", "zk", name, "--timeout=30s"]).map(drop)
 }
