@@ -167,7 +167,8 @@ pub(super) fn needs_tree(mut input: &[u8], jute_max_buffer: usize, read_only: bo
     false
 }
 
-/// Copies the bodies of queued requests out of one input. Consecutive small ones share an allocation.
+/// Copies the bodies of queued requests out of one input. Consecutive small ones of one class share
+/// an allocation. A write can outlive its connection, and must not keep uncounted reads in memory.
 #[derive(Default)]
 pub(super) struct RequestBodies {
     copy: Bytes,
@@ -177,12 +178,13 @@ pub(super) struct RequestBodies {
 
 impl RequestBodies {
     /// Returns `input[body]`, which must come after the body of the previous call.
-    pub(super) fn copy(&mut self, input: &[u8], body: Range<usize>) -> Bytes {
+    pub(super) fn copy(&mut self, input: &[u8], body: Range<usize>, class: Class) -> Bytes {
         const SHARED_BYTES_MAX: usize = 4 << 10;
         if body.end > self.start + self.copy.len() {
             let mut end = body.end;
             while let NextFrame::Complete(frame) = next_frame(&input[end..], SHARED_BYTES_MAX)
                 && end - body.start + frame.len() <= SHARED_BYTES_MAX
+                && parse(frame).is_some_and(|(_, op, _)| class_of_op(op) == class)
             {
                 end += FRAME_PREFIX + frame.len();
             }

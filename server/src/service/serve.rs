@@ -170,7 +170,7 @@ impl Service {
                 batch.refuse_throttled(xid, op);
                 continue;
             }
-            let mut copy_body = |end| bodies.copy(input, end - body.len()..end);
+            let mut copy_body = |end| bodies.copy(input, end - body.len()..end, class);
             match class {
                 Class::Read if op == OpCode::PING && batch.state.queue.is_empty() => {
                     batch.answer_ping();
