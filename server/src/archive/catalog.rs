@@ -195,6 +195,12 @@ impl Catalog {
         gaps.filter(|gap| gap.from.zxid < gap.to.zxid).collect()
     }
 
+    /// What can't be restored after the last range.
+    pub(super) fn lost_end(&self) -> Option<Range> {
+        let (from, to) = (self.ranges().last()?.to, self.end()?);
+        (from.zxid < to.zxid).then_some(Range { from, to })
+    }
+
     /// Whether a restore of the last transaction would fail or take too long.
     pub(super) fn needs_snapshot(&self, now: WallMs) -> bool {
         let Some(newest) = self.snapshots.last() else {

@@ -266,11 +266,13 @@ impl Objects {
     /// Lists all objects while an archiver may add more.
     pub(super) fn list_all(&self) -> Result<Catalog> {
         let mut catalog = self.list(Catalog::default())?;
-        let end = catalog.highest_zxid();
         // The listing of a directory has no order: it can miss a new segment and have a newer one.
-        if let Some(last) = catalog.ranges().pop().filter(|last| last.to.zxid < end) {
-            let again = self.list_from(Some(last.to.zxid), Catalog::default())?;
-            let missed = again.segments.into_iter().filter(|it| it.after < end);
+        if let Some(gap) = catalog.lost_end() {
+            let again = self.list_from(Some(gap.from.zxid), Catalog::default())?;
+            let missed = again
+                .segments
+                .into_iter()
+                .filter(|it| it.after < gap.to.zxid);
             catalog.segments.extend(missed);
         }
         Ok(catalog)

@@ -283,8 +283,7 @@ impl Source for Archive {
     }
 
     fn lost_end(&self) -> Option<Range> {
-        let (from, to) = (self.catalog.ranges().last()?.to, self.catalog.end()?);
-        (from.zxid < to.zxid).then_some(Range { from, to })
+        self.catalog.lost_end()
     }
 
     fn complete_until(&self) -> Option<WallMs> {

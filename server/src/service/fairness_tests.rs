@@ -87,6 +87,17 @@ fn serve(service: &Service, connection: &Arc<Connection>, input: &[u8]) -> Serve
     service.serve(connection, input)
 }
 
+/// Queues a read whose node was small when the read arrived.
+fn enqueue_read(connection: &Connection, xid: i32, op: OpCode, path: &str) {
+    connection.state.lock().enqueue(Queued::Read {
+        xid: Xid(xid),
+        op,
+        body: watched_read(path).into(),
+        at: Instant::now(),
+        cost: 1,
+    });
+}
+
 /// All packets, including long reads: xid, zxid and the first int after the header.
 fn packets(connection: &Connection) -> Vec<(i32, i64, i32)> {
     let mut state = connection.state.lock();
@@ -147,21 +158,8 @@ fn a_few_ephemeral_nodes_with_very_long_paths_are_a_long_read() {
 #[test]
 fn a_long_read_that_is_queued_before_a_write_does_not_see_it() {
     let (service, connection) = service();
-    {
-        let mut state = connection.state.lock();
-        for (xid, op) in [
-            (1, OpCode::GET_ALL_CHILDREN_NUMBER),
-            (2, OpCode::GET_CHILDREN),
-        ] {
-            state.enqueue(Queued::Read {
-                xid: Xid(xid),
-                op,
-                body: watched_read("/p").into(),
-                at: Instant::now(),
-                cost: 1,
-            });
-        }
-    }
+    enqueue_read(&connection, 1, OpCode::GET_ALL_CHILDREN_NUMBER, "/p");
+    enqueue_read(&connection, 2, OpCode::GET_CHILDREN, "/p");
     let last = CHILDREN + 1;
     service.apply(&[create(last + 1, "/p/new")]);
     let children = i32::try_from(CHILDREN).unwrap();
@@ -216,13 +214,7 @@ fn a_write_waits_for_expensive_reads_before_it_but_not_for_cheap_ones() {
 fn many_short_lists_before_a_write_start_no_threads() {
     let (service, connection) = service();
     for _ in 0..ReadBudget::NODES {
-        connection.state.lock().enqueue(Queued::Read {
-            xid: Xid(1),
-            op: OpCode::GET_CHILDREN,
-            body: watched_read("/").into(),
-            at: Instant::now(),
-            cost: 1,
-        });
+        enqueue_read(&connection, 1, OpCode::GET_CHILDREN, "/");
     }
     service.apply(&[create(CHILDREN + 2, "/p/new")]);
     assert!(connection.state.lock().pending_replies.is_empty());
@@ -262,13 +254,7 @@ fn a_long_reply_before_a_write_closes_its_connection_if_the_memory_limit_is_exce
     let (service, connection) = service();
     let other = service.accept(connection.peer).unwrap();
     other.state.lock().queued_bytes = service.settings.client.connection_bytes_max + 1;
-    connection.state.lock().enqueue(Queued::Read {
-        xid: Xid(1),
-        op: OpCode::GET_CHILDREN,
-        body: watched_read("/p").into(),
-        at: Instant::now(),
-        cost: 1,
-    });
+    enqueue_read(&connection, 1, OpCode::GET_CHILDREN, "/p");
     service.apply(&[create(CHILDREN + 2, "/p/new")]);
     assert_eq!(connection.state.lock().phase, Phase::Closed);
     assert_eq!(packets(&connection), []);
