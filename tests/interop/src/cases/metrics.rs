@@ -239,7 +239,12 @@ fn load(ensemble: &Ensemble) -> Outcome<Vec<Client>> {
     };
     // A slow server may expire this session before it confirms it.
     drop(connect(&ensemble.members[0], 1_000));
-    let mut clients = Vec::new();
+    // Java's leader enforces a quota once it has applied it. A follower can reply before that.
+    let leader = ensemble.members.iter().rfind(|server| !server.is_observer);
+    let leader = leader.ok_or("the ensemble has no voter")?;
+    let mut admin = connect(leader, 600_000)?;
+    set_quota(&mut admin).context(leader)?;
+    let mut clients = vec![admin];
     for server in &ensemble.members {
         let first = connect(server, 600_000)?;
         disconnect(first.stream);
@@ -262,7 +267,7 @@ fn load(ensemble: &Ensemble) -> Outcome<Vec<Client>> {
     Ok(clients)
 }
 
-fn exceed_quota(client: &mut Client) -> io::Result<()> {
+fn set_quota(client: &mut Client) -> io::Result<()> {
     for (path, data) in [
         ("/limited", "abc"),
         ("/zookeeper/quota/limited", ""),
@@ -274,10 +279,14 @@ fn exceed_quota(client: &mut Client) -> io::Result<()> {
             "/zookeeper/quota/limited/zookeeper_stats",
             "count=0,bytes=0",
         ),
-        ("/limited/refused", ""),
     ] {
         client.create(path, data.as_bytes(), PERSISTENT)?;
     }
+    Ok(())
+}
+
+fn exceed_quota(client: &mut Client) -> io::Result<()> {
+    client.create("/limited/refused", b"", PERSISTENT)?;
     // Often enough to be sampled.
     for path in ["/limited", "/zookeeper/quota/limited"].repeat(10) {
         client.ask(op::SET_DATA, &set_data(path, b"abc"))?;
