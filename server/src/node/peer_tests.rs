@@ -36,6 +36,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const DATA_MAX: usize = 1 << 20;
 /// The member under test.
 const ME: ServerId = ServerId(3);
+/// A learner with this id connects like Apache's server. It has no vote.
+const APACHE: ServerId = ServerId(9);
 
 struct Member {
     service: Arc<Service>,
@@ -306,7 +308,7 @@ impl Learner {
             role,
             accepted_epoch: Epoch(0),
             config_version: 0,
-            is_cumulative: true,
+            is_cumulative: id != APACHE,
         });
         learner.receive_zab(|message| matches!(message, LeaderMessage::Info { .. }).then_some(()));
         learner.send_zab(LearnerMessage::AckEpoch {
@@ -616,6 +618,45 @@ async fn a_member_learns_that_a_session_moved_before_the_new_connection_changes_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_apaches_revalidations_wait_behind_that_of_a_closing_session() {
+    let (leader, learners) = Member::leading().await;
+    let clients = [(); 3].map(|()| leader.client(&learners));
+    let [first, second, live] = clients.each_ref().map(Client::session);
+    let apache = Learner::join(&leader, APACHE, Role::Participant);
+    let ours = &learners[0];
+    let closes = [0, 1].map(|index| {
+        clients[index].send(&[(1, OpCode::CLOSE_SESSION, Vec::new())]);
+        ours.next_proposal().0
+    });
+    let ask = |learner: &Learner| {
+        for session in [first, second, live] {
+            let timeout_ms = 30_000;
+            learner.send(FromLearner::Revalidate {
+                session,
+                timeout_ms,
+            });
+        }
+    };
+    let answer = |learner: &Learner| loop {
+        if let FromLeader::Revalidated { session, valid } = learner.next() {
+            return (session, valid);
+        }
+    };
+    ask(ours);
+    assert_eq!(answer(ours), (live, true));
+    ask(&apache);
+    // Its proposal shows that the leader has read the revalidations.
+    apache.forward(SessionId(77), create(1, "/later"));
+    let (last, _) = ours.next_proposal();
+    for (zxid, session) in closes.into_iter().zip([first, second]) {
+        ours.ack(zxid);
+        assert_eq!(answer(&apache), (session, false));
+    }
+    assert_eq!(answer(&apache), (live, true));
+    ours.ack(last);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_followers_large_write_releases_its_permit_once_a_later_sync_returns() {
     let (follower, mut leader) = Member::following().await;
     follower.wait_for("the service", |service| service.serving().is_some());
@@ -651,10 +692,11 @@ async fn a_followers_large_write_releases_its_permit_once_a_later_sync_returns()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_notices_sessions_that_move_between_its_observers() {
-    let (follower, mut leader) = Member::following().await;
+    let session = SessionId(77);
+    let creation = session_creation(session, 30_000);
+    let (follower, mut leader) = Member::following_with(Some(creation)).await;
     let observers = [4, 5].map(|id| Learner::join(&follower, ServerId(id), Role::Observer));
     let [one, two] = &observers;
-    let session = SessionId(77);
     one.forward(session, (0, OpCode::CREATE_SESSION, vec![0; 4]));
     let revalidate = FromLearner::Revalidate {
         session,
@@ -666,15 +708,29 @@ async fn a_follower_notices_sessions_that_move_between_its_observers() {
     let revalidated = FromLeader::Revalidated { session, valid };
     leader.send(revalidated.clone());
     let moved = FromLeader::SessionMoved { session };
-    assert_eq!((one.next(), two.next()), (moved.clone(), revalidated));
+    assert_eq!(
+        (one.next(), two.next()),
+        (moved.clone(), revalidated.clone())
+    );
     // The leader can't tell the observers apart, and would process requests sent before the move.
-    one.forward(session, create(1, "/late"));
-    one.forward(session, (2, OpCode::SYNC, Vec::new()));
-    let forwarded = leader.receive(|message| match message {
-        FromLearner::Request { op, .. } if *op != OpCode::CREATE_SESSION => Some(*op),
-        _ => None,
-    });
-    assert_eq!(forwarded, OpCode::SYNC);
+    let assert_dropped = |leader: &mut Leader, former: &Learner| {
+        former.forward(session, create(1, "/late"));
+        former.forward(session, (2, OpCode::SYNC, Vec::new()));
+        let forwarded = leader.receive(|message| match message {
+            FromLearner::Request { op, .. } if *op != OpCode::CREATE_SESSION => Some(*op),
+            _ => None,
+        });
+        assert_eq!(forwarded, OpCode::SYNC);
+    };
+    assert_dropped(&mut leader, one);
+
+    // The session moves to the follower itself, and loses that connection too.
+    let client = Client::connect(&follower.service, session);
+    leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
+    leader.send(revalidated);
+    assert_eq!(two.next(), moved);
+    drop(client);
+    assert_dropped(&mut leader, two);
 }
 
 fn session_creation(session: SessionId, timeout_ms: i32) -> TxnEntry<'static> {

@@ -43,6 +43,12 @@ impl Zab {
         self.known_learners()?.id(conn)
     }
 
+    /// Whether a learner runs Apache's server, which does not offer cumulative commits.
+    pub(crate) fn is_apache_learner(&self, conn: LearnerConn) -> bool {
+        let mut learners = self.known_learners().into_iter().flat_map(Learners::iter);
+        learners.any(|(at, learner)| at == conn && !learner.is_cumulative)
+    }
+
     /// The connection of a synchronised learner.
     #[must_use]
     pub fn synced_learner(&self, id: ServerId) -> Option<LearnerConn> {

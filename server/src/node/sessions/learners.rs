@@ -130,7 +130,7 @@ impl Sessions {
                         self.forwarded_syncs.push_back(origin);
                     }
                     OpCode::CREATE_SESSION => {
-                        self.session_observers.insert(session, conn);
+                        self.session_observers.insert(session, Some(conn));
                         if let Ok(timeout_ms) = Reader::new(body).int() {
                             self.observer_sessions
                                 .add_session(conn, session, timeout_ms);
@@ -154,9 +154,7 @@ impl Sessions {
     /// Whether the session has moved from this observer to another one or to this member. A session
     /// that is not known here has not moved.
     fn has_moved_from(&self, session: SessionId, conn: LearnerConn) -> bool {
-        match self.session_observers.get(&session) {
-            Some(observer) => *observer != conn,
-            None => self.service.has_session(session),
-        }
+        let observer = self.session_observers.get(&session);
+        observer.is_some_and(|observer| *observer != Some(conn))
     }
 }

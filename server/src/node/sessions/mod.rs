@@ -58,6 +58,10 @@ pub(super) struct Sessions {
     /// a leader that does not know yet that it was replaced proposes it in vain, and the session
     /// continues at another member. Java refuses them at once.
     held_revalidations: HashMap<SessionId, Vec<RevalidationOrigin>>,
+    /// The sessions and timeouts that each Apache learner has asked for after a held revalidation.
+    /// It drops answers for its observers that arrive out of order, and then all later ones
+    /// (`ObserverMaster.java` revalidateLearnerSession).
+    queued_revalidations: HashMap<LearnerConn, Vec<(SessionId, i32)>>,
     /// Sessions with held revalidations whose closeSession is being applied.
     newly_closed: Vec<SessionId>,
     /// Revalidations that the leader has not answered yet, oldest first.
@@ -67,8 +71,8 @@ pub(super) struct Sessions {
     /// Activity of our observers' clients, to be reported to the leader.
     observer_sessions: ObserverSessions<LearnerConn>,
     /// The observer that each session of our observers' clients is at. For the leader, all of these
-    /// sessions are at this member.
-    session_observers: HashMap<SessionId, LearnerConn>,
+    /// sessions are at this member. `None` if a session was last resumed at this member itself.
+    session_observers: HashMap<SessionId, Option<LearnerConn>>,
     /// Syncs that a leader answers once the transaction with this zxid is applied.
     held_syncs: VecDeque<(Zxid, SyncOrigin)>,
     password_mode: PasswordMode,
@@ -95,6 +99,7 @@ impl Sessions {
             lease: Lease::new(i64::from(tick_ms) * i64::from(config.quorum.sync_limit_ticks)),
             local: LocalSessions::new(config),
             held_revalidations: HashMap::new(),
+            queued_revalidations: HashMap::new(),
             newly_closed: Vec::new(),
             forwarded_revalidations: HashMap::new(),
             forwarded_syncs: VecDeque::new(),
@@ -190,6 +195,7 @@ impl Sessions {
         }
         self.update_local_session_count();
         self.held_revalidations.clear();
+        self.queued_revalidations.clear();
         self.newly_closed.clear();
         self.forwarded_revalidations.clear();
         self.forwarded_syncs.clear();

@@ -84,13 +84,15 @@ impl Sessions {
                 RevalidationOrigin::Client(_) => None,
                 RevalidationOrigin::Learner(conn) => Some(conn),
             };
-            if observer.is_none() || self.session_observers.get(&session) != observer.as_ref() {
+            if observer.is_none() || self.session_observers.get(&session) != Some(&observer) {
                 self.disconnect_moved_session(mode, session);
+            }
+            if !self.learners.is_empty() {
+                self.session_observers.insert(session, observer);
             }
             // Without its connection, the observer reports nothing, and the reports to the leader
             // would stay incomplete.
             if let Some(conn) = observer.filter(|conn| self.learners.contains_key(conn)) {
-                self.session_observers.insert(session, conn);
                 let database = self.service.database.read();
                 if let Some(timeout_ms) = database.sessions().get(&session) {
                     self.observer_sessions
@@ -105,7 +107,7 @@ impl Sessions {
     /// request from its new connection takes effect.
     pub(crate) fn disconnect_moved_session(&mut self, mode: &Mode, session: SessionId) {
         self.service.close_moved_session(session);
-        if let Some(conn) = self.session_observers.remove(&session) {
+        if let Some(conn) = self.session_observers.remove(&session).flatten() {
             mode.send_to_learner(conn, FromLeader::SessionMoved { session });
         }
     }
@@ -120,12 +122,24 @@ impl Sessions {
         timeout_ms: i32,
         owner: ServerId,
     ) {
+        let now_ms = self.clock.now_ms();
+        if let RevalidationOrigin::Learner(conn) = origin
+            && let Some(queue) = self.queued_revalidations.get_mut(&conn)
+        {
+            self.tracker.touch(session, timeout_ms, now_ms);
+            queue.push((session, timeout_ms));
+            return;
+        }
         if self.tracker.is_closing(session) {
             let held = &mut self.held_revalidations;
             held.entry(session).or_default().push(origin);
+            if let RevalidationOrigin::Learner(conn) = origin
+                && mode.zab().is_some_and(|zab| zab.is_apache_learner(conn))
+            {
+                self.queued_revalidations.insert(conn, Vec::new());
+            }
             return;
         }
-        let now_ms = self.clock.now_ms();
         let former = self.tracker.owner(session);
         let valid = self.tracker.touch(session, timeout_ms, now_ms)
             && self.tracker.set_owner(session, owner);
@@ -162,6 +176,21 @@ impl Sessions {
             let held = self.held_revalidations.remove(&session);
             for origin in held.unwrap_or_default() {
                 self.answer_revalidation(mode, origin, session, false);
+                if let RevalidationOrigin::Learner(conn) = origin {
+                    self.validate_queued(mode, conn);
+                }
+            }
+        }
+    }
+
+    /// Continues with the revalidations that have waited behind a learner's held one.
+    fn validate_queued(&mut self, mode: &Mode, conn: LearnerConn) {
+        let origin = RevalidationOrigin::Learner(conn);
+        if let Some(queue) = self.queued_revalidations.remove(&conn)
+            && let Some(&owner) = self.learners.get(&conn)
+        {
+            for (session, timeout_ms) in queue {
+                self.validate_session(mode, origin, session, timeout_ms, owner);
             }
         }
     }
