@@ -10,8 +10,10 @@ commands that start them.
 """
 
 import argparse
+import contextlib
 import os
 import pathlib
+import random
 import shlex
 import shutil
 import signal
@@ -24,6 +26,8 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 PROJECT = HERE.parents[1]
 TIMEOUT = 60
+# Above the ports of tests/harness, and below those of outgoing connections, which could take a killed leader's port.
+PORTS = range(31_000, 32_768)
 
 
 class Failed(Exception):
@@ -32,11 +36,13 @@ class Failed(Exception):
 
 def free_ports(count):
     """Returns ports that are not in use."""
-    listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [listener.getsockname()[1] for listener in listeners]
-    for listener in listeners:
-        listener.close()
-    return ports
+    ports = []
+    for port in random.sample(PORTS, len(PORTS)):
+        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            ports.append(port)
+        if len(ports) == count:
+            return ports
+    raise Failed(f"fewer than {count} ports are free in {PORTS}")
 
 
 def wait_until(what, holds):

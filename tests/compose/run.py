@@ -108,14 +108,15 @@ def client(ports):
 def write_during_crash(ensemble):
     """Writes through one member, reads through another, then kills a member's process and writes again."""
     one, other = client(PORTS[:1]), client(PORTS[2:])
-    one.retry(one.create, "/greeting", b"hello")
+    one.retry(one.ensure_path, "/greeting")
+    one.retry(one.set, "/greeting", b"hello")
     other.sync("/greeting")
     assert other.get("/greeting")[0] == b"hello"
     victim = ensemble.containers()[2]
     pid = int(run("docker", "inspect", "--format", "{{.State.Pid}}", victim))
     os.kill(pid, signal.SIGKILL)
     for number in range(20):
-        one.retry(one.create, f"/greeting/{number}", b"")
+        one.retry(one.ensure_path, f"/greeting/{number}")
     return one, other
 
 

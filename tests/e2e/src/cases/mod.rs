@@ -70,10 +70,6 @@ pub(crate) const ALL: &[(&str, Case)] = &[
         InLane(First, kubectl_output::run),
     ),
     (
-        "prometheus_scrapes_what_the_chart_selects_and_has_data_for_every_dashboard_and_alert",
-        InLane(First, monitoring::run),
-    ),
-    (
         "every_invalid_manifest_is_rejected_with_a_message_that_says_what_to_change",
         InLane(First, invalid_specs::run),
     ),
@@ -90,6 +86,10 @@ pub(crate) const ALL: &[(&str, Case)] = &[
         InLane(First, idle::run),
     ),
     // The idle period ends here.
+    (
+        "prometheus_scrapes_what_the_chart_selects_and_has_data_for_every_dashboard_and_alert",
+        InLane(First, monitoring::run),
+    ),
     (
         "a_new_password_takes_effect_without_a_restart",
         InLane(First, users::change_password),

@@ -18,6 +18,8 @@ const PROMETHEUS: &str = "127.0.0.1:9090";
 
 pub(super) fn run(suite: &mut Suite) -> Outcome {
     let ensemble = suite.ensemble()?;
+    // The status counts the writer as a client without TLS.
+    suite.end_idle_period();
     let chart = render_chart(suite)?;
     let _writer = suite.start_writer(&ensemble, "monitoring", 100)?;
     let prometheus = start_prometheus(suite, &chart)?;

@@ -73,12 +73,15 @@ fn wait_until_scaled(suite: &Suite, voters: usize, observers: usize) -> Outcome<
         started.elapsed().as_secs_f32()
     );
     let expected: BTreeSet<u64> = (1..=voters as u64).collect();
+    // Ready needs only a majority with the new configuration.
     for member in &ensemble.members {
-        let report = ensemble::member_report(&member.uid)?;
-        let reported = report["voters"].as_array().into_iter().flatten();
-        let reported: BTreeSet<u64> = reported.filter_map(Value::as_u64).collect();
-        ensure(reported == expected, || {
-            format!("{} reports the voters {reported:?}", member.pod)
+        wait_until("a member knows the voters", READY_TIMEOUT, || {
+            let report = ensemble::member_report(&member.uid)?;
+            let reported = report["voters"].as_array().into_iter().flatten();
+            let reported: BTreeSet<u64> = reported.filter_map(Value::as_u64).collect();
+            ensure(reported == expected, || {
+                format!("{} reports the voters {reported:?}", member.pod)
+            })
         })?;
     }
     wait_until("the other pods are deleted", READY_TIMEOUT, || {

@@ -1,7 +1,7 @@
 //! How a server that was down catches up with a leader of the other program: by DIFF, SNAP or TRUNC.
 
 use super::Case;
-use crate::client::{connect, ensure, open};
+use crate::client::{connect, connect_with, connector, ensure, open};
 use crate::tree::assert_equal_trees;
 use harness::{Context, Ensemble, Outcome, PATIENCE, Server, wait_until};
 use std::time::Duration;
@@ -38,7 +38,8 @@ pub(super) fn cases() -> Vec<Case> {
                 format!("catch-up: {learner} discards uncommitted transactions for {leader}{when}");
             let test =
                 async move |ensemble: &mut Ensemble| diverge(ensemble, writes_later, method).await;
-            cases.push(Case::new(name, is_short, diverge_layout, test));
+            let case = Case::new(name, is_short, diverge_layout, test);
+            cases.push(case.with_config("maxSessionTimeout=600000\n"));
         }
     }
     cases
@@ -88,7 +89,9 @@ async fn miss(ensemble: &mut Ensemble, missed: usize, method: &str) -> Outcome<S
 /// leader, which writes before the third server returns if `writes_later` is set.
 async fn diverge(ensemble: &mut Ensemble, writes_later: bool, method: &str) -> Outcome<String> {
     ensemble.start_led_by_the_last_voter()?;
-    let client = connect(ensemble.members[2].client).await?;
+    // The session's expiry would be a write of the next leader.
+    let lasting = || connector().with_session_timeout(Duration::from_secs(600));
+    let client = connect_with(lasting, ensemble.members[2].client).await?;
     for number in 0..10 {
         ensure(&client, &format!("/kept-{number}")).await?;
     }

@@ -64,6 +64,8 @@ async fn reconfigure(cluster: &str, joining: &[&str], leaving: &[&str]) -> Outco
         let is_temporary = match &error {
             Error::UnexpectedErrorCode(code) => TEMPORARY_ERRORS.contains(code),
             Error::ConnectionLoss | Error::SessionExpired | Error::SessionMoved => true,
+            // The connection was reset, or timed out.
+            Error::Custom(_) => true,
             _ => false,
         };
         if !is_temporary || Instant::now() >= deadline {

@@ -60,10 +60,14 @@ async fn test(ensemble: &mut Ensemble, quorums: Quorums) -> Outcome<String> {
     stop_decisive_servers(ensemble, quorums)?;
     let sessions = LongSession::open(ensemble, 0..ensemble.members.len()).await?;
     // With equal logs the highest id wins, which belongs to the other program than the former
-    // leader's. Sometimes a session expires in between, and logs differ.
+    // leader's. A slow server may still miss an election.
     let mut leaders = vec![ensemble.leader()?];
     while leaders.len() <= IDLE_KILLS_MAX && !both_led(ensemble, &leaders) {
         assert_equal_trees(ensemble).await?;
+        wait_until("the comparison's sessions to close", PATIENCE, || {
+            let mut servers = ensemble.members.iter();
+            servers.all(|it| it.metric("zk_global_sessions") == Ok(sessions.len() as i64))
+        })?;
         leaders.push(kill_leader(ensemble, quorums)?);
     }
     let writers = Writers::start(&ensemble.connect_string(), 1, Duration::from_millis(5));

@@ -73,28 +73,29 @@ fn run(rolling: &mut Suite, scaling: &mut Suite, change: &BadChange) -> Outcome 
 fn check_bad_change(ensemble: &ChangingEnsemble<'_>, change: &BadChange) -> Outcome {
     let (suite, kube) = (ensemble.suite, &ensemble.suite.kube);
     kube.patch_spec(NAME, &change.spec)?;
-    let reported = || {
-        let resource = ensemble.resource()?;
-        let message = degraded(&resource, "MemberCannotRun", &change.words)?;
-        Ok::<_, String>((resource, message))
-    };
-    let (_, message) = wait_until("the problem is reported", READY_TIMEOUT, reported)?;
+    let problem = |resource: &Value| degraded(resource, "MemberCannotRun", &change.words);
+    let message = wait_until("the problem is reported", READY_TIMEOUT, || {
+        problem(&ensemble.resource()?)
+    })?;
     note!("  {message}");
     wait_until("one member has stopped", READY_TIMEOUT, || {
         ensure_one_stopped(ensemble)
     })?;
     let count = operator::reconcile_count(kube, &suite.environment)?;
     suite.wait_for_reconciles(count, 6, Duration::from_secs(60))?;
-    let (resource, _) = wait_until("the problem is still reported", READY_TIMEOUT, reported)?;
-    for (type_, expected) in [
-        ("Ready", "False"),
-        ("Progressing", "True"),
-        ("QuorumAvailable", "True"),
-    ] {
-        let found = condition(&resource, type_);
-        let status = found.as_ref().map(|found| found.status.as_str());
-        ensure(status == Some(expected), || format!("{type_} is {found:?}"))?;
-    }
+    wait_until("the problem is still reported", READY_TIMEOUT, || {
+        let resource = ensemble.resource()?;
+        for (type_, expected) in [
+            ("Ready", "False"),
+            ("Progressing", "True"),
+            ("QuorumAvailable", "True"),
+        ] {
+            let found = condition(&resource, type_);
+            let status = found.as_ref().map(|found| found.status.as_str());
+            ensure(status == Some(expected), || format!("{type_} is {found:?}"))?;
+        }
+        problem(&resource)
+    })?;
     ensure_one_stopped(ensemble)
 }
 

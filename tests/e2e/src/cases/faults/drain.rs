@@ -1,5 +1,6 @@
 //! A node is drained. The disruption budget and the operator together must keep both quorums.
 
+use super::nodes::move_operator;
 use super::{Changes, ChangingEnsemble, OLD_VOTERS, is_ready, prepare};
 use crate::Outcome;
 use crate::ensemble::{NAME, READY_TIMEOUT};
@@ -22,6 +23,7 @@ pub(crate) fn run(rolling: &mut Suite, scaling: &mut Suite) -> Outcome {
     // While all nodes are cordoned, the second member that restarts stays unschedulable, so the
     // disruption budget is used up when the drain begins.
     let changes = Changes::start_with(rolling, scaling, "drain", None, |rollout| {
+        move_operator(&kube, &rollout.before.member(&rollout.before.leader)?.node)?;
         on_all_nodes("cordon")?;
         kube.restart_members(NAME, "drain")?;
         bind_first_restarted(rollout)

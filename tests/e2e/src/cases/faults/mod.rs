@@ -199,15 +199,14 @@ impl<'a> Changes<'a> {
             scale_up.scale_up_progress()
         })?;
         start_rollout(&rollout)?;
-        wait_until("one member has restarted", READY_TIMEOUT, || {
-            rollout.rollout_progress()
-        })?;
         let changes = Self {
             rollout,
             scale_up,
             claim,
         };
-        changes.ensure_incomplete()?;
+        wait_until("one member has restarted", READY_TIMEOUT, || {
+            changes.ensure_incomplete()
+        })?;
         Ok(changes)
     }
 

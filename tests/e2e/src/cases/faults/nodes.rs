@@ -50,11 +50,7 @@ fn spread_both(rolling: &mut Suite, scaling: &mut Suite) -> Outcome<(Ensemble, E
 /// Causes a fault of the node that has the leader of `ensemble`.
 fn run(rolling: &Suite, scaling: &Suite, ensemble: &Ensemble, fault: &Fault) -> Outcome {
     let node = ensemble.member(&ensemble.leader)?.node.as_str();
-    let kube = &rolling.kube;
-    kube.run(&["cordon", node])?;
-    let moved = move_operator(kube, node);
-    kube.run(&["uncordon", node])?;
-    moved?;
+    move_operator(&rolling.kube, node)?;
     let mut changes = Changes::start(rolling, scaling, fault.name, Some(node))?;
     rolling.change_node(fault.cause, node)?;
     // The scale-up continues without the node. The rollout must not.
@@ -127,16 +123,19 @@ fn check_paused_rollout(rollout: &ChangingEnsemble<'_>) -> Outcome {
     rollout.ensure_not_restarted(&remaining)
 }
 
-/// Moves the operator to another node, so that it can report the fault. `node` is cordoned.
-fn move_operator(kube: &Kube, node: &str) -> Outcome {
+/// Moves the operator to another node, so that it can report the fault.
+pub(super) fn move_operator(kube: &Kube, node: &str) -> Outcome {
     let mut pods = operator::pods(kube)?;
     pods.retain(|pod| pod["spec"]["nodeName"] == node);
     let names = pods
         .iter()
         .filter_map(|pod| pod["metadata"]["name"].as_str());
     let names: Vec<String> = names.map(str::to_owned).collect();
-    operator::delete_pods(kube, &names, &[])?;
-    operator::wait_for_rollout(kube, operator::NAMESPACE)
+    kube.run(&["cordon", node])?;
+    let moved = operator::delete_pods(kube, &names, &[])
+        .and_then(|()| operator::wait_for_rollout(kube, operator::NAMESPACE));
+    kube.run(&["uncordon", node])?;
+    moved
 }
 
 /// Moves members until each of the three has its own node.
