@@ -645,8 +645,13 @@ async fn only_apaches_revalidations_wait_behind_that_of_a_closing_session() {
     ask(ours);
     assert_eq!(answer(ours), (live, true));
     ask(&apache);
-    // Its proposal shows that the leader has read the revalidations.
+    // The proposal of this write shows that the leader has read the revalidations.
     apache.forward(SessionId(77), create(1, "/later"));
+    // Only the answer waits. A later move could take the session from a newer connection.
+    assert_eq!(
+        ours.next_after_commits(),
+        FromLeader::SessionMoved { session: live }
+    );
     let (last, _) = ours.next_proposal();
     for (zxid, session) in closes.into_iter().zip([first, second]) {
         ours.ack(zxid);

@@ -43,10 +43,10 @@ impl Zab {
         self.known_learners()?.id(conn)
     }
 
-    /// Whether a learner runs Apache's server, which does not offer cumulative commits.
-    pub(crate) fn is_apache_learner(&self, conn: LearnerConn) -> bool {
+    /// Whether a learner is one of Apache's followers, which do not offer cumulative commits.
+    pub(crate) fn is_apache_follower(&self, conn: LearnerConn) -> bool {
         let mut learners = self.known_learners().into_iter().flat_map(Learners::iter);
-        learners.any(|(at, learner)| at == conn && !learner.is_cumulative)
+        learners.any(|(at, it)| at == conn && it.role == Role::Participant && !it.is_cumulative)
     }
 
     /// The connection of a synchronised learner.

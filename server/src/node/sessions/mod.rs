@@ -58,10 +58,10 @@ pub(super) struct Sessions {
     /// a leader that does not know yet that it was replaced proposes it in vain, and the session
     /// continues at another member. Java refuses them at once.
     held_revalidations: HashMap<SessionId, Vec<RevalidationOrigin>>,
-    /// The sessions and timeouts that each Apache learner has asked for after a held revalidation.
-    /// It drops answers for its observers that arrive out of order, and then all later ones
+    /// The sessions that an Apache follower has revalidated after a held one. Such a follower drops
+    /// an answer for its observers that arrives out of order, and then all later ones
     /// (`ObserverMaster.java` revalidateLearnerSession).
-    queued_revalidations: HashMap<LearnerConn, Vec<(SessionId, i32)>>,
+    queued_answers: HashMap<LearnerConn, Vec<SessionId>>,
     /// Sessions with held revalidations whose closeSession is being applied.
     newly_closed: Vec<SessionId>,
     /// Revalidations that the leader has not answered yet, oldest first.
@@ -99,7 +99,7 @@ impl Sessions {
             lease: Lease::new(i64::from(tick_ms) * i64::from(config.quorum.sync_limit_ticks)),
             local: LocalSessions::new(config),
             held_revalidations: HashMap::new(),
-            queued_revalidations: HashMap::new(),
+            queued_answers: HashMap::new(),
             newly_closed: Vec::new(),
             forwarded_revalidations: HashMap::new(),
             forwarded_syncs: VecDeque::new(),
@@ -195,7 +195,7 @@ impl Sessions {
         }
         self.update_local_session_count();
         self.held_revalidations.clear();
-        self.queued_revalidations.clear();
+        self.queued_answers.clear();
         self.newly_closed.clear();
         self.forwarded_revalidations.clear();
         self.forwarded_syncs.clear();

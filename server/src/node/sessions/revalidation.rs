@@ -123,23 +123,6 @@ impl Sessions {
         owner: ServerId,
     ) {
         let now_ms = self.clock.now_ms();
-        if let RevalidationOrigin::Learner(conn) = origin
-            && let Some(queue) = self.queued_revalidations.get_mut(&conn)
-        {
-            self.tracker.touch(session, timeout_ms, now_ms);
-            queue.push((session, timeout_ms));
-            return;
-        }
-        if self.tracker.is_closing(session) {
-            let held = &mut self.held_revalidations;
-            held.entry(session).or_default().push(origin);
-            if let RevalidationOrigin::Learner(conn) = origin
-                && mode.zab().is_some_and(|zab| zab.is_apache_learner(conn))
-            {
-                self.queued_revalidations.insert(conn, Vec::new());
-            }
-            return;
-        }
         let former = self.tracker.owner(session);
         let valid = self.tracker.touch(session, timeout_ms, now_ms)
             && self.tracker.set_owner(session, owner);
@@ -150,7 +133,26 @@ impl Sessions {
                 mode.send_to_learner(conn, FromLeader::SessionMoved { session });
             }
         }
-        self.answer_revalidation(mode, origin, session, valid);
+        self.answer_or_hold(mode, origin, session);
+    }
+
+    /// Answers whether the session is open, unless the answer must wait for a closing session.
+    fn answer_or_hold(&mut self, mode: &Mode, origin: RevalidationOrigin, session: SessionId) {
+        if let RevalidationOrigin::Learner(conn) = origin
+            && let Some(queue) = self.queued_answers.get_mut(&conn)
+        {
+            queue.push(session);
+        } else if self.tracker.is_closing(session) {
+            let held = &mut self.held_revalidations;
+            held.entry(session).or_default().push(origin);
+            if let RevalidationOrigin::Learner(conn) = origin
+                && mode.zab().is_some_and(|zab| zab.is_apache_follower(conn))
+            {
+                self.queued_answers.insert(conn, Vec::new());
+            }
+        } else {
+            self.answer_revalidation(mode, origin, session, self.tracker.contains(session));
+        }
     }
 
     fn answer_revalidation(
@@ -177,20 +179,10 @@ impl Sessions {
             for origin in held.unwrap_or_default() {
                 self.answer_revalidation(mode, origin, session, false);
                 if let RevalidationOrigin::Learner(conn) = origin {
-                    self.validate_queued(mode, conn);
+                    for later in self.queued_answers.remove(&conn).unwrap_or_default() {
+                        self.answer_or_hold(mode, origin, later);
+                    }
                 }
-            }
-        }
-    }
-
-    /// Continues with the revalidations that have waited behind a learner's held one.
-    fn validate_queued(&mut self, mode: &Mode, conn: LearnerConn) {
-        let origin = RevalidationOrigin::Learner(conn);
-        if let Some(queue) = self.queued_revalidations.remove(&conn)
-            && let Some(&owner) = self.learners.get(&conn)
-        {
-            for (session, timeout_ms) in queue {
-                self.validate_session(mode, origin, session, timeout_ms, owner);
             }
         }
     }
