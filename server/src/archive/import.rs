@@ -41,8 +41,8 @@ pub fn import(
         }
         let last = end.insert(at.zxid);
         let log = match source.transactions(at.zxid) {
-            Err(HistoryError::Gap { .. }) => continue,
-            log => log?.take_while(|next| !matches!(next, Err(HistoryError::Gap { .. }))),
+            Err(error) if error.is_loss() => continue,
+            log => log?.take_while(|next| !next.as_ref().is_err_and(HistoryError::is_loss)),
         };
         let mut log = log.map(|next| Ok(next?)).fuse();
         while let Some(segment) = objects.put_segment(*last, &mut log)? {
@@ -52,7 +52,7 @@ pub fn import(
         }
     }
     let zxid = end.ok_or_else(|| ArchiveError::local("there is no intact snapshot to archive"))?;
-    // A gap at the end must not look like the end of the history.
+    // A loss at the end must not look like the end of the history.
     source.transactions(zxid)?.next().transpose()?;
     if let Some(time) = source.complete_until() {
         objects.put_heartbeat(Position { zxid, time })?;

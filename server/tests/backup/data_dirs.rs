@@ -243,6 +243,23 @@ fn a_fuzzy_snapshot_restores_only_moments_after_its_end() {
 }
 
 #[test]
+fn an_import_continues_after_a_damaged_log_only_with_a_later_snapshot() {
+    let mut disk = Disk::new();
+    // Enough that the middle of the file is not padding.
+    disk.write(1, 4..=16, Fate::Logged);
+    let snapshot = disk.snapshot(0x1_0000_0010);
+    disk.write(1, 17..=18, Fate::Logged);
+    damage(&disk.path().join("old/log.100000001"));
+    for from in disk.sources() {
+        assert_eq!(disk.restore(&from, "0x100000002").0, 2);
+        assert_eq!(disk.restore(&from, "latest"), (18, 18));
+    }
+    fs::remove_file(snapshot).unwrap();
+    let import = format!("archive import old file://{}/other", disk.path().display());
+    fails(disk.path(), &import, "log.100000001");
+}
+
+#[test]
 fn a_damaged_snapshot_is_reported_and_an_older_one_is_used() {
     let mut disk = Disk::new();
     let snapshot = disk.snapshot(0x1_0000_0003);

@@ -4,10 +4,13 @@ use crate::shell::assert_fails;
 use crate::terminal::Terminal;
 use crate::{SUPERUSER_CONFIG, run, start, tool};
 use harness::wire::{code, create_mode, op};
-use harness::{Client, Connect, Encoder, Ensemble, PATIENCE, Server, connect_tcp, wait_until};
+use harness::{
+    Client, Connect, Encoder, Ensemble, PATIENCE, Server, connect_tcp, wait_for, wait_until,
+};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read, Seek, Write};
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::UNIX_EPOCH;
@@ -537,6 +540,44 @@ fn a_replacement_does_not_lower_a_counter() {
     let restore = make_mistake(&ensemble, "create /a", "delete /a; create -c /a");
     confirm_after(&ensemble, restore, "create -s /a/; delete /a/0000000000");
     assert_has(&script(&ensemble, "create -s /a/"), "/a/0000000001");
+}
+
+#[test]
+fn a_replacement_does_not_bring_back_a_node_deleted_during_the_question() {
+    let ensemble = start_with("S", "");
+    let bad = "deleteall /a; create -c /a; create /a/job";
+    let restore = make_mistake(&ensemble, "create /a; create /a/job", bad);
+    assert_eq!(confirm_after(&ensemble, restore, "delete /a/job"), Some(1));
+    assert!(!script(&ensemble, "ls /a").contains("job"));
+    assert!(!script(&ensemble, "create -s /a/").contains("/a/0000000000"));
+}
+
+#[test]
+fn a_disk_with_a_gap_after_the_moment_is_the_last_choice() {
+    const NAME: &[u8] = b"/a/lost-";
+    let ensemble = start_with("SSS", "");
+    let bad = "create -s /a/lost-; deleteall /a";
+    let mut restore = make_mistake(&ensemble, "create /a", bad);
+    restore.arg("--dry-run");
+    let mut records = Vec::new();
+    for member in &ensemble.members {
+        // After a new session, the snapshot contains all earlier writes.
+        connect(member);
+        take_snapshot(member);
+        let path = wait_for("the log", PATIENCE, || member.find_log_with(NAME)).unwrap();
+        let bytes = fs::read(&path).unwrap();
+        let at = bytes.windows(NAME.len()).position(|it| it == NAME).unwrap() as u64;
+        let log = fs::File::options().write(true).open(path).unwrap();
+        log.write_all_at(b"?", at).unwrap();
+        records.push((log, at));
+    }
+    assert_has(&succeed(&mut restore), "may be used again");
+    for (log, at) in records {
+        log.write_all_at(NAME, at).unwrap();
+        let output = succeed(&mut restore);
+        assert!(!output.contains("warning"), "{output}");
+        log.write_all_at(b"?", at).unwrap();
+    }
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::proto::restore::{Expected, RestoreOptions};
 use crate::proto::{ErrorCode, OpCode};
 use crate::tree::EphemeralKind;
 use crate::tree::paths::parent;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 /// A multi ends after about this many bytes: a few hundred small nodes.
 const BATCH_BYTES: usize = 32 << 10;
@@ -39,6 +39,7 @@ pub(super) async fn apply<'a>(
         session,
         steps: Vec::new(),
         bytes: 0,
+        recreated: HashSet::new(),
         skipped: BTreeMap::new(),
     };
     for stage in stages {
@@ -49,6 +50,7 @@ pub(super) async fn apply<'a>(
                 parent_counter,
             } = step
             {
+                batch.recreated.extend(stage.is_replacement.then_some(path));
                 let then = &without_data(then);
                 if encode(&[(
                     path,
@@ -100,6 +102,8 @@ struct Batch<'s, 'a> {
     session: &'s Session,
     steps: Vec<PathStep<'a>>,
     bytes: usize,
+    /// Paths that replacements create. A replacement must not undo another client's delete.
+    recreated: HashSet<&'a str>,
     skipped: BTreeMap<&'a str, &'static str>,
 }
 
@@ -118,7 +122,8 @@ impl<'a> Batch<'_, 'a> {
             };
             refusals += 1;
             match (steps.remove(index), code) {
-                ((_, Step::Delete { .. }), ErrorCode::NO_NODE) => {}
+                ((path, Step::Delete { .. }), ErrorCode::NO_NODE)
+                    if !self.recreated.contains(path) => {}
                 ((path, _), code) => self.note_failure(path, code)?,
             }
         }

@@ -20,6 +20,7 @@ use crate::ids::{SessionId, Zxid};
 use crate::tree::paths;
 use futures::future::join_all;
 use serde_json::Value;
+use std::collections::VecDeque;
 use std::io;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -185,7 +186,8 @@ impl Members {
         disks.chain(archive.map(|(member, _)| (member, true)))
     }
 
-    /// Reads from the first source that has the history. Each attempt begins with [`Item::Snapshot`].
+    /// Reads from the first source that has the whole history, or else from one with a gap after the
+    /// moment. Each attempt begins with [`Item::Snapshot`].
     async fn read_history(&self, path: &str, query: &str, mut visit: impl FnMut(Item)) -> Outcome {
         let serving = self
             .members
@@ -200,15 +202,22 @@ impl Members {
             .0;
         let path: String = byte_serialize(path.as_bytes()).collect();
         let mut errors = self.errors.clone();
-        for (member, archive) in self.sources() {
+        let mut attempts: VecDeque<_> = self.sources().map(|source| (source, false)).collect();
+        while let Some((source @ (member, archive), accepts_gap)) = attempts.pop_front() {
             let url =
                 format!("/commands/history?path={path}&seen={seen}&archive={archive}&{query}");
-            let mut stage = None;
+            let (mut stage, mut has_gap) = (None, false);
             let read = self.target.read_items(member, &url, |item| match item {
                 Item::Progress(label, done) => show_progress(&mut stage, label, done),
-                item => visit(item),
+                item => {
+                    has_gap |= matches!(item, Item::Incomplete(_));
+                    visit(item);
+                }
             });
             match read.await {
+                Ok(()) if has_gap && !accepts_gap && !attempts.is_empty() => {
+                    attempts.push_back((source, true))
+                }
                 Ok(()) => return Ok(()),
                 Err(error @ (TargetError::Stream(..) | TargetError::Unreachable { .. })) => {
                     let source = if archive { "the archive, through " } else { "" };

@@ -116,8 +116,9 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
         };
         let mut create = |then: &'a Node| {
             let parent_counter = parent_counter();
+            // The create raises the counter too. But it is skipped if a client deletes a replaced node.
             writes.pop_if(|(last, step)| {
-                matches!(step, Step::RaiseCounter { .. }) && *last == parent(path)
+                now.is_none() && matches!(step, Step::RaiseCounter { .. }) && *last == parent(path)
             });
             writes.push((
                 path,
