@@ -147,7 +147,7 @@ pub(crate) fn paused_leader(environment: &Environment) -> Outcome<String> {
     for session in sessions.iter().cycle() {
         attempts += 1;
         let request = Connect::resume(session);
-        let client = connect(ensemble.members[old].client, &request, SYNC_LIMIT);
+        let client = connect(ensemble.members[old].client, &request, RESPONSE_LIMIT);
         refused += usize::from(client.is_ok_and(|client| client.session.id == 0));
         if resumed.elapsed() >= SYNC_LIMIT {
             break;
