@@ -41,7 +41,9 @@ pub(crate) async fn move_through_all(ensemble: &Ensemble) -> Outcome<usize> {
         nodes.push(path);
         server = next;
         // A sync at Java's leader does not wait until it has applied its commits. A new session does.
-        connection::open(server)?.close().context(server)?;
+        if server.is_java() {
+            connection::open(server)?.close().context(server)?;
+        }
         let session = into_session(client).await?;
         client = connect_with(|| detached().with_session(session.clone()), server.client).await?;
         if client.session_id().0 != id {
