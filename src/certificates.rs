@@ -178,7 +178,7 @@ impl CertificateFacts {
             fingerprint: fingerprint(&der),
             subject: certificate.subject().to_string(),
             issuer: certificate.issuer().to_string(),
-            issued: time(validity.not_before.timestamp())? + CLOCK_SKEW,
+            issued: time(validity.not_before.timestamp() + CLOCK_SKEW.as_secs())?,
             not_after: time(validity.not_after.timestamp())?,
             hosts: names.filter_map(host).collect(),
         })
@@ -191,8 +191,9 @@ impl CertificateFacts {
 
     /// Whether the certificate is too old, or was issued for another lifetime than this one.
     pub fn needs_renewal(&self, lifetime: SignedDuration, now: Timestamp) -> bool {
-        self.not_after != self.issued + lifetime
-            || now >= self.issued + RENEWAL_AGE_MAX.min(lifetime / 3 * 2)
+        // Users can put any certificate into their Secret, so a sum could overflow.
+        self.not_after.duration_since(self.issued) != lifetime
+            || now.duration_since(self.issued) >= RENEWAL_AGE_MAX.min(lifetime / 3 * 2)
     }
 
     /// Whether less than a sixth of the validity is left.
@@ -376,6 +377,20 @@ fn sign(issuer: &str, mut params: CertificateParams) -> Result<String, rcgen::Er
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_certificate_from_the_year_9999_is_unusable_or_needs_renewal() {
+        let facts = |not_before: &str| {
+            let mut params = CertificateParams::default();
+            let second = not_before.parse::<Timestamp>().unwrap().as_second();
+            params.not_before = ASN1Time::from_timestamp(second).unwrap().to_datetime();
+            let certificate = params.self_signed(&KeyPair::generate().unwrap());
+            CertificateFacts::of(&certificate.unwrap().pem())
+        };
+        assert_eq!(facts("9999-12-30T21:59:00Z"), None);
+        let facts = facts("9999-12-01T00:00:00Z").unwrap();
+        assert!(facts.needs_renewal(AUTHORITY_LIFETIME, Timestamp::UNIX_EPOCH));
+    }
 
     #[test]
     fn an_authority_is_replaced_in_steps_that_keep_the_old_one_trusted() {

@@ -2,7 +2,7 @@
 
 use super::{Operator, lock};
 use crate::crd::ZooKeeperCluster;
-use crate::observe::read_secrets;
+use crate::observe::{read_secrets, read_shared_users};
 use crate::operator_tls::OperatorTls;
 use crate::plan::archive::due_snapshot;
 use crate::plan::observed::{MemberReport, Secrets};
@@ -112,7 +112,7 @@ impl Operator {
             return false;
         }
         if let Some((cluster, secrets)) = &steady.secrets
-            && read_secrets(&self.client, cluster).await.ok().as_ref() != Some(secrets)
+            && !self.has_same_logins(cluster, secrets).await
         {
             return false;
         }
@@ -129,6 +129,17 @@ impl Operator {
             }
         }
         true
+    }
+
+    /// Reads the ZooKeeperUsers too, because a team can keep the Secret of a deleted one.
+    async fn has_same_logins(&self, cluster: &ValidCluster, before: &Secrets) -> bool {
+        let read = futures::try_join!(
+            read_secrets(&self.client, cluster),
+            read_shared_users(&self.client, cluster),
+        );
+        read.is_ok_and(|(secrets, shared)| {
+            secrets == *before && !cluster.users.iter().any(|user| shared.is_deleted(user))
+        })
     }
 
     /// Records the state of the cluster if it is idle.

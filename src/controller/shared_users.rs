@@ -112,14 +112,14 @@ impl Operator {
                     .map_err(failed)?
             }
         };
-        let secret = secret_to_write(resource, &grant, &observed, &credentials)?;
-        // Before the Secret: clients must not write below a node that a stranger has prepared.
+        // Before the Secret: clients must not write below a node that a stranger has prepared, and the
+        // quota applies whatever the user does to its Secret.
         let nodes = self
             .writer
             .maintain_nodes(&leader, Some(&grant.nodes))
             .await;
         nodes.map_err(failed)?;
-        if let Some(secret) = secret {
+        if let Some(secret) = secret_to_write(resource, &grant, &observed, &credentials)? {
             let written = self
                 .writer
                 .write_object(&grant.user.namespace, &secret)

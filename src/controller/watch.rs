@@ -19,6 +19,7 @@ use kube::runtime::watcher;
 use kube::{Client, ResourceExt};
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::Notify;
@@ -98,7 +99,8 @@ async fn run_backup_controller(
     .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
     .run(
         async |backup: Arc<ZooKeeperBackup>, operator: Arc<Operator>| {
-            let delay = operator.reconcile_backup(&backup).await?;
+            let result = catch_panic(&*backup, operator.reconcile_backup(&backup)).await;
+            let delay = result.unwrap_or(Ok(Some(RETRY_DELAY_MAX)))?;
             Ok(delay.map_or_else(
                 controller::Action::await_change,
                 controller::Action::requeue,
@@ -173,7 +175,8 @@ async fn run_user_controller(
         .graceful_shutdown_on(stop)
         .run(
             async |user: Arc<ZooKeeperUser>, operator: Arc<Operator>| {
-                let delay = operator.reconcile_user(&user).await?;
+                let result = catch_panic(&*user, operator.reconcile_user(&user)).await;
+                let delay = result.unwrap_or(Ok(RETRY_DELAY_MAX))?;
                 Ok(controller::Action::requeue(delay))
             },
             |_, error: &ApplyError, _| {
@@ -286,19 +289,46 @@ async fn reconcile(
         }
     };
     let begun = Instant::now();
-    let result = operator.reconcile(resource).await;
+    let result = catch_panic(resource, operator.reconcile(resource)).await;
     operator
         .metrics
-        .record_reconcile(result.is_ok(), begun.elapsed());
-    let pause = result?;
+        .record_reconcile(matches!(result, Some(Ok(_))), begun.elapsed());
+    let Some(pause) = result.transpose()? else {
+        return Ok(controller::Action::requeue(RETRY_DELAY_MAX));
+    };
     operator.record_success(resource);
     Ok(controller::Action::requeue(pause))
+}
+
+/// Returns `None` if the reconciliation panics. The panic would otherwise end the process, also after
+/// each restart, so one resource could stop the operator for all others.
+async fn catch_panic<K: kube::Resource<DynamicType = ()>, T>(
+    resource: &K,
+    reconciliation: impl Future<Output = T>,
+) -> Option<T> {
+    let result = AssertUnwindSafe(reconciliation).catch_unwind().await.ok();
+    if result.is_none() {
+        tracing::error!(
+            kind = %K::kind(&()),
+            namespace = resource.namespace(),
+            name = resource.name_any(),
+            "the reconciliation panicked; retrying. This is a bug: please report it"
+        );
+    }
+    result
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use kube::runtime::reflector::store;
+
+    #[tokio::test]
+    async fn a_panic_ends_only_its_reconciliation() {
+        let user = ZooKeeperUser::new("orders", Default::default());
+        let result = catch_panic(&user, async { panic!("a bug") }).await;
+        assert_eq!(result, None::<()>);
+    }
 
     #[test]
     fn a_changed_cluster_triggers_its_users_in_all_watched_namespaces() {

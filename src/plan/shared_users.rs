@@ -79,6 +79,16 @@ impl SharedUsers {
         unreadable.map(|(namespace, _)| namespace.clone()).collect()
     }
 
+    /// Whether this is the login of a ZooKeeperUser that has been deleted.
+    pub fn is_deleted(&self, user: &ValidUser) -> bool {
+        let PasswordSource::Shared(uid @ Some(_)) = &user.source else {
+            return false;
+        };
+        !{ self.resources.values().flatten().flatten() }
+            .map(Resource::meta)
+            .any(|meta| meta.uid == *uid && meta.deletion_timestamp.is_none())
+    }
+
     /// The users that the members of the cluster have to know, sorted by name.
     pub fn logins(&self, cluster: &ValidCluster) -> Vec<ValidUser> {
         let own = (cluster.namespace.clone(), cluster.name.clone());
@@ -199,6 +209,9 @@ pub fn grant<'a>(
     let most_bytes = largest
         .bytes
         .map(|text| bytes("the ZooKeeperCluster's spec.auth.maxUserQuota", text));
+    // An invalid size must not keep the owner's limits from taking effect.
+    let has_maximum = largest.nodes.is_some() || most_bytes.is_some();
+    let own_bytes = own_bytes.filter(|bytes| bytes.is_ok() || !has_maximum);
     let lower = |own: Option<i64>, most: Option<i64>| own.into_iter().chain(most).min();
     let nodes = UserNodes {
         namespace: user.namespace.clone(),
@@ -268,10 +281,9 @@ pub fn check_members(
         );
         return Err(UserProblem::new(UserReason::TooManyUsers, message));
     }
-    let conditions = resource.status.iter().flat_map(|status| &status.conditions);
     // Every later restart keeps the settings.
-    let is_ready = { conditions.flatten() }.any(|condition| condition.status == "True");
-    if is_ready || accept_shared_users(observed) {
+    let was_ready = resource.status.iter().any(|status| status.path.is_some());
+    if (was_ready && known.contains(&grant.user.name)) || accept_shared_users(observed) {
         return Ok(());
     }
     Err(UserProblem::new(

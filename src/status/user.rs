@@ -31,6 +31,10 @@ pub fn user_status(
         }
         Err(problem) => ("False", problem.reason, problem.message.clone()),
     };
+    if reason == UserReason::NotAllowed {
+        // A path tells the next reconciliation that the members accept shared users.
+        status.path = None;
+    }
     let old = { status.conditions.iter().flatten() }.find(|condition| condition.status == state);
     let since = old.map_or_else(
         || Time(whole_seconds(now)),

@@ -174,6 +174,17 @@ async fn a_login_is_issued_only_once_all_members_can_end_it() {
     cluster.set("config", json!({"tickTime": 3000}));
     cluster.run(3).await;
     assert_eq!(reconcile_user(&cluster).await.0, "LoginAvailable");
+    for (fails, reason) in [(true, "RequestFailed"), (false, "LoginAvailable")] {
+        cluster.state().has_foreign_shared_root = fails;
+        assert_eq!(reconcile_user(&cluster).await.0, reason);
+    }
+    // Without shared users, the members lose the settings.
+    cluster.set("auth", Value::Null);
+    cluster.settle_ready().await;
+    assert_eq!(reconcile_user(&cluster).await.0, "NotAllowed");
+    cluster.set("auth", json!({"userNamespaces": ["team-a"]}));
+    let (_, message) = reconcile_user(&cluster).await;
+    assert!(message.contains("each has to restart"), "{message}");
 }
 
 #[tokio::test]
@@ -261,6 +272,7 @@ async fn the_owners_quota_replaces_a_larger_and_a_missing_one() {
     for (quota, nodes_max) in [
         (json!({"nodes": 100, "bytes": "1Mi"}), 100),
         (Value::Null, 500),
+        (json!({"nodes": 7, "bytes": "1Ei"}), 7),
     ] {
         cluster.edit_object(USER, |user| user["spec"]["quota"] = quota);
         let (_, message) = reconcile_user(&cluster).await;
@@ -272,4 +284,21 @@ async fn the_owners_quota_replaces_a_larger_and_a_missing_one() {
         );
     }
     cluster.assert_restarts(0);
+}
+
+#[tokio::test]
+async fn a_user_that_takes_over_its_secret_escapes_neither_a_quota_nor_its_deletion() {
+    let mut cluster = shared_cluster().await;
+    provide_login(&mut cluster).await;
+    cluster.edit_object(SECRET, |secret| {
+        secret["metadata"]["ownerReferences"] = json!([]);
+    });
+    cluster.edit(|resource| resource["spec"]["auth"]["maxUserQuota"] = json!({"nodes": 5}));
+    cluster.settle_ready().await;
+    assert_eq!(reconcile_user(&cluster).await.0, "SecretExists");
+    let nodes_max = cluster.state().user_nodes[PATH].nodes_max;
+    assert!(has_login(&cluster));
+    cluster.state().objects.remove(USER);
+    cluster.settle_ready().await;
+    assert_eq!((nodes_max, has_login(&cluster)), (Some(5), false));
 }
