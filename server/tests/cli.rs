@@ -9,6 +9,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
+use zookeeper_server::storage::Directories;
 
 fn server(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_zookeeper-server"))
@@ -519,7 +520,11 @@ fn purge_deletes_files_that_the_latest_snapshots_do_not_need() {
         Some(2),
         "fewer than 3 are refused, as in Java"
     );
-    let output = server(&["purge", &cfg]);
+    let config = fs::read_to_string(&cfg).unwrap();
+    fs::write(&cfg, format!("{config}autopurge.snapRetainCount=4\n")).unwrap();
+    assert_eq!(stdout(&server(&["purge", &cfg])), "nothing to delete\n");
+    let output = server(&["purge", "-n", "3", &cfg]);
+    fs::write(&cfg, config).unwrap();
     assert!(output.status.success(), "{output:?}");
     assert_eq!(
         stdout(&output),
@@ -546,6 +551,34 @@ fn purge_deletes_files_that_the_latest_snapshots_do_not_need() {
         stdout(&server(&["purge", "-o", "json", &cfg])),
         "{\"deleted\":[],\"oldestKept\":\"0x9\"}\n"
     );
+}
+
+#[test]
+fn purge_and_accept_loss_refuse_a_directory_that_is_no_data_dir() {
+    let dir = tempfile::tempdir().unwrap();
+    let option = format!("--data-dir={}", dir.path().display());
+    for output in [
+        server(&["purge", &option]),
+        server(&["accept-loss", "--after=1", &option]),
+    ] {
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(stderr(&output).contains("version-2"), "{output:?}");
+    }
+}
+
+#[test]
+fn txnlog_trim_changes_no_log_that_a_server_uses_and_reports_a_deleted_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let running = Directories::open(dir.path(), dir.path(), true).unwrap();
+    let log = running.logs().join("log.1");
+    // The file ends within its first record.
+    fs::write(&log, &fs::read(golden("version-2/log.1")).unwrap()[..40]).unwrap();
+    let trim = |log: &Path| server(&["txnlog", "trim", "--in-place", log.to_str().unwrap()]);
+    assert!(stderr(&trim(&log)).contains("is in use by process"));
+    let unused = dir.path().join("log.1");
+    fs::rename(log, &unused).unwrap();
+    assert!(stdout(&trim(&unused)).contains("deleted"));
+    assert!(!unused.exists());
 }
 
 fn parent(path: &Path) -> String {

@@ -18,8 +18,8 @@ pub(super) struct AcceptLoss {
 
 impl AcceptLoss {
     pub(super) fn execute(self) -> ExitCode {
-        let data_dir = match self.data_dirs.roots() {
-            Ok((data_dir, _)) => data_dir,
+        let data_dir = match self.data_dirs.read() {
+            Ok(disk) => disk.data_dir,
             Err(error) => return fail(USAGE, error),
         };
         match accept_loss_after(&data_dir, self.after) {

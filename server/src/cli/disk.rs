@@ -1,7 +1,7 @@
 //! Arguments, output and errors that the commands for files share.
 
 use super::{FAILED, USAGE, fail};
-use crate::config::{ConfigError, IdNeed, read_config};
+use crate::config::{IdNeed, PurgeConfig, read_config};
 use crate::ids::{WallMs, Zxid};
 use crate::storage::{SnapshotFile, VERSION_DIR};
 use clap::{Args, ValueEnum};
@@ -38,25 +38,40 @@ pub(super) struct DataDirs {
     data_log_dir: Option<PathBuf>,
 }
 
-impl DataDirs {
-    /// The directories of the snapshots and of the logs.
-    pub(super) fn version_dirs(&self) -> Result<(PathBuf, PathBuf), ConfigError> {
-        let (data, log) = self.roots()?;
-        Ok((data.join(VERSION_DIR), log.join(VERSION_DIR)))
-    }
+/// What a command needs from a server's configuration.
+pub(super) struct DiskSettings {
+    pub(super) data_dir: PathBuf,
+    pub(super) log_dir: PathBuf,
+    pub(super) purge: PurgeConfig,
+}
 
-    /// dataDir and dataLogDir.
-    pub(super) fn roots(&self) -> Result<(PathBuf, PathBuf), ConfigError> {
-        Ok(match (&self.config, &self.data_dir) {
-            (Some(file), _) => {
-                let config = read_config(file, &[], IdNeed::Ignored)?;
-                (config.data_dir, config.data_log_dir)
+impl DataDirs {
+    /// Fails for directories that no server has used, where a command would have no effect.
+    pub(super) fn read(&self) -> Result<DiskSettings, PrintError> {
+        let (data_dir, log_dir, purge) = match &self.config {
+            Some(file) => {
+                let config = read_config(file, &[], IdNeed::Ignored)
+                    .map_err(|error| PrintError::Usage(error.to_string()))?;
+                (config.data_dir, config.data_log_dir, config.purge)
             }
-            (None, data) => {
-                let data = data.clone().unwrap_or_default();
+            None => {
+                let data = self.data_dir.clone().unwrap_or_default();
                 let log = self.data_log_dir.clone().unwrap_or_else(|| data.clone());
-                (data, log)
+                (data, log, PurgeConfig::default())
             }
+        };
+        for dir in [&data_dir, &log_dir].map(|root| root.join(VERSION_DIR)) {
+            if let Err(error) = dir.metadata() {
+                return Err(PrintError::Usage(format!(
+                    "{}: {error}; name the directory that contains {VERSION_DIR}",
+                    dir.display()
+                )));
+            }
+        }
+        Ok(DiskSettings {
+            data_dir,
+            log_dir,
+            purge,
         })
     }
 }

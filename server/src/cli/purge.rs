@@ -3,7 +3,7 @@
 
 use super::disk::{DataDirs, Output, Printing};
 use super::{FAILED, USAGE, fail};
-use crate::storage::purge;
+use crate::storage::{VERSION_DIR, purge};
 use clap::Args;
 use serde_json::json;
 use std::process::ExitCode;
@@ -12,20 +12,23 @@ use std::process::ExitCode;
 pub(super) struct Purge {
     #[command(flatten)]
     data_dirs: DataDirs,
-    /// Number of snapshots to keep, at least 3.
-    #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 3, value_parser = clap::value_parser!(u32).range(3..))]
-    retain: u32,
+    /// Number of snapshots to keep, at least 3. Default: autopurge.snapRetainCount, or 3.
+    #[arg(short = 'n', long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(3..))]
+    retain: Option<u32>,
     #[command(flatten)]
     printing: Printing,
 }
 
 impl Purge {
     pub(super) fn execute(self) -> ExitCode {
-        let (snapshots, logs) = match self.data_dirs.version_dirs() {
-            Ok(directories) => directories,
+        let disk = match self.data_dirs.read() {
+            Ok(disk) => disk,
             Err(error) => return fail(USAGE, error),
         };
-        let retain = usize::try_from(self.retain).unwrap_or(usize::MAX);
+        let [snapshots, logs] = [disk.data_dir, disk.log_dir].map(|root| root.join(VERSION_DIR));
+        let retain = self.retain.map_or(disk.purge.snap_retain_count, |count| {
+            usize::try_from(count).unwrap_or(usize::MAX)
+        });
         match purge(&snapshots, &logs, retain) {
             Ok(purged) => {
                 let files = purged.files.iter().map(|file| file.display().to_string());

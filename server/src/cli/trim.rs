@@ -4,7 +4,9 @@
 
 use super::disk::{Output, PrintError, Printing};
 use crate::ids::Zxid;
-use crate::storage::{StorageError, copy_log_start, read_log_file, truncate_log_file};
+use crate::storage::{
+    StorageError, copy_log_start, lock_directory_of, read_log_file, truncate_log_file,
+};
 use clap::Args;
 use serde_json::json;
 use std::io::Write;
@@ -41,6 +43,10 @@ struct KeptPart {
 impl Trim {
     /// Always returns true: a log that can't be trimmed is an error.
     pub(super) fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
+        let _lock = self
+            .in_place
+            .then(|| lock_directory_of(&self.file))
+            .transpose()?;
         let front = find_kept_part(&self.file, self.to)?;
         if let Some(to) = self.to
             && front.last != to
@@ -67,6 +73,7 @@ impl Trim {
             copy_log_start(&self.file, front.bytes, &target)?;
             target
         };
+        let is_deleted = self.in_place && front.transactions == 0;
         match self.printing.output {
             Output::Text => {
                 writeln!(
@@ -80,6 +87,9 @@ impl Trim {
                 if let Some(problem) = front.problem {
                     writeln!(out, "left out: {problem}")?;
                 }
+                if is_deleted {
+                    writeln!(out, "deleted the file, because it has no transaction left")?;
+                }
             }
             Output::Json => {
                 let line = json!({
@@ -89,6 +99,7 @@ impl Trim {
                     "last": front.last.to_string(),
                     "bytes": front.bytes,
                     "leftOut": front.problem,
+                    "deleted": is_deleted,
                 });
                 writeln!(out, "{line}")?;
             }

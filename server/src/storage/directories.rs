@@ -134,6 +134,15 @@ fn check_writable(dir: &Path) -> Result<(), StorageError> {
     free_space::can_allocate(dir, 1).map(drop)
 }
 
+/// Locks the directory whose `version-2` contains this file. `None` if no server has locked it yet.
+pub(crate) fn lock_directory_of(file: &Path) -> Result<Option<File>, StorageError> {
+    let file = fs::canonicalize(file).map_err(StorageError::io("read", file))?;
+    let dir = file.parent().filter(|dir| dir.ends_with(VERSION_DIR));
+    // A new lock file might belong to another user than the server.
+    let root = { dir.and_then(Path::parent) }.filter(|root| root.join(LOCK_FILE).exists());
+    root.map(lock).transpose()
+}
+
 /// Takes an advisory lock, which the kernel releases when the process ends.
 fn lock(root: &Path) -> Result<File, StorageError> {
     let path = root.join(LOCK_FILE);

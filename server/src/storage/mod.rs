@@ -21,6 +21,7 @@ pub(crate) mod scrub;
 pub mod snapshot;
 mod snapshot_dir;
 
+pub(crate) use directories::lock_directory_of;
 pub use directories::{Directories, LOCK_FILE};
 pub use dynamic_config::DynamicConfigFiles;
 pub use epochs::EpochFiles;

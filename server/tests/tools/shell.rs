@@ -3,7 +3,8 @@
 use crate::terminal::Terminal;
 use crate::{PROGRAM, SUPERUSER_CONFIG, run, start, tool};
 use harness::pki::Authority;
-use harness::{Ensemble, free_ports, scratch};
+use harness::{Ensemble, PATIENCE, free_ports, scratch, wait_until};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Seek, Write};
@@ -11,7 +12,7 @@ use std::net::Shutdown;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 fn shell(ensemble: &Ensemble, arguments: &str) -> Command {
     let mut command = tool("shell", ensemble);
@@ -202,6 +203,8 @@ fn a_quota_is_enforced_and_leaves_no_nodes_when_deleted() {
         > ls /zookeeper/quota
         []",
     );
+    let masked = "addauth digest a:b\nsetAcl /zookeeper/quota auth::cdrw\nsetquota -n 1 /a";
+    assert_fails(script(&ensemble, masked), "needs the permission `a`");
 }
 
 #[test]
@@ -498,4 +501,36 @@ fn the_session_its_logins_and_its_watches_survive_a_killed_server() {
     terminal.wait_for("NodeCreated /all/a\nzk> ");
     terminal.send("\x04");
     assert!(terminal.wait_for_exit().success());
+}
+
+#[test]
+fn data_that_looks_like_the_help_option_is_an_error() {
+    let ensemble = start("S", "");
+    for command in ["create", "set"] {
+        assert_eq!(script(&ensemble, &format!("{command} /a '-host db'")).0, 2);
+        let code = |words| run(&mut shell(&ensemble, &format!("{command} {words}"))).0;
+        assert_eq!(["/a -host", "/a -- -host", "--help"].map(code), [2, 0, 0]);
+    }
+}
+
+#[test]
+fn a_script_writes_nothing_after_its_session_has_expired() {
+    let ensemble = start("S", "maxSessionTimeout=5000");
+    let mut command = shell(&ensemble, "");
+    command.stdin(Stdio::piped()).stderr(Stdio::piped());
+    let mut process = command.stdout(Stdio::null()).spawn().unwrap();
+    let (pid, mut input) = (Pid::from_child(&process), process.stdin.take().unwrap());
+    let exists = |name| script(&ensemble, "ls /").1.contains(name);
+    writeln!(input, "create -e /lock").unwrap();
+    wait_until("the lock", PATIENCE, || exists("lock")).unwrap();
+    kill_process(pid, Signal::STOP).unwrap();
+    let expired = wait_until("the expiry", PATIENCE, || !exists("lock"));
+    kill_process(pid, Signal::CONT).unwrap();
+    expired.unwrap();
+    // Meanwhile, the shell notices that it is disconnected.
+    assert!(!exists("late"));
+    writeln!(input, "create /late").unwrap();
+    drop(input);
+    assert_eq!(process.wait_with_output().unwrap().status.code(), Some(1));
+    assert!(!exists("late"));
 }

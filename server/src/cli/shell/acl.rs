@@ -43,6 +43,11 @@ pub(super) fn format_entry(Acl { perms, id }: &Acl) -> String {
     format!("{}:{}:{}", id.scheme, id.id, perms.letters())
 }
 
+/// Whether the server has hidden the password's hash. Nobody could log in to a copy of the entry.
+pub(super) fn is_masked(Acl { id, .. }: &Acl) -> bool {
+    id.scheme == "digest" && id.id.ends_with(":x")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

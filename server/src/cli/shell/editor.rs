@@ -80,11 +80,13 @@ impl Completer for Completion {
         let line = &line[..cursor];
         let start = match split(line) {
             Err(OpenQuote { position }) => position,
-            Ok(_) => line.trim_end_matches(|c: char| !c.is_whitespace()).len(),
+            Ok(_) => line
+                .trim_end_matches(|c: char| !c.is_ascii_whitespace())
+                .len(),
         };
         let (before, word) = line.split_at(start);
         let before: Vec<_> = before
-            .split_whitespace()
+            .split_ascii_whitespace()
             .skip_while(|word| *word == "help")
             .collect();
         if !before.is_empty() && !word.starts_with('-') {

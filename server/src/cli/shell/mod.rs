@@ -13,7 +13,9 @@ mod transfer;
 pub(super) use syntax::with_long_options;
 
 use super::disk::Output;
-use super::target::{ConnectString, RequestError, Session, Target, TargetError, TargetOptions};
+use super::target::{
+    ConnectString, RequestError, Session, SessionOptions, Target, TargetError, TargetOptions,
+};
 use super::text::printable;
 use super::{FAILED, USAGE, fail};
 use clap::{Args, Parser};
@@ -121,7 +123,10 @@ impl Shell {
         let mut shell = Interpreter {
             runtime: runtime.handle().clone(),
             target: runtime.block_on(self.target.resolve())?,
-            allows_read_only: self.allow_read_only,
+            options: SessionOptions {
+                allows_read_only: self.allow_read_only,
+                replaces_expired: is_interactive,
+            },
             out: Printer {
                 format: self.output,
                 is_one_shot,
@@ -147,7 +152,7 @@ impl Shell {
 struct Interpreter {
     runtime: Handle,
     target: Target,
-    allows_read_only: bool,
+    options: SessionOptions,
     out: Printer,
     editor: Option<Editor>,
     session: Option<Rc<Session>>,
@@ -289,7 +294,7 @@ impl Interpreter {
             self.target = target;
         }
         self.close();
-        let session = Session::open(self.target.clone(), self.allows_read_only);
+        let session = Session::open(self.target.clone(), self.options);
         let session = Rc::new(self.wait(async { Ok(session.await?) })?);
         self.events = session.events().map(|receiver| Events {
             receiver,

@@ -1,6 +1,7 @@
 //! Quotas, which clients manage as nodes below `/zookeeper/quota`.
 //! Source: `SetQuotaCommand.java`, `DelQuotaCommand.java`.
 
+use super::acl::is_masked;
 use super::commands::{Executor, ancestors, unless};
 use super::print::Report;
 use super::syntax::{DelQuota, SetQuota};
@@ -55,6 +56,11 @@ impl Executor<'_> {
         } else {
             if let Some(other) = self.nested_quota(path).await? {
                 return refuse(format!("{other} has a quota, and quotas can't be nested"));
+            }
+            if acl.iter().any(is_masked) {
+                return refuse(format!(
+                    "{QUOTA_ROOT}: copying its access control list needs the permission `a`"
+                ));
             }
             self.create_parents(&node, &acl).await?;
             let limits = changed(StatsTrack::default(), changes);

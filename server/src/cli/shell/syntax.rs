@@ -6,7 +6,7 @@ use crate::cli::target::ConnectString;
 use crate::ids::Zxid;
 use crate::tree::paths::{self, PathError};
 use clap::builder::BoolishValueParser;
-use clap::{ArgAction, ArgGroup, Args, Parser, Subcommand, ValueEnum, value_parser};
+use clap::{Arg, ArgAction, ArgGroup, Args, Parser, Subcommand, ValueEnum, value_parser};
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -70,8 +70,10 @@ pub(super) enum Command {
         watch: bool,
     },
     /// Create a node.
+    #[command(disable_help_flag = true, arg = long_help_option())]
     Create(Create),
     /// Replace the data of a node.
+    #[command(disable_help_flag = true, arg = long_help_option())]
     Set(Set),
     /// Delete a node without children.
     Delete {
@@ -161,6 +163,12 @@ pub(super) enum Command {
     Whoami,
     /// Print the version of this program.
     Version,
+}
+
+/// With `-h`, data such as `-host` would print the help and succeed without a write.
+fn long_help_option() -> Arg {
+    let option = Arg::new("help").long("help").help("Print help");
+    option.action(ArgAction::Help)
 }
 
 impl Command {
@@ -468,15 +476,17 @@ pub(super) struct OpenQuote {
 /// Splits a line as zkCli does. A quotation mark is special only at the start of a word, and a
 /// backslash never, so that `{"a":"\n"}` is stored unchanged.
 pub(super) fn split(line: &str) -> Result<Vec<&str>, OpenQuote> {
-    let (mut words, mut rest) = (Vec::new(), line.trim_start());
+    let (mut words, mut rest) = (Vec::new(), line.trim_ascii_start());
     while let Some(first) = rest.chars().next() {
         let position = line.len() - rest.len();
         let (word, after) = match first {
             '"' | '\'' => rest[1..].split_once(first).ok_or(OpenQuote { position })?,
-            _ => rest.split_once(char::is_whitespace).unwrap_or((rest, "")),
+            _ => rest
+                .split_once(|c: char| c.is_ascii_whitespace())
+                .unwrap_or((rest, "")),
         };
         words.push(word);
-        rest = after.trim_start();
+        rest = after.trim_ascii_start();
     }
     Ok(words)
 }
@@ -497,5 +507,11 @@ mod tests {
         let words = split(r#" set '/a b' {"a":"\n"} "" #1 "#).unwrap();
         assert_eq!(words, ["set", "/a b", r#"{"a":"\n"}"#, "", "#1"]);
         assert_eq!(split("ls '/a"), Err(OpenQuote { position: 3 }));
+    }
+
+    #[test]
+    fn only_ascii_whitespace_separates_words() {
+        let words = split("set\t/a\u{a0} \u{3000}b").unwrap();
+        assert_eq!(words, ["set", "/a\u{a0}", "\u{3000}b"]);
     }
 }

@@ -1,7 +1,7 @@
 //! `export`, `import` and `diff`. An export is a JSON array with one node on each line, so that a
 //! truncated file is invalid. Its paths are relative to the exported node, which is `/`.
 
-use super::acl::{format_entry, parse_entry};
+use super::acl::{format_entry, is_masked, parse_entry};
 use super::commands::{Executor, ancestors, unless};
 use super::print::Report;
 use super::subtree::PIPELINE_DEPTH;
@@ -137,8 +137,6 @@ impl Executor<'_> {
             Ok((Content { data, acl }, stat))
         };
         let node = unless(ErrorCode::NO_NODE, read.await)?;
-        // Nobody could log in to a copy with these placeholders.
-        let is_masked = |acl: &Acl| acl.id.scheme == "digest" && acl.id.id.ends_with(":x");
         if node.iter().flat_map(|(node, _)| &node.acl).any(is_masked) {
             return refuse(format!(
                 "{path}: reading its access control list needs the permission `a`; log in, or use --no-acl"

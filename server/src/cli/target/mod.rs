@@ -8,7 +8,7 @@ pub(super) mod session;
 
 pub(super) use kubernetes::Kubernetes;
 pub(super) use options::{ConnectString, TargetOptions};
-pub(super) use session::{RequestError, Session};
+pub(super) use session::{RequestError, Session, SessionOptions};
 
 use super::text::printable;
 use crate::admin::client::{Response, send};

@@ -6,7 +6,7 @@ use super::plan::{Difference, Plan, Status, plan};
 use super::{Members, Outcome, UndoError, count_nodes, execute, parse_path, path_option};
 use crate::audit::cut;
 use crate::cli::disk::{Output, zxid};
-use crate::cli::target::{Session, TargetOptions};
+use crate::cli::target::{Session, SessionOptions, TargetOptions};
 use crate::cli::text::{printable, printable_json};
 use crate::history::items::Item;
 use crate::history::{Moment, format_time, now};
@@ -218,7 +218,7 @@ impl RestoreArguments {
     async fn write(&self, members: &Members, plan: &Plan<'_>, states: &States) -> Outcome {
         let undo_at = states.now_zxid.unwrap_or_default();
         let [again, undo] = [states.then_zxid, undo_at].map(|zxid| self.options_for(zxid));
-        let session = Session::open(members.target.clone(), false).await?;
+        let session = Session::open(members.target.clone(), SessionOptions::default()).await?;
         if members.target.kubernetes().is_none()
             && let Err(error) = members.confirm_session(session.first_id).await
         {

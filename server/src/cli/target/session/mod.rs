@@ -27,7 +27,7 @@ pub(in crate::cli) enum Event {
     },
     Disconnected,
     Reconnected,
-    /// A new session has replaced the expired one.
+    /// The session has expired. See [`SessionOptions::replaces_expired`].
     Expired,
 }
 
@@ -51,6 +51,7 @@ fn explain(code: ErrorCode) -> &'static str {
         ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
             "the server requires a login; check --user and the password"
         }
+        ErrorCode::SESSION_EXPIRED => "the session has expired",
         ErrorCode::NO_WATCHER => "the session has no such watch",
         ErrorCode::NOT_READ_ONLY => {
             "the server has no quorum and serves only reads, or the disks are almost full"
@@ -74,6 +75,15 @@ struct Request {
     reply: oneshot::Sender<Result<Vec<u8>, ErrorCode>>,
 }
 
+#[derive(Clone, Copy, Default)]
+pub(in crate::cli) struct SessionOptions {
+    /// A server without a quorum may accept the session.
+    pub(in crate::cli) allows_read_only: bool,
+    /// A new session replaces an expired one. Otherwise all later requests fail, because they may
+    /// rely on a lock that is gone.
+    pub(in crate::cli) replaces_expired: bool,
+}
+
 pub(in crate::cli) struct Session {
     /// A session that replaces an expired one has another id.
     pub(in crate::cli) first_id: SessionId,
@@ -84,10 +94,9 @@ pub(in crate::cli) struct Session {
 }
 
 impl Session {
-    /// With `allows_read_only`, a server without a quorum may accept the session.
     pub(in crate::cli) async fn open(
         target: Target,
-        allows_read_only: bool,
+        options: SessionOptions,
     ) -> Result<Self, TargetError> {
         let (requests, queue) = mpsc::unbounded_channel();
         let events = broadcast::Sender::new(EVENTS_MAX);
@@ -95,7 +104,7 @@ impl Session {
             Route::Direct { servers, .. } => servers.root.clone(),
             Route::Kubernetes(_) => String::new(),
         };
-        let mut state = task::State::new(&target, allows_read_only, root.clone(), events.clone());
+        let mut state = task::State::new(&target, options, root.clone(), events.clone());
         let stream = state.connect(&target).await?;
         let session = Session {
             first_id: state.handshake.session,

@@ -1,7 +1,7 @@
 //! The task that owns a session's connection. Source: `ClientCnxn.java`.
 
 use super::watches::Watches;
-use super::{Event, Request, relative};
+use super::{Event, Request, SessionOptions, relative};
 use crate::admin::connection::Stream;
 use crate::auth::Credentials;
 use crate::auth::digest_md5::{CLIENT_REALM, Response};
@@ -35,6 +35,7 @@ pub(super) struct State {
     watches: Watches,
     /// Counts connection attempts, so that each goes to the next server.
     attempts: usize,
+    replaces_expired: bool,
     root: String,
     events: broadcast::Sender<Event>,
 }
@@ -42,7 +43,7 @@ pub(super) struct State {
 impl State {
     pub(super) fn new(
         target: &Target,
-        allows_read_only: bool,
+        options: SessionOptions,
         root: String,
         events: broadcast::Sender<Event>,
     ) -> Self {
@@ -65,13 +66,14 @@ impl State {
             timeout_ms: timeout.as_millis().try_into().unwrap_or(i32::MAX),
             session: SessionId(0),
             passwd: vec![0; 16],
-            read_only: Some(allows_read_only),
+            read_only: Some(options.allows_read_only),
         };
         State {
             handshake,
             logins,
             watches: Watches::default(),
             attempts: 0,
+            replaces_expired: options.replaces_expired,
             root,
             events,
         }
@@ -96,6 +98,12 @@ impl State {
             } else {
                 self.watches = Watches::default();
                 self.notify(Event::Expired);
+                if !self.replaces_expired {
+                    while let Some(request) = queue.recv().await {
+                        drop(request.reply.send(Err(ErrorCode::SESSION_EXPIRED)));
+                    }
+                    return;
+                }
             }
         }
     }
