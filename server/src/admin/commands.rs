@@ -62,6 +62,14 @@ pub(super) fn is_listing(name: &str) -> bool {
     )
 }
 
+/// Whether a short page may wait for the disk or the engine.
+pub(super) fn is_slow(name: &str) -> bool {
+    matches!(
+        name,
+        "dirs" | "last_snapshot" | "observer_connection_stat_reset" | "observers" | "server_stats"
+    )
+}
+
 pub(super) struct CommandRequest {
     /// One of [`COMMANDS`].
     pub(super) name: &'static str,
@@ -352,19 +360,9 @@ fn watch_summary(service: &Service) -> Map<String, Value> {
 }
 
 fn watches(service: &Service) -> PageResult {
-    let sessions = values::sessions_by_connection(service);
-    let mut page = PageLimit::new(service);
-    let mut map = Map::new();
-    for (conn, session) in sessions {
-        let mut paths = Vec::new();
-        for path in service.watches.lock().data_paths_of(conn) {
-            page.count_entry(path)?;
-            paths.push(Value::from(path));
-        }
-        if !paths.is_empty() {
-            map.insert(session.0.to_string(), Value::from(paths));
-        }
-    }
+    let map: Map<_, _> = { values::watched_paths_by_session(service)?.into_iter() }
+        .map(|(session, paths)| (session.0.to_string(), Value::from(paths)))
+        .collect();
     Ok(object(json!({"session_id_to_watched_paths": map})))
 }
 

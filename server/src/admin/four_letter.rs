@@ -9,6 +9,7 @@ use crate::service::{Connection, Phase, Service, Serving};
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
@@ -29,28 +30,44 @@ pub fn word(input: &[u8]) -> Option<&'static str> {
     WORDS.into_iter().find(|word| word.as_bytes() == first)
 }
 
-/// Whether the word may wait for the disk or the engine, or lists all watches.
+/// Whether the answer's length depends on the number of sessions, connections or watches.
+fn is_listing(word: &str) -> bool {
+    matches!(word, "cons" | "dump" | "stat" | "wchc" | "wchp")
+}
+
+/// Whether the word may wait for the disk or the engine, or is a listing.
 pub(crate) fn is_slow(service: &Service, word: &str) -> bool {
-    matches!(word, "conf" | "dirs" | "dump" | "mntr" | "wchc" | "wchp")
+    (is_listing(word) || matches!(word, "conf" | "dirs" | "mntr"))
         && service.settings.client.allows_word(word)
 }
 
-/// Runs a slow word on a blocking thread.
-pub(crate) async fn execute_slow(service: Arc<Service>, word: &'static str) -> String {
+/// Runs a slow word on a blocking thread. A listing comes with its permit: the caller holds it until
+/// the answer is sent, which limits the memory for clients that don't read.
+pub(crate) async fn execute_slow(
+    service: Arc<Service>,
+    word: &'static str,
+) -> (String, Option<OwnedSemaphorePermit>) {
     /// Without it, connections would accumulate while a disk is stalled.
     const TIMEOUT: Duration = Duration::from_secs(30);
     let answer = tokio::time::timeout(TIMEOUT, async {
-        let permit = Arc::clone(&service.slow_word_permits).acquire_owned().await;
+        let permits = if is_listing(word) {
+            &service.listing_word_permits
+        } else {
+            &service.slow_word_permits
+        };
+        let permit = Arc::clone(permits).acquire_owned().await.ok();
         let run = move || {
-            let _permit = permit;
-            execute(&service, word, &[])
+            let answer = execute(&service, word, &[]);
+            (answer, permit.filter(|_| is_listing(word)))
         };
         tokio::task::spawn_blocking(run).await
     });
-    match answer.await {
-        Ok(answer) => answer.unwrap_or_else(|error| format!("{word} failed: {error}\n")),
+    let problem = match answer.await {
+        Ok(Ok(answer)) => return answer,
+        Ok(Err(error)) => format!("{word} failed: {error}\n"),
         Err(_) => format!("{word} timed out: the member or its disk is too busy; try again.\n"),
-    }
+    };
+    (problem, None)
 }
 
 /// Runs a four-letter word and returns the response. `argument` is the input behind the word.
@@ -313,17 +330,10 @@ fn watches_by_path(service: &Service) -> Listing {
 }
 
 fn watches_by_session(service: &Service) -> Listing {
-    let sessions = values::sessions_by_connection(service);
-    let mut page = PageLimit::new(service);
     let mut out = String::new();
-    for (conn, session) in sessions {
-        let watches = service.watches.lock();
-        let mut paths = watches.data_paths_of(conn).peekable();
-        if paths.peek().is_some() {
-            let _ = writeln!(out, "{session}");
-        }
+    for (session, paths) in values::watched_paths_by_session(service)? {
+        let _ = writeln!(out, "{session}");
         for path in paths {
-            page.count_entry(path)?;
             let _ = writeln!(out, "\t{path}");
         }
     }

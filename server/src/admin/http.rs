@@ -81,6 +81,9 @@ pub(super) struct AdminState {
     pub(super) leave_state: leave::SharedLeaveState,
     /// Permits for pages whose length depends on the number of sessions, connections or watches.
     pub(super) listing_permits: Arc<Semaphore>,
+    /// Permits for short pages that wait for the disk or the engine. While a disk is stalled, repeated
+    /// requests would otherwise occupy all blocking threads.
+    slow_page_permits: Arc<Semaphore>,
     /// Permits for threads that read snapshots and logs.
     pub(super) history_permits: Arc<Semaphore>,
 }
@@ -106,6 +109,7 @@ impl AdminState {
             address,
             leave_state: leave::SharedLeaveState::default(),
             listing_permits: Arc::new(Semaphore::new(LISTINGS_MAX)),
+            slow_page_permits: Arc::new(Semaphore::new(SLOW_PAGES_MAX)),
             history_permits: Arc::new(Semaphore::new(history::READERS_MAX)),
         }
     }
@@ -115,6 +119,8 @@ type Shared = State<Arc<AdminState>>;
 
 /// The number of [`AdminState::listing_permits`]. A page holds its permit until it is sent.
 const LISTINGS_MAX: usize = 2;
+/// The number of [`AdminState::slow_page_permits`].
+const SLOW_PAGES_MAX: usize = 16;
 
 /// The AdminServer, bound to its port.
 #[derive(Debug)]
@@ -342,6 +348,11 @@ async fn get_command(
                     .acquire_owned()
                     .await
                     .ok()
+            } else if commands::is_slow(name) {
+                Arc::clone(&admin.slow_page_permits)
+                    .acquire_owned()
+                    .await
+                    .ok()
             } else {
                 None
             };
@@ -349,7 +360,7 @@ async fn get_command(
             let written = tokio::task::spawn_blocking(move || {
                 let body = commands::run_command(&service, &asked);
                 render_page(&service, &with_common_fields(name, body))
-                    .map(|text| json_response(text, turn))
+                    .map(|text| json_response(text, turn.filter(|_| commands::is_listing(name))))
             });
             let problem = match written.await {
                 Ok(Ok(response)) => return response,
@@ -434,17 +445,22 @@ mod tests {
     use futures::FutureExt;
 
     #[tokio::test]
-    async fn a_cancelled_listing_keeps_its_permit_while_its_thread_runs() {
+    async fn a_cancelled_command_keeps_its_permit_while_its_thread_runs() {
         let service = Service::new(Settings::default(), Database::new(), 0);
         service.start_serving(Serving::Standalone);
         let (config, address) = (AdminConfig::default(), (Ipv4Addr::LOCALHOST, 1).into());
         let admin = AdminState::new(service, config, Certificates::none(), true, address);
         let admin = Arc::new(admin);
         let _blocks_the_thread = admin.service.database.write();
-        let (state, name) = (State(Arc::clone(&admin)), Path("dump".to_owned()));
-        let (request, ()) = Request::new(()).into_parts();
-        let dump = get_command(state, name, Query::default(), ConnectInfo(address), request);
-        assert!(dump.now_or_never().is_none());
-        assert_eq!(admin.listing_permits.available_permits(), LISTINGS_MAX - 1);
+        for (name, permits, count) in [
+            ("dump", &admin.listing_permits, LISTINGS_MAX),
+            ("server_stats", &admin.slow_page_permits, SLOW_PAGES_MAX),
+        ] {
+            let (state, name) = (State(Arc::clone(&admin)), Path(name.to_owned()));
+            let (request, ()) = Request::new(()).into_parts();
+            let page = get_command(state, name, Query::default(), ConnectInfo(address), request);
+            assert!(page.now_or_never().is_none());
+            assert_eq!(permits.available_permits(), count - 1);
+        }
     }
 }

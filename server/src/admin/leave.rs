@@ -10,7 +10,7 @@ use super::connection::AdminSecurity;
 use super::http::AdminState;
 use crate::ensemble::{Ensemble, HostPort};
 use crate::ids::ServerId;
-use crate::service::{MemberState, NodeStatus, Role};
+use crate::service::{LearnerStatus, MemberState, NodeStatus, Role};
 use crate::shutdown_permission::{Exemption, QuorumView, StopRequestAges, Verdict};
 use axum::Json;
 use axum::extract::{ConnectInfo, Query, State};
@@ -160,9 +160,13 @@ fn leader_admin_server(status: &NodeStatus, port: u16) -> Option<HostPort> {
     Some(HostPort::new(leader.address().host.clone(), port))
 }
 
-/// Whether `from` is an address of the member. Also true if its names don't resolve: while a whole
-/// ensemble is deleted, they may be gone already, and no member should wait.
+/// Whether `from` is an address of the member. Its connection to the leader comes first: while a whole
+/// ensemble is deleted, its names may no longer resolve.
 async fn is_address_of(admin: &AdminState, id: ServerId, from: IpAddr) -> bool {
+    let is_sender = |learner: &LearnerStatus| learner.id == id && learner.ip == Some(from);
+    if admin.service.status.read().learners.iter().any(is_sender) {
+        return true;
+    }
     let ensemble = Ensemble::parse(&admin.service.status.read().config_text);
     let Some(member) = ensemble.ok().and_then(|mut all| all.members.remove(&id)) else {
         return false;
@@ -176,7 +180,7 @@ async fn is_address_of(admin: &AdminState, id: ServerId, from: IpAddr) -> bool {
         known
     };
     let known = timeout(LOOKUP_TIMEOUT, lookup).await.unwrap_or_default();
-    known.is_empty() || known.iter().any(|known| known.ip().to_canonical() == from)
+    known.iter().any(|known| known.ip().to_canonical() == from)
 }
 
 /// The leader's decision. Unless `is_recorded` is set, it has no effect on other members.
@@ -324,7 +328,7 @@ mod tests {
     use crate::admin::Certificates;
     use crate::config::AdminConfig;
     use crate::ids::Zxid;
-    use crate::service::{LearnerStatus, Service, Serving, Settings};
+    use crate::service::{Service, Serving, Settings};
     use crate::tree::Database;
 
     /// Server 1 leads, and 2 and 3 follow. The address of server `N` is 10.0.0.N.
@@ -342,6 +346,7 @@ mod tests {
                 role: Role::Participant,
                 synced: true,
                 zxid: Zxid::ZERO,
+                ip: None,
                 lag: Default::default(),
             };
             status.learners = [2, 3].map(learner).into();
@@ -376,6 +381,21 @@ mod tests {
             let response = leave(State(Arc::clone(&admin)), from, arguments).await.0;
             assert_eq!(response.answer, expected, "{host}: {}", response.because);
         }
+    }
+
+    #[tokio::test]
+    async fn without_dns_only_the_address_of_its_connection_is_a_members() {
+        let (admin, ip) = (leader(), |host| IpAddr::from([10, 0, 0, host]));
+        {
+            let mut status = admin.service.status.write();
+            // A label of this length fails without a query.
+            status.config_text = status.config_text.replace("10.0.0.2", &"a".repeat(64));
+            assert!(Ensemble::parse(&status.config_text).is_ok());
+            status.learners[0].ip = Some(ip(2));
+        }
+        assert!(is_address_of(&admin, ServerId(2), ip(2)).await);
+        assert!(!is_address_of(&admin, ServerId(2), ip(9)).await);
+        assert!(!is_address_of(&admin, ServerId(3), ip(2)).await);
     }
 
     #[tokio::test]

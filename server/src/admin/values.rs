@@ -47,6 +47,26 @@ pub(super) fn sessions_by_connection(service: &Service) -> HashMap<ConnId, Sessi
     sessions
 }
 
+/// The paths of each session's data watches. Locks one shard at a time, because writes wait for the
+/// lock, and one session can have most of the watches.
+pub(super) fn watched_paths_by_session(
+    service: &Service,
+) -> Result<HashMap<SessionId, Vec<String>>, &'static str> {
+    let sessions = sessions_by_connection(service);
+    let mut page = PageLimit::new(service);
+    let mut paths: HashMap<_, Vec<_>> = HashMap::new();
+    let parts = service.watches.lock().data_shard_count();
+    for part in 0..parts {
+        for (path, conns) in service.watches.lock().data_by_path(part) {
+            for session in conns.filter_map(|conn| sessions.get(&conn)) {
+                page.count_entry(path)?;
+                paths.entry(*session).or_default().push(path.to_owned());
+            }
+        }
+    }
+    Ok(paths)
+}
+
 pub(super) const TOO_LONG: &str =
     "This page is larger than a quarter of connectionMemoryMaxBytes; raise that limit to read it";
 

@@ -48,6 +48,7 @@ pub(super) fn publish_role(
             },
             synced: learner.synced,
             zxid: learner.acked,
+            ip: member.peers.learners.ip_of(learner.id),
             lag: measurements.lag(&learner, zab.history()),
         })
         .collect();

@@ -85,10 +85,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize,
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
+use usage::Usage;
 
 /// The number of [`Service::slow_word_permits`].
 const SLOW_WORDS_MAX: usize = 4;
-use usage::Usage;
+/// The number of [`Service::listing_word_permits`].
+const LISTING_WORDS_MAX: usize = 2;
 
 /// A hundred years: the answer deadline while no other member can expire this server's sessions.
 const NO_LIMIT_MS: u64 = 100 * 365 * 86_400_000;
@@ -149,8 +151,10 @@ pub struct Service {
     /// Set if this member has `archive.url`.
     pub(crate) archiver: OnceLock<Arc<Archiver>>,
     pub(crate) slow_metrics: ReportCache,
-    /// For four-letter words that run on a blocking thread.
+    /// For four-letter words that wait for the disk or the engine.
     pub(crate) slow_word_permits: Arc<Semaphore>,
+    /// For four-letter words with long answers.
+    pub(crate) listing_word_permits: Arc<Semaphore>,
     pub(crate) watches: Mutex<Watches>,
     pub(crate) registry: Mutex<Registry>,
     pub(crate) request_throttle: RequestThrottle,
@@ -234,6 +238,7 @@ impl Service {
             archiver: OnceLock::new(),
             slow_metrics: ReportCache::default(),
             slow_word_permits: Arc::new(Semaphore::new(SLOW_WORDS_MAX)),
+            listing_word_permits: Arc::new(Semaphore::new(LISTING_WORDS_MAX)),
             registry: Mutex::new(Registry::default()),
             consensus: RwLock::new(None),
             maintenance: RwLock::new(None),

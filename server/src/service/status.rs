@@ -98,6 +98,8 @@ pub struct LearnerStatus {
     pub synced: bool,
     /// The last zxid that it acknowledged.
     pub zxid: Zxid,
+    /// The address from which it is connected.
+    pub ip: Option<IpAddr>,
     /// How far it is behind.
     pub lag: Lag,
 }

@@ -521,20 +521,13 @@ impl Watches {
         )
     }
 
-    /// The paths of a connection's data watches, for `wchc`.
-    pub fn data_paths_of(&self, conn: ConnId) -> impl Iterator<Item = &str> {
-        let owned = self.data.by_conn.get(&conn);
-        let paths = owned.into_iter().flat_map(|owned| &owned.paths);
-        paths.map(|path| &**path)
-    }
-
     /// The number of shards of [`Watches::data_by_path`].
     #[must_use]
     pub fn data_shard_count(&self) -> usize {
         self.data.by_path.shard_count()
     }
 
-    /// A shard of the data watches by path, for `wchp`: callers release the lock between shards.
+    /// A shard of the data watches by path, for listings: callers release the lock between shards.
     pub fn data_by_path(
         &self,
         part: usize,

@@ -142,8 +142,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         let mut end = poll_fn(|cx| self.poll(cx, timer.as_mut())).await;
         if let Some(word) = self.slow_word {
             // Boxed, so that the tasks of all other connections stay small.
-            let answer = Box::pin(four_letter::execute_slow(Arc::clone(&self.service), word)).await;
+            let (answer, _permit) =
+                Box::pin(four_letter::execute_slow(Arc::clone(&self.service), word)).await;
             self.answer_word(&answer);
+            drop(answer);
             end = poll_fn(|cx| self.poll(cx, timer.as_mut())).await;
         }
         let reason = {
@@ -772,6 +774,24 @@ mod tests {
         });
         assert!(matches!(end, End::Graceful));
         assert_eq!(&reply, b"the last reply");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_listing_keeps_its_permit_until_it_is_sent() {
+        let mut settings = Settings::default();
+        settings.client.four_letter_words = vec!["cons".to_owned()];
+        let service = Service::new(settings, Database::new(), 0);
+        let permits = Arc::clone(&service.listing_word_permits);
+        let all = permits.available_permits();
+        let connection = service.accept(([127, 0, 0, 1], 1).into()).unwrap();
+        let (mut client, stream) = tokio::io::duplex(4);
+        client.write_all(b"cons").await.unwrap();
+        let task = Task::new(ConnectionGuard::new(service, connection), stream).run();
+        tokio::join!(task, async {
+            client.read_u8().await.unwrap();
+            assert_eq!(permits.available_permits(), all - 1);
+        });
+        assert_eq!(permits.available_permits(), all);
     }
 
     #[tokio::test]

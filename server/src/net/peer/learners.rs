@@ -17,7 +17,7 @@ use crate::zab::{LeaderMessage, LearnerConn, LearnerMessage};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -279,6 +279,14 @@ impl LearnerNet {
             }
         };
         self.shared.conns.lock().values().map(describe).collect()
+    }
+
+    /// The address from which the member has last connected.
+    pub(crate) fn ip_of(&self, member: ServerId) -> Option<IpAddr> {
+        let conns = self.shared.conns.lock();
+        let own = conns.values().filter(|conn| conn.member == member);
+        let newest = own.max_by_key(|conn| conn.established)?;
+        Some(newest.address.ip().to_canonical())
     }
 
     pub(crate) fn reset_counters(&self) {

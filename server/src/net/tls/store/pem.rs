@@ -43,8 +43,13 @@ fn decrypt(text: &str, password: &str) -> Result<PrivateKeyDer<'static>, StoreEr
     let malformed = || StoreError::Malformed("PEM");
     let end = text.find(END_ENCRYPTED).ok_or_else(malformed)? + END_ENCRYPTED.len();
     let (_, sealed) = SecretDocument::from_pem(&text[..end]).map_err(|_| malformed())?;
-    let sealed =
-        EncryptedPrivateKeyInfoRef::try_from(sealed.as_bytes()).map_err(|_| malformed())?;
+    let sealed = EncryptedPrivateKeyInfoRef::try_from(sealed.as_bytes()).ok();
+    let Some(sealed) = sealed.filter(|key| key.encryption_algorithm.pbes2().is_some()) else {
+        return Err(StoreError::Unusable(
+            "its private key is damaged, or has an old kind of encryption; convert such a key with \
+             `openssl pkcs8 -topk8 -v2 aes-256-cbc`".to_owned(),
+        ));
+    };
     let key = sealed.decrypt(password).map_err(|error| match error {
         pkcs8::Error::EncryptedPrivateKey(_) => StoreError::Password,
         other => StoreError::Unusable(format!("its private key can't be decrypted: {other}")),

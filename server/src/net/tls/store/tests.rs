@@ -189,3 +189,12 @@ proptest::proptest! {
         let _ = jks::parse(&jks::sealed(&store, &password), &password);
     }
 }
+
+#[test]
+fn a_pem_key_with_old_encryption_gets_advice() {
+    // Written by `openssl pkcs8 -topk8 -v1`, with PBE-MD5-DES and PBE-SHA1-3DES.
+    for key in [golden!("key-des.pem"), golden!("key-3des.pem")] {
+        let error = parse(key, Pem, "changeit").unwrap_err().to_string();
+        assert!(error.contains("openssl pkcs8"), "{error}");
+    }
+}
