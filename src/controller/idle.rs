@@ -2,7 +2,7 @@
 
 use super::{Operator, lock};
 use crate::crd::ZooKeeperCluster;
-use crate::observe::{read_secrets, read_shared_users};
+use crate::observe::{has_deleted_user, read_secrets};
 use crate::operator_tls::OperatorTls;
 use crate::plan::archive::due_snapshot;
 use crate::plan::observed::{MemberReport, Secrets};
@@ -135,11 +135,9 @@ impl Operator {
     async fn has_same_logins(&self, cluster: &ValidCluster, before: &Secrets) -> bool {
         let read = futures::try_join!(
             read_secrets(&self.client, cluster),
-            read_shared_users(&self.client, cluster),
+            has_deleted_user(&self.client, cluster),
         );
-        read.is_ok_and(|(secrets, shared)| {
-            secrets == *before && !cluster.users.iter().any(|user| shared.is_deleted(user))
-        })
+        read.is_ok_and(|(secrets, has_deleted)| secrets == *before && !has_deleted)
     }
 
     /// Records the state of the cluster if it is idle.

@@ -83,7 +83,7 @@ impl UpdateLimiter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kube::core::DeserializeGuard;
+    use crate::observe::Guarded;
     use kube::runtime::reflector::store;
     use kube::runtime::watcher::Event;
 
@@ -101,7 +101,7 @@ mod tests {
         for (cache, cluster) in &mut caches {
             assert!(!limiter.try_reserve_slot(&keys[0]));
             cache.apply_watcher_event(&Event::Init);
-            cache.apply_watcher_event(&Event::InitApply(DeserializeGuard(Ok(cluster.clone()))));
+            cache.apply_watcher_event(&Event::InitApply(Guarded(Ok(cluster.clone()))));
             cache.apply_watcher_event(&Event::InitDone);
         }
         assert!(limiter.try_reserve_slot(&keys[0]) && !limiter.try_reserve_slot(&keys[1]));

@@ -4,6 +4,7 @@ use super::{Operator, RETRY_DELAY_MAX, ReconcileError};
 use crate::apply::ApplyError;
 use crate::crd::names::LABEL_CLUSTER;
 use crate::crd::{ZooKeeperBackup, ZooKeeperCluster, ZooKeeperUser};
+use crate::observe::Guarded;
 use crate::plan::shared_users::requested_cluster;
 use futures::future::{join_all, join3};
 use futures::{FutureExt, StreamExt, stream};
@@ -12,7 +13,6 @@ use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service,
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::Api;
-use kube::core::DeserializeGuard;
 use kube::runtime::controller::{self, Controller};
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::watcher;
@@ -32,7 +32,7 @@ const CONCURRENCY: u16 = 16;
 const USER_CONCURRENCY: u16 = 4;
 
 /// A watched cluster. All clusters share a watch, so one that this release cannot read must not stop it.
-pub type WatchedCluster = DeserializeGuard<ZooKeeperCluster>;
+pub type WatchedCluster = Guarded<ZooKeeperCluster>;
 
 /// Reconciles the clusters of these namespaces, or of all if there are none, until `stop` resolves.
 /// Reconciliations in progress are completed.
@@ -98,8 +98,11 @@ async fn run_backup_controller(
     )
     .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
     .run(
-        async |backup: Arc<ZooKeeperBackup>, operator: Arc<Operator>| {
-            let result = catch_panic(&*backup, operator.reconcile_backup(&backup)).await;
+        async |backup: Arc<Guarded<ZooKeeperBackup>>, operator: Arc<Operator>| {
+            let Some(backup) = readable_or_warn(&backup) else {
+                return Ok(controller::Action::await_change());
+            };
+            let result = catch_panic(backup, operator.reconcile_backup(backup)).await;
             let delay = result.unwrap_or(Ok(Some(RETRY_DELAY_MAX)))?;
             Ok(delay.map_or_else(
                 controller::Action::await_change,
@@ -119,14 +122,14 @@ async fn run_backup_controller(
 
 /// The ZooKeeperUsers of a watched namespace.
 struct WatchedUsers {
-    cache: Store<ZooKeeperUser>,
+    cache: Store<Guarded<ZooKeeperUser>>,
     reconcile_all: Arc<Notify>,
 }
 
 fn user_controller(
     client: &Client,
     namespace: Option<&String>,
-) -> (Controller<ZooKeeperUser>, WatchedUsers) {
+) -> (Controller<Guarded<ZooKeeperUser>>, WatchedUsers) {
     let reconcile_all = Arc::new(Notify::new());
     let requests = stream::unfold(reconcile_all.clone(), |request| async move {
         request.notified().await;
@@ -151,9 +154,10 @@ fn trigger_users(
     namespaces: &[WatchedUsers],
     own: usize,
     cluster: &WatchedCluster,
-) -> Vec<ObjectRef<ZooKeeperUser>> {
+) -> Vec<ObjectRef<Guarded<ZooKeeperUser>>> {
     let key = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-    let is_affected = |user: &ZooKeeperUser| requested_cluster(user) == key;
+    let is_affected =
+        |user: &Guarded<ZooKeeperUser>| user.0.iter().any(|user| requested_cluster(user) == key);
     for (index, users) in namespaces.iter().enumerate() {
         if index != own && users.cache.find(is_affected).is_some() {
             users.reconcile_all.notify_one();
@@ -168,14 +172,17 @@ fn trigger_users(
 
 async fn run_user_controller(
     operator: &Arc<Operator>,
-    controller: Controller<ZooKeeperUser>,
+    controller: Controller<Guarded<ZooKeeperUser>>,
     stop: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     controller
         .graceful_shutdown_on(stop)
         .run(
-            async |user: Arc<ZooKeeperUser>, operator: Arc<Operator>| {
-                let result = catch_panic(&*user, operator.reconcile_user(&user)).await;
+            async |user: Arc<Guarded<ZooKeeperUser>>, operator: Arc<Operator>| {
+                let Some(user) = readable_or_warn(&user) else {
+                    return Ok(controller::Action::await_change());
+                };
+                let result = catch_panic(user, operator.reconcile_user(user)).await;
                 let delay = result.unwrap_or(Ok(RETRY_DELAY_MAX))?;
                 Ok(controller::Action::requeue(delay))
             },
@@ -218,9 +225,9 @@ async fn run_controller(
     };
     macro_rules! watch {
         ($controller:expr, $($kind:ty),+) => {{
-            $controller$(.watches(api_in::<$kind>(client, namespace), ours.clone(), {
+            $controller$(.watches(api_in::<Guarded<$kind>>(client, namespace), ours.clone(), {
                 let touch = touching(operator);
-                move |object: $kind| touch(object.labels(), object.namespace())
+                move |object: Guarded<$kind>| touch(object.labels(), object.namespace())
             }))+
         }};
     }
@@ -229,7 +236,7 @@ async fn run_controller(
     // Anybody's policy can isolate the members of its namespace.
     let in_same_namespace = {
         let operator = operator.clone();
-        move |policy: NetworkPolicy| {
+        move |policy: Guarded<NetworkPolicy>| {
             let clusters = clusters.state().into_iter();
             let touched = clusters.filter(|cluster| cluster.namespace() == policy.namespace());
             let mark = |cluster: Arc<WatchedCluster>| {
@@ -242,7 +249,7 @@ async fn run_controller(
         }
     };
     let controller = controller.watches(
-        api_in::<NetworkPolicy>(client, namespace),
+        api_in::<Guarded<NetworkPolicy>>(client, namespace),
         others,
         in_same_namespace,
     );
@@ -300,6 +307,14 @@ async fn reconcile(
     Ok(controller::Action::requeue(pause))
 }
 
+fn readable_or_warn<K: kube::Resource<DynamicType = ()>>(resource: &Guarded<K>) -> Option<&K> {
+    if let Err(error) = &resource.0 {
+        let (kind, namespace, name) = (K::kind(&()), resource.namespace(), resource.name_any());
+        tracing::warn!(%kind, namespace, name, %error, "ignoring a resource that this release cannot read");
+    }
+    resource.0.as_ref().ok()
+}
+
 /// Returns `None` if the reconciliation panics. The panic would otherwise end the process, also after
 /// each restart, so one resource could stop the operator for all others.
 async fn catch_panic<K: kube::Resource<DynamicType = ()>, T>(
@@ -336,13 +351,13 @@ mod tests {
             let mut user = ZooKeeperUser::new("orders", Default::default());
             user.spec.cluster.name = cluster.to_owned();
             let (cache, mut writer) = store();
-            writer.apply_watcher_event(&watcher::Event::Apply(user));
+            writer.apply_watcher_event(&watcher::Event::Apply(Guarded(Ok(user))));
             WatchedUsers {
                 cache,
                 reconcile_all: Arc::default(),
             }
         });
-        let cluster = DeserializeGuard(Ok(ZooKeeperCluster::new("demo", Default::default())));
+        let cluster = Guarded(Ok(ZooKeeperCluster::new("demo", Default::default())));
         assert_eq!(
             trigger_users(&namespaces, 0, &cluster),
             [ObjectRef::new("orders")]

@@ -4,15 +4,18 @@
 //! StatefulSet is read first. A restart is announced at its resourceVersion, and fails if the
 //! StatefulSet changed after this read.
 
+mod guarded;
 mod members;
 pub(crate) mod pods;
 mod secrets;
 mod shared_users;
 
+pub use guarded::Guarded;
 pub use members::{HttpMemberReader, MemberReader};
 pub use secrets::read_secrets;
 pub use shared_users::{
-    LeaderAccess, observe_access, read_cluster, read_requested_cluster, read_shared_users,
+    LeaderAccess, has_deleted_user, observe_access, read_cluster, read_requested_cluster,
+    read_shared_users,
 };
 
 use crate::crd::ZooKeeperClusterStatus;

@@ -2,7 +2,7 @@
 
 use super::secrets::check_shared_password;
 use super::{
-    ObserveError, label_selection, list, metadata, operator_tls, read_error, read_object,
+    Guarded, ObserveError, label_selection, list, metadata, operator_tls, read_error, read_object,
     read_secrets,
 };
 use crate::crd::names::ANNOTATION_CONFIG_HASH;
@@ -12,7 +12,7 @@ use crate::operator_tls::OperatorTls;
 use crate::plan::observed::{SuperuserPassword, UserPassword};
 use crate::plan::ownership::foreign_owner;
 use crate::plan::shared_users::{ObservedAccess, SharedUsers, requested_cluster};
-use crate::valid::{ValidCluster, ValidUser, is_object_name};
+use crate::valid::{PasswordSource, ValidCluster, ValidUser, is_object_name};
 use futures::TryFutureExt;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -20,6 +20,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// Reads the ZooKeeperUsers of each namespace that the cluster's spec allows, and the logins that the
 /// members know.
@@ -30,21 +31,8 @@ pub async fn read_shared_users(
     if cluster.user_namespaces.is_empty() {
         return Ok(SharedUsers::default());
     }
-    let list = async |namespace: &String| {
-        let users: Api<ZooKeeperUser> = Api::namespaced(client.clone(), namespace);
-        let users = match users.list(&ListParams::default()).await {
-            Ok(users) => Some(users.items),
-            // Without the resource's definition, there are none.
-            Err(kube::Error::Api(status)) if status.code == 404 => Some(Vec::new()),
-            // The operator does not watch this namespace.
-            Err(kube::Error::Api(status)) if status.code == 403 => None,
-            Err(error) => {
-                let what = format!("the ZooKeeperUsers in {namespace}");
-                return Err(read_error(what)(error));
-            }
-        };
-        Ok((namespace.clone(), users))
-    };
+    let list =
+        async |namespace: &String| Ok((namespace.clone(), list_users(client, namespace).await?));
     let (auth_secret, resources) = futures::try_join!(
         read_object(client, cluster, Kind::AuthSecret),
         try_join_all(cluster.user_namespaces.iter().map(list)),
@@ -54,6 +42,44 @@ pub async fn read_shared_users(
         resources: resources.into_iter().collect(),
         known: known.unwrap_or_default(),
     })
+}
+
+/// The ZooKeeperUsers that this release can read. None if the operator does not watch the namespace.
+async fn list_users(
+    client: &Client,
+    namespace: &str,
+) -> Result<Option<Vec<ZooKeeperUser>>, ObserveError> {
+    let users: Api<Guarded<ZooKeeperUser>> = Api::namespaced(client.clone(), namespace);
+    match users.list(&ListParams::default()).await {
+        Ok(users) => Ok(Some(
+            users.into_iter().filter_map(|user| user.0.ok()).collect(),
+        )),
+        // Without the resource's definition, there are none.
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(Some(Vec::new())),
+        Err(kube::Error::Api(status)) if status.code == 403 => Ok(None),
+        Err(error) => Err(read_error(format!("the ZooKeeperUsers in {namespace}"))(
+            error,
+        )),
+    }
+}
+
+/// Whether the ZooKeeperUser of one of the cluster's logins has been deleted.
+pub async fn has_deleted_user(
+    client: &Client,
+    cluster: &ValidCluster,
+) -> Result<bool, ObserveError> {
+    let (mut namespaces, mut uids) = (BTreeSet::new(), BTreeSet::new());
+    for user in &cluster.users {
+        if let PasswordSource::Shared(Some(uid)) = &user.source {
+            namespaces.insert(&user.namespace);
+            uids.insert(uid.clone());
+        }
+    }
+    let lists = try_join_all(namespaces.iter().map(|name| list_users(client, name))).await?;
+    let existing = { lists.iter().flatten().flatten() }
+        .filter(|user| user.metadata.deletion_timestamp.is_none())
+        .filter_map(ResourceExt::uid);
+    Ok(!uids.is_subset(&existing.collect()))
 }
 
 /// Reads the cluster that a ZooKeeperUser asks for. None if there is none.

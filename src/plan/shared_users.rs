@@ -11,7 +11,7 @@ use crate::objects::{
     certificate_files, is_known_login, known_users, shared_user_secret, user_identity,
 };
 use crate::reasons::UserReason;
-use crate::valid::{PasswordSource, ValidCluster, ValidUser};
+use crate::valid::{PasswordSource, ValidCluster, ValidUser, is_object_name};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use serde_json::Value;
@@ -79,16 +79,6 @@ impl SharedUsers {
         unreadable.map(|(namespace, _)| namespace.clone()).collect()
     }
 
-    /// Whether this is the login of a ZooKeeperUser that has been deleted.
-    pub fn is_deleted(&self, user: &ValidUser) -> bool {
-        let PasswordSource::Shared(uid @ Some(_)) = &user.source else {
-            return false;
-        };
-        !{ self.resources.values().flatten().flatten() }
-            .map(Resource::meta)
-            .any(|meta| meta.uid == *uid && meta.deletion_timestamp.is_none())
-    }
-
     /// The users that the members of the cluster have to know, sorted by name.
     pub fn logins(&self, cluster: &ValidCluster) -> Vec<ValidUser> {
         let own = (cluster.namespace.clone(), cluster.name.clone());
@@ -102,7 +92,7 @@ impl SharedUsers {
         let unreadable = { self.known.iter() }.filter_map(|known| {
             let (namespace, name) = known.split_once('.')?;
             let is_unreadable = self.resources.get(namespace)?.is_none();
-            is_unreadable.then(|| login(namespace, name, None))
+            (is_unreadable && is_object_name(name)).then(|| login(namespace, name, None))
         });
         let (mut logins, new): (Vec<_>, Vec<_>) = { resources.into_iter().map(user) }
             .chain(unreadable)

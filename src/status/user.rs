@@ -32,7 +32,7 @@ pub fn user_status(
         Err(problem) => ("False", problem.reason, problem.message.clone()),
     };
     if reason == UserReason::NotAllowed {
-        // A path tells the next reconciliation that the members accept shared users.
+        // `check_members` does not check the members' settings while `path` is set.
         status.path = None;
     }
     let old = { status.conditions.iter().flatten() }.find(|condition| condition.status == state);

@@ -302,3 +302,13 @@ async fn a_user_that_takes_over_its_secret_escapes_neither_a_quota_nor_its_delet
     cluster.settle_ready().await;
     assert_eq!((nodes_max, has_login(&cluster)), (Some(5), false));
 }
+
+#[tokio::test]
+async fn an_unreadable_user_does_not_stop_the_cluster_or_other_users() {
+    let mut cluster = shared_cluster().await;
+    cluster.edit_object(&create_user(&cluster, "odd"), |user| {
+        user["metadata"]["managedFields"] = json!([{"time": "9999-12-31T23:59:59Z"}]);
+    });
+    provide_login(&mut cluster).await;
+    assert!(has_login(&cluster));
+}
