@@ -10,7 +10,7 @@ use super::connection::AdminSecurity;
 use super::http::AdminState;
 use crate::ensemble::{Ensemble, HostPort};
 use crate::ids::ServerId;
-use crate::service::{LearnerStatus, MemberState, NodeStatus, Role};
+use crate::service::{MemberState, NodeStatus, Role};
 use crate::shutdown_permission::{Exemption, QuorumView, StopRequestAges, Verdict};
 use axum::Json;
 use axum::extract::{ConnectInfo, Query, State};
@@ -163,8 +163,9 @@ fn leader_admin_server(status: &NodeStatus, port: u16) -> Option<HostPort> {
 /// Whether `from` is an address of the member. Its connection to the leader comes first: while a whole
 /// ensemble is deleted, its names may no longer resolve.
 async fn is_address_of(admin: &AdminState, id: ServerId, from: IpAddr) -> bool {
-    let is_sender = |learner: &LearnerStatus| learner.id == id && learner.ip == Some(from);
-    if admin.service.status.read().learners.iter().any(is_sender) {
+    let connected_from = (admin.service.status.read().learners.iter())
+        .find_map(|learner| learner.ip.filter(|_| learner.id == id));
+    if connected_from == Some(from) {
         return true;
     }
     let ensemble = Ensemble::parse(&admin.service.status.read().config_text);
@@ -180,6 +181,10 @@ async fn is_address_of(admin: &AdminState, id: ServerId, from: IpAddr) -> bool {
         known
     };
     let known = timeout(LOOKUP_TIMEOUT, lookup).await.unwrap_or_default();
+    if known.is_empty() {
+        // A service mesh's proxy hides the member's address. Ignoring a real request risks the quorum.
+        return connected_from.is_some_and(|ip| ip.is_loopback());
+    }
     known.iter().any(|known| known.ip().to_canonical() == from)
 }
 
@@ -328,7 +333,7 @@ mod tests {
     use crate::admin::Certificates;
     use crate::config::AdminConfig;
     use crate::ids::Zxid;
-    use crate::service::{Service, Serving, Settings};
+    use crate::service::{LearnerStatus, Service, Serving, Settings};
     use crate::tree::Database;
 
     /// Server 1 leads, and 2 and 3 follow. The address of server `N` is 10.0.0.N.
@@ -384,7 +389,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn without_dns_only_the_address_of_its_connection_is_a_members() {
+    async fn without_dns_a_member_is_identified_by_its_connection() {
         let (admin, ip) = (leader(), |host| IpAddr::from([10, 0, 0, host]));
         {
             let mut status = admin.service.status.write();
@@ -396,6 +401,8 @@ mod tests {
         assert!(is_address_of(&admin, ServerId(2), ip(2)).await);
         assert!(!is_address_of(&admin, ServerId(2), ip(9)).await);
         assert!(!is_address_of(&admin, ServerId(3), ip(2)).await);
+        admin.service.status.write().learners[0].ip = Some([127, 0, 0, 6].into());
+        assert!(is_address_of(&admin, ServerId(2), ip(2)).await);
     }
 
     #[tokio::test]

@@ -70,10 +70,10 @@ pub(super) enum Command {
         watch: bool,
     },
     /// Create a node.
-    #[command(disable_help_flag = true, arg = long_help_option())]
+    #[command(disable_help_flag = true, arg = help_without_short())]
     Create(Create),
     /// Replace the data of a node.
-    #[command(disable_help_flag = true, arg = long_help_option())]
+    #[command(disable_help_flag = true, arg = help_without_short())]
     Set(Set),
     /// Delete a node without children.
     Delete {
@@ -166,7 +166,7 @@ pub(super) enum Command {
 }
 
 /// With `-h`, data such as `-host` would print the help and succeed without a write.
-fn long_help_option() -> Arg {
+fn help_without_short() -> Arg {
     let option = Arg::new("help").long("help").help("Print help");
     option.action(ArgAction::Help)
 }
