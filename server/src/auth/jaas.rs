@@ -96,10 +96,9 @@ enum Token {
 impl Token {
     fn describe(&self) -> String {
         match self {
-            Token::Word(text) => text.clone(),
             // It may be a password.
-            Token::Quoted(_) => "a quoted text".to_owned(),
-            Token::Symbol(mark) => mark.to_string(),
+            Token::Word(_) | Token::Quoted(_) => "text".to_owned(),
+            Token::Symbol(mark) => format!("`{mark}`"),
         }
     }
 }
@@ -159,7 +158,7 @@ impl<I: Iterator<Item = (usize, Token)>> Parser<I> {
         if token == Token::Symbol(mark) {
             Ok(())
         } else {
-            Err(self.error(format!("expected `{mark}`, found `{}`", token.describe())))
+            Err(self.error(format!("expected `{mark}`, found {}", token.describe())))
         }
     }
 
@@ -190,7 +189,10 @@ impl<I: Iterator<Item = (usize, Token)>> Parser<I> {
         let flag = self.expect_text("required, requisite, sufficient or optional")?;
         let known = ["required", "requisite", "sufficient", "optional"];
         if !known.contains(&flag.to_ascii_lowercase().as_str()) {
-            return Err(self.error(format!("`{flag}` must be one of {}", known.join(", "))));
+            return Err(self.error(format!(
+                "a module's class must be followed by one of {}",
+                known.join(", ")
+            )));
         }
         let mut options = Vec::new();
         while !self.accept_symbol(';') {
@@ -369,7 +371,9 @@ mod tests {
     fn errors_name_the_problem_and_its_line() {
         for (text, line, word) in [
             ("Server {\n m required a=b\n}", 3, "}"),
-            ("Server {\n m mandatory;\n};", 2, "mandatory"),
+            ("Server {\n m mandatory;\n};", 2, "requisite"),
+            ("S { m required user_a hunter2; };", 1, "`=`"),
+            ("S { m required; user_a 'hunter2'; };", 1, "requisite"),
             ("Server {\n m required a=\"b;\n};", 2, "closing quote"),
             ("Server {\n m required a=b;\n}", 3, "ends"),
             ("/* a\n", 1, "comment"),
@@ -380,6 +384,7 @@ mod tests {
             let error = parse(text).expect_err(text);
             assert_eq!(error.line, line, "{text}: {error}");
             assert!(error.problem.contains(word), "{text}: {error}");
+            assert!(!error.problem.contains("hunter2"), "{error}");
         }
     }
 

@@ -5,7 +5,8 @@ use super::logging::Logging;
 use super::run::Run;
 use super::{FAILED, USAGE, fail, key_value};
 use crate::config::{
-    ConfigError, Generated, IdNeed, ServerConfig, generate, read_config, system_properties,
+    ConfigError, Generated, IdNeed, ServerConfig, generate, read_config, script_properties,
+    system_properties, without_prefix,
 };
 use crate::ensemble::Ensemble;
 use crate::ids::ServerId;
@@ -56,6 +57,12 @@ pub(super) enum ContainerError {
         .0.display()
     )]
     NoId(PathBuf),
+    #[error(
+        "{} sets {}, but this image runs no scripts; move these options to the variable JVMFLAGS",
+        file.display(),
+        keys.join(", ")
+    )]
+    Script { file: PathBuf, keys: Vec<String> },
     #[error(
         "{data} has snapshots but no transaction log, so the latest changes are missing. The official image \
          keeps the log in a volume at {LOG_VOLUME}: mount that volume. If there never was a log, create an \
@@ -116,6 +123,28 @@ fn is_on_volume(path: &Path) -> bool {
     points.any(|point| point != "/" && path.starts_with(point))
 }
 
+/// Fails if a setting, such as a required login, would be lost. Apache's `zkEnv.sh` runs these
+/// scripts, but this image has no shell.
+fn check_scripts(define: &[(String, String)]) -> Result<()> {
+    let config = find_config()?.unwrap_or_else(|| {
+        let dir = variable("ZOO_CONF_DIR");
+        Path::new(dir.as_deref().unwrap_or(CONFIG_DIRS[0])).join("zoo.cfg")
+    });
+    let defined: Vec<_> = define.iter().map(|(key, _)| without_prefix(key)).collect();
+    for file in ["zookeeper-env.sh", "java.env"].map(|name| config.with_file_name(name)) {
+        let script = match fs::read(&file) {
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            script => script.map_err(ContainerError::io("read", &file))?,
+        };
+        let mut keys = script_properties(&String::from_utf8_lossy(&script));
+        keys.retain(|key| !defined.contains(&without_prefix(key)));
+        if !keys.is_empty() {
+            return Err(ContainerError::Script { file, keys });
+        }
+    }
+    Ok(())
+}
+
 /// The path of an existing zoo.cfg in the container.
 fn find_config() -> Result<Option<PathBuf>> {
     let own = variable("ZOO_CONF_DIR").map(PathBuf::from);
@@ -137,9 +166,9 @@ pub(super) fn config_file() -> Result<PathBuf> {
     Ok(given.unwrap_or_else(|| generate_config().file()))
 }
 
-/// The Java system properties in the official image's variables.
+/// The Java system properties in the official image's variables. Source of the order: `zkServer.sh`.
 pub(super) fn jvm_properties() -> Vec<(String, String)> {
-    let flags = ["JVMFLAGS", "SERVER_JVMFLAGS"].map(|name| variable(name).unwrap_or_default());
+    let flags = ["SERVER_JVMFLAGS", "JVMFLAGS"].map(|name| variable(name).unwrap_or_default());
     system_properties(&flags.join(" "))
 }
 
@@ -155,9 +184,10 @@ impl Container {
             }
             .execute(),
             Err(error) => match error {
-                ContainerError::Config(_) | ContainerError::Id(_) | ContainerError::NoId(_) => {
-                    fail(USAGE, error)
-                }
+                ContainerError::Config(_)
+                | ContainerError::Id(_)
+                | ContainerError::NoId(_)
+                | ContainerError::Script { .. } => fail(USAGE, error),
                 error => fail(FAILED, error),
             },
         }
@@ -167,6 +197,7 @@ impl Container {
 /// Creates missing files and returns the path of zoo.cfg. As root, it does not return: the program
 /// restarts as [`USER`].
 fn prepare(define: &[(String, String)]) -> Result<PathBuf> {
+    check_scripts(define)?;
     let (file, id, listed) = match find_config()? {
         Some(file) => (file, variable("ZOO_MY_ID"), None),
         None => {

@@ -134,6 +134,10 @@ where
         _ => "a whole number".to_owned(),
     };
     Key::new(name, default, default, values, move |text| {
+        // Apache's manual writes `jute.maxbuffer` in hexadecimal, which `Integer.getInteger` accepts.
+        let hexadecimal =
+            { text.strip_prefix("0x") }.and_then(|hex| u64::from_str_radix(hex, 16).ok());
+        let text = hexadecimal.map_or_else(|| text.to_owned(), |number| number.to_string());
         let number = text.parse().ok().filter(|n| (low..=high).contains(n));
         let number = number.ok_or_else(|| format!("must be a whole number from {low} to {high}"));
         number.map(Some)

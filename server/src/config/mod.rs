@@ -45,7 +45,7 @@ pub use server::{IdNeed, ServerConfig, read_config};
 pub(crate) use settings::{is_secret, without_prefix};
 pub use storage::{Compression, ContainerConfig, PurgeConfig, StorageConfig};
 pub use tls::{ClientAuth, PeerTlsConfig, StoreFile, StoreKind, TlsConfig, TlsFiles};
-pub(crate) use variables::{Generated, generate, system_properties};
+pub(crate) use variables::{Generated, generate, script_properties, system_properties};
 
 #[cfg(test)]
 mod tests;

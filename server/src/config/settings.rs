@@ -87,12 +87,21 @@ impl Settings {
                 key: property.key,
                 value: property.value,
             };
-            if let Some(length) = length_before_comment(&setting.key, &setting.value) {
+            let comment = length_before_comment(&setting.key, &setting.value);
+            if let Some(length) = comment {
                 setting.value.truncate(length);
                 settings.warnings.push(format!(
                     "{}: {}: ignored the comment after the value; put it on its own line, because Apache's server reads it as part of the value",
                     setting.place, setting.key
                 ));
+            }
+            let (key, value) = (without_prefix(&setting.key), setting.value.as_str());
+            if matches!((key, value), ("forceSync", "no") | ("skipACL", "yes"))
+                && (comment.is_some() || key != setting.key)
+            {
+                return Err(setting.wrong(format!(
+                    "has no effect on Apache's server: remove the line, or write only {key}={value}"
+                )));
             }
             settings.add(setting)?;
         }

@@ -208,6 +208,14 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
             "DIR/zoo.cfg:2: skipACL: `true` means no to Apache's server: write yes or no",
         ),
         (
+            "forceSync=no # faster",
+            "DIR/zoo.cfg:2: forceSync: has no effect on Apache's server: remove the line, or write only forceSync=no",
+        ),
+        (
+            "zookeeper.skipACL=yes",
+            "DIR/zoo.cfg:2: zookeeper.skipACL: has no effect on Apache's server: remove the line, or write only skipACL=yes",
+        ),
+        (
             "forceSync=maybe",
             "DIR/zoo.cfg:2: forceSync: `maybe` must be yes or no",
         ),

@@ -79,11 +79,14 @@ pub(crate) fn generate(variable: impl Fn(&str) -> Option<String>) -> Generated {
     let servers = variable("ZOO_SERVERS").unwrap_or_else(|| ONE_SERVER.to_owned());
     let servers: Vec<&str> = servers.split_whitespace().collect();
     lines.extend(servers.iter().map(ToString::to_string));
-    // Lists of ZooKeeper 3.4 have no client port.
-    if !servers.iter().any(|server| server.contains(';')) {
+    let extra = variable("ZOO_CFG_EXTRA").unwrap_or_default();
+    let has_secure_port =
+        { extra.split_whitespace() }.any(|line| line.starts_with("secureClientPort="));
+    // Lists of ZooKeeper 3.4 have no client port. Newer lists omit it to accept only TLS.
+    let may_be_tls_only = has_secure_port && variable("ZOO_SERVERS").is_some();
+    if !may_be_tls_only && !servers.iter().any(|server| server.contains(';')) {
         lines.push("clientPort=2181".to_owned());
     }
-    let extra = variable("ZOO_CFG_EXTRA").unwrap_or_default();
     lines.extend(extra.split_whitespace().map(str::to_owned));
     lines.push(String::new());
     let only_one = || (servers.len() == 1).then(|| "1".to_owned());
@@ -103,6 +106,18 @@ pub(crate) fn system_properties(jvm_flags: &str) -> Vec<(String, String)> {
         .filter_map(|flag| flag.strip_prefix("-D"))
         .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .collect()
+}
+
+/// The names of the ZooKeeper and JAAS properties that a script sets, except those for Java's logging.
+pub(crate) fn script_properties(script: &str) -> Vec<String> {
+    let has_prefix = |key: &str, prefixes: &[&str]| prefixes.iter().any(|it| key.starts_with(it));
+    { script.lines() }
+        .filter(|line| !line.trim_start().starts_with('#'))
+        .flat_map(|line| system_properties(&line.replace(['"', '\'', '='], " ")))
+        .map(|(key, _)| key)
+        .filter(|key| has_prefix(key, &["zookeeper.", "jute.", "java.security.auth."]))
+        .filter(|key| !has_prefix(key, &["zookeeper.log.", "zookeeper.root.logger"]))
         .collect()
 }
 
@@ -146,14 +161,14 @@ mod tests {
             ("ZOO_SERVERS", servers),
             ("ZOO_DATA_DIR", "/var/data"),
             ("ZOO_TICK_TIME", "1000"),
-            ("ZOO_CFG_EXTRA", "snapCount=5 reconfigEnabled=true"),
+            ("ZOO_CFG_EXTRA", "snapCount=0x10 reconfigEnabled=true"),
         ]);
         assert_eq!(generated.server_id.as_deref(), Some("2"));
         assert_eq!(generated.file(), Path::new("/var/data/zoo.cfg"));
         let config = read(&generated);
         assert_eq!(config.ensemble.voters().count(), 3);
         assert_eq!(config.tick_time_ms, 1000);
-        assert_eq!(config.storage.snap_count, Some(5));
+        assert_eq!(config.storage.snap_count, Some(16));
         assert!(config.reconfig_enabled);
         assert_eq!(
             config.dynamic.versioned(0xa).unwrap().to_str(),
@@ -168,6 +183,14 @@ mod tests {
             "server.1=a:2888:3888 server.2=b:2888:3888",
         )]));
         assert_eq!(config.client.address.unwrap().port, 2181);
+    }
+
+    #[test]
+    fn a_list_without_client_ports_gets_none_beside_a_secure_port() {
+        let secure = ("ZOO_CFG_EXTRA", "secureClientPort=2281");
+        let servers = ("ZOO_SERVERS", "server.1=a:2888:3888");
+        assert!(!generated(&[secure, servers]).text.contains("2181"));
+        assert!(generated(&[secure]).text.contains("2181"));
     }
 
     #[test]

@@ -134,6 +134,7 @@ fn edit_text(zoo_cfg: &str, dynamic: &Path, erase_client_port: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::PermissionsExt;
 
     #[test]
     fn zoo_cfg_names_the_newest_file_and_keeps_its_other_lines() {
@@ -154,13 +155,15 @@ mod tests {
     }
 
     #[test]
-    fn a_zoo_cfg_in_latin_1_keeps_its_encoding() {
+    fn a_zoo_cfg_in_latin_1_keeps_its_encoding_and_permissions() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("zoo.cfg");
         std::fs::write(&file, b"# \xe9\nserver.1=a:1:2\n").unwrap();
+        std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).unwrap();
         update_zoo_cfg(&file, Path::new("/\u{e9}"), false).unwrap();
         let expected = b"# \xe9\ndynamicConfigFile=/\xe9\n";
         assert_eq!(std::fs::read(&file).unwrap(), expected);
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     }
 
     #[test]

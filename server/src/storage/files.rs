@@ -4,6 +4,7 @@ use super::error::StorageError;
 use crate::ids::Zxid;
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// The subdirectory of dataDir and dataLogDir that has the snapshots, epoch files and logs.
@@ -96,7 +97,13 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     // The suffix of `AtomicFileOutputStream.java`, so that Java cleans up or reads our leftovers.
     temp.push(".tmp");
     let temp = PathBuf::from(temp);
-    let written = File::create(&temp).and_then(|mut file| {
+    // A zoo.cfg can contain passwords, so other users get no further permissions.
+    let mode = fs::metadata(path).map_or(0o666, |old| old.mode() | 0o600);
+    // A leftover would keep its own permissions.
+    let _ = fs::remove_file(&temp);
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true).mode(mode);
+    let written = options.open(&temp).and_then(|mut file| {
         file.write_all(content)?;
         file.sync_all()
     });

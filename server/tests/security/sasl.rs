@@ -252,7 +252,7 @@ fn an_invalid_jaas_file_or_scheme_is_refused_with_its_place() {
         (
             "Server {\n  module mandatory;\n};",
             jaas,
-            "DIR/jaas.conf:2: `mandatory` must be one of",
+            "DIR/jaas.conf:2: a module's class must be followed by one of",
         ),
         (
             "Server { com.sun.security.auth.module.Krb5LoginModule required; };",
