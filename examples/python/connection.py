@@ -20,5 +20,8 @@ def connect():
     """
     forever = {"max_tries": -1, "max_delay": 1}
     client = KazooClient(SERVERS, timeout=10, connection_retry=forever, command_retry=forever)
-    client.start()
+    # `start` would report a timeout if the server stops just after it has accepted the session.
+    if not client.start_async().wait(timeout=15):
+        client.stop()
+        raise TimeoutError(f"no connection to {SERVERS}")
     return client
