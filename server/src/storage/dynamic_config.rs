@@ -160,6 +160,7 @@ mod tests {
         let file = dir.path().join("zoo.cfg");
         std::fs::write(&file, b"# \xe9\nserver.1=a:1:2\n").unwrap();
         std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).unwrap();
+        std::fs::write(dir.path().join("zoo.cfg.tmp"), "").unwrap();
         update_zoo_cfg(&file, Path::new("/\u{e9}"), false).unwrap();
         let expected = b"# \xe9\ndynamicConfigFile=/\xe9\n";
         assert_eq!(std::fs::read(&file).unwrap(), expected);

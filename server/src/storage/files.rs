@@ -100,7 +100,9 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     // A zoo.cfg can contain passwords, so other users get no further permissions.
     let mode = fs::metadata(path).map_or(0o666, |old| old.mode() | 0o600);
     // A leftover would keep its own permissions.
-    let _ = fs::remove_file(&temp);
+    if temp.is_file() {
+        let _ = fs::remove_file(&temp);
+    }
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(mode);
     let written = options.open(&temp).and_then(|mut file| {
