@@ -336,3 +336,29 @@ async fn a_truncation_after_an_incomplete_snapshot_applies_no_transaction_twice(
     assert!(learner.has("/kept") && !learner.has("/truncated"));
     assert_eq!(learner.service.database.read().digest_mismatches(), 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn digests_are_compared_only_after_the_transactions_in_a_fuzzy_snapshot() {
+    let dir = tempfile::tempdir().unwrap();
+    let (learner, engine) = start(dir.path(), Zxid::new(Epoch(1), 5)).await;
+    tokio::task::block_in_place(|| {
+        let mut leader = learner.join();
+        let zxid = Zxid::new(Epoch(1), 9);
+        let mut database = tree("/first", zxid);
+        let contained = [1, 2].map(|n| create(&mut database, &format!("/{n}"), zxid.plus(n)));
+        write_snapshot(&mut leader, zxid, &database.freeze()).unwrap();
+        let wrong = create(&mut Database::new(), "/wrong", zxid.plus(3));
+        for (n, proposal) in (1..).zip(contained.into_iter().chain([wrong])) {
+            send(&mut leader, proposal);
+            send(&mut leader, LeaderMessage::Commit { zxid: zxid.plus(n) });
+        }
+        let (zxid, config_text) = (EPOCH.start(), String::new());
+        send(&mut leader, LeaderMessage::NewLeader { zxid, config_text });
+        assert_eq!(receive(&mut leader), PacketType::ACK);
+        send(&mut leader, LeaderMessage::UpToDate);
+        learner.wait("the last transaction", |learner| learner.has("/wrong"));
+    });
+    learner.events.send(NodeEvent::Shutdown).unwrap();
+    engine.join().unwrap().unwrap();
+    assert_eq!(learner.service.database.read().digest_mismatches(), 1);
+}

@@ -52,7 +52,7 @@ pub use shared::SessionMap;
 pub use snapshot::{
     SnapshotCounts, SnapshotError, check_snapshot, read_snapshot, read_snapshot_with,
 };
-pub(crate) use snapshot::{SnapshotPart, scan_snapshot};
+pub(crate) use snapshot::{SnapshotPart, read_leader_snapshot, scan_snapshot};
 pub use store::{CONFIG_NODE, Tree};
 pub use watch_memory::{WatchLimits, WatchesFull};
 pub use watches::{

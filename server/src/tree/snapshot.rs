@@ -160,6 +160,34 @@ pub fn read_snapshot_with(
     input: &mut dyn Read,
     extended_types: bool,
 ) -> Result<Database, SnapshotError> {
+    read_database(input, extended_types, |_| {})
+}
+
+/// Reads a snapshot that a leader has announced with `zxid`. Java's can contain later transactions
+/// and does not say which, so the nodes' zxids have to show it. Source: `LearnerHandler.java` run.
+pub(crate) fn read_leader_snapshot(
+    input: &mut dyn Read,
+    extended_types: bool,
+    zxid: Zxid,
+) -> Result<Database, SnapshotError> {
+    let mut newest = zxid;
+    let mut database = read_database(input, extended_types, |stat| {
+        let changed = stat.mzxid.max(stat.pzxid);
+        // A restored node can have a zxid of another ensemble.
+        if changed.epoch() == zxid.epoch() {
+            newest = newest.max(changed);
+        }
+    })?;
+    database.set_last_processed(zxid);
+    database.set_fuzzy_until(newest, None);
+    Ok(database)
+}
+
+fn read_database(
+    input: &mut dyn Read,
+    extended_types: bool,
+    mut visit: impl FnMut(&StatPersisted),
+) -> Result<Database, SnapshotError> {
     let mut source = StreamReader { input, nodes: 0 };
     let mut database = Database::with_tree(Tree::empty(extended_types));
     let count = source.count()?;
@@ -195,6 +223,7 @@ pub fn read_snapshot_with(
             source.nodes += 1;
             continue;
         }
+        visit(&stat);
         let place = tree.acls.use_id(acl);
         if !tree.put_loaded(&path, data.as_deref(), &stat, place) {
             return Err(SnapshotError::Misplaced { path });

@@ -8,7 +8,7 @@ use super::stream::PeerReadHalf;
 use crate::ids::Zxid;
 use crate::quorum_proto::SNAPSHOT_SIGNATURE;
 use crate::storage::{SnapshotDir, SnapshotWriter, StorageError, UnpublishedSnapshot};
-use crate::tree::{Database, read_snapshot_with};
+use crate::tree::{Database, read_leader_snapshot};
 use std::io::{self, Read, Write};
 use std::pin::Pin;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, BufReader};
@@ -73,18 +73,17 @@ fn read_snapshot(
         file: snapshots.create(zxid).map_err(ReceiveError::Disk)?,
         failure: None,
     };
-    let read = read_snapshot_with(&mut copied, extended_types);
+    let read = read_leader_snapshot(&mut copied, extended_types, zxid);
     let TeeReader { file, failure, .. } = copied;
     if let Some(source) = failure {
         return Err(ReceiveError::Disk(file.wrap_error(source)));
     }
-    let mut database = read.map_err(invalid_data)?;
+    let database = read.map_err(invalid_data)?;
     let mut signature = [0; 4 + SNAPSHOT_SIGNATURE.len()];
     stream.read_exact(&mut signature)?;
     if &signature[4..] != SNAPSHOT_SIGNATURE.as_bytes() {
         return Err(invalid_data("the leader's snapshot does not end with its signature").into());
     }
-    database.set_last_processed(zxid);
     let file = file
         .complete(database.digest())
         .map_err(ReceiveError::Disk)?;
