@@ -131,7 +131,7 @@ pub async fn observe_access(
         Kind::BindingSecret,
     ];
     let selection = label_selection(cluster);
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), &user.namespace);
+    let secrets: Api<Guarded<Secret>> = Api::namespaced(client.clone(), &user.namespace);
     let own = ValidCluster {
         users: Vec::new(),
         ..cluster.clone()
@@ -145,6 +145,8 @@ pub async fn observe_access(
             user.namespace, user.secret
         ))),
     )?;
+    // An unreadable Secret counts as a foreign one, so that the user's quota still applies.
+    let secret = secret.map(|secret| secret.0.unwrap_or_default());
     let objects: Vec<_> = objects.into_iter().flatten().collect();
     let tls = operator_tls(cluster, &objects, now);
     let password = { secret.as_ref() }.and_then(|secret| {

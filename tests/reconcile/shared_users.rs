@@ -288,19 +288,24 @@ async fn the_owners_quota_replaces_a_larger_and_a_missing_one() {
 
 #[tokio::test]
 async fn a_user_that_takes_over_its_secret_escapes_neither_a_quota_nor_its_deletion() {
-    let mut cluster = shared_cluster().await;
-    provide_login(&mut cluster).await;
-    cluster.edit_object(SECRET, |secret| {
-        secret["metadata"]["ownerReferences"] = json!([]);
-    });
-    cluster.edit(|resource| resource["spec"]["auth"]["maxUserQuota"] = json!({"nodes": 5}));
-    cluster.settle_ready().await;
-    assert_eq!(reconcile_user(&cluster).await.0, "SecretExists");
-    let nodes_max = cluster.state().user_nodes[PATH].nodes_max;
-    assert!(has_login(&cluster));
-    cluster.state().objects.remove(USER);
-    cluster.settle_ready().await;
-    assert_eq!((nodes_max, has_login(&cluster)), (Some(5), false));
+    for (field, value) in [
+        ("ownerReferences", json!([])),
+        ("managedFields", json!([{"time": "9999-12-31T23:59:59Z"}])),
+    ] {
+        let mut cluster = shared_cluster().await;
+        provide_login(&mut cluster).await;
+        cluster.edit_object(SECRET, |secret| {
+            secret["metadata"][field] = value;
+        });
+        cluster.edit(|resource| resource["spec"]["auth"]["maxUserQuota"] = json!({"nodes": 5}));
+        cluster.settle_ready().await;
+        assert_eq!(reconcile_user(&cluster).await.0, "SecretExists");
+        let nodes_max = cluster.state().user_nodes[PATH].nodes_max;
+        assert!(has_login(&cluster));
+        cluster.state().objects.remove(USER);
+        cluster.settle_ready().await;
+        assert_eq!((nodes_max, has_login(&cluster)), (Some(5), false));
+    }
 }
 
 #[tokio::test]
