@@ -11,7 +11,7 @@ use crate::net::peer::PeerEvent;
 use crate::proto::OpCode;
 use crate::quorum_proto::{FromLeader, PacketType};
 use crate::service::Service;
-use crate::storage::{SnapshotOptions, StorageError, save_snapshot};
+use crate::storage::{SnapshotOptions, StorageError, inspect, save_snapshot};
 use crate::tree::{Database, Watches, open_unsafe};
 use crate::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
 use crate::zab::{Entry, LeaderMessage, Notification, PeerState, Vote};
@@ -361,4 +361,6 @@ async fn digests_are_compared_only_after_the_transactions_in_a_fuzzy_snapshot() 
     learner.events.send(NodeEvent::Shutdown).unwrap();
     engine.join().unwrap().unwrap();
     assert_eq!(learner.service.database.read().digest_mismatches(), 1);
+    let restarted = inspect(dir.path(), dir.path()).unwrap().unwrap();
+    assert_eq!(restarted.digest_mismatches(), 1);
 }

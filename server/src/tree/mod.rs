@@ -132,6 +132,11 @@ impl Database {
         self.fuzzy_until = (zxid > self.last_processed).then_some((zxid, digest));
     }
 
+    /// The zxid at which a tree from a fuzzy snapshot becomes consistent. None if it is consistent.
+    pub(crate) fn fuzzy_until(&self) -> Option<Zxid> {
+        self.fuzzy_until.map(|(zxid, _)| zxid)
+    }
+
     /// The tree's digest.
     #[must_use]
     pub fn digest(&self) -> i64 {

@@ -84,13 +84,14 @@ fn read_snapshot(
     if &signature[4..] != SNAPSHOT_SIGNATURE.as_bytes() {
         return Err(invalid_data("the leader's snapshot does not end with its signature").into());
     }
-    let file = file
-        .complete(database.digest())
-        .map_err(ReceiveError::Disk)?;
+    let file = match database.fuzzy_until() {
+        Some(until) => file.complete_fuzzy(until),
+        None => file.complete(database.digest()),
+    };
     Ok(LeaderSnapshot {
         zxid,
         database: Box::new(database),
-        file,
+        file: file.map_err(ReceiveError::Disk)?,
     })
 }
 

@@ -193,6 +193,8 @@ pub(crate) fn read_stream<R: Read>(
             tracing::warn!(%zxid, expected = digest, actual = database.digest(), "the snapshot's digest does not match its tree");
         }
         database.set_fuzzy_until(at, Some(digest));
+    } else {
+        database.set_fuzzy_until(fuzzy_until, None);
     }
     let info = SnapshotInfo {
         zxid,
@@ -220,14 +222,18 @@ fn check_header<R: Read>(input: &mut SealedReader<R>) -> io::Result<()> {
 
 #[derive(Default)]
 struct Sections {
+    /// Also set if the digest has another version.
+    digest_zxid: Option<Zxid>,
     digest: Option<(Zxid, i64)>,
     last_processed: Option<Zxid>,
 }
 
 impl Sections {
     fn fuzzy_until(&self, zxid: Zxid) -> Zxid {
-        let digest = self.digest.map(|(zxid, _)| zxid);
-        let said = [digest, self.last_processed].into_iter().flatten().max();
+        let said = [self.digest_zxid, self.last_processed]
+            .into_iter()
+            .flatten()
+            .max();
         said.map_or(zxid, |until| until.max(zxid))
     }
 }
@@ -246,6 +252,7 @@ fn read_sections<R: Read>(input: &mut SealedReader<R>) -> io::Result<Sections> {
     let mut sections = Sections::default();
     if rest.remaining() > ZXID_SECTION_LEN {
         let zxid = Zxid(rest.read_long()?);
+        sections.digest_zxid = Some(zxid);
         let version = rest.read_int()?;
         if version >= 2 {
             let digest = rest.read_long()?;

@@ -161,12 +161,23 @@ impl SnapshotWriter {
     /// # Errors
     /// [`StorageError::Io`].
     pub fn complete(self, digest: i64) -> Result<UnpublishedSnapshot, StorageError> {
+        let zxid = self.zxid;
+        self.complete_with(zxid, Some(digest))
+    }
+
+    /// Like [`Self::complete`], for a tree with parts of the transactions up to `until`. The digest
+    /// at that zxid is not known yet.
+    pub(crate) fn complete_fuzzy(self, until: Zxid) -> Result<UnpublishedSnapshot, StorageError> {
+        self.complete_with(until, None)
+    }
+
+    fn complete_with(
+        self,
+        zxid: Zxid,
+        digest: Option<i64>,
+    ) -> Result<UnpublishedSnapshot, StorageError> {
         let SnapshotWriter {
-            out,
-            zxid,
-            options,
-            file,
-            ..
+            out, options, file, ..
         } = self;
         let completed = write_trailer(out, zxid, digest, options)
             .and_then(Compressor::finish)
@@ -291,16 +302,23 @@ impl Write for Compressor {
 fn write_trailer<W: Write>(
     mut out: SealedWriter<W>,
     zxid: Zxid,
-    digest: i64,
+    digest: Option<i64>,
     options: SnapshotOptions,
 ) -> io::Result<W> {
     out.seal()?;
     if options.digest {
-        // Before the first transaction Java has no digest to write and writes zeros.
-        let digest = if zxid > Zxid::ZERO { digest } else { 0 };
         out.write_all(&zxid.0.to_be_bytes())?;
-        out.write_all(&DIGEST_VERSION.to_be_bytes())?;
-        out.write_all(&digest.to_be_bytes())?;
+        if let Some(digest) = digest {
+            // Before the first transaction Java has no digest to write and writes zeros.
+            let digest = if zxid > Zxid::ZERO { digest } else { 0 };
+            out.write_all(&DIGEST_VERSION.to_be_bytes())?;
+            out.write_all(&digest.to_be_bytes())?;
+        } else {
+            // Version 1 with a null string. Java then compares no digest up to `zxid`.
+            // Source: `DataTree.java` ZxidDigest and compareSnapshotDigests.
+            out.write_all(&1_i32.to_be_bytes())?;
+            out.write_all(&(-1_i32).to_be_bytes())?;
+        }
         out.seal()?;
     }
     if options.last_processed {

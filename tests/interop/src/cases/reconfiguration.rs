@@ -84,19 +84,10 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
         server.start()?;
     }
     ensemble.wait_until_all_serve()?;
-    // Before the load: a Java leader's snapshot would contain later transactions, which both programs
-    // count as digest mismatches when they start from it.
-    let java_leads = ensemble.members[ensemble.leader()?].is_java();
-    if java_leads {
-        ensemble.members[JOINER].start()?;
-        ensemble.wait_until_all_serve()?;
-    }
     let cluster = ensemble.connect_string();
     let writers = Writers::start(&cluster, 1, Duration::from_millis(5));
 
-    if !java_leads {
-        ensemble.members[JOINER].start()?;
-    }
+    ensemble.members[JOINER].start()?;
     let joiner = server_line(&ensemble.members[JOINER], "participant");
     reconfigure(&cluster, &[&joiner], &[]).await?;
     ensemble.wait_until_all_serve()?;
