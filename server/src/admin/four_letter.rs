@@ -1,6 +1,6 @@
 //! Four-letter words, such as `echo srvr | nc host 2181`. Source: `server/command/*.java`.
 
-use crate::admin::commands::directory_sizes;
+use crate::admin::commands::{self, directory_sizes};
 use crate::admin::environment::environment;
 use crate::admin::values::PageLimit;
 use crate::admin::{full_version, values};
@@ -32,7 +32,7 @@ pub fn word(input: &[u8]) -> Option<&'static str> {
 
 /// Whether the answer's length depends on the number of sessions, connections or watches.
 fn is_listing(word: &str) -> bool {
-    matches!(word, "cons" | "dump" | "stat" | "wchc" | "wchp")
+    commands::full_name(word).is_some_and(commands::is_listing)
 }
 
 /// Whether the word may wait for the disk or the engine, or is a listing.

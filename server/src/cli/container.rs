@@ -125,8 +125,8 @@ fn is_on_volume(path: &Path) -> bool {
 
 /// Fails if a setting, such as a required login, would be lost. Apache's `zkEnv.sh` runs these
 /// scripts, but this image has no shell.
-fn check_scripts(define: &[(String, String)]) -> Result<()> {
-    let config = find_config()?.unwrap_or_else(|| {
+fn check_scripts(config: Option<PathBuf>, define: &[(String, String)]) -> Result<()> {
+    let config = config.unwrap_or_else(|| {
         let dir = variable("ZOO_CONF_DIR");
         Path::new(dir.as_deref().unwrap_or(CONFIG_DIRS[0])).join("zoo.cfg")
     });
@@ -197,8 +197,9 @@ impl Container {
 /// Creates missing files and returns the path of zoo.cfg. As root, it does not return: the program
 /// restarts as [`USER`].
 fn prepare(define: &[(String, String)]) -> Result<PathBuf> {
-    check_scripts(define)?;
-    let (file, id, listed) = match find_config()? {
+    let given = find_config()?;
+    check_scripts(given.clone(), define)?;
+    let (file, id, listed) = match given {
         Some(file) => (file, variable("ZOO_MY_ID"), None),
         None => {
             let generated = generate_config();
