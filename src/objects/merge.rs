@@ -1,7 +1,8 @@
 //! Strategic merge, like that of `kubectl patch`, and three-way merge.
 
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
+use std::hash::Hash;
 
 /// The key of the directives `$patch: delete` and `$patch: replace`.
 const DIRECTIVE: &str = "$patch";
@@ -101,23 +102,37 @@ pub(super) fn three_way_merge(list: &str, base: &Value, before: &Value, after: &
     }
 }
 
+/// Groups the elements of `[base, before, after]` by key, in the order of `base` and then `after`.
+/// Keys can repeat, as for a port with two protocols. Such elements are grouped in their order.
+fn group_by_key<T: Copy, K: Copy + Eq + Hash>(
+    mut lists: [impl Iterator<Item = T>; 3],
+    key: impl Fn(T) -> K,
+) -> Vec<[Option<T>; 3]> {
+    let (mut groups, mut positions) = (Vec::new(), HashMap::new());
+    for list in [0, 2, 1] {
+        let mut counts = HashMap::new();
+        for element in &mut lists[list] {
+            let count: &mut usize = counts.entry(key(element)).or_default();
+            *count += 1;
+            let position = *positions.entry((key(element), *count)).or_insert_with(|| {
+                groups.push([None; 3]);
+                groups.len() - 1
+            });
+            groups[position][list] = Some(element);
+        }
+    }
+    groups
+}
+
 fn three_way_merge_elements(key: &str, base: &[Value], before: &[Value], after: &[Value]) -> Value {
-    let find = |elements: &[Value], name: &Value| {
-        let found = elements.iter().find(|element| element[key] == *name);
-        found.cloned().unwrap_or(Value::Null)
-    };
-    let came = after
-        .iter()
-        .filter(|element| find(base, &element[key]).is_null());
-    base.iter()
-        .chain(came)
-        .map(|element| {
-            let name = &element[key];
-            let [base, before, after] = [base, before, after].map(|elements| find(elements, name));
-            three_way_merge("", &base, &before, &after)
-        })
-        .filter(|element| !element.is_null())
-        .collect()
+    group_by_key([base, before, after].map(<[_]>::iter), |element| {
+        &element[key]
+    })
+    .into_iter()
+    .map(|group| group.map(|element| element.unwrap_or(&Value::Null)))
+    .map(|[base, before, after]| three_way_merge("", base, before, after))
+    .filter(|element| !element.is_null())
+    .collect()
 }
 
 /// A three-way merge of lines of the form `key=value`.
@@ -128,20 +143,11 @@ pub(super) fn three_way_merge_lines(base: &str, before: &str, after: &str) -> St
     fn key(line: &str) -> &str {
         line.split_once('=').map_or(line, |(key, _)| key)
     }
-    let find = |text: &'_ str, line: &str| -> Option<String> {
-        let found = text.lines().find(|other| key(other) == key(line));
-        found.map(str::to_owned)
-    };
-    let came = after.lines().filter(|line| find(base, line).is_none());
-    let lines = base.lines().chain(came).filter_map(|line| {
-        let (before, after) = (find(before, line), find(after, line));
-        if before == after {
-            find(base, line)
-        } else {
-            after
-        }
-    });
-    lines.map(|line| line + "\n").collect()
+    group_by_key([base, before, after].map(str::lines), key)
+        .into_iter()
+        .filter_map(|[base, before, after]| if before == after { base } else { after })
+        .flat_map(|line| [line, "\n"])
+        .collect()
 }
 
 fn without_directives(value: &Value) -> Value {
@@ -226,6 +232,21 @@ mod tests {
         assert_eq!(
             merged(base, &patch),
             json!({"volumes": [{"name": "b"}, {"name": "c", "emptyDir": {}}], "securityContext": {"fsGroup": 2}})
+        );
+    }
+
+    #[test]
+    fn a_three_way_merge_keeps_elements_with_the_same_key_apart() {
+        let port = |number, protocol| json!({"containerPort": number, "protocol": protocol});
+        let (tcp, udp, old) = (port(53, "TCP"), port(53, "UDP"), port(1, "TCP"));
+        let merge = |base, before, after| three_way_merge("ports", &base, &before, &after);
+        assert_eq!(
+            merge(json!([old, tcp]), json!([tcp]), json!([tcp, udp])),
+            json!([old, tcp, udp])
+        );
+        assert_eq!(
+            merge(json!([old, tcp, udp]), json!([tcp, udp]), json!([udp])),
+            json!([old, udp])
         );
     }
 }

@@ -369,7 +369,7 @@ fn is_update_complete(observed: &Observed, plan: &Plan) -> bool {
 }
 
 /// Whether every pod was created from the newest template.
-fn runs_newest_template(observed: &Observed, plan: &Plan) -> bool {
+pub(crate) fn runs_newest_template(observed: &Observed, plan: &Plan) -> bool {
     let has_newest = observed.objects.get(&Kind::StatefulSet).is_some_and(|set| {
         template_hashes(set).template == plan.rendered.template_hash()
             && rollout::stateful_set_is_observed(observed)

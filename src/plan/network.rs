@@ -41,9 +41,5 @@ pub(super) fn keeps_policy(cluster: &ValidCluster, observed: &Observed, plan: &P
         { plan.update.as_ref() }.is_some_and(|update| update.stage != super::Stage::RollingOut);
     let is_default = { cluster.network_policy.as_ref() }
         .is_some_and(|options| options.clients.is_none() && options.metrics.is_none());
-    waits
-        && is_default
-        && POLICIES
-            .iter()
-            .any(|kind| observed.objects.contains_key(kind))
+    waits && is_default && observed.objects.contains_key(&Kind::FormerNetworkPolicy)
 }

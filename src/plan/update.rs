@@ -53,7 +53,9 @@ pub(super) fn choose(
         RenderedConfig::new(cluster)
     };
     // Before the first quorum an update cannot interrupt clients, and may be what the quorum needs.
-    let living = current_rendered(observed, &newest).filter(|_| observed.cluster_id.is_some());
+    let living = current_rendered(observed, &newest)
+        .or_else(|| render_with_running_image(cluster, observed, &newest))
+        .filter(|_| observed.cluster_id.is_some());
     let Some(living) = living else {
         return (RenderedConfig::new(cluster), None);
     };
@@ -103,6 +105,24 @@ fn current_rendered(observed: &Observed, newest: &RenderedConfig) -> Option<Rend
             newest,
         ))
     })
+}
+
+/// Replaces a lost ConfigMap, so that at least the new image still waits. None if no image waits.
+fn render_with_running_image(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    newest: &RenderedConfig,
+) -> Option<RenderedConfig> {
+    let stateful_set = observed.objects.get(&Kind::StatefulSet)?;
+    let running = RenderedConfig::from_older_release("", stateful_set, newest);
+    let is_current = running.renders_same_pods(newest) || running.image() == newest.image();
+    if is_current || cluster.spec.image.is_some() {
+        return None;
+    }
+    Some(RenderedConfig::new(&ValidCluster {
+        image: running.image()?.to_owned(),
+        ..cluster.clone()
+    }))
 }
 
 /// Whether one more cluster may be updated beside the `others` of this operator. None may while a

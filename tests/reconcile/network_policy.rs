@@ -166,3 +166,16 @@ async fn a_change_of_the_spec_replaces_the_policy_of_the_last_release_at_once() 
         cluster.assert_restarts(0);
     }
 }
+
+#[tokio::test]
+async fn the_policy_follows_the_spec_while_an_update_is_held() {
+    let spec = json!({"replicas": 3, "updates": "Manual", "networkPolicy": {"clients": []}});
+    let mut cluster = TestCluster::ready(spec).await;
+    cluster.settings.default_image = "ensemble.dev/zookeeper:next".to_owned();
+    cluster.replace_operator();
+    assert!(opened(&cluster).is_some());
+    cluster.set("networkPolicy", Value::Null);
+    cluster.settle_ready().await;
+    assert_eq!(opened(&cluster), None);
+    cluster.assert_restarts(0);
+}

@@ -106,6 +106,10 @@ async fn with_manual_updates_the_pods_keep_their_image_while_changes_of_the_spec
     upgrade(&mut cluster, 1);
     cluster.settle().await;
     assert_eq!(update_state(&cluster), "Held");
+    cluster.state().objects.remove(CONFIG_MAP);
+    cluster.touch();
+    cluster.settle().await;
+    cluster.assert_restarts(0);
     cluster.set("config", json!({"snapCount": 5000}));
     cluster.settle().await;
     cluster.assert_restarts(3);
