@@ -119,6 +119,15 @@ impl Default for Metrics {
 }
 
 impl Metrics {
+    /// Shows that this operator is active, even if it has no cluster to reconcile.
+    pub fn start_counting_reconciles(&self) {
+        for outcome in ["success", "error"] {
+            self.reconciles
+                .get_or_create(&OutcomeLabel { outcome })
+                .inc_by(0);
+        }
+    }
+
     /// Counts a reconciliation.
     pub fn record_reconcile(&self, succeeded: bool, took: Duration) {
         let outcome = if succeeded { "success" } else { "error" };
@@ -162,6 +171,13 @@ impl Metrics {
         self.changes.get_or_create(&cluster).inc_by(0);
     }
 
+    /// Removes values that may be outdated. The alerts then use the members' own metrics.
+    pub fn clear_serving_state(&self, namespace: &str, name: &str) {
+        let cluster = cluster(namespace, name);
+        self.quorum.remove(&cluster);
+        self.serving.remove(&cluster);
+    }
+
     /// Records whether a cluster is being restored, and whether it lacks a member that can archive.
     pub fn set_archive_state(
         &self,
@@ -197,8 +213,7 @@ impl Metrics {
         self.restarts.remove(&cluster);
         self.changes.remove(&cluster);
         self.degraded.remove(&cluster);
-        self.quorum.remove(&cluster);
-        self.serving.remove(&cluster);
+        self.clear_serving_state(namespace, name);
         self.wanted.remove(&cluster);
         self.restoring.remove(&cluster);
         self.archiver_missing.remove(&cluster);

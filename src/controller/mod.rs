@@ -341,18 +341,6 @@ impl Operator {
             observed.may_update = true;
             plan = crate::plan::plan(cluster, &observed);
         }
-        // Status is written first, because the next action may rely on the recorded cluster id, and
-        // because the action may fail.
-        let planned = Outcome::Planned(cluster, &observed, &plan);
-        // While an action keeps failing, `Degraded` stays True during each retry. Otherwise every
-        // retry would write status twice, and each write would trigger the next retry at once.
-        let retries = has_failed(told.status.as_ref()) && plan.action.writes();
-        let degraded = if retries {
-            let retried = Outcome::Retried(cluster, &observed, &plan);
-            self.report_status(resource, told, &retried).await?
-        } else {
-            self.report_status(resource, told, &planned).await?
-        };
         let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
         self.metrics.set_serving_state(
             &cluster.namespace,
@@ -367,6 +355,18 @@ impl Operator {
             is_restoring(cluster, &observed),
             cluster.backup.is_some() && plan.archiving.member.is_none(),
         );
+        // Status is written first, because the next action may rely on the recorded cluster id, and
+        // because the action may fail.
+        let planned = Outcome::Planned(cluster, &observed, &plan);
+        // While an action keeps failing, `Degraded` stays True during each retry. Otherwise every
+        // retry would write status twice, and each write would trigger the next retry at once.
+        let retries = has_failed(told.status.as_ref()) && plan.action.writes();
+        let degraded = if retries {
+            let retried = Outcome::Retried(cluster, &observed, &plan);
+            self.report_status(resource, told, &retried).await?
+        } else {
+            self.report_status(resource, told, &planned).await?
+        };
         let version = told.resource_version.clone();
         let decision = (cluster, &observed, &plan);
         self.record_if_idle(resource, version, decision, operator_tls.clone(), degraded);
@@ -429,11 +429,14 @@ impl Operator {
             Some((degraded.reason.clone(), degraded.message.clone()))
         };
         let (before, after) = (trouble(old), trouble(Some(&new)));
-        self.metrics.degraded(
-            &resource.namespace().unwrap_or_default(),
-            &resource.name_any(),
-            after.is_some(),
+        let (namespace, name) = (
+            resource.namespace().unwrap_or_default(),
+            resource.name_any(),
         );
+        self.metrics.degraded(&namespace, &name, after.is_some());
+        if outcome.unobserved_reason().is_some() {
+            self.metrics.clear_serving_state(&namespace, &name);
+        }
         if is_worth_writing(old, &new, (self.clock)()) {
             let written = match self.writer.write_status(resource, &new).await {
                 Ok(written) => written,

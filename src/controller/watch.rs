@@ -42,6 +42,7 @@ pub async fn run(
     stop: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     let stop = stop.shared();
+    operator.metrics.start_counting_reconciles();
     // A Role allows watching one namespace only, so each namespace has its own controller.
     let scopes: Vec<Option<&String>> = match namespaces {
         [] => vec![None],

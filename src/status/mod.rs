@@ -24,7 +24,9 @@ use crate::objects::Kind;
 use crate::plan::archive::CONDITION as ARCHIVING;
 use crate::plan::bootstrap::is_restoring;
 use crate::plan::observed::Observed;
-use crate::plan::{Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready};
+use crate::plan::{
+    Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready, runs_newest_template,
+};
 use crate::reasons::Reason;
 use crate::valid::{InvalidSpec, Member, Role, ServerId, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -45,6 +47,17 @@ pub enum Outcome<'a> {
     /// The next step was decided after a failure. The failure is still reported, because the step
     /// may fail again.
     Retried(&'a ValidCluster, &'a Observed, &'a Plan),
+}
+
+impl Outcome<'_> {
+    /// Why the operator does not know the members' state. None if it does.
+    pub(crate) fn unobserved_reason(&self) -> Option<Reason> {
+        match self {
+            Outcome::Invalid(_) => Some(Reason::InvalidSpec),
+            Outcome::Unobserved(_) => Some(Reason::ReconcileFailed),
+            Outcome::Failed(_) | Outcome::Planned(..) | Outcome::Retried(..) => None,
+        }
+    }
 }
 
 /// Derives the new status from the previous one and the outcome.
@@ -94,15 +107,18 @@ pub fn status(
             ]
         }
     };
-    let unknown = |reason| {
+    if let Some(reason) = outcome.unobserved_reason() {
         let message =
             "the operator neither checks nor replaces the archiver: see the condition Degraded";
-        condition_state(ARCHIVING, None, reason, message)
-    };
-    match outcome {
-        Outcome::Invalid(_) => judged.push(unknown(Reason::InvalidSpec)),
-        Outcome::Unobserved(_) => judged.push(unknown(Reason::ReconcileFailed)),
-        Outcome::Failed(_) | Outcome::Planned(..) | Outcome::Retried(..) => {}
+        judged.push(condition_state(ARCHIVING, None, reason, message));
+        // A lost quorum stays reported, because its time identifies the loss in a recovery.
+        if previous
+            .and_then(|status| status.false_since("QuorumAvailable"))
+            .is_none()
+        {
+            let message = "the operator does not check the members: see the condition Degraded";
+            judged.push(condition_state("QuorumAvailable", None, reason, message));
+        }
     }
     // A failed reconciliation has not checked this generation, so the old one stays. Otherwise
     // `kubectl wait` would accept an outdated Ready.
@@ -489,10 +505,13 @@ fn evaluate_conditions(
         }
         _ => progress(plan),
     };
-    let steady = matches!(
-        plan.action,
-        Action::Nothing | Action::Paused | Action::Wait(Waiting::Certificates(_))
-    );
+    let steady = match plan.action {
+        Action::Nothing | Action::Wait(Waiting::Certificates(_)) => true,
+        Action::Paused => {
+            runs_newest_template(observed, plan) && plan.membership_changes.is_empty()
+        }
+        _ => false,
+    };
     let ready = if steady && serving == wanted && degraded.is_none() {
         condition_state(
             "Ready",

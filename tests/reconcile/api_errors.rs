@@ -1,8 +1,10 @@
 //! Requests that the API server refuses.
 
 use crate::fake_api::pod_path;
-use crate::test_cluster::{CLUSTER, TestCluster, size};
+use crate::test_cluster::{CLUSTER, TestCluster, new_operator, size};
 use serde_json::{Value, json};
+use std::sync::Arc;
+use zookeeper_operator::metrics::Metrics;
 
 #[tokio::test]
 async fn in_a_terminating_namespace_the_operator_tries_only_once_to_recreate_objects() {
@@ -85,4 +87,18 @@ async fn an_older_crd_is_reported_with_its_remedy() {
     assert!(message.contains("apply the CRDs"), "{message}");
     cluster.state().has_older_crd = false;
     cluster.settle_ready().await;
+}
+
+#[tokio::test]
+async fn the_quorum_is_unknown_while_the_operator_does_not_check_the_members() {
+    let mut cluster = TestCluster::ready(size(3, 0)).await;
+    let metrics = Arc::new(Metrics::default());
+    cluster.operator = new_operator(&cluster.api, cluster.settings.clone(), metrics.clone());
+    for (replicas, quorum) in [(3, "True"), (0, "Unknown"), (3, "True")] {
+        cluster.set("replicas", json!(replicas));
+        cluster.run(1).await;
+        assert_eq!(cluster.condition("QuorumAvailable").status, quorum);
+        let has_gauge = metrics.encode().contains("quorum_available{");
+        assert_eq!(has_gauge, quorum == "True");
+    }
 }

@@ -85,10 +85,14 @@ async fn the_quorum_is_available_while_the_member_of_a_deleted_pod_keeps_it() {
 async fn while_a_cluster_is_paused_only_status_is_written_and_afterwards_all_changes_are_made() {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
     let writes = cluster.state().writes.len();
-    cluster.set_spec(json!({"replicas": 3, "paused": true, "config": {"snapCount": 9}}));
+    cluster.set("paused", json!(true));
     cluster.run(5).await;
     assert!(cluster.is_true("Paused"));
     cluster.assert_ready();
+    cluster.set("config", json!({"snapCount": 9}));
+    cluster.run(5).await;
+    let ready = cluster.condition("Ready");
+    assert_eq!([ready.status, ready.reason], ["False", "Paused"]);
     cluster.set("replicas", json!(5));
     cluster.set("services", json!({"members": {}}));
     cluster.run(5).await;
