@@ -48,3 +48,10 @@ for command; do
 done
 yes | chroot . apt purge zookeeper-server
 test -d var/lib/zookeeper-server/version-2
+# Neither an installation nor an upgrade starts a standalone server with the data of a member.
+touch var/lib/zookeeper-server/version-2/currentEpoch
+for _ in installation upgrade; do
+    chroot . dpkg --install ./zookeeper-server_*.deb
+    test -z "$(chroot . pidof zookeeper-server)"
+    test ! -L etc/systemd/system/multi-user.target.wants/zookeeper-server.service
+done

@@ -14,6 +14,9 @@ use crate::image::Platform;
 use crate::names::{SOURCE_DATE_EPOCH, VERSION};
 
 /// `deb-systemd-invoke` does nothing in a chroot and with a disabled service.
+///
+/// After a purge, zoo.cfg is the default again. A standalone server would continue a member's log with
+/// other transactions than the ensemble's, so the service stays disabled then.
 const POSTINST: &str = r#"#!/bin/sh
 set -e
 if [ "$1" = configure ]; then
@@ -21,6 +24,13 @@ if [ "$1" = configure ]; then
         adduser --quiet --system --group --home /var/lib/zookeeper-server --no-create-home zookeeper-server
     if [ ! -d /var/lib/zookeeper-server ]; then
         install --directory --owner=zookeeper-server --group=zookeeper-server --mode=0750 /var/lib/zookeeper-server
+    fi
+    if [ -z "$2" ] && [ -e /var/lib/zookeeper-server/version-2/currentEpoch ]; then
+        # Makes upgrades leave the service disabled, too.
+        deb-systemd-helper update-state zookeeper-server.service >/dev/null || true
+        echo "/var/lib/zookeeper-server has the data of an ensemble's member. List the members in /etc/zookeeper-server/zoo.cfg, then run:"
+        echo "  systemctl enable --now zookeeper-server"
+        exit
     fi
     if deb-systemd-helper --quiet was-enabled zookeeper-server.service; then
         deb-systemd-helper enable zookeeper-server.service >/dev/null || true
@@ -31,6 +41,8 @@ if [ "$1" = configure ]; then
     if systemctl is-active --quiet zookeeper-server 2>/dev/null; then
         echo "The server keeps running the previous version. Restart the members of an ensemble one at a time:"
         echo "  systemctl restart zookeeper-server"
+    elif [ -n "$2" ]; then
+        echo "The server stays stopped. To start it: systemctl start zookeeper-server"
     else
         deb-systemd-invoke start zookeeper-server.service || true
     fi
