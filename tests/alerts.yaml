@@ -251,10 +251,14 @@ tests:
       - *operator
       - {series: 'disk_damaged_files{job="zookeeper-members", name="good"}', values: '1x60'}
       - {series: 'disk_damaged_files{job="zookeeper-members", name="bad"}', values: '0x20 1x40'}
+      - {series: 'uptime{job="zookeeper-members", name="good"}', values: '3600000+60000x60'}
+      - {series: 'disk_damaged_files{job="zookeeper-members", name="started"}', values: '1x60'}
+      - {series: 'uptime{job="zookeeper-members", name="started"}', values: '0+60000x60'}
     promql_expr_test:
       - expr: *firing
         eval_time: 30m
         exp_samples:
+          - {labels: '{alertname="ZooKeeperFileDamaged", name="started", severity="warning"}', value: 1}
           - {labels: '{alertname="ZooKeeperFileDamaged", name="bad", severity="warning"}', value: 1}
   - name: NoArchiver
     interval: 1m

@@ -82,7 +82,12 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} refuses writes, because its disks are nearly full"
           description: "Increase the size in spec.storage, or delete nodes."
       - alert: ZooKeeperFileDamaged
-        expr: max by (namespace, name, pod) (increase(disk_damaged_files{job="zookeeper-members"}[1h])) > 0
+        # increase() misses damage that a member finds before it is first scraped.
+        expr: |-
+          max by (namespace, name, pod) (
+            increase(disk_damaged_files{job="zookeeper-members"}[1h]) > 0
+            or disk_damaged_files{job="zookeeper-members"} > 0 and uptime{job="zookeeper-members"} < 3600000
+          )
         for: 1m
         labels:
           severity: warning
@@ -188,7 +193,7 @@ groups:
           severity: warning
         annotations:
           summary: "The data of {{ $labels.namespace }}/{{ $labels.pod }} differs from its leader's"
-          description: "Keep a copy of its volume, and let it synchronise with an empty disk."
+          description: "Delete nothing before you have compared the members. If all followers report this, the leader's data is the wrong one."
       - alert: ZooKeeperMemberNearLimit
         expr: |-
           max by (namespace, name, pod) (

@@ -69,6 +69,8 @@ async fn a_member_whose_log_is_damaged_in_the_middle_is_synced_by_the_leader_and
     let backup = ensemble.members[damaged].dir.join("data/version-2/damaged");
     let kept = fs::read_dir(backup).expect("the damaged files are kept");
     assert!(kept.count() > 0);
+    let counted = ensemble.members[damaged].metric("zk_disk_damaged_files");
+    assert!(counted.unwrap() > 0);
     // From here on, a quorum needs its vote.
     ensemble.members[leader].kill();
     ensemble.leader().unwrap();

@@ -249,12 +249,22 @@ fn a_member_that_lags_then_stops_and_then_a_lost_quorum_are_found() {
     assert!(found.contains(&name(&ensemble.members[first])), "{found}");
     assert_eq!(found.lines().count(), 1, "{found}");
     assert_eq!(findings(&mut doctor(&ensemble), "quorum"), "");
+    let (_, out, _) = run(&mut doctor_of("--admin", name(&ensemble.members[second])));
+    assert!(out.contains("list all of them in --admin"), "{out}");
 
     ensemble.members[leader].kill();
     wait_for_finding(|| doctor(&ensemble), "quorum", "error: No member");
     assert_finds(&mut doctor(&ensemble), "members", "it has no leader");
     ensemble.members[second].kill();
     assert_eq!(run(&mut doctor(&ensemble)).0, 1);
+}
+
+#[test]
+fn standalone_servers_that_should_be_an_ensemble_are_found() {
+    let ensembles = [start("S", ""), start("S", "")];
+    let names = ensembles.each_ref().map(|it| name(&it.members[0]));
+    let mut command = doctor_of("--admin", names.join(","));
+    assert_finds(&mut command, "quorum", "error: Several servers lead");
 }
 
 #[test]

@@ -16,9 +16,10 @@ pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut Report) {
             Check::Damage,
             format!("A server can't load this data: {damage}."),
             "If the server has a dataLogDir, first check that --data-log-dir names it, and --data-dir \
-             the dataDir. If the error stays and the other members have a leader, restart this member: \
-             it copies the leader's data. Without a leader, restore a backup, or \
-             see `zookeeper-server accept-loss --help`.",
+             the dataDir. If the error stays and the server still serves, don't stop it: first download a \
+             snapshot. Restart a member only if a majority of the voters serves without it; it then copies \
+             the leader's data. If no server serves, restore a backup, or see \
+             `zookeeper-server accept-loss --help`.",
         ),
     }
     for damage in &facts.damaged_snapshots {
@@ -32,7 +33,7 @@ pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut Report) {
     if !facts.has_log {
         let reason =
             "The log has no transactions. If the server has a dataLogDir, add --data-log-dir.";
-        report.not_checked.insert(Check::Damage, reason.to_owned());
+        report.skip(Check::Damage, reason);
     }
     disk_space(&facts.disks, report);
 }
@@ -56,8 +57,8 @@ pub(super) fn disk_space(disks: &[Disk], report: &mut Report) {
                 "{} has {free} free of {size}. A member with a full disk stops serving.",
                 disk.name
             ),
-            "Enlarge the disk (spec.storage), or delete old files with `zookeeper-server purge`. \
-             autopurge.purgeInterval does that regularly.",
+            "Enlarge the disk (spec.storage), or set autopurge.purgeInterval. If an archive fails, repair \
+             it: old logs wait for it. `zookeeper-server purge` would delete them without a backup.",
         );
     }
 }

@@ -20,6 +20,7 @@ const DOMINATED_CONNECTIONS_MIN: u64 = 5;
 const DOMINANT_REQUESTS_PER_SECOND_MIN: u64 = 100;
 const DOMINANT_BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 const HOUR_MS: u64 = 3_600_000;
+const NEEDS_ALL_MEMBERS: &str = "This check needs the other members: list all of them in --admin.";
 
 /// The thresholds that depend on the hardware and on the owner's needs.
 #[derive(clap::Args)]
@@ -34,11 +35,13 @@ pub(super) struct Thresholds {
 
 pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut Report) {
     availability(facts, report);
+    split_brain(&facts.members, report);
     for member in &facts.members {
         dns(member, report);
         lag(member, &facts.members, report);
         disk_space(member, report);
         disk_status(member, report);
+        data(member, report);
         fsync(member, thresholds, report);
         certificates(member, facts.now, report);
         watches(member, report);
@@ -105,6 +108,10 @@ fn availability(facts: &EnsembleFacts, report: &mut Report) {
         );
     }
     let Some(leader) = statuses().find(|status| status.serving && status.state == "leading") else {
+        if has_unasked_voters(facts) {
+            report.skip(Check::Members, NEEDS_ALL_MEMBERS);
+            report.skip(Check::Lag, NEEDS_ALL_MEMBERS);
+        }
         return;
     };
     let mut missing = leader.voters.clone();
@@ -120,6 +127,52 @@ fn availability(facts: &EnsembleFacts, report: &mut Report) {
                 "Start the member, and let it reach the leader's quorum port.",
             );
         }
+    }
+}
+
+/// Whether some voters have neither answered nor failed to answer.
+fn has_unasked_voters(facts: &EnsembleFacts) -> bool {
+    let statuses = || facts.members.iter().map(|member| &member.status);
+    let is_missing = |id: &&i64| statuses().all(|status| status.server_id != **id);
+    statuses().any(|status| {
+        status.serving && status.voters.iter().filter(is_missing).count() > facts.unreachable.len()
+    })
+}
+
+fn split_brain(members: &[MemberFacts], report: &mut Report) {
+    let is_leader = |state| matches!(state, "leading" | "standalone");
+    let leaders: Vec<_> = { members.iter() }
+        .filter(|member| member.status.serving && is_leader(&member.status.state))
+        .map(|member| member.name.as_str())
+        .collect();
+    if leaders.len() > 1 {
+        report.add(Error, Check::Quorum,
+            format!("Several servers lead or run standalone: {}.", leaders.join(", ")),
+            "If this lasts, they are not one ensemble, and their data differs. Check the addresses and \
+             the server.N lines. A server must be empty before it joins another ensemble.",
+        );
+    }
+}
+
+fn data(member: &MemberFacts, report: &mut Report) {
+    let monitor = report.require(Check::Damage, &member.monitor);
+    let count = |metric: &str| monitor?[metric].as_u64().filter(|count| *count > 0);
+    let name = &member.name;
+    if let Some(count) = count("digest_mismatches_count") {
+        report.add(Error, Check::Damage,
+            format!("The data of {name} has differed from its leader's. Transactions with another digest: {count}."),
+            "Delete nothing yet: the leader's data may be the wrong one. Follow the steps for the \
+             alert ZooKeeperDataDiffers in the documentation.",
+        );
+    }
+    if count("disk_damaged_files").is_some() && member.status.disk["lastDamage"].is_null() {
+        let problem = format!("{name} found damaged or missing files when it read its disk.");
+        report.add(
+            Warning,
+            Check::Damage,
+            problem,
+            "The member's log names them. Check the disk's hardware.",
+        );
     }
 }
 
@@ -361,7 +414,6 @@ fn placement(members: &[MemberFacts], voters: &[i64], report: &mut Report) {
     }
 }
 
-/// Members remember downloads only while they run, so this needs an answer from each of them.
 fn archive(facts: &EnsembleFacts, report: &mut Report) {
     let mut add =
         |severity, text: String, advice| report.add(severity, Check::Backups, text, advice);
@@ -409,7 +461,9 @@ fn archive(facts: &EnsembleFacts, report: &mut Report) {
             );
         }
     }
-    if !has_archiver && facts.unreachable.is_empty() {
+    if !has_archiver && has_unasked_voters(facts) {
+        report.skip(Check::Backups, NEEDS_ALL_MEMBERS);
+    } else if !has_archiver && facts.unreachable.is_empty() {
         add(
             Error,
             "No member archives: all are standbys.".into(),
@@ -418,6 +472,7 @@ fn archive(facts: &EnsembleFacts, report: &mut Report) {
     }
 }
 
+/// Members remember downloads only while they run, so this needs an answer from each of them.
 fn backups(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut Report) {
     if facts.members.iter().any(|it| it.status.archive.is_some()) {
         return archive(facts, report);
@@ -543,5 +598,17 @@ mod tests {
             ],
             [""; 3]
         );
+    }
+
+    #[test]
+    fn wrong_digests_and_damage_at_the_start_are_reported() {
+        let found = |metric: &str, count: u64| {
+            let mut member = member(1);
+            member.monitor = Ok(serde_json::json!({metric: count}));
+            problems(|report| data(&member, report))
+        };
+        assert_eq!(found("digest_mismatches_count", 0), "");
+        assert!(found("digest_mismatches_count", 1).contains("has differed"));
+        assert!(found("disk_damaged_files", 1).contains("found damaged"));
     }
 }

@@ -92,6 +92,10 @@ impl Report {
         });
     }
 
+    pub(super) fn skip(&mut self, check: Check, reason: &str) {
+        self.not_checked.entry(check).or_insert(reason.to_owned());
+    }
+
     /// Returns the facts, or notes that `check` lacks them.
     pub(super) fn require<'a, T>(
         &mut self,
@@ -99,7 +103,7 @@ impl Report {
         facts: &'a Result<T, String>,
     ) -> Option<&'a T> {
         if let Err(reason) = facts {
-            self.not_checked.entry(check).or_insert(reason.clone());
+            self.skip(check, reason);
         }
         facts.as_ref().ok()
     }

@@ -4,12 +4,13 @@
 //! accepts it.
 
 use super::Storage;
+use crate::metrics::METRICS;
 use crate::storage::{Damage, has_initialize_marker};
 use std::path::Path;
 use tracing::error;
 
 impl Storage {
-    /// Updates the fault in the status and logs it.
+    /// Updates the fault in the status, and logs and counts it.
     pub(crate) fn report_damage(&self) {
         let is_member = self.disk.is_in_ensemble();
         let data_dir = self.disk.directories().data_dir();
@@ -17,6 +18,7 @@ impl Storage {
         let fault = damage.map(|damage| fault(damage, is_member, data_dir));
         if let Some(fault) = &fault {
             error!("{fault}");
+            METRICS.disk_damaged_files.add(1);
         }
         self.service.status.write().fault = fault;
     }
