@@ -434,7 +434,8 @@ impl Operator {
             resource.name_any(),
         );
         self.metrics.degraded(&namespace, &name, after.is_some());
-        if outcome.unobserved_reason().is_some() {
+        // The alert for a lost quorum must not end while nobody checks the members.
+        if outcome.unobserved_reason().is_some() && new.false_since("QuorumAvailable").is_none() {
             self.metrics.clear_serving_state(&namespace, &name);
         }
         if is_worth_writing(old, &new, (self.clock)()) {

@@ -50,8 +50,12 @@ yes | chroot . apt purge zookeeper-server
 test -d var/lib/zookeeper-server/version-2
 # Neither an installation nor an upgrade starts a standalone server with the data of a member.
 touch var/lib/zookeeper-server/version-2/currentEpoch
+# A purge leaves a link that the package has not created.
+link=etc/systemd/system/multi-user.target.wants/zookeeper-server.service
+mkdir -p "${link%/*}"
+ln -s /lib/systemd/system/zookeeper-server.service $link
 for _ in installation upgrade; do
     chroot . dpkg --install ./zookeeper-server_*.deb
     test -z "$(chroot . pidof zookeeper-server)"
-    test ! -L etc/systemd/system/multi-user.target.wants/zookeeper-server.service
+    test ! -L $link
 done

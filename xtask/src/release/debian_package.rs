@@ -28,6 +28,7 @@ if [ "$1" = configure ]; then
     if [ -z "$2" ] && [ -e /var/lib/zookeeper-server/version-2/currentEpoch ]; then
         # Makes upgrades leave the service disabled, too.
         deb-systemd-helper update-state zookeeper-server.service >/dev/null || true
+        deb-systemd-helper disable zookeeper-server.service >/dev/null || true
         echo "/var/lib/zookeeper-server has the data of an ensemble's member. List the members in /etc/zookeeper-server/zoo.cfg, then run:"
         echo "  systemctl enable --now zookeeper-server"
         exit
