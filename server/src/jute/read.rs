@@ -186,7 +186,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::buffer_or_null`].
-    #[inline]
+    #[inline(always)]
     pub fn text(&mut self) -> Result<Cow<'a, str>, JuteError> {
         Ok(text(self.buffer()?))
     }

@@ -84,6 +84,20 @@ impl Writer {
         self.bytes.extend_from_slice(bytes);
     }
 
+    /// Several fields without lengths. If their sizes are constant, this checks the capacity once.
+    #[inline(always)]
+    pub(crate) fn fields<const N: usize>(&mut self, fields: [&[u8]; N]) {
+        let start = self.len();
+        let len: usize = fields.iter().map(|field| field.len()).sum();
+        self.bytes.extend(std::iter::repeat_n(0, len));
+        let mut rest = &mut self.bytes[start..][..len];
+        for field in fields {
+            let place;
+            (place, rest) = rest.split_at_mut(field.len());
+            place.copy_from_slice(field);
+        }
+    }
+
     /// One byte.
     pub fn byte(&mut self, value: u8) {
         self.bytes.push(value);

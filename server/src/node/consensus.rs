@@ -101,6 +101,15 @@ impl Mode {
         }
     }
 
+    /// The zxid that follows `prepared` transactions which are not proposed yet. `None` if the epoch
+    /// has none left.
+    pub(super) fn next_zxid(&self, prepared: usize) -> Option<Zxid> {
+        match self {
+            Mode::Standalone(alone) => Some(alone.next_zxid(prepared)),
+            Mode::Member(member) => member.zab.next_zxid(prepared),
+        }
+    }
+
     /// The role in which this server serves clients once it is synchronised.
     pub(super) fn serving_role(&self) -> Serving {
         match self.zab().map(|zab| (zab.state(), zab.role())) {

@@ -181,10 +181,14 @@ impl Engine {
         match event {
             NodeEvent::Submit(queued) => {
                 self.prefetch(queued.content.iter().map(|it| &it.request.body));
-                queued
-                    .content
-                    .into_iter()
-                    .try_for_each(|request| self.receive_request(LeaderRequest::Submit(request)))
+                let mut requests = queued.content.into_iter();
+                loop {
+                    let prepared = self.prepare_ordinary(requests.as_slice())?;
+                    let Some(request) = requests.nth(prepared) else {
+                        return Ok(());
+                    };
+                    self.receive_request(LeaderRequest::Submit(request))?;
+                }
             }
             NodeEvent::Revalidate {
                 conn,

@@ -4,6 +4,7 @@
 //!    takes it in [`Engine::process_learner_message`].
 //! 2. [`Engine::propose`] prepares the transaction. [`Engine::propose_prepared`] passes it to the
 //!    consensus, in a batch of consecutive transactions.
+//!    [`Engine::prepare_ordinary`] shortens both steps for most writes of the leader's own clients.
 //! 3. [`Engine::flush`] sends the proposal and passes it to the log. Followers do the same, or
 //!    write it in [`Engine::append_if_idle`].
 //! 4. [`Engine::note_persisted`] lets the consensus acknowledge it. With a quorum, the consensus
@@ -16,7 +17,6 @@
 
 use super::NodeError;
 use super::clock::wall_now;
-use super::consensus::Mode;
 use super::engine::Engine;
 use super::measurements::{count_exceeded_quota, record_applied_batch};
 use super::sessions::{ActivityReport, LocalResult, RevalidationOrigin, SyncOrigin};
@@ -26,10 +26,12 @@ use crate::metrics::{METRICS, Site, ms, sample};
 use crate::proto::OpCode;
 use crate::quorum_proto::{BatchEncoder, FromLearner};
 use crate::service::{OPERATIONS_PER_LOCK, WriteRequest};
+use crate::tree::Database;
 use crate::txn::{Preparer, Request, TxnEntry};
 use crate::zab::{Batch, Input, LearnerConn, Zab, ZabState};
 use bytes::Bytes;
 use std::mem;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Writes between the client's request and the tree.
@@ -62,6 +64,38 @@ impl Engine {
             let paths = bodies.filter_map(|body| Reader::new(body).buffer().ok());
             self.service.database.read().tree.prefetch(paths);
         }
+    }
+
+    /// Prepares the first requests under one lock, as long as they need nothing else of
+    /// [`Engine::submit`]. Returns their number.
+    pub(super) fn prepare_ordinary(&mut self, writes: &[WriteRequest]) -> Result<usize, NodeError> {
+        if !self.may_propose() || !self.postponed.is_empty() || self.sessions.allows_local() {
+            return Ok(0);
+        }
+        let service = Arc::clone(&self.service);
+        let db = service.database.read();
+        let mut count = 0;
+        while let Some(WriteRequest {
+            request,
+            permit: None,
+            ..
+        }) = writes.get(count)
+            && !matches!(
+                request.op,
+                OpCode::SYNC | OpCode::CLOSE_SESSION | OpCode::RECONFIG
+            )
+            && !self.writes.prepared.is_full()
+            && let Some(zxid) = self.mode.next_zxid(self.writes.prepared.count())
+        {
+            self.prepare_at(zxid, &db, request, self.me);
+            count += 1;
+        }
+        // A step of the consensus can apply transactions.
+        drop(db);
+        if self.writes.prepared.is_full() {
+            self.propose_prepared()?;
+        }
+        Ok(count)
     }
 
     /// Processes a write or sync of one of this server's clients.
@@ -186,19 +220,26 @@ impl Engine {
         let Some(zxid) = self.next_zxid()? else {
             return Ok(());
         };
+        let service = Arc::clone(&self.service);
+        self.prepare_at(zxid, &service.database.read(), request, owner);
+        // The next reconfiguration is checked against this one, so the consensus must know it.
+        if self.writes.prepared.is_full() || request.op == OpCode::RECONFIG {
+            self.propose_prepared()?;
+        }
+        Ok(())
+    }
+
+    fn prepare_at(&mut self, zxid: Zxid, db: &Database, request: &Request, owner: ServerId) {
         if self.writes.prepared.count() == 0 {
             self.writes.batch_time = wall_now();
         }
         let sample = sample(Site::Prepare);
         let close_started = (request.op == OpCode::CLOSE_SESSION).then(Instant::now);
         let check = self.sessions.check_or_add(request, owner);
-        let entry = self.writes.preparer.prepare(
-            &self.service.database.read(),
-            request,
-            check,
-            zxid,
-            self.writes.batch_time,
-        );
+        let entry = self
+            .writes
+            .preparer
+            .prepare(db, request, check, zxid, self.writes.batch_time);
         self.sessions.note_proposed(request, owner, &entry);
         count_exceeded_quota(request, &entry.txn);
         if let Some(started) = close_started {
@@ -213,21 +254,12 @@ impl Engine {
             let took = ms(started.elapsed());
             METRICS.proposal_process_time.add_sample(sample, took);
         }
-        // The next reconfiguration is checked against this one, so the consensus must know it.
-        if self.writes.prepared.is_full() || request.op == OpCode::RECONFIG {
-            self.propose_prepared()?;
-        }
-        Ok(())
     }
 
     /// The position of the next proposal. `None` if the epoch has none left: then this leader steps
     /// down.
     fn next_zxid(&mut self) -> Result<Option<Zxid>, NodeError> {
-        let prepared = self.writes.prepared.count();
-        let zxid = match &self.mode {
-            Mode::Standalone(alone) => Some(alone.next_zxid(prepared)),
-            Mode::Member(member) => member.zab.next_zxid(prepared),
-        };
+        let zxid = self.mode.next_zxid(self.writes.prepared.count());
         if zxid.is_none() {
             let reason = "the epoch's counter is used up (ZOOKEEPER-1277)";
             self.step(Input::StepDown { reason })?;
@@ -322,8 +354,10 @@ impl Engine {
         // Only a few at a time, so that they are still in the CPU's cache when they are applied.
         let mut decoded = Vec::with_capacity(OPERATIONS_PER_LOCK.min(count));
         for (zxid, payload) in deliveries.iter().flat_map(Batch::payloads) {
-            let entry = TxnEntry::read_borrowed(&mut Reader::new(payload));
-            decoded.push(entry.map_err(|source| NodeError::Undecodable { zxid, source })?);
+            match TxnEntry::read_borrowed(&mut Reader::new(payload)) {
+                Ok(entry) => decoded.push(entry),
+                Err(source) => return Err(NodeError::Undecodable { zxid, source }),
+            }
             if decoded.len() == OPERATIONS_PER_LOCK || zxid == last {
                 self.sessions.note_committed(&self.mode, &decoded);
                 self.service.apply_part(&decoded, decoded.len() == count);

@@ -50,6 +50,7 @@ pub(crate) struct SetData<'a> {
 }
 
 impl<'a> SetData<'a> {
+    #[inline(always)]
     pub(crate) fn read(input: &mut Reader<'a>) -> Result<Self, JuteError> {
         Ok(SetData {
             path: input.text()?,

@@ -150,16 +150,18 @@ impl Record for Stat {
     }
 
     fn write(&self, out: &mut Writer) {
-        out.long(self.czxid.0);
-        out.long(self.mzxid.0);
-        out.long(self.ctime.0);
-        out.long(self.mtime.0);
-        out.int(self.version);
-        out.int(self.cversion);
-        out.int(self.aversion);
-        out.long(self.ephemeral_owner.0);
-        out.int(self.data_length);
-        out.int(self.num_children);
-        out.long(self.pzxid.0);
+        out.fields([
+            &self.czxid.0.to_be_bytes(),
+            &self.mzxid.0.to_be_bytes(),
+            &self.ctime.0.to_be_bytes(),
+            &self.mtime.0.to_be_bytes(),
+            &self.version.to_be_bytes(),
+            &self.cversion.to_be_bytes(),
+            &self.aversion.to_be_bytes(),
+            &self.ephemeral_owner.0.to_be_bytes(),
+            &self.data_length.to_be_bytes(),
+            &self.num_children.to_be_bytes(),
+            &self.pzxid.0.to_be_bytes(),
+        ]);
     }
 }

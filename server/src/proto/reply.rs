@@ -32,11 +32,14 @@ impl Frame {
 
     /// Begins a frame with a reply header.
     pub fn begin_reply(out: &mut Writer, xid: Xid, zxid: Zxid, err: ErrorCode) -> Self {
-        let frame = Frame::begin(out);
-        out.int(xid.0);
-        out.long(zxid.0);
-        out.int(err.0);
-        frame
+        let start = out.len();
+        out.fields([
+            &[0; FRAME_PREFIX],
+            &xid.0.to_be_bytes(),
+            &zxid.0.to_be_bytes(),
+            &err.0.to_be_bytes(),
+        ]);
+        Frame { start }
     }
 
     /// Ends a frame and sets the error in its reply header.

@@ -74,6 +74,7 @@ use crate::sessions::{Password, SessionPasswords};
 use crate::tree::{Database, Watches};
 use crate::txn::Request;
 use connection_throttle::ConnectionThrottle;
+use crossbeam_utils::CachePadded;
 use large_writes::LargeWrites;
 use log_limit::LogLimit;
 use long_reads::LongReads;
@@ -136,16 +137,16 @@ pub trait Consensus: Send + Sync {
     fn hand_over(&self);
 }
 
-/// Serves this member's clients.
+/// Serves this member's clients. Fields that change with every write have their own cache lines.
 pub struct Service {
     /// Options and limits for clients.
     pub settings: Settings,
     /// Sessions and nodes. Hold its locks only briefly.
-    pub database: RwLock<Database>,
+    pub database: CachePadded<RwLock<Database>>,
     /// This member's state, written by the node.
     pub status: RwLock<NodeStatus>,
     /// Counters over all connections.
-    pub stats: Stats,
+    pub stats: CachePadded<Stats>,
     /// Reads the metrics that only the node knows.
     pub(crate) node_metrics: OnceLock<Box<dyn Fn() -> Report + Send + Sync>>,
     /// Set if this member has `archive.url`.
@@ -179,7 +180,7 @@ pub struct Service {
     leader_checks_keyed: AtomicBool,
     local_session_count: AtomicUsize,
     /// The database's last processed zxid, for pings, which must not wait for the database's lock.
-    applied: AtomicI64,
+    applied: CachePadded<AtomicI64>,
     /// `registry.serving` for callers that can't take its lock; 0 while not serving.
     serving_code: AtomicU8,
     /// [`Service::answer_until`], in milliseconds since `started`.
@@ -231,9 +232,9 @@ impl Service {
             started: Instant::now(),
             watches: Mutex::new(settings.empty_watches()),
             settings,
-            database: RwLock::new(database),
+            database: RwLock::new(database).into(),
             status: RwLock::new(status),
-            stats: Stats::default(),
+            stats: Stats::default().into(),
             node_metrics: OnceLock::new(),
             archiver: OnceLock::new(),
             slow_metrics: ReportCache::default(),
@@ -245,7 +246,7 @@ impl Service {
             next_session: AtomicI64::new(first.0),
             leader_checks_keyed: AtomicBool::new(true),
             local_session_count: AtomicUsize::new(0),
-            applied: AtomicI64::new(0),
+            applied: AtomicI64::new(0).into(),
             serving_code: AtomicU8::new(0),
             answer_deadline_ms: AtomicU64::new(NO_LIMIT_MS),
         })

@@ -5,8 +5,8 @@ use super::{CloseReason, Consensus, Service, Serving, Settings, TryWrite, WriteR
 use crate::ids::{ConnId, SessionId, WallMs, Xid, Zxid};
 use crate::proto::{ErrorCode, OpCode};
 use crate::sessions::{Password, apache_password};
-use crate::tree::{Database, open_unsafe};
-use crate::txn::{Txn, TxnEntry, TxnHeader};
+use crate::tree::{DIGEST_VERSION, Database, open_unsafe};
+use crate::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
@@ -335,4 +335,21 @@ fn the_zxid_of_pings_includes_a_write_as_soon_as_its_reply_can_be_sent() {
         first.await_replies(1);
         assert_eq!(member.service.applied(), batch[0].header.zxid);
     });
+}
+
+#[test]
+fn a_follower_checks_the_digest_of_a_set_data() {
+    let mut member = Member::new();
+    let txn = Txn::SetData {
+        path: "/".into(),
+        data: None,
+        version: 1,
+    };
+    let mut entry = member.next_entry(SessionId(1), 1, OpCode::SET_DATA, txn);
+    entry.digest = Some(TxnDigest {
+        version: DIGEST_VERSION,
+        tree_digest: member.service.database.read().digest(),
+    });
+    member.service.apply(&[entry]);
+    assert_eq!(member.service.database.read().digest_mismatches(), 1);
 }

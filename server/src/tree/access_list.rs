@@ -15,9 +15,15 @@ const SCANNED_MAX: usize = 16;
 pub struct AccessList {
     entries: Box<[Acl]>,
     index: Option<Box<Index>>,
+    allows_everything: bool,
 }
 
 impl AccessList {
+    /// Whether one entry gives everyone all permissions.
+    pub(crate) fn allows_everything(&self) -> bool {
+        self.allows_everything
+    }
+
     /// Whether the identities `ids` have any of the permissions `wanted`. An empty list allows
     /// everyone; identities of the scheme `super` are always allowed.
     /// Source: `ZooKeeperServer.java` checkACL.
@@ -40,6 +46,9 @@ impl From<&[Acl]> for AccessList {
         let index = entries.len() > SCANNED_MAX;
         AccessList {
             index: index.then(|| Box::new(Index::of(entries))),
+            allows_everything: entries
+                .iter()
+                .any(|acl| acl.perms == Perms::ALL && is_open(acl)),
             entries: entries.into(),
         }
     }

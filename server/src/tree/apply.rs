@@ -117,13 +117,33 @@ impl Database {
         fired: &mut dyn EventSink,
         watches: &mut Watches,
     ) -> Applied {
+        self.apply_with(entry, false, fired, watches)
+    }
+
+    /// As [`Database::apply`]. If the transaction `was_prepared_here`, its digest comes from this tree.
+    /// Then a setData does not hash its node a second time.
+    #[inline(always)]
+    pub(crate) fn apply_with(
+        &mut self,
+        entry: &TxnEntry,
+        was_prepared_here: bool,
+        fired: &mut dyn EventSink,
+        watches: &mut Watches,
+    ) -> Applied {
         let TxnEntry {
             header,
             txn,
             digest,
         } = entry;
         self.tree.recounts.reset_visits();
+        // After a mismatch, the tree may differ from the one that preparing has assumed.
+        let reuses_digest =
+            was_prepared_here && header.op == OpCode::SET_DATA && self.digest_mismatches == 0;
         let mut context = ApplyContext {
+            known_digest: digest
+                .as_ref()
+                .filter(|_| reuses_digest)
+                .map(|it| it.tree_digest),
             tree: &mut self.tree,
             header,
             fired,
@@ -141,6 +161,12 @@ impl Database {
                 self.sessions.remove(header.client_id);
                 Ok(Outcome::SessionClosed)
             }
+            // As in `apply_one`, whose call would copy the stat twice.
+            Txn::SetData {
+                path,
+                data,
+                version,
+            } if !is_reserved(path) => context.set_data(path, data.as_deref(), *version, header.op),
             txn => context.apply_one(header.op, txn),
         };
         self.last_processed = self.last_processed.max(header.zxid);
@@ -181,6 +207,8 @@ impl Database {
 struct ApplyContext<'a> {
     tree: &'a mut Tree,
     header: &'a TxnHeader,
+    /// The tree's digest after this transaction, if it need not be checked.
+    known_digest: Option<i64>,
     fired: &'a mut dyn EventSink,
     watches: &'a mut Watches,
 }
@@ -310,6 +338,7 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
+    #[inline(always)]
     fn set_data(
         &mut self,
         path: &str,
@@ -318,7 +347,9 @@ impl ApplyContext<'_> {
         op: OpCode,
     ) -> ApplyResult {
         let TxnHeader { zxid, time, .. } = *self.header;
-        let (slot, stat) = self.tree.set_data(path, data, version, zxid, time)?;
+        let (slot, stat) =
+            self.tree
+                .set_data(path, data, version, zxid, time, self.known_digest)?;
         if !self.watches.is_empty() {
             let (acl, parent_acl) = self.acls_of(slot);
             let at = Change {

@@ -176,7 +176,7 @@ impl Database {
         // Fails only in a tree without /zookeeper, which no server has ever written.
         let _ = self
             .tree
-            .set_data(CONFIG_NODE, Some(config), -1, version, now);
+            .set_data(CONFIG_NODE, Some(config), -1, version, now, None);
     }
 
     /// Makes `counter` the lowest number of the node's next sequential child, if the node exists.

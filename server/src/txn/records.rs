@@ -37,11 +37,13 @@ impl Record for TxnHeader {
     }
 
     fn write(&self, out: &mut Writer) {
-        out.long(self.client_id.0);
-        out.int(self.cxid.0);
-        out.long(self.zxid.0);
-        out.long(self.time.0);
-        out.int(self.op.0);
+        out.fields([
+            &self.client_id.0.to_be_bytes(),
+            &self.cxid.0.to_be_bytes(),
+            &self.zxid.0.to_be_bytes(),
+            &self.time.0.to_be_bytes(),
+            &self.op.0.to_be_bytes(),
+        ]);
     }
 }
 

@@ -148,6 +148,11 @@ impl Sessions {
         }
     }
 
+    /// Whether clients can have local sessions.
+    pub(super) fn allows_local(&self) -> bool {
+        self.local.is_some()
+    }
+
     /// Tracks the sessions that committed transactions create, and removes those that they close.
     pub(super) fn note_committed(&mut self, mode: &Mode, entries: &[TxnEntry]) {
         let now_ms = self.clock.now_ms();

@@ -112,6 +112,7 @@ impl<'r> PrepareContext<'_, 'r> {
         self.set_data(request)
     }
 
+    #[inline(always)]
     pub(super) fn set_data(&mut self, request: SetData<'r>) -> Prepared<'r> {
         self.check_session()?;
         let SetData {
@@ -157,7 +158,7 @@ impl<'r> PrepareContext<'_, 'r> {
         node.change_stat(|stat| stat.aversion = version);
         // Later requests are checked against the new list, as the order of transactions demands.
         // Java uses the old one until the change is applied.
-        node.acl = self.db.tree.shared_list(&acl);
+        node.acl = Some(self.db.tree.shared_list(&acl));
         self.push(&path, node);
         Ok(Txn::SetAcl { path, acl, version })
     }

@@ -20,7 +20,8 @@ pub(super) struct NodeState {
     /// Private, because `digest` depends on it.
     stat: StatPersisted,
     pub num_children: u32,
-    pub acl: Arc<AccessList>,
+    /// `None` allows everything. Most nodes do, and then need no reference count.
+    pub acl: Option<Arc<AccessList>>,
     /// For quotas.
     pub data_length: usize,
     digest: u32,
@@ -39,7 +40,7 @@ impl NodeState {
         NodeState {
             stat,
             num_children: 0,
-            acl,
+            acl: Some(acl),
             data_length: data.map_or(0, <[u8]>::len),
             digest: node_digest(key(path), data, &stat),
             counted_digest: 0,
@@ -154,8 +155,10 @@ fn owner(state: Option<&NodeState>) -> Option<SessionId> {
         .filter(|owner| owner.0 != 0)
 }
 
+// Some functions are inlined, because copying a state that was just written stalls the CPU.
 impl Changes {
     /// `None` where the node will not exist.
+    #[inline(always)]
     pub(super) fn state(&self, tree: &Tree, path: &str) -> Option<NodeState> {
         if let Some(change) = self.last_change(path) {
             return change.state.clone();
@@ -165,7 +168,9 @@ impl Changes {
             stat: node.stat_persisted(),
             // A tree has fewer than 2^32 nodes.
             num_children: u32::try_from(node.num_children()).unwrap_or(u32::MAX),
-            acl: Arc::clone(node.access_list()),
+            acl: Some(node.access_list())
+                .filter(|acl| !acl.allows_everything())
+                .cloned(),
             data_length: node.data().map_or(0, <[u8]>::len),
             digest: node.digest(),
             counted_digest: node.digest(),
@@ -207,6 +212,7 @@ impl Changes {
 
     /// Adds a node that `zxid` creates or changes. A changed one must be the last result of
     /// [`Changes::state`] for its path.
+    #[inline(always)]
     pub(super) fn push(&mut self, tree: &Tree, zxid: Zxid, path: &str, mut node: NodeState) {
         let before = mem::replace(&mut node.counted_digest, node.digest);
         let tree_digest = replace_in_sum(self.digest(tree), before, node.digest);
@@ -219,6 +225,7 @@ impl Changes {
         self.push_change(zxid, path, None, tree_digest);
     }
 
+    #[inline(always)]
     fn push_change(&mut self, zxid: Zxid, path: &str, after: Option<NodeState>, tree_digest: i64) {
         let (path, path_hash) = (key(path), self.hasher.hash_one(key(path)));
         let number = self.first + self.queue.len() as u64;
@@ -244,7 +251,7 @@ impl Changes {
     /// Removes all changes of a refused multi.
     pub(super) fn roll_back(&mut self, zxid: Zxid) {
         while let Some(change) = self.queue.pop_back_if(|change| change.zxid == zxid) {
-            self.remove_from_owner(change.state.as_ref(), VecDeque::pop_back);
+            self.remove_from_owner(owner(change.state.as_ref()), VecDeque::pop_back);
             self.paths.truncate(change.path.start);
             let number = self.first + self.queue.len() as u64;
             if let Ok(mut entry) = self.latest.find_entry(change.path_hash, |it| *it == number) {
@@ -257,26 +264,29 @@ impl Changes {
     }
 
     pub(super) fn remove_applied(&mut self, zxid: Zxid) {
-        while let Some(change) = self.queue.pop_front_if(|change| change.zxid <= zxid) {
-            if let Ok(entry) = self
-                .latest
-                .find_entry(change.path_hash, |it| *it == self.first)
-            {
+        let mut count = 0;
+        while let Some(change) = self.queue.get(count).filter(|change| change.zxid <= zxid) {
+            let number = self.first + count as u64;
+            if let Ok(entry) = self.latest.find_entry(change.path_hash, |it| *it == number) {
                 entry.remove();
             }
-            self.paths.release_before(change.path.end);
-            self.remove_from_owner(change.state.as_ref(), VecDeque::pop_front);
-            self.first += 1;
+            self.remove_from_owner(owner(change.state.as_ref()), VecDeque::pop_front);
+            count += 1;
+        }
+        if count > 0 {
+            self.paths.release_before(self.queue[count - 1].path.end);
+            self.queue.drain(..count);
+            self.first += count as u64;
         }
     }
 
     /// `pop` removes the owner's oldest or newest change, which was also the queue's.
     fn remove_from_owner(
         &mut self,
-        state: Option<&NodeState>,
+        owner: Option<SessionId>,
         pop: fn(&mut VecDeque<u64>) -> Option<u64>,
     ) {
-        if let Some(owner) = owner(state)
+        if let Some(owner) = owner
             && let Some(numbers) = self.owned.get_mut(&owner)
         {
             pop(numbers);

@@ -294,7 +294,8 @@ impl<'r> PrepareContext<'_, 'r> {
 
     /// Source: `ZooKeeperServer.java` checkACL.
     fn check_acl(&self, state: &NodeState, wanted: Perms) -> Result<(), ErrorCode> {
-        if self.settings.skip_acl || state.acl.allows(wanted, &self.request.auth) {
+        let acl = state.acl.as_ref().filter(|_| !self.settings.skip_acl);
+        if acl.is_none_or(|acl| acl.allows(wanted, &self.request.auth)) {
             Ok(())
         } else {
             Err(ErrorCode::NO_AUTH)
@@ -346,11 +347,13 @@ impl<'r> PrepareContext<'_, 'r> {
     }
 
     /// The node after all proposed changes. Source: getRecordForPath.
+    #[inline(always)]
     fn state(&self, path: &str) -> Result<NodeState, ErrorCode> {
         let state = self.changes.state(&self.db.tree, path);
         state.ok_or(ErrorCode::NO_NODE)
     }
 
+    #[inline(always)]
     fn push(&mut self, path: &str, node: NodeState) {
         self.changes.push(&self.db.tree, self.zxid, path, node);
     }
