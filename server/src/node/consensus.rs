@@ -102,7 +102,7 @@ impl Mode {
     }
 
     /// The zxid that follows `prepared` transactions which are not proposed yet. `None` if the epoch
-    /// has none left.
+    /// has none left, or if this member is not a serving leader.
     pub(super) fn next_zxid(&self, prepared: usize) -> Option<Zxid> {
         match self {
             Mode::Standalone(alone) => Some(alone.next_zxid(prepared)),

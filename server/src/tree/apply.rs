@@ -107,7 +107,7 @@ impl Applied {
 }
 
 impl Database {
-    /// Applies a transaction. Recovery, replication and tests all use this.
+    /// Applies a transaction.
     ///
     /// Never refuses one. Replaying transactions that a snapshot already contains, in whole or in
     /// part, gives the same tree. Events go to `fired` in Java's order.
