@@ -84,10 +84,20 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
         server.start()?;
     }
     ensemble.wait_until_all_serve()?;
+    // Under load, a Java leader's snapshot contains later transactions. A Java joiner's file does not
+    // say so, and both programs count digest mismatches when they start from it.
+    let joins_early =
+        ensemble.members[ensemble.leader()?].is_java() && ensemble.members[JOINER].is_java();
+    if joins_early {
+        ensemble.members[JOINER].start()?;
+        ensemble.wait_until_all_serve()?;
+    }
     let cluster = ensemble.connect_string();
     let writers = Writers::start(&cluster, 1, Duration::from_millis(5));
 
-    ensemble.members[JOINER].start()?;
+    if !joins_early {
+        ensemble.members[JOINER].start()?;
+    }
     let joiner = server_line(&ensemble.members[JOINER], "participant");
     reconfigure(&cluster, &[&joiner], &[]).await?;
     ensemble.wait_until_all_serve()?;
