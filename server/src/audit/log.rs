@@ -99,7 +99,7 @@ impl QueueMemory {
 impl QueueState {
     fn push(&mut self, event: Event, time: Timestamp) {
         if !self.memory.try_reserve(&event) {
-            self.note_dropped(1);
+            self.note_dropped();
             return;
         }
         self.entries.push(Entry {
@@ -109,10 +109,9 @@ impl QueueState {
         });
     }
 
-    fn note_dropped(&mut self, count: usize) {
-        let count = count as u64;
-        self.dropped += count;
-        self.dropped_in_total += count;
+    fn note_dropped(&mut self) {
+        self.dropped += 1;
+        self.dropped_in_total += 1;
     }
 }
 
@@ -195,7 +194,10 @@ impl Queue {
             };
             let mut state = self.state.lock();
             state.is_writing = false;
-            state.note_dropped(unwritten);
+            for entry in entries.iter().rev().take(unwritten) {
+                state.note_dropped();
+                state.dropped += entry.dropped_before;
+            }
             drop(state);
             self.changed.notify_all();
             thread::sleep(BATCH_INTERVAL);
@@ -340,5 +342,27 @@ mod tests {
         assert_eq!((3..100).map(|host| flood(host, LOGIN)).min(), Some(0));
         assert!(flood(100, "setAcl") > 1_000);
         assert!(memory.bytes <= QUEUE_BYTES_MAX);
+    }
+
+    #[test]
+    fn the_first_line_after_a_failure_counts_all_missing_lines() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("audit.log");
+        let config = AuditConfig {
+            file: Some(file.clone()),
+            ..AuditConfig::default()
+        };
+        let log = AuditLog::start(&config).unwrap();
+        let write = || {
+            log.record([event("/")]);
+            log.flush(Duration::from_secs(10));
+        };
+        std::fs::remove_dir_all(&dir).unwrap();
+        (0..3).for_each(|_| write());
+        std::fs::create_dir(&dir).unwrap();
+        write();
+        let text = std::fs::read_to_string(file).unwrap();
+        assert!(text.contains("\"dropped_lines\":3"), "{text}");
+        assert_eq!(log.dropped_lines(), 3);
     }
 }

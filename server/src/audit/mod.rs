@@ -1,4 +1,4 @@
-//! The audit log: one JSON line for each login, each refused request, each change of an access list
+//! The audit log: one JSON line for each login, each request without permission, each change of an access list
 //! or of the ensemble, and on request for every write.
 //!
 //! The member that a client is connected to records the client's requests, with their final results.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 section! {
     /// The audit log.
     pub struct AuditConfig {
-        /// Writes a line for each login, each refused request, and each change of an access control
+        /// Writes a line for each login, each request without permission, and each change of an access control
         /// list or of the ensemble.
         enabled: bool = flag("audit.enable", false);
         /// Also writes a line for each session that begins or ends, and for each node that a client

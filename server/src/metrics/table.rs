@@ -117,7 +117,7 @@ metrics! {
         sessionless_connections_expired: Number(Counter)
             "Connections that timed out before they had a session."
         stale_sessions_expired: Number(Counter) "Global sessions that this member has expired."
-        auth_failed_count: Number(Gauge) "Failed logins and refused certificates."
+        auth_failed_count: Number(Gauge) "Failed logins and refused certificates on the client ports."
         ensemble_auth_success: Number(Counter)
             "Clients that named this ensemble in the scheme `ensemble`."
         ensemble_auth_fail: Number(Counter) "Clients that named another ensemble."

@@ -71,6 +71,15 @@ pub(crate) fn identities(
     }
 }
 
+/// Whether the credentials that proved `ids` had the superuser's name and another password.
+fn is_wrong_superuser_password(settings: &AuthConfig, ids: &[Id]) -> bool {
+    let has_name = |id| {
+        let digest = settings.current_super_digest();
+        digest.is_some_and(|digest| digest.split(':').next() == Some(user_name(id)))
+    };
+    matches!(ids, [id] if id.scheme == "digest" && has_name(id))
+}
+
 /// The result of an `auth` request.
 enum AuthOutcome {
     Authenticated(Vec<Id>),
@@ -177,7 +186,10 @@ impl ConnState {
             self.close(CloseReason::BadPacket);
             return None;
         };
-        let outcome = match verify(settings, &packet, peer.ip(), &self.auth) {
+        let verified = verify(settings, &packet, peer.ip(), &self.auth);
+        let is_wrong_password = matches!(&verified,
+            AuthOutcome::Authenticated(ids) if is_wrong_superuser_password(settings, ids));
+        let mut outcome = match verified {
             AuthOutcome::Authenticated(ids) => match self.add_identities(ids, bytes_max) {
                 true => Outcome::Success,
                 false => Outcome::Failure(TOO_LONG.to_owned()),
@@ -193,6 +205,10 @@ impl ConnState {
         if outcome == Outcome::Success {
             write_bare_reply(&mut self.out, xid, Zxid::ZERO, ErrorCode::OK);
             self.out_packets += 1;
+            // The scheme accepts any password, as in Java. But guesses must be visible.
+            if is_wrong_password {
+                outcome = Outcome::Failure("wrong password for the superuser".to_owned());
+            }
         } else {
             info!(%peer, scheme = %packet.scheme.escape_debug(), "a client's credentials are refused");
             self.fail_authentication(xid, ErrorCode::AUTH_FAILED);

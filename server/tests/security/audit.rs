@@ -90,6 +90,22 @@ fn the_audit_log_has_logins_refused_requests_and_changes_of_access_lists() {
 }
 
 #[test]
+fn a_wrong_password_of_the_superuser_is_a_failed_login() {
+    if java().is_some() {
+        return;
+    }
+    let digest = "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=";
+    let mut server = start(&format!("{digest}\naudit.enable=true"));
+    let mut client = connect(&server);
+    for credentials in ["super:a secret", "superb:a secret", "super:test"] {
+        assert_eq!(client.auth("digest", credentials), 0);
+    }
+    let lines = stop_and_read(&mut server);
+    let results: Vec<_> = lines.iter().map(|line| &line["result"]).collect();
+    assert_eq!(results, ["failure", "success", "success"]);
+}
+
+#[test]
 fn the_audit_log_has_accepted_and_refused_certificates() {
     if java().is_some() {
         return;
