@@ -12,6 +12,8 @@ mount -t overlay overlay -o "lowerdir=/,upperdir=$dir/changes,workdir=$dir/work"
 for file in bin/kubectl-zk man1/kubectl-zk-shell.1.gz man1/zookeeper-server-run.1.gz completions/zookeeper-server; do
     dpkg-deb --contents "$1" | grep --fixed-strings "$file"
 done
+dpkg-deb --fsys-tarfile "$1" | tar --extract --to-stdout ./usr/share/doc/zookeeper-server/copyright |
+    grep 'Copyright.*Tokio Contributors'
 cp "$1" "$dir/root"
 shift
 cd "$dir/root"

@@ -104,6 +104,7 @@ pub(crate) fn build_pair(
         let mut entries = vec![
             Entry::program(name, content),
             Entry::document(&format!("{name}.cdx.json"), sbom::sbom(&metadata, name)?),
+            Entry::document("LICENSES", sbom::licenses(&project.root, &metadata, name)?),
         ];
         // Container engines give a new volume the owner of its mount point.
         entries.extend(directories.iter().copied().map(Entry::directory));

@@ -1,8 +1,10 @@
-//! The bill of materials of a program, in the format CycloneDX 1.5. Security scanners find it in the image.
+//! The licences of a program, and its bill of materials in the format CycloneDX 1.5, for security scanners.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use anyhow::{Context, Result};
+use fs_err as fs;
 use local_cluster::command;
 use local_cluster::project::Project;
 use serde_json::{Value, json};
@@ -23,37 +25,107 @@ pub(crate) fn metadata(project: &Project, target: &str) -> Result<Value> {
         .context("parse the output of `cargo metadata`")
 }
 
-/// The bill of materials of a program. It does not contain the packages that only build or test the program.
-pub(crate) fn sbom(metadata: &Value, program: &str) -> Result<Vec<u8>> {
-    let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let packages: BTreeMap<String, Value> = list(&metadata["packages"])
-        .into_iter()
-        .map(|package| (text(&package["id"]), package))
-        .collect();
-    let dependencies: BTreeMap<String, Vec<String>> = list(&metadata["resolve"]["nodes"])
-        .iter()
-        .map(|node| {
-            let is_normal = |dependency: &&Value| {
-                list(&dependency["dep_kinds"])
-                    .iter()
-                    .any(|kind| kind["kind"].is_null())
-            };
-            let deps = list(&node["deps"]);
-            let deps = deps.iter().filter(is_normal);
-            let ids = deps.map(|dependency| text(&dependency["pkg"])).collect();
-            (text(&node["id"]), ids)
-        })
-        .collect();
-    let root = packages.values().find(|package| package["name"] == program);
+fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// A package of `cargo metadata`, and those that it uses at run time.
+struct Package<'a> {
+    manifest: &'a Value,
+    dependencies: Vec<&'a Value>,
+}
+
+/// A program's package, and all packages in the program. Omits those that only build or test it.
+fn packages<'a>(metadata: &'a Value, program: &str) -> Result<(&'a Value, Vec<Package<'a>>)> {
+    let (all, nodes) = (
+        list(&metadata["packages"]),
+        list(&metadata["resolve"]["nodes"]),
+    );
+    let find = |items: &'a [Value], id: &Value| items.iter().find(|item| item["id"] == *id);
+    let root = all.iter().find(|package| package["name"] == program);
     let root = root.with_context(|| format!("`cargo metadata` contains no package {program}"))?;
-    let mut found = BTreeSet::new();
-    let mut pending = vec![text(&root["id"])];
-    while let Some(id) = pending.pop() {
-        if found.insert(id.clone()) {
-            pending.extend(dependencies.get(&id).into_iter().flatten().cloned());
+    let mut found = BTreeMap::new();
+    let mut pending = vec![root];
+    while let Some(manifest) = pending.pop() {
+        found.entry(text(&manifest["id"])).or_insert_with(|| {
+            let dependencies: Vec<&Value> = { find(nodes, &manifest["id"]).into_iter() }
+                .flat_map(|node| list(&node["deps"]))
+                .filter(|used| {
+                    list(&used["dep_kinds"])
+                        .iter()
+                        .any(|kind| kind["kind"].is_null())
+                })
+                .filter_map(|used| find(all, &used["pkg"]))
+                .collect();
+            pending.extend(&dependencies);
+            Package {
+                manifest,
+                dependencies,
+            }
+        });
+    }
+    Ok((root, found.into_values().collect()))
+}
+
+/// The project's licence, and the licences and notices of a program's dependencies. Most of them must accompany a
+/// compiled program.
+pub(crate) fn licenses(root: &Path, metadata: &Value, program: &str) -> Result<Vec<u8>> {
+    let mut users_by_text = BTreeMap::<String, BTreeSet<String>>::new();
+    for Package { manifest, .. } in packages(metadata, program)?.1 {
+        // Only the project's own packages have no source.
+        if manifest["source"].is_null() {
+            continue;
+        }
+        let dir = Path::new(text(&manifest["manifest_path"])).with_file_name("");
+        let mut texts = read_licenses(&dir)?;
+        if texts.is_empty() {
+            let license = text(&manifest["license"]);
+            texts.push(format!(
+                "The package has no licence file, and names {license}."
+            ));
+        }
+        for content in texts {
+            let user = format!("{} {}", text(&manifest["name"]), text(&manifest["version"]));
+            users_by_text.entry(content).or_default().insert(user);
         }
     }
+    let mut all = format!(
+        "==> {program}\n\n{}",
+        fs::read_to_string(root.join("LICENSE"))?
+    );
+    for (content, users) in users_by_text {
+        all += &format!("\n==> {}\n\n{content}\n", Vec::from_iter(users).join(", "));
+    }
+    Ok(all.into_bytes())
+}
+
+/// Also reads subdirectories, where packages keep C code of other authors.
+fn read_licenses(dir: &Path) -> Result<Vec<String>> {
+    const PREFIXES: [&str; 4] = ["LICEN", "COPYING", "COPYRIGHT", "NOTICE"];
+    let mut texts = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().to_uppercase();
+        if entry.file_type()?.is_dir() {
+            texts.extend(read_licenses(&entry.path())?);
+        } else if PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
+            texts.push(
+                String::from_utf8_lossy(&fs::read(entry.path())?)
+                    .trim()
+                    .to_owned(),
+            );
+        }
+    }
+    Ok(texts)
+}
+
+/// The bill of materials of a program.
+pub(crate) fn sbom(metadata: &Value, program: &str) -> Result<Vec<u8>> {
+    let (root, packages) = packages(metadata, program)?;
     let link = |package: &Value| {
         let (name, version) = (text(&package["name"]), text(&package["version"]));
         format!("pkg:cargo/{name}@{version}")
@@ -67,20 +139,15 @@ pub(crate) fn sbom(metadata: &Value, program: &str) -> Result<Vec<u8>> {
             "licenses": [{"expression": license}],
         })
     };
-    let components: Vec<Value> = found
-        .iter()
-        .filter(|id| **id != root["id"])
-        .filter_map(|id| packages.get(id))
-        .map(|package| component("library", package))
+    let components: Vec<Value> = { packages.iter() }
+        .filter(|package| package.manifest["id"] != root["id"])
+        .map(|package| component("library", package.manifest))
         .collect();
-    let links = |ids: &[String]| -> Vec<String> {
-        let found = ids.iter().filter_map(|id| packages.get(id));
-        found.map(&link).collect()
-    };
-    let relations: Vec<Value> = found
-        .iter()
-        .filter_map(|id| Some((packages.get(id)?, dependencies.get(id)?)))
-        .map(|(package, used)| json!({"ref": link(package), "dependsOn": links(used)}))
+    let relations: Vec<Value> = { packages.iter() }
+        .map(|package| {
+            let used: Vec<String> = package.dependencies.iter().copied().map(link).collect();
+            json!({"ref": link(package.manifest), "dependsOn": used})
+        })
         .collect();
     let sbom = json!({
         "bomFormat": "CycloneDX",

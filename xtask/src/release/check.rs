@@ -80,9 +80,17 @@ pub(crate) fn check(project: &Project, cluster: &Cluster, xtask: &Path, log: &Pa
     };
     let (helm, kubectl) = (cluster.tool("helm"), cluster.tool("kubectl"));
     let platform = "--platforms=amd64";
+    let output = format!("--output={}", dir.display());
     run(
         xtask,
-        &["release", "--registry", REGISTRY, "--plain-http", platform],
+        &[
+            "release",
+            "--registry",
+            REGISTRY,
+            "--plain-http",
+            platform,
+            &output,
+        ],
     )?;
 
     let example = project.root.join("deploy/examples/small.yaml");
@@ -113,7 +121,7 @@ pub(crate) fn check(project: &Project, cluster: &Cluster, xtask: &Path, log: &Pa
     let uninstall = ["uninstall", OPERATOR, &namespace, "--wait"];
     run(&helm, &uninstall)?;
 
-    let files = super::files_dir(project);
+    let files = dir.join(VERSION);
     let manifest = files.join("operator.yaml");
     let apply = ["apply", "--server-side", "--filename"];
     run(

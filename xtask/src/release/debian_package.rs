@@ -71,7 +71,12 @@ pub(super) fn file_name(platform: Platform) -> String {
 }
 
 /// Builds the package from the image's program and returns its path.
-pub(super) fn build(project: &Project, platform: Platform, to: &Path) -> Result<PathBuf> {
+pub(super) fn build(
+    project: &Project,
+    platform: Platform,
+    licenses: Vec<u8>,
+    to: &Path,
+) -> Result<PathBuf> {
     let root = project.target.join("debian").join(platform.name());
     create_empty_dir(&root)?;
     let control = format!(
@@ -95,6 +100,7 @@ pub(super) fn build(project: &Project, platform: Platform, to: &Path) -> Result<
         ("DEBIAN/prerm", 0o755, PRERM.into()),
         ("DEBIAN/postrm", 0o755, POSTRM.into()),
         ("usr/bin/zookeeper-server", 0o755, program),
+        ("usr/share/doc/zookeeper-server/copyright", 0o644, licenses),
         ("etc/zookeeper-server/zoo.cfg", 0o644, source("zoo.cfg")?),
         (
             "lib/systemd/system/zookeeper-server.service",

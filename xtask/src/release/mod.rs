@@ -9,7 +9,7 @@ mod notes;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use fs_err as fs;
 use local_cluster::prerequisites::{Prerequisite, debian, ensure_installed};
@@ -37,6 +37,9 @@ pub(crate) struct ReleaseOptions {
     /// The processors for which the images and packages are built
     #[arg(long, value_enum, value_delimiter = ',', default_values = ["amd64", "arm64"])]
     platforms: Vec<Platform>,
+    /// The directory that gets the files, in a subdirectory for the version [default: target/release-files]
+    #[arg(long)]
+    output: Option<PathBuf>,
 }
 
 /// A pushed image.
@@ -49,11 +52,6 @@ struct Pushed {
     download_bytes_max: usize,
 }
 
-/// The directory of the release's files.
-fn files_dir(project: &Project) -> PathBuf {
-    project.target.join("release-files").join(VERSION)
-}
-
 /// Builds and pushes a release. Replaces an earlier one of the same version.
 pub(crate) fn release(
     project: &Project,
@@ -63,8 +61,24 @@ pub(crate) fn release(
     ensure_installed(project, progress, &PREREQUISITES)?;
     let helm = Tools::build(project, progress)?.path("helm");
     let registry = options.registry.trim_end_matches('/');
-    let dir = files_dir(project);
+    let output = options.output.clone();
+    let dir = output
+        .unwrap_or_else(|| project.target.join("release-files"))
+        .join(VERSION);
     create_empty_dir(&dir)?;
+
+    // These steps fail if a file names another version, so they run before anything is pushed.
+    let changelog = fs::read_to_string(project.root.join("CHANGELOG.md"))?;
+    let changes = notes::changes(&changelog, VERSION)
+        .with_context(|| format!("CHANGELOG.md has no section for {VERSION}"))?;
+    let chart = chart_for(project, registry)?;
+    fs::write(dir.join("operator.yaml"), manifest::render(&helm, &chart)?)?;
+    let compose = read_and_replace(
+        &project.root.join("deploy/compose/compose.yaml"),
+        &format!("{SERVER_IMAGE}:{VERSION}"),
+        &format!("{registry}/zookeeper:{VERSION}"),
+    )?;
+    fs::write(dir.join("compose.yaml"), compose)?;
 
     if options.platforms.first() != Some(&Platform::Amd64) {
         // Its server generates the man pages of all packages.
@@ -75,9 +89,10 @@ pub(crate) fn release(
         let Pair { server, operator } = image::build_pair(project, progress, *platform)?;
         servers.push(server);
         operators.push(operator);
-        let package = debian_package::build(project, *platform, &dir)?;
-        progress.note(&package.display().to_string());
         let metadata = sbom::metadata(project, platform.target())?;
+        let licenses = sbom::licenses(&project.root, &metadata, "zookeeper-server")?;
+        let package = debian_package::build(project, *platform, licenses, &dir)?;
+        progress.note(&package.display().to_string());
         for program in ["zookeeper-server", "zookeeper-operator"] {
             let file = format!("{program}_{VERSION}_{}.cdx.json", platform.name());
             fs::write(dir.join(file), sbom::sbom(&metadata, program)?)?;
@@ -91,21 +106,11 @@ pub(crate) fn release(
     };
     let server = push("zookeeper", &servers)?;
     let operator = push("zookeeper-operator", &operators)?;
-
-    let chart = chart_for(project, registry)?;
-    fs::write(dir.join("operator.yaml"), manifest::render(&helm, &chart)?)?;
-    let compose = read_and_replace(
-        &project.root.join("deploy/compose/compose.yaml"),
-        &format!("{SERVER_IMAGE}:{VERSION}"),
-        &format!("{registry}/zookeeper:{VERSION}"),
-    )?;
-    fs::write(dir.join("compose.yaml"), compose)?;
     progress.step(&format!("Push the chart to {registry}/charts"), |_| {
         push_chart(&helm, &chart, &dir, registry, options.plain_http)
     })?;
 
-    let changelog = fs::read_to_string(project.root.join("CHANGELOG.md"))?;
-    let notes = notes::notes(registry, &[server, operator], &changelog)?;
+    let notes = notes::notes(registry, options.plain_http, &[server, operator], changes);
     fs::write(dir.join("RELEASE.md"), notes)?;
     fs::write(dir.join("SHA256SUMS"), checksums(&dir)?)?;
     println!("{}", dir.display());
@@ -157,6 +162,14 @@ fn chart_for(project: &Project, registry: &str) -> Result<PathBuf> {
             .args([&project.root.join(CHART), &copy]),
     )?;
     let chart = copy.join("zookeeper-operator");
+    let description = fs::read_to_string(chart.join("Chart.yaml"))?;
+    for wanted in [
+        format!("version: {VERSION}"),
+        format!("appVersion: \"{VERSION}\""),
+    ] {
+        let is_current = description.lines().any(|line| line == wanted);
+        ensure!(is_current, "{CHART}/Chart.yaml needs the line `{wanted}`");
+    }
     let values = chart.join("values.yaml");
     let text = read_and_replace(
         &values,

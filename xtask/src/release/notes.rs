@@ -1,14 +1,11 @@
 //! Release notes: installation, images and changes.
 
-use anyhow::{Context, Result};
-
 use super::Pushed;
 use crate::names::{OPERATOR_NAMESPACE, VERSION};
 
 /// The release notes as Markdown.
-pub(super) fn notes(registry: &str, images: &[Pushed], changelog: &str) -> Result<String> {
-    let changes = changes(changelog, VERSION)
-        .with_context(|| format!("CHANGELOG.md has no section for {VERSION}"))?;
+pub(super) fn notes(registry: &str, plain_http: bool, images: &[Pushed], changes: &str) -> String {
+    let options = if plain_http { " --plain-http" } else { "" };
     let rows: String = images
         .iter()
         .map(|image| {
@@ -19,13 +16,13 @@ pub(super) fn notes(registry: &str, images: &[Pushed], changelog: &str) -> Resul
             )
         })
         .collect();
-    Ok(format!(
+    format!(
         "# ZooKeeper operator and server {VERSION}\n\n\
          ## Install\n\n\
          With Helm:\n\n\
          ```console\n\
          helm install zookeeper-operator oci://{registry}/charts/zookeeper-operator --version {VERSION} \
-         --namespace {OPERATOR_NAMESPACE} --create-namespace\n\
+         --namespace {OPERATOR_NAMESPACE} --create-namespace{options}\n\
          ```\n\n\
          Without Helm, with the file of this release: `kubectl apply --server-side -f operator.yaml`. \
          With Docker Compose: `docker compose --project-name zookeeper --file compose.yaml up --detach`. \
@@ -34,11 +31,11 @@ pub(super) fn notes(registry: &str, images: &[Pushed], changelog: &str) -> Resul
          | image | digest | download |\n| --- | --- | --- |\n{rows}\n\
          Each image contains its bill of materials (CycloneDX) in `/*.cdx.json`.\n\n\
          ## Changes\n\n{changes}\n"
-    ))
+    )
 }
 
 /// The section of a changelog about a version.
-fn changes<'a>(changelog: &'a str, version: &str) -> Option<&'a str> {
+pub(super) fn changes<'a>(changelog: &'a str, version: &str) -> Option<&'a str> {
     let heading = format!("## {version}");
     let (_, rest) = changelog.split_once(&heading)?;
     let (_, section) = rest.split_once('\n')?;
