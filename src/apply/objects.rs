@@ -45,6 +45,16 @@ impl Writer {
         }
         Ok(done)
     }
+
+    /// The result of applying an object, without storing it. None after an error, which the real
+    /// write then reports.
+    pub(crate) async fn dry_run(&self, namespace: &str, object: &DesiredObject) -> Option<Value> {
+        let objects = api(&self.client, namespace, object.kind);
+        let patch = Patch::Apply(with_type_meta(object, object.body.as_ref()?));
+        let params = PatchParams::apply(OPERATOR).force().dry_run();
+        let result = objects.patch(&object.name, &params, &patch).await;
+        serde_json::to_value(result.ok()?).ok()
+    }
 }
 
 fn with_type_meta(object: &DesiredObject, body: &Value) -> Value {

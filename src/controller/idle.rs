@@ -7,6 +7,7 @@ use crate::operator_tls::OperatorTls;
 use crate::plan::archive::due_snapshot;
 use crate::plan::observed::{MemberReport, Secrets};
 use crate::plan::reports::DiskReport;
+use crate::plan::storage::pending_expansions;
 use crate::plan::{Action, Observed, Plan};
 use crate::valid::{Member, Schedule, ValidCluster};
 use kube::ResourceExt;
@@ -158,7 +159,11 @@ impl Operator {
         // A failing archiver is replaced after some time, without any change of its report.
         let is_archive_unsettled = !plan.archiving.commands.is_empty()
             || archiver.is_some_and(|report| report.error.is_some() || report.lags());
+        // These are reported after some time, without any change of an object.
+        let awaits_timeout = observed.pods.values().any(|pod| !pod.ready)
+            || pending_expansions(observed, &plan.roster).any(|expansion| !expansion.is_late);
         if degraded
+            || awaits_timeout
             || is_archive_unsettled
             || !matches!(plan.action, Action::Nothing | Action::Paused)
         {

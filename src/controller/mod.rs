@@ -19,7 +19,7 @@ use crate::other_operators::OtherOperators;
 use crate::plan::addresses::domain;
 use crate::plan::bootstrap::is_restoring;
 use crate::plan::update::update_state;
-use crate::plan::{Action, Observed, Plan, Stage, Waiting, plan};
+use crate::plan::{Action, Observed, Plan, Stage, Waiting, drift, plan};
 use crate::reasons::{EventReason, Reason};
 use crate::status::{Outcome, has_failed, is_worth_writing, status};
 use crate::valid::{Settings, ValidCluster};
@@ -329,7 +329,7 @@ impl Operator {
         observed.unreadable_namespaces = shared.unreadable_namespaces();
         cluster.domain = domain(&cluster, &observed);
         let cluster = &cluster;
-        let mut plan = plan(cluster, &observed);
+        let mut plan = self.plan_with_accepted_drift(cluster, &mut observed).await;
         let key = ObjectRef::from_obj(resource);
         let waits = { plan.update.as_ref() }.is_some_and(|update| update.stage == Stage::Waiting);
         // Wait until nothing else is to be done, so that a failing ensemble does not occupy a slot.
@@ -399,6 +399,34 @@ impl Operator {
         let delay = requeue_delay(&plan, degraded)
             .or_else(|| archive_delay(&observed, &plan, commanded.is_ok()));
         Ok(delay.unwrap_or(self.intervals().check))
+    }
+
+    /// Plans without writes that have no effect, for example because a mutating webhook repeats its
+    /// change. Such a write would stay the next action forever.
+    async fn plan_with_accepted_drift(
+        &self,
+        cluster: &ValidCluster,
+        observed: &mut Observed,
+    ) -> Plan {
+        loop {
+            let plan = plan(cluster, observed);
+            let Action::Apply(objects) = &plan.action else {
+                return plan;
+            };
+            let mut has_accepted = false;
+            for object in objects {
+                if let (Some(body), Some(live)) = (&object.body, observed.objects.get(&object.kind))
+                    && drift::has_drifted(body, live)
+                    && let Some(result) = self.writer.dry_run(&cluster.namespace, object).await
+                    && drift::are_equal_in(body, live, &result)
+                {
+                    has_accepted |= observed.accepted_drift.insert(object.kind);
+                }
+            }
+            if !has_accepted {
+                return plan;
+            }
+        }
     }
 
     /// Writes status if it changed, and an Event for each new problem or warning. Returns whether

@@ -12,6 +12,7 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::Deserialize;
 use serde_json::Value;
 
 /// The volume for snapshots, mounted at /data.
@@ -72,8 +73,8 @@ pub(super) fn stateful_set(cluster: &ValidCluster, context: &BuildContext<'_>) -
     set
 }
 
-/// A volume claim template. Kubernetes does not allow changes, so size and labels of an existing
-/// one are kept. Existing volumes are expanded individually.
+/// A volume claim template. Kubernetes does not allow changes, so an existing one is kept, also if
+/// another program has created or changed it. Volumes are expanded individually.
 fn claim_template(
     cluster: &ValidCluster,
     name: &str,
@@ -87,33 +88,29 @@ fn claim_template(
                 .iter()
                 .find(|claim| claim["metadata"]["name"] == name)
         });
-    let size = living
-        .and_then(|claim| claim["spec"]["resources"]["requests"]["storage"].as_str())
-        .unwrap_or(&volume.size);
-    let kept_labels = living.map(|claim| {
-        serde_json::from_value(claim["metadata"]["labels"].clone()).unwrap_or_default()
-    });
-    let mut fresh_labels = labels(cluster);
-    // The labels cannot be changed later, so they contain only what identifies the cluster.
-    fresh_labels.retain(|key, _| {
-        [
-            LABEL_CLUSTER,
-            "app.kubernetes.io/name",
-            "app.kubernetes.io/instance",
-        ]
-        .contains(&key.as_str())
-    });
+    if let Some(Ok(mut claim)) = living.map(PersistentVolumeClaim::deserialize) {
+        // Without the API server's defaults, the applied hash stays that of the creation.
+        claim.status = None;
+        if let Some(spec) = &mut claim.spec {
+            spec.volume_mode.take_if(|mode| mode == "Filesystem");
+        }
+        return claim;
+    }
+    let mut labels = labels(cluster);
+    // The labels cannot be changed later, so they contain only what identifies the cluster. Argo CD
+    // can prune claims without an owner if they have app.kubernetes.io/instance.
+    labels.retain(|key, _| [LABEL_CLUSTER, "app.kubernetes.io/name"].contains(&key.as_str()));
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some(name.to_owned()),
-            labels: Some(kept_labels.unwrap_or(fresh_labels)),
+            labels: Some(labels),
             ..Default::default()
         },
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
             storage_class_name: volume.storage_class.clone(),
             resources: Some(VolumeResourceRequirements {
-                requests: Some([("storage".to_owned(), Quantity(size.to_owned()))].into()),
+                requests: Some([("storage".to_owned(), Quantity(volume.size.clone()))].into()),
                 ..Default::default()
             }),
             ..Default::default()

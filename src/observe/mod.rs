@@ -162,6 +162,7 @@ pub async fn observe(
         cluster_id: latched,
         status: status.cloned(),
         may_update: false,
+        accepted_drift: BTreeSet::new(),
         objects,
         foreign,
         isolated_pods,
@@ -410,6 +411,13 @@ async fn read_claims(
             .as_ref()
             .and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage"))
             .map(|quantity| quantity.0.clone()),
+        capacity: { claim.status.as_ref() }
+            .and_then(|status| status.capacity.as_ref()?.get("storage"))
+            .map(|quantity| quantity.0.clone()),
+        changed: { claim.managed_fields().iter() }
+            .filter(|manager| manager.subresource.is_none())
+            .filter_map(|manager| Some(manager.time.as_ref()?.0))
+            .max(),
         terminating: claim.metadata.deletion_timestamp.is_some(),
         expandable: None,
         storage_class: claim

@@ -40,6 +40,11 @@ pub(crate) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
         Some(_) if serves_alone && !unready_sidecars.is_empty() => Some(leaderless_since),
         since => since,
     };
+    // The node controller changes only this condition's status, while the kubelet always gives a
+    // reason. Source: MarkPodsNotReady in Kubernetes.
+    let is_node_unready = unready_since.is_none()
+        && unready_sidecars.is_empty()
+        && ready.is_some_and(|condition| condition.reason.is_none());
     PodView {
         uid: pod.uid().unwrap_or_default(),
         controller: pod
@@ -74,6 +79,7 @@ pub(crate) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
             .find_map(describe_failure),
         unready_since,
         partly_unready_since,
+        node_unready_since: partly_unready_since.filter(|_| is_node_unready),
     }
 }
 
@@ -98,10 +104,13 @@ fn waiting_error(container: &ContainerStatus) -> Option<(&str, &str)> {
         .last_state
         .as_ref()
         .and_then(|state| state.terminated.as_ref());
-    let words = last
-        .and_then(|last| last.message.as_ref())
-        .or(waiting.message.as_ref());
-    (!STARTING_REASONS.contains(&reason)).then(|| (reason, words.map_or("", String::as_str)))
+    let words = match last {
+        Some(last) if last.reason.as_deref() == Some("OOMKilled") => {
+            Some("it ran out of memory (OOMKilled). Increase its memory limit")
+        }
+        _ => { last.and_then(|last| last.message.as_deref()) }.or(waiting.message.as_deref()),
+    };
+    (!STARTING_REASONS.contains(&reason)).then(|| (reason, words.unwrap_or_default()))
 }
 
 /// The state of the server as the kubelet reports it. Other containers matter only if they keep the

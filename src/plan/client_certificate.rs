@@ -195,7 +195,7 @@ pub(super) fn request(
     let desired = certificate(cluster, hosts);
     let is_possible = observed.cert_manager == CertManager::Installed
         && (desired.body.is_none() || foreign_object(observed, &desired.name).is_none());
-    let mut differing = drift::differing(vec![desired], &observed.objects);
+    let mut differing = drift::differing(vec![desired], observed);
     let mut request = differing.pop().filter(|_| is_possible)?;
     request.existing = { observed.objects.get(&Kind::Certificate) }.map(ObjectVersion::from_object);
     Some(request)

@@ -1,30 +1,51 @@
 //! Finds the objects that differ from their desired state, so that an unchanged one is not written.
 
+use super::Observed;
 use crate::crd::names::ANNOTATION_APPLIED_HASH;
-use crate::objects::{DesiredObject, Kind};
+use crate::objects::DesiredObject;
 use serde_json::Value;
-use std::collections::BTreeMap;
 
 /// The objects to create, update or delete, in order.
-pub(super) fn differing(
-    desired: Vec<DesiredObject>,
-    living: &BTreeMap<Kind, Value>,
-) -> Vec<DesiredObject> {
+pub(super) fn differing(desired: Vec<DesiredObject>, observed: &Observed) -> Vec<DesiredObject> {
     desired
         .into_iter()
-        .filter(|want| match (&want.body, living.get(&want.kind)) {
-            (Some(_), None) | (None, Some(_)) => true,
-            (None, None) => false,
-            (Some(body), Some(live)) => differs(body, live),
-        })
+        .filter(
+            |want| match (&want.body, observed.objects.get(&want.kind)) {
+                (Some(_), None) | (None, Some(_)) => true,
+                (None, None) => false,
+                (Some(body), Some(live)) if observed.accepted_drift.contains(&want.kind) => {
+                    !was_applied(body, live)
+                }
+                (Some(body), Some(live)) => differs(body, live),
+            },
+        )
         .collect()
 }
 
 /// The hash of the last applied object detects a field that is no longer desired. Comparing the
 /// fields detects one that somebody else changed.
 pub(super) fn differs(body: &Value, live: &Value) -> bool {
+    !was_applied(body, live) || !covers(live, body)
+}
+
+/// Whether `live` differs from `body`, although `body` is what the operator wrote last.
+pub(crate) fn has_drifted(body: &Value, live: &Value) -> bool {
+    was_applied(body, live) && !covers(live, body)
+}
+
+fn was_applied(body: &Value, live: &Value) -> bool {
     let hash = |object: &Value| object["metadata"]["annotations"][ANNOTATION_APPLIED_HASH].clone();
-    hash(body) != hash(live) || !covers(live, body)
+    hash(body) == hash(live)
+}
+
+/// Whether two objects are equal in all fields that `body` sets.
+pub(crate) fn are_equal_in(body: &Value, one: &Value, other: &Value) -> bool {
+    match body {
+        Value::Object(fields) => {
+            { fields.iter() }.all(|(key, field)| are_equal_in(field, &one[key], &other[key]))
+        }
+        _ => one == other,
+    }
 }
 
 /// Whether `live` has every field of `want`. Other fields, such as defaults, do not count.

@@ -10,7 +10,7 @@ pub mod archive;
 pub mod bootstrap;
 pub mod certificates;
 pub mod client_certificate;
-mod drift;
+pub(crate) mod drift;
 pub mod membership;
 mod network;
 pub mod observed;
@@ -392,7 +392,7 @@ fn objects_to_write(
         desired.retain(|desired| desired.kind != Kind::DiscoveryConfigMap);
     }
     let config_map = desired.iter().find(|d| d.kind == Kind::ConfigMap).cloned();
-    let mut differing = drift::differing(desired, &observed.objects);
+    let mut differing = drift::differing(desired, observed);
     let has = |differing: &[DesiredObject], kind| differing.iter().position(|d| d.kind == kind);
     // A StatefulSet that does not exist has no resourceVersion to check. So the ConfigMap is
     // written first: that write fails if another operator has changed it.

@@ -33,6 +33,8 @@ pub struct Observed {
     pub may_update: bool,
     /// The cluster's own objects that exist, as JSON.
     pub objects: BTreeMap<Kind, Value>,
+    /// Objects that differ from what the operator wrote, and that the same write would not change.
+    pub accepted_drift: BTreeSet<Kind>,
     /// Objects that have the name of one of the cluster's objects and belong to somebody else.
     pub foreign: BTreeMap<Kind, ForeignOwner>,
     /// The pods that NetworkPolicies of others isolate.
@@ -63,6 +65,7 @@ impl Observed {
             cluster_id: None,
             status: None,
             may_update: false,
+            accepted_drift: BTreeSet::new(),
             objects: BTreeMap::new(),
             foreign: BTreeMap::new(),
             isolated_pods: Vec::new(),
@@ -254,6 +257,8 @@ pub struct PodView {
     pub unready_since: Option<Timestamp>,
     /// Since when some container has not been ready; None while all are ready.
     pub partly_unready_since: Option<Timestamp>,
+    /// Since when the pod has been unready only because its node is. `container` is then stale.
+    pub node_unready_since: Option<Timestamp>,
 }
 
 /// The state of an init container that may restore an archive.
@@ -297,6 +302,10 @@ pub struct ClaimView {
     pub created: Option<Timestamp>,
     /// The requested size.
     pub requested: Option<String>,
+    /// The size of the bound volume.
+    pub capacity: Option<String>,
+    /// The last change of anything but the status.
+    pub changed: Option<Timestamp>,
     /// Whether the claim is being deleted.
     pub terminating: bool,
     /// Whether its storage class allows expansion; None: unknown.

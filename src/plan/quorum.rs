@@ -3,6 +3,7 @@
 use super::membership::{Membership, stored_membership};
 use super::observed::{MemberReport, MemberState, Observed, ReportError};
 use crate::valid::{Member, Role, ServerId, ValidCluster};
+use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 
 /// The state of the ensemble on which its members' reports agree.
@@ -182,6 +183,14 @@ pub fn is_ready_but_unreachable(observed: &Observed, member: &Member) -> bool {
         observed.reports.get(&member.id),
         Some(Err(ReportError::Unreachable(_)))
     ) && super::is_ready(observed, &member.pod)
+        && node_lost_since(observed, member).is_none()
+}
+
+/// Since when the node of an unreachable member has not been ready.
+pub fn node_lost_since(observed: &Observed, member: &Member) -> Option<Timestamp> {
+    let pod = observed.pods.get(&member.pod)?;
+    let answers = matches!(observed.reports.get(&member.id), Some(Ok(_)));
+    pod.node_unready_since.filter(|_| !answers)
 }
 
 /// Both reports have to agree. A leader reports a hanging follower as synced for a while, and a

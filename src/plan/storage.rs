@@ -5,6 +5,11 @@ use super::membership::Roster;
 use super::observed::Observed;
 use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, claim_name};
 use crate::valid::{ValidCluster, ValidVolume};
+use k8s_openapi::jiff::SignedDuration;
+use std::fmt;
+
+/// How long a volume may take to grow before that is reported.
+const EXPANSION_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// A volume claim to grow.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -30,6 +35,17 @@ pub struct NotExpandable {
     pub from: String,
     /// The size in the spec.
     pub to: String,
+}
+
+impl fmt::Display for NotExpandable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} cannot be expanded from {} to {}, because the storage class {} does not allow it: \
+             set allowVolumeExpansion there",
+            self.claim, self.from, self.to, self.storage_class
+        )
+    }
 }
 
 /// A StatefulSet to create again while its pods run, since its volume templates are immutable.
@@ -113,6 +129,38 @@ pub fn not_expandable(
     roster: &Roster,
 ) -> Option<NotExpandable> {
     too_small(cluster, observed, roster).1.into_iter().next()
+}
+
+/// A volume that is smaller than its claim requests.
+pub(crate) struct PendingExpansion {
+    message: String,
+    pub(crate) is_late: bool,
+}
+
+pub(crate) fn pending_expansions(
+    observed: &Observed,
+    roster: &Roster,
+) -> impl Iterator<Item = PendingExpansion> {
+    let claims = { roster.members.iter() }
+        .flat_map(|member| [DATA_VOLUME, LOG_VOLUME].map(|volume| claim_name(volume, &member.pod)));
+    claims.filter_map(|name| {
+        let claim = observed.claims.get(&name)?;
+        let (capacity, requested) = (claim.capacity.as_ref()?, claim.requested.as_ref()?);
+        let is_late = observed.now.duration_since(claim.changed?) > EXPANSION_TIMEOUT;
+        (parse_quantity(capacity)? < parse_quantity(requested)?).then(|| PendingExpansion {
+            message: format!(
+                "{name} has not grown from {capacity} to {requested}: `kubectl describe pvc {name}` \
+                 shows why"
+            ),
+            is_late,
+        })
+    })
+}
+
+/// Describes the first volume that has not grown in time.
+pub(crate) fn stalled_expansion(observed: &Observed, roster: &Roster) -> Option<String> {
+    let late = pending_expansions(observed, roster).find(|expansion| expansion.is_late);
+    late.map(|expansion| expansion.message)
 }
 
 /// The StatefulSet to create again, once all claims have the new size but its template has not.

@@ -93,10 +93,15 @@ pub(super) fn choose(
     (chosen, Some(Update { stage, images }))
 }
 
+/// The zoo.cfg and pod template that the operator wrote last.
+pub(super) fn stored_rendered(observed: &Observed) -> Option<RenderedConfig> {
+    let data = &observed.objects.get(&Kind::ConfigMap)?["data"];
+    RenderedConfig::parse(data[RENDERED_FILE].as_str()?)
+}
+
 fn current_rendered(observed: &Observed, newest: &RenderedConfig) -> Option<RenderedConfig> {
     let data = &observed.objects.get(&Kind::ConfigMap)?["data"];
-    let noted = data[RENDERED_FILE].as_str().and_then(RenderedConfig::parse);
-    noted.or_else(|| {
+    stored_rendered(observed).or_else(|| {
         let stateful_set = observed.objects.get(&Kind::StatefulSet)?;
         let zoo_cfg = data[ZOO_CFG_FILE].as_str()?;
         Some(RenderedConfig::from_older_release(

@@ -89,6 +89,12 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
         .iter()
         .find(|container| container["name"] == crate::crd::names::SERVER_CONTAINER)?["image"]
         .as_str()?;
+    // A webhook may have changed the StatefulSet's image.
+    let rendered = super::update::stored_rendered(observed);
+    let image = rendered
+        .as_ref()
+        .and_then(|rendered| rendered.image())
+        .unwrap_or(image);
     if image == cluster.image {
         return None;
     }

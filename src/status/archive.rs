@@ -116,7 +116,10 @@ pub(super) fn condition(
     } else if let Some(error) = failed_check {
         (
             Reason::VerificationFailed,
-            format!("a restore would fail: {error}. Create a ZooKeeperBackup"),
+            format!(
+                "the check of the archive failed: {error}. If objects are damaged or missing, a restore \
+                 would fail: create a ZooKeeperBackup"
+            ),
         )
     } else if report.lags() {
         (

@@ -2,13 +2,23 @@
 
 use super::{earliest_time, stored_time};
 use crate::plan::reports::DiskReport;
+use crate::plan::storage::stalled_expansion;
 use crate::plan::{Observed, Plan};
 use crate::reasons::Reason;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::SignedDuration;
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
-const REMEDY: &str = "increase the size in spec.storage, or delete nodes";
+
+/// What to do about low disk space. If the spec already asks for more, says why that has no effect.
+fn remedy(observed: &Observed, plan: &Plan) -> String {
+    let obstacle = { plan.not_expandable.as_ref().map(ToString::to_string) }
+        .or_else(|| stalled_expansion(observed, &plan.roster));
+    match obstacle {
+        Some(obstacle) => format!("delete nodes, or let the volumes grow. {obstacle}"),
+        None => "increase the size in spec.storage, or delete nodes".to_owned(),
+    }
+}
 
 fn disks<'a>(
     observed: &'a Observed,
@@ -48,7 +58,8 @@ pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
         disk.full_at.as_ref().is_some_and(is_soon)
     })?;
     Some(format!(
-        "disk space on {pods} will run out within a day: {REMEDY}"
+        "disk space on {pods} will run out within a day: {}",
+        remedy(observed, plan)
     ))
 }
 
@@ -57,14 +68,15 @@ pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<(Reason, Strin
     if disks(observed, plan).any(|(_, disk)| disk.refusing_writes) {
         let pods = low.as_deref().unwrap_or("too many members");
         let message = format!(
-            "the ensemble refuses writes except deletes, because disk space is low on {pods}: {REMEDY}"
+            "the ensemble refuses writes except deletes, because disk space is low on {pods}: {}",
+            remedy(observed, plan)
         );
         return Some((Reason::WritesRefused, message));
     }
     if let Some(pods) = low {
         return Some((
             Reason::DiskLow,
-            format!("disk space is low on {pods}: {REMEDY}"),
+            format!("disk space is low on {pods}: {}", remedy(observed, plan)),
         ));
     }
     disks(observed, plan).find_map(|(pod, disk)| {

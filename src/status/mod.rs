@@ -24,6 +24,7 @@ use crate::objects::Kind;
 use crate::plan::archive::CONDITION as ARCHIVING;
 use crate::plan::bootstrap::is_restoring;
 use crate::plan::observed::Observed;
+use crate::plan::storage::stalled_expansion;
 use crate::plan::{
     Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready, runs_newest_template,
 };
@@ -325,6 +326,7 @@ fn update_status(cluster: &ValidCluster, plan: &Plan, update: &Update) -> Update
 fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
     let mut warnings = certificates::warnings(cluster, observed, plan);
     warnings.extend(disks::warning(observed, plan));
+    warnings.extend(stalled_expansion(observed, &plan.roster));
     warnings.extend(archive::warning(observed, plan));
     let voters = cluster.voter_count;
     if voters.is_multiple_of(2) {

@@ -11,11 +11,11 @@ use crate::plan::bootstrap::{is_restoring, may_bootstrap, older_claims};
 use crate::plan::client_certificate::UnavailableCertificate;
 use crate::plan::observed::{ContainerView, Observed, ReportError, RestoreView};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner};
-use crate::plan::quorum::is_ready_but_unreachable;
+use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
 use crate::plan::recovery::Loss;
-use crate::plan::{Plan, Stage};
+use crate::plan::{Plan, Stage, is_ready};
 use crate::reasons::Reason;
-use crate::valid::{ServerId, ValidCluster};
+use crate::valid::{Member, ServerId, ValidCluster};
 use k8s_openapi::jiff::SignedDuration;
 
 /// How long a member may take to serve before that is reported.
@@ -50,8 +50,10 @@ pub(super) fn worst_problem(
         .or_else(|| member_lags(observed, plan))
         .or_else(|| wrong_member(observed))
         .or_else(|| sidecar_failed(observed, plan))
+        .or_else(|| pod_stays_unready(observed, plan))
         .or_else(|| wrong_cluster_domain(cluster, observed))
         .or_else(|| spec_not_applied(plan))
+        .or_else(|| one_member_unreachable(observed, plan))
 }
 
 /// The most objects that a message names, so that it stays readable.
@@ -112,7 +114,8 @@ fn quorum_lost(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Opti
         let pod = observed.pods.get(&member.pod);
         // A missing pod counts as gone forever.
         Some(pod.map_or(SignedDuration::MAX, |pod| {
-            pod.unready_since.map_or(SignedDuration::ZERO, |since| {
+            let since = pod.unready_since.or(node_lost_since(observed, &member));
+            since.map_or(SignedDuration::ZERO, |since| {
                 observed.now.duration_since(since)
             })
         }))
@@ -300,7 +303,8 @@ fn member_cannot_run(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -
         if pod.terminating {
             return None;
         }
-        if reason == "Unschedulable" && observed.now.duration_since(pod.created) < SCHEDULING_TIMEOUT {
+        let awaits_node = ["Unschedulable", "SchedulingGated", "SchedulerError"].contains(&reason.as_str());
+        if awaits_node && observed.now.duration_since(pod.created) < SCHEDULING_TIMEOUT {
             return None;
         }
         Some((
@@ -313,13 +317,27 @@ fn member_cannot_run(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -
 /// How long a deleted pod may remain after its grace period.
 const POD_DELETION_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
-/// A deleted pod remains because its node does not confirm that it stopped. Until then the
+/// A node is not ready, or does not confirm that a deleted pod stopped. Until it does, the
 /// StatefulSet creates no new pod, and the rolling restart waits.
 fn node_unresponsive(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
-    let mut members = plan.roster.members.iter();
-    let message =
-        members.find_map(|member| describe_unconfirmed_deletion(cluster, observed, &member.pod))?;
+    let is_long_ago = |time| observed.now.duration_since(time) > SERVE_TIMEOUT;
+    let message = plan.roster.members.iter().find_map(|member| {
+        describe_unconfirmed_deletion(cluster, observed, &member.pod).or_else(|| {
+            let is_late = node_lost_since(observed, member).is_some_and(is_long_ago);
+            let found = describe_lost_node(observed, member).filter(|_| is_late)?;
+            Some(format!("{found}. Check the machine and its network"))
+        })
+    })?;
     Some((Reason::NodeUnresponsive, message))
+}
+
+fn describe_lost_node(observed: &Observed, member: &Member) -> Option<String> {
+    let since = node_lost_since(observed, member)?;
+    let node = observed.pods.get(&member.pod)?.node.as_ref()?;
+    Some(format!(
+        "{} does not answer, and its node {node} has not been ready since {since}",
+        member.pod
+    ))
 }
 
 /// What to do about a pod whose node does not confirm that it stopped. None if it may still do so.
@@ -418,6 +436,18 @@ fn members_unreachable(
     })
 }
 
+/// Without another problem, the cluster stays unready because the operator cannot connect to a member.
+fn one_member_unreachable(observed: &Observed, plan: &Plan) -> Option<Problem> {
+    let mut members = plan.roster.members.iter();
+    let member = members.find(|member| is_ready_but_unreachable(observed, member))?;
+    let message = format!(
+        "the operator cannot connect to {}, although its pod is ready. Restarts of other members wait. \
+         Check the network of its node",
+        member.pod
+    );
+    is_undisturbed_and_unready(observed).then_some((Reason::MembersUnreachable, message))
+}
+
 fn member_does_not_serve(
     cluster: &ValidCluster,
     observed: &Observed,
@@ -501,6 +531,19 @@ fn sidecar_failed(observed: &Observed, plan: &Plan) -> Option<Problem> {
     })
 }
 
+/// The server is ready and no container fails, but the client Service does not route to the pod.
+fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Problem> {
+    plan.roster.members.iter().find_map(|Member { pod, .. }| {
+        let since = observed.pods.get(pod)?.partly_unready_since?;
+        let message = format!(
+            "the server of {pod} is ready, but its pod is not, so the client Service does not route to \
+             it. Check its other containers, its readiness gates and its node"
+        );
+        (is_ready(observed, pod) && observed.now.duration_since(since) > SERVE_TIMEOUT)
+            .then_some((Reason::MemberNotServing, message))
+    })
+}
+
 /// The DNS domain of the members' names, if it is not the operator's cluster domain.
 fn members_domain(cluster: &ValidCluster, observed: &Observed) -> Option<String> {
     let reports = { observed.reports.values() }.filter_map(|report| report.as_ref().ok());
@@ -534,15 +577,8 @@ fn spec_not_applied(plan: &Plan) -> Option<Problem> {
         return Some((Reason::UnsupportedVersionChange, unsupported.to_string()));
     }
     if let Some(fixed) = &plan.not_expandable {
-        let class = &fixed.storage_class;
-        return Some((
-            Reason::VolumeNotExpandable,
-            format!(
-                "{} cannot be expanded from {} to {}, because the storage class {class} does not allow \
-                 it: set allowVolumeExpansion there, or set the size back",
-                fixed.claim, fixed.from, fixed.to
-            ),
-        ));
+        let message = format!("{fixed}, or set the size back");
+        return Some((Reason::VolumeNotExpandable, message));
     }
     secret_missing(plan).or_else(|| certificate_missing(plan))
 }
@@ -617,6 +653,7 @@ pub(super) fn describe_voters_not_serving(
             }),
             Some(Err(silence)) => Some(
                 describe_unconfirmed_deletion(cluster, observed, &member.pod)
+                    .or_else(|| describe_lost_node(observed, &member))
                     .unwrap_or_else(|| format!("{}: {silence}", member.pod)),
             ),
             None => Some(format!("{} has no pod", member.pod)),

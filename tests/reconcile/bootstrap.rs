@@ -2,6 +2,7 @@
 
 use crate::fake_api::{CREATED, claim_path};
 use crate::test_cluster::{TestCluster, size};
+use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 
 #[tokio::test]
@@ -87,6 +88,10 @@ async fn the_first_quorum_is_detected_and_reported_even_if_the_operator_cannot_r
     cluster.state().unreachable = [3].into();
     cluster.run(70).await;
     assert!(!cluster.is_true("Degraded"));
+    cluster.state().now += SignedDuration::from_mins(5);
+    cluster.run(1).await;
+    let message = cluster.assert_degraded("MembersUnreachable");
+    assert!(message.contains("connect to demo-2,"), "{message}");
 }
 
 #[tokio::test]

@@ -224,3 +224,35 @@ async fn an_annotation_that_an_object_was_created_with_is_removed_once_the_spec_
     assert_eq!(annotations(&cluster)["a"], Value::Null);
     assert_eq!(annotations(&cluster)["c"], "d");
 }
+
+#[tokio::test]
+async fn changes_of_a_mutating_webhook_stay_and_block_nothing() {
+    let mut cluster = TestCluster::new(size(3, 0));
+    cluster.state().webhook = Some(|set| {
+        let server = &mut set["spec"]["template"]["spec"]["containers"][0];
+        server["image"] = json!("mirror.example.com/zookeeper");
+        server["resources"]["requests"]["ephemeral-storage"] = json!("1Gi");
+    });
+    cluster.settle_ready().await;
+    cluster.set_spec(size(5, 0));
+    cluster.settle_ready().await;
+    cluster.set("config", json!({"snapCount": 5000}));
+    cluster.settle_ready().await;
+    // A refused version restarts nothing.
+    cluster.set("image", json!("zookeeper:9.0.0"));
+    cluster.run(10).await;
+    cluster.assert_degraded("UnsupportedVersionChange");
+    cluster.set("image", Value::Null);
+    cluster.settle_ready().await;
+    cluster.assert_restarts(5);
+    cluster.replace_operator();
+    assert_eq!(cluster.settle().await, 0);
+    // The operator still reverts other changes.
+    cluster.edit_object(STATEFUL_SET, |set| {
+        set["spec"]["updateStrategy"]["type"] = json!("RollingUpdate");
+    });
+    cluster.touch();
+    cluster.settle_ready().await;
+    let set = cluster.object(STATEFUL_SET);
+    assert_eq!(set["spec"]["updateStrategy"]["type"], "OnDelete");
+}

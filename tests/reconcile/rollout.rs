@@ -247,3 +247,70 @@ async fn a_follower_that_lags_for_five_minutes_is_reported() {
     let message = cluster.assert_degraded("MemberNotServing");
     assert!(message.contains("demo-0 stays behind"), "{message}");
 }
+
+#[tokio::test]
+async fn pods_on_dead_nodes_do_not_serve_although_their_containers_stay_ready() {
+    for (dead, condition_reason, seconds, expected, words) in [
+        (1, None, 310, "NodeUnresponsive", "its node worker"),
+        (2, None, 40, "QuorumLost", "its node worker"),
+        (3, None, 40, "QuorumLost", "its node worker"),
+        (
+            3,
+            Some("ReadinessGatesNotReady"),
+            70,
+            "MembersUnreachable",
+            "NetworkPolicies",
+        ),
+    ] {
+        let cluster = TestCluster::ready(size(3, 0)).await;
+        let now = cluster.state().now.to_string();
+        for id in 1..=dead {
+            cluster.state().unreachable.insert(id);
+            cluster.edit_object(&pod_path(u64::from(id) - 1), |pod| {
+                pod["spec"]["nodeName"] = json!("worker");
+                pod["status"]["conditions"] = json!([{"type": "Ready", "status": "False",
+                    "reason": condition_reason, "lastTransitionTime": now}]);
+            });
+        }
+        cluster.touch();
+        // Without the controllers, because no kubelet updates these pods.
+        cluster.reconcile().await.unwrap();
+        assert!(!cluster.is_true("Degraded"));
+        cluster.state().now += SignedDuration::from_secs(seconds);
+        cluster.reconcile().await.unwrap();
+        let message = cluster.assert_degraded(expected);
+        assert!(message.contains(words), "{message}");
+        assert_eq!(cluster.is_true("QuorumAvailable"), expected != "QuorumLost");
+    }
+}
+
+#[tokio::test]
+async fn a_server_that_exceeds_its_memory_limit_is_reported_as_such() {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    cluster.edit_object(&pod_path(0), |pod| {
+        let server = &mut pod["status"]["containerStatuses"][0];
+        server["state"] = json!({"waiting": {"reason": "CrashLoopBackOff"}});
+        server["lastState"] =
+            json!({"terminated": {"exitCode": 137, "reason": "OOMKilled", "message": "serving"}});
+    });
+    cluster.run(1).await;
+    let message = cluster.assert_degraded("MemberCannotRun");
+    assert!(message.contains("memory limit"), "{message}");
+}
+
+#[tokio::test]
+async fn a_pod_that_stays_unready_with_a_ready_server_is_reported() {
+    let cluster = TestCluster::ready(size(3, 0)).await;
+    let now = cluster.state().now.to_string();
+    cluster.edit_object(&pod_path(0), |pod| {
+        pod["status"]["conditions"] = json!([{"type": "Ready", "status": "False",
+            "reason": "ReadinessGatesNotReady", "lastTransitionTime": now}]);
+    });
+    cluster.touch();
+    cluster.reconcile().await.unwrap();
+    assert!(!cluster.is_true("Degraded"));
+    cluster.state().now += SignedDuration::from_mins(6);
+    cluster.reconcile().await.unwrap();
+    let message = cluster.assert_degraded("MemberNotServing");
+    assert!(message.contains("readiness gates"), "{message}");
+}

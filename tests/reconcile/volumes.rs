@@ -2,6 +2,7 @@
 
 use crate::fake_api::{STATEFUL_SET, claim_path, pod_path};
 use crate::test_cluster::{CLUSTER, TestCluster};
+use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 
 fn with_size(size: &str) -> Value {
@@ -44,8 +45,39 @@ async fn a_storage_class_that_does_not_allow_expansion_is_reported() {
     cluster.run(5).await;
     cluster.assert_degraded("VolumeNotExpandable");
     assert!(cluster.is_true("QuorumAvailable"));
+    cluster.state().disks.insert(1, json!({"low": true}));
+    cluster.run(1).await;
+    assert!(
+        cluster
+            .assert_degraded("DiskLow")
+            .contains("allowVolumeExpansion")
+    );
+    cluster.state().disks.remove(&1);
     cluster.set_spec(with_size("1Gi"));
     cluster.settle_ready().await;
+}
+
+#[tokio::test]
+async fn a_volume_that_stays_smaller_than_its_claim_causes_a_warning() {
+    let mut cluster = TestCluster::ready(with_size("2Gi")).await;
+    let now = cluster.state().now.to_string();
+    cluster.edit_object(&claim_path(1), |claim| {
+        claim["metadata"]["managedFields"] = json!([{"time": now}]);
+        claim["status"] = json!({"capacity": {"storage": "1Gi"}});
+    });
+    cluster.touch();
+    cluster.settle_ready().await;
+    assert_eq!(cluster.status().warnings, None);
+    cluster.state().now += SignedDuration::from_mins(6);
+    cluster.settle_ready().await;
+    let warnings = cluster.status().warnings.unwrap();
+    assert!(warnings[0].starts_with("data-demo-1 has not grown from 1Gi to 2Gi"));
+    cluster.edit_object(&claim_path(1), |claim| {
+        claim["status"]["capacity"]["storage"] = json!("2048Mi");
+    });
+    cluster.touch();
+    cluster.settle_ready().await;
+    assert_eq!(cluster.status().warnings, None);
 }
 
 #[tokio::test]
@@ -84,4 +116,18 @@ async fn the_resource_owns_its_volumes_only_while_the_policy_is_to_delete_them()
     cluster.settle().await;
     assert!(cluster.object(&claim_path(1)).is_object());
     assert_eq!(owners(&cluster, 0)[0]["uid"], uid);
+}
+
+#[tokio::test]
+async fn a_volume_template_with_another_storage_class_is_kept_because_it_is_immutable() {
+    let mut cluster = TestCluster::ready(with_retention(1, "Retain")).await;
+    cluster.edit_object(STATEFUL_SET, |set| {
+        set["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"] = json!("mapped");
+    });
+    let templates =
+        |cluster: &TestCluster| cluster.object(STATEFUL_SET)["spec"]["volumeClaimTemplates"].take();
+    let before = templates(&cluster);
+    cluster.set_spec(with_retention(3, "Retain"));
+    cluster.settle_ready().await;
+    assert_eq!(templates(&cluster), before);
 }

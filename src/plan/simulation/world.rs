@@ -533,6 +533,7 @@ impl World {
             cluster_id: Some(self.spec.cluster_id.clone()),
             status: None,
             may_update: false,
+            accepted_drift: BTreeSet::new(),
             objects: self.objects.clone(),
             pods: (0..PODS_MAX)
                 .filter_map(|i| {

@@ -88,6 +88,8 @@ pub(crate) struct State {
     pub(crate) creation_forbidden: bool,
     /// Path and content of an object that another client writes just before the operator does.
     pub(crate) concurrent_write: Option<(String, Value)>,
+    /// A mutating webhook for StatefulSets.
+    pub(crate) webhook: Option<fn(&mut Value)>,
     last_version: u64,
 }
 
@@ -173,7 +175,12 @@ impl State {
             }
             return (code, answer);
         }
+        let body = &mut body.clone();
+        if let Some(mutate) = self.webhook.filter(|_| body["kind"] == "StatefulSet") {
+            mutate(body);
+        }
         match *method {
+            Method::PATCH if query.contains("dryRun=All") => self.clone().apply(path, body),
             Method::GET => self.get(path, query),
             Method::PATCH if content_type.contains("apply-patch") => self.apply(path, body),
             Method::PATCH => self.merge(path, body),

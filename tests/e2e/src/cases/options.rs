@@ -58,8 +58,14 @@ fn resource(image: &str) -> Value {
             "capabilities": {"drop": ["ALL"]}
         }
     });
+    // The API server drops the zero, so the StatefulSet never equals what the operator writes.
+    let server = json!({
+        "name": "zookeeper",
+        "env": [{"name": "E2E", "value": "yes"}],
+        "readinessProbe": {"initialDelaySeconds": 0}
+    });
     let overrides = json!({
-        "containers": [{"name": "zookeeper", "env": [{"name": "E2E", "value": "yes"}]}, sidecar],
+        "containers": [server, sidecar],
         "volumes": [
             {"name": "scratch", "emptyDir": {"sizeLimit": "1024Mi"}},
             {"name": "sidecar", "configMap": {"name": "sidecar"}}
