@@ -175,6 +175,7 @@ mod tests {
             "resolve": {"nodes": [
                 {"id": "server", "deps": [dependency("tokio", Value::Null), dependency("proptest", json!("dev"))]},
                 {"id": "tokio", "deps": [dependency("mio", Value::Null)]},
+                {"id": "mio", "deps": []},
             ]},
         });
         let sbom = sbom(&metadata, "server").expect("a bill of materials");
@@ -187,8 +188,11 @@ mod tests {
             .map(|component| &component["purl"])
             .collect();
         assert_eq!(names, ["pkg:cargo/mio@1.0.0", "pkg:cargo/tokio@1.0.0"]);
-        let server =
-            json!({"ref": "pkg:cargo/server@1.0.0", "dependsOn": ["pkg:cargo/tokio@1.0.0"]});
-        assert_eq!(sbom["dependencies"][0], server);
+        let relations = json!([
+            {"ref": "pkg:cargo/mio@1.0.0", "dependsOn": []},
+            {"ref": "pkg:cargo/server@1.0.0", "dependsOn": ["pkg:cargo/tokio@1.0.0"]},
+            {"ref": "pkg:cargo/tokio@1.0.0", "dependsOn": ["pkg:cargo/mio@1.0.0"]},
+        ]);
+        assert_eq!(sbom["dependencies"], relations);
     }
 }
