@@ -594,11 +594,10 @@ impl Failure {
     }
 
     fn recoverable(path: &Path) -> impl FnOnce(io::Error) -> Self {
-        let path = path.to_owned();
         move |source| Failure {
             full: is_full(&source),
             source,
-            path,
+            path: path.to_owned(),
         }
     }
 }
