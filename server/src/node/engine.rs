@@ -289,6 +289,7 @@ impl Engine {
             } if self.mode.is_current_link(link) => {
                 if let Some(member) = self.mode.member_mut() {
                     member.read_ahead.push(read_ahead);
+                    member.peers.unanswered_links.reset();
                 }
                 for message in messages {
                     // The previous message may have closed the connection.

@@ -29,6 +29,7 @@ pub struct Host(pub u8);
 
 /// The host where the clients run.
 pub const CLIENTS: Host = Host(254);
+const GATEWAY: Host = Host(253);
 
 /// Pairs of hosts. Packets from the first to the second are dropped.
 pub type Partition = BTreeSet<(Host, Host)>;
@@ -161,6 +162,37 @@ impl Network {
             Command::new("iptables-restore").args(["--wait", "--noflush"]),
             &format!("*filter\n:FROM{} - [0:0]\n{rules}COMMIT\n", self.number),
         )
+    }
+
+    /// Acts like Docker's proxy for published ports: election connections come from a gateway, and
+    /// connections to that gateway reach the member itself.
+    pub fn hide_source_addresses(&self) -> Outcome {
+        let gateway = self.address_of(GATEWAY);
+        self.filter_members(&format!(
+            "*nat\n-A INPUT -i eth0 -p tcp --dport 3888 -j SNAT --to-source {gateway}\n\
+             -A OUTPUT -d {gateway} -p tcp -j DNAT --to-destination OWN\nCOMMIT\n"
+        ))
+    }
+
+    /// Acts like a firewall that has expired the open election connections: drops their packets, and
+    /// passes those of new ones.
+    pub fn expire_election_connections(&self) -> Outcome {
+        self.filter_members(
+            "*filter\n-A INPUT -p tcp --syn -j CONNMARK --set-mark 1\n\
+             -A OUTPUT -p tcp --syn -j CONNMARK --set-mark 1\n\
+             -A INPUT -p tcp -m multiport --ports 3888 -m connmark --mark 0 -j DROP\nCOMMIT\n",
+        )
+    }
+
+    /// Replaces a table of each member. `OWN` stands for the member's address.
+    fn filter_members(&self, table: &str) -> Outcome {
+        (0..self.hosts.len()).try_for_each(|member| {
+            let table = table.replace("OWN", &self.address(member).to_string());
+            run(
+                self.command(member, "iptables-restore").arg("--wait"),
+                &table,
+            )
+        })
     }
 
     /// Ends all faults.

@@ -5,7 +5,7 @@ use crate::config::HostPort;
 use crate::net::{BACKLOG, listen_on};
 use std::fmt;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::time::timeout;
@@ -20,32 +20,44 @@ pub(super) async fn connect(
     seen: Option<IpAddr>,
     limit: Duration,
 ) -> io::Result<TcpStream> {
-    if let Some(address) = seen {
-        let attempt = TcpStream::connect((address, to.port));
-        if let Ok(Ok(stream)) = timeout(RECENT_IP_TIMEOUT.min(limit), attempt).await {
-            stream.set_nodelay(true)?;
-            return Ok(stream);
+    // A configured IP address is never stale, while `seen` may be that of a NAT gateway.
+    if let Some(address) = seen.filter(|_| to.host.parse::<IpAddr>().is_err())
+        && let Ok(stream) =
+            connect_to_any(&[(address, to.port).into()], RECENT_IP_TIMEOUT.min(limit)).await
+    {
+        return Ok(stream);
+    }
+    let resolved = within(
+        limit,
+        "resolve the name",
+        lookup_host((to.host.as_str(), to.port)),
+    )
+    .await?;
+    connect_to_any(&resolved.collect::<Vec<_>>(), limit).await
+}
+
+/// Tries the addresses in order. Each gets a share of `limit`, because a firewall may drop the packets
+/// to the first one.
+async fn connect_to_any(addresses: &[SocketAddr], limit: Duration) -> io::Result<TcpStream> {
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+    for address in addresses {
+        let share = limit / u32::try_from(addresses.len()).unwrap_or(u32::MAX);
+        match within(share, "connect", TcpStream::connect(address)).await {
+            Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
+            Err(error) => last = error,
         }
     }
-    let dial = async {
-        let mut last = None;
-        for address in lookup_host((to.host.as_str(), to.port)).await? {
-            match TcpStream::connect(address).await {
-                Ok(stream) => {
-                    stream.set_nodelay(true)?;
-                    return Ok(stream);
-                }
-                Err(error) => last = Some(error),
-            }
-        }
-        Err(last
-            .unwrap_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the host has no address")))
-    };
-    timeout(limit, dial).await.unwrap_or_else(|_| {
-        Err(io::Error::new(
-            io::ErrorKind::TimedOut,
-            format!("can't connect within {} ms", limit.as_millis()),
-        ))
+    Err(last)
+}
+
+async fn within<T>(
+    limit: Duration,
+    action: &str,
+    work: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    timeout(limit, work).await.unwrap_or_else(|_| {
+        let problem = format!("can't {action} within {} ms", limit.as_millis());
+        Err(io::Error::new(io::ErrorKind::TimedOut, problem))
     })
 }
 
@@ -87,4 +99,20 @@ pub async fn listen(bind: &BindAddress) -> io::Result<TcpListener> {
         }
     };
     listen_on((Ipv4Addr::UNSPECIFIED, port).into(), BACKLOG)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_address_that_does_not_answer_leaves_time_for_the_next_one() {
+        let listeners = [0, BACKLOG]
+            .map(|backlog| listen_on((Ipv4Addr::LOCALHOST, 0).into(), backlog).unwrap());
+        let addresses = listeners.each_ref().map(|it| it.local_addr().unwrap());
+        // The kernel drops further attempts while this one fills the backlog.
+        let _waiting = TcpStream::connect(addresses[0]).await.unwrap();
+        let stream = connect_to_any(&addresses, Duration::from_secs(4)).await;
+        assert_eq!(stream.unwrap().peer_addr().unwrap(), addresses[1]);
+    }
 }

@@ -11,13 +11,14 @@ use crate::net::tls::HandshakeError;
 use crate::quorum_proto::{ELECTION_FRAME_MAX, Hello, decode_notification, encode_notification};
 use crate::zab::Notification;
 use parking_lot::Mutex;
+use socket2::{SockRef, TcpKeepalive};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -37,6 +38,14 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// How long a peer's IP address is used after its connection ended.
 const RECENT_IP_LIFETIME: Duration = Duration::from_secs(5);
+
+/// How long DNS may return a peer's former address. CoreDNS and a node's cache each keep it for 30 s.
+const STALE_DNS_MAX: Duration = Duration::from_secs(60);
+
+/// Idle time before a TCP keepalive probe, and time between probes.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
+/// The kernel ends a connection whose probes or messages stay unacknowledged for this long.
+const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(5);
 
 struct Peer {
     id: ServerId,
@@ -256,7 +265,9 @@ impl ElectionNet {
             dial_timeout,
             ..
         } = &*self.shared;
-        let mut stream = security.connect(address, seen, *dial_timeout).await?;
+        let mut stream = security
+            .connect(address, seen, *dial_timeout, enable_keepalive)
+            .await?;
         if peer.state.lock().address.is_none() {
             // The peer was forgotten meanwhile, so it would get no answers.
             return Ok(());
@@ -269,7 +280,7 @@ impl ElectionNet {
         stream.write.flush().await?;
         security.log_in(&mut stream, *dial_timeout).await?;
         if self.shared.me > peer.id {
-            self.replace_connection(peer, stream);
+            self.replace_connection(peer, stream, seen.is_some());
         } else {
             // The peer has the larger id: it closes this connection and dials back.
             stream.write.shutdown().await?;
@@ -305,15 +316,22 @@ impl ElectionNet {
         from: SocketAddr,
     ) -> Result<(), HandshakeError> {
         let limit = self.shared.dial_timeout;
+        enable_keepalive(&stream);
+        let own_ip = stream.local_addr()?.ip();
         let mut stream = self.shared.security.accept(stream, from, limit).await?;
+        // A service mesh's proxy connects from such an address, which leads back to this member.
+        stream
+            .remote
+            .take_if(|ip| *ip == own_ip || ip.to_canonical().is_loopback());
         let hello = timeout(limit, read_hello(&mut stream.read))
             .await
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         self.shared.security.check_login(&mut stream, limit).await?;
         if hello.id == self.shared.me {
             warn!(
+                %from,
                 address = hello.addresses,
-                "another member has our id: check the myid files"
+                "an election connection has this member's id; if this repeats, check the myid files and the members' addresses"
             );
             return Ok(());
         }
@@ -337,7 +355,7 @@ impl ElectionNet {
             abort_tasks(&mut state);
             self.start_dialer(&peer, &mut state);
         } else {
-            self.replace_connection(&peer, stream);
+            self.replace_connection(&peer, stream, false);
         }
         Ok(())
     }
@@ -353,6 +371,7 @@ impl ElectionNet {
                 if !is_needed {
                     // Ends its dialer.
                     state.address = None;
+                    abort_tasks(&mut state);
                 }
                 is_needed
             });
@@ -361,7 +380,7 @@ impl ElectionNet {
     }
 
     /// Makes `stream` the connection to the peer, replacing any older one.
-    fn replace_connection(&self, peer: &Arc<Peer>, stream: PeerStream) {
+    fn replace_connection(&self, peer: &Arc<Peer>, stream: PeerStream, used_recent_ip: bool) {
         let PeerStream {
             read,
             write,
@@ -375,12 +394,25 @@ impl ElectionNet {
         state.connection = number;
         // Sends the last message again: the peer may have restarted.
         state.sent = false;
-        let reader = self.clone().read_frames(Arc::clone(peer), number, read);
+        let reader = self
+            .clone()
+            .read_frames(Arc::clone(peer), number, read, used_recent_ip);
         let writer = write_latest(Arc::clone(peer), number, write);
-        state.tasks = vec![self.runtime.spawn(reader), self.runtime.spawn(writer)];
+        state.tasks = vec![
+            self.runtime.spawn(reader),
+            self.runtime.spawn(writer),
+            self.runtime.spawn(check_last_ip(Arc::clone(peer), number)),
+        ];
     }
 
-    async fn read_frames(self, peer: Arc<Peer>, number: u64, read: PeerReadHalf) {
+    async fn read_frames(
+        self,
+        peer: Arc<Peer>,
+        number: u64,
+        read: PeerReadHalf,
+        used_recent_ip: bool,
+    ) {
+        let mut has_answered = false;
         let mut input = BufReader::new(read);
         let waiting = Arc::new(Semaphore::new(PENDING_NOTIFICATIONS_MAX));
         let error = loop {
@@ -396,9 +428,49 @@ impl ElectionNet {
                 },
                 Err(error) => break error,
             }
+            has_answered = true;
         };
         debug!(peer = %peer.id, %error, "election connection ended");
         note_disconnected(&peer, number);
+        let mut state = peer.state.lock();
+        if used_recent_ip && !has_answered && state.connection == 0 {
+            // The address may be that of a proxy, so the next attempt resolves the peer's name.
+            state.last_ip = None;
+            state.sent = false;
+            self.start_dialer(&peer, &mut state);
+        }
+    }
+}
+
+/// Forgets a connection's IP address if DNS still disagrees after [`STALE_DNS_MAX`]. It then belongs to
+/// a proxy or NAT gateway, and trying it would delay the next fail-over.
+async fn check_last_ip(peer: Arc<Peer>, number: u64) {
+    sleep(STALE_DNS_MAX).await;
+    let address = peer.state.lock().address.clone();
+    if let Some(HostPort { host, port }) = address
+        && let Ok(mut resolved) = lookup_host((host, port)).await
+    {
+        let mut state = peer.state.lock();
+        if state.connection == number {
+            state
+                .last_ip
+                .take_if(|(ip, _)| resolved.all(|it| it.ip() != ip.to_canonical()));
+        }
+    }
+}
+
+/// Election connections are idle while there is a leader, so a firewall may expire them without a
+/// reset. The next election would then wait a quarter of an hour for TCP's retransmissions
+/// (ZOOKEEPER-1748).
+fn enable_keepalive(stream: &TcpStream) {
+    let socket = SockRef::from(stream);
+    let probes = TcpKeepalive::new()
+        .with_time(KEEPALIVE_INTERVAL)
+        .with_interval(KEEPALIVE_INTERVAL);
+    let enabled = { socket.set_tcp_keepalive(&probes) }
+        .and_then(|()| socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_TIMEOUT)));
+    if let Err(error) = enabled {
+        warn!(%error, "can't enable TCP keepalive on an election connection");
     }
 }
 
@@ -579,5 +651,27 @@ mod tests {
         assert_eq!(stranger.read(&mut [0]).await.unwrap(), 0, "it is closed");
         let sent = member.write_all(&[0; NON_MEMBER_FRAME_MAX + 1]).await;
         assert!(sent.is_ok() && member.try_read(&mut [0]).is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_address_that_dns_does_not_confirm_is_forgotten() {
+        let (net, _) = start().await;
+        let peer = net.get_or_add_peer(ServerId(8), None);
+        peer.state.lock().connection = 1;
+        for (ip, is_kept) in [("::ffff:127.0.0.1", true), ("10.0.0.1", false)] {
+            peer.state.lock().last_ip = Some((ip.parse().unwrap(), Instant::now()));
+            check_last_ip(Arc::clone(&peer), 1).await;
+            assert_eq!(net.recent_ip(ServerId(8)).is_some(), is_kept);
+        }
+    }
+
+    #[tokio::test]
+    async fn the_address_of_a_sidecar_is_not_remembered() {
+        let (net, _) = start().await;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let _sidecar = announce(listener.local_addr().unwrap().port(), 8).await;
+        let (stream, from) = listener.accept().await.unwrap();
+        net.receive_connection(stream, from).await.unwrap();
+        assert_eq!(net.recent_ip(ServerId(8)), None);
     }
 }

@@ -254,7 +254,7 @@ async fn dial(
         {
             let (security, limit) = (&settings.security, settings.dial_timeout);
             let connected = async {
-                let mut stream = security.connect(address, *recent_ip, limit).await?;
+                let mut stream = security.connect(address, *recent_ip, limit, |_| ()).await?;
                 security.log_in(&mut stream, limit).await?;
                 Ok::<_, HandshakeError>(stream)
             };

@@ -116,14 +116,17 @@ impl PeerSecurity {
         .await
     }
 
-    /// Connects to `to`, first at `recent_ip`.
+    /// Connects to `to`, first at `recent_ip`. Calls `configure` before the handshake.
     pub(super) async fn connect(
         &self,
         to: &HostPort,
         recent_ip: Option<IpAddr>,
         limit: Duration,
+        configure: fn(&TcpStream),
     ) -> Result<PeerStream, HandshakeError> {
-        let stream = address::connect(to, recent_ip, limit).await?;
+        let stream = address::connect(to, recent_ip, limit)
+            .await
+            .inspect(configure)?;
         let Some(tls) = self.tls.as_ref().filter(|_| self.connects_with_tls) else {
             return Ok(PeerStream::plain(stream));
         };
@@ -131,7 +134,7 @@ impl PeerSecurity {
         let secured = match within(limit, tls.connect(buffered(stream), address)).await {
             // Another machine may have the address now.
             Err(_) if recent_ip == Some(address) => {
-                let stream = address::connect(to, None, limit).await?;
+                let stream = address::connect(to, None, limit).await.inspect(configure)?;
                 let address = stream.peer_addr()?.ip();
                 within(limit, tls.connect(buffered(stream), address)).await?
             }

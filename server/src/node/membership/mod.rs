@@ -3,6 +3,7 @@
 
 mod observer_masters;
 mod start;
+mod unanswered_links;
 
 pub(super) use start::start_peers;
 
@@ -23,6 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
+use unanswered_links::UnansweredLinks;
 
 /// Offset of the type in an encoded transaction: after session, cxid, zxid and time.
 const OP_OFFSET: usize = 28;
@@ -88,6 +90,7 @@ pub(super) struct Peers {
     quorum_addresses: BTreeMap<ServerId, HostPort>,
     /// Followers that serve observers.
     observer_masters: ObserverMasters,
+    pub(super) unanswered_links: UnansweredLinks,
     /// The active configuration.
     active: Ensemble,
     /// The proposed configuration.
@@ -279,7 +282,9 @@ impl Peers {
         observes: bool,
         link: u64,
     ) -> LeaderLink {
-        let destinations = self.next_destinations(leader, observes);
+        let mut destinations = self.next_destinations(leader, observes);
+        self.unanswered_links
+            .start_attempt(leader, &mut destinations);
         let sink = Arc::clone(&self.sink);
         let Some(first) = destinations.first() else {
             error!(%leader, "the elected leader has no address in this member's configuration");

@@ -88,6 +88,7 @@ pub(crate) async fn start_peers(
         learners,
         quorum_addresses: BTreeMap::new(),
         observer_masters: ObserverMasters::new(&config.quorum),
+        unanswered_links: Default::default(),
         active: config.ensemble.clone(),
         proposed: config.ensemble_next.clone(),
         reported: None,

@@ -1,7 +1,8 @@
-//! Members keep their names and get new addresses, as pods do.
+//! Members find each other at new addresses, behind proxies and through firewalls.
 
 use super::run::Run;
 use harness::{Outcome, PATIENCE, Server, wait_for};
+use histories::ensemble::Ensemble;
 use histories::environment::Environment;
 use histories::network::Host;
 use std::time::{Duration, Instant};
@@ -64,6 +65,35 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
          stale names for {STALE:.1?}; with all moved, next write after {wrote:.1?}, all served after \
          {all_served:.1?}; {report}"
     ))
+}
+
+/// All members start behind proxies, and then lose their leader.
+pub(crate) fn behind_proxies(environment: &Environment) -> Outcome<String> {
+    let mut ensemble = Ensemble::start(environment, "SSS")?;
+    ensemble.members.iter_mut().for_each(Server::kill);
+    ensemble.network.hide_source_addresses()?;
+    ensemble.start_all()?;
+    { ensemble.wait_until_all_serve() }
+        .and_then(|()| fail_over(&mut ensemble))
+        .map_err(|error| format!("{error}\n{}", ensemble.explain("proxies")))
+}
+
+/// The leader dies after a firewall has expired the idle election connections.
+pub(crate) fn behind_firewalls(environment: &Environment) -> Outcome<String> {
+    let mut ensemble = Ensemble::start(environment, "SSS")?;
+    ensemble.network.expire_election_connections()?;
+    fail_over(&mut ensemble).map_err(|error| format!("{error}\n{}", ensemble.explain("firewalls")))
+}
+
+fn fail_over(ensemble: &mut Ensemble) -> Outcome<String> {
+    let leader = ensemble.leader()?;
+    ensemble.members[leader].kill();
+    let started = Instant::now();
+    ensemble.leader_except(leader)?;
+    let elected = started.elapsed();
+    ensemble.start_all()?;
+    ensemble.wait_until_all_serve()?;
+    Ok(format!("a new leader after {elected:.1?}"))
 }
 
 fn move_members(run: &mut Run, moves: &[(usize, Host)]) -> Outcome {

@@ -54,6 +54,14 @@ pub(crate) const ALL: &[Case] = &[
         run: addresses::run,
     },
     Case {
+        name: "members_elect_leaders_behind_proxies",
+        run: addresses::behind_proxies,
+    },
+    Case {
+        name: "members_elect_leaders_after_a_firewall_expired_their_connections",
+        run: addresses::behind_firewalls,
+    },
+    Case {
         name: "writes_continue_with_slow_disks",
         run: disks::run,
     },
