@@ -71,9 +71,11 @@ pub(super) fn run_verification(archiver: &Archiver) {
             continue;
         }
         let result = verify(archiver, shipped.objects, verified).map(|(archive, expired)| {
-            let expiry = expire(archiver, &archive, &expired).inspect_err(
-                |error| warn!(%error, "expired objects stay until the next verification"),
-            );
+            let expiry = expired
+                .and_then(|expired| expire(archiver, &archive, &expired))
+                .inspect_err(
+                    |error| warn!(%error, "expired objects stay until the next verification"),
+                );
             archiver.status.lock().expiry_error = expiry.err();
             (verified, due) = (
                 archive.catalog.snapshots.last().copied(),
@@ -90,12 +92,13 @@ pub(super) fn run_verification(archiver: &Archiver) {
 }
 
 /// Removes lost and damaged objects from the catalog, which then needs a snapshot. `verified` is
-/// the snapshot of the previous verification. Also returns the objects that may be deleted now.
+/// the snapshot of the previous verification. Also returns the objects that may be deleted now,
+/// or the storage's error that forbids deletions.
 fn verify(
     archiver: &Archiver,
     objects: Objects,
     verified: Option<Object>,
-) -> Result<(Archive, Vec<Object>)> {
+) -> Result<(Archive, Result<Vec<Object>>)> {
     let before = archiver.catalog.lock().1.clone();
     let archive = Archive::list(objects)?;
     let Archive {
@@ -111,9 +114,13 @@ fn verify(
     let previous = verified.or(listed.snapshots.iter().nth_back(1).copied());
     let start = previous.min(listed.snapshots.last().copied());
     let scope = start.map_or(Scope::Newest, |start| Scope::After(start.last));
-    let result = archive
-        .verify(scope, &mut |_, _| {})
-        .and_then(|()| find_expired(archiver, &archive));
+    let result = archive.verify(scope, &mut |_, _| {}).and_then(|()| {
+        match find_expired(archiver, &archive) {
+            // An old snapshot may be in cold storage. Each retry would download the newest one again.
+            Err(error @ ArchiveError::Storage { .. }) => Ok(Err(error)),
+            expired => expired.map(Ok),
+        }
+    });
     if let Err(ArchiveError::Damaged { name, .. }) = &result
         && let Some(object) = listed
             .objects()

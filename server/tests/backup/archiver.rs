@@ -445,6 +445,46 @@ fn a_backup_waits_for_a_sync_with_the_leader_which_may_be_apaches() {
     wait_for_status(member, is_completed);
 }
 
+fn stop_after_three_snapshots(s3: &S3) -> Ensemble {
+    let mut ensemble = start(s3, "S", "");
+    let member = &mut ensemble.members[0];
+    create_archived(member, "/start");
+    for index in 0..2 {
+        create_archived(member, &format!("/{index}"));
+        assert_eq!(post(member, &format!("backup?name={index}")), 200);
+        wait_for_status(member, |it| it["backups"][index]["state"] == "completed");
+    }
+    member.kill();
+    ensemble
+}
+
+#[test]
+fn an_unreadable_base_stops_the_expiry_but_not_the_verification() {
+    let s3 = S3::start().unwrap();
+    let mut ensemble = stop_after_three_snapshots(&s3);
+    let snapshots = files(&s3, "snapshots");
+    // The server lists this object and fails to send it, as with cold storage.
+    fs::remove_file(&snapshots[1]).unwrap();
+    std::os::unix::fs::symlink(s3.objects(""), &snapshots[1]).unwrap();
+    let expiry = "archive.retainDays=0\narchive.retainCount=2\n";
+    ensemble.members[0]
+        .edit_config(|text| text + expiry)
+        .unwrap();
+    ensemble.start_all().unwrap();
+    // A missing object ends the retries of the download, whose delays are random.
+    ensemble.members[0].wait_for_line(&["Retrying"]).unwrap();
+    fs::remove_file(&snapshots[1]).unwrap();
+    let status = wait_for_status(&ensemble.members[0], |it| it["verification"].is_object());
+    assert_eq!(status["verification"]["error"], Value::Null);
+    assert!(
+        status["expiryError"]
+            .as_str()
+            .unwrap()
+            .starts_with("can't read")
+    );
+    assert!(snapshots[0].exists());
+}
+
 #[test]
 fn the_log_before_a_new_snapshot_and_the_base_of_an_expiry_are_verified() {
     for (dir, expiry) in [
@@ -452,15 +492,8 @@ fn the_log_before_a_new_snapshot_and_the_base_of_an_expiry_are_verified() {
         ("snapshots", "archive.retainDays=0\narchive.retainCount=2\n"),
     ] {
         let s3 = S3::start().unwrap();
-        let mut ensemble = start(&s3, "S", "");
+        let mut ensemble = stop_after_three_snapshots(&s3);
         let member = &mut ensemble.members[0];
-        create_archived(member, "/start");
-        for index in 0..2 {
-            create_archived(member, &format!("/{index}"));
-            assert_eq!(post(member, &format!("backup?name={index}")), 200);
-            wait_for_status(member, |it| it["backups"][index]["state"] == "completed");
-        }
-        member.kill();
         let snapshots = files(&s3, "snapshots");
         let damaged = match dir {
             "logs" => files(&s3, dir).pop().unwrap(),
