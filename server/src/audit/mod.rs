@@ -1,5 +1,5 @@
-//! The audit log: one JSON line for each login, each request without permission, each change of an access list
-//! or of the ensemble, and on request for every write.
+//! The audit log: one JSON line for each login, each request without permission, each change of an
+//! access list or of the ensemble, and on request for every write.
 //!
 //! The member that a client is connected to records the client's requests, with their final results.
 //! Callers only queue an [`Event`], which is cheap enough to do while locks are held. A thread of

@@ -411,6 +411,16 @@ fn a_data_directory_is_examined_while_it_is_in_use_and_damage_is_found() {
     assert_finds(&mut examine(), "large-nodes", "/large has 600");
     server.stop().unwrap();
 
+    // The first record follows the file's header, its checksum and its length. It ends with a digest.
+    let log = data.join("version-2/log.1");
+    let mut bytes = fs::read(&log).unwrap();
+    let end = 28 + u32::from_be_bytes(bytes[24..28].try_into().unwrap()) as usize;
+    bytes[end - 1] ^= 1;
+    let checksum = simd_adler32::adler32(&&bytes[28..end]);
+    bytes[20..24].copy_from_slice(&checksum.to_be_bytes());
+    fs::write(log, bytes).unwrap();
+    assert_finds(&mut examine(), "damage", "another digest: 1");
+
     for (file, at, text) in [
         ("log.1", 10_000, "error: A server can't load"),
         ("snapshot.0", 100, "warning: A snapshot is damaged"),

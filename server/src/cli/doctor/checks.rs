@@ -22,6 +22,14 @@ pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut Report) {
              `zookeeper-server accept-loss --help`.",
         ),
     }
+    if let count @ 1.. = facts.digest_mismatches {
+        report.add(
+            Error,
+            Check::Damage,
+            format!("This data differs from its leader's. Transactions with another digest: {count}."),
+            "Delete nothing yet. Follow the steps for the alert ZooKeeperDataDiffers in the documentation.",
+        );
+    }
     for damage in &facts.damaged_snapshots {
         report.add(
             Warning,

@@ -165,6 +165,14 @@ fn data(member: &MemberFacts, report: &mut Report) {
              alert ZooKeeperDataDiffers in the documentation.",
         );
     }
+    if let Some(count) = count("snapshot_error_count") {
+        report.add(
+            Warning,
+            Check::Damage,
+            format!("Snapshots that {name} could not write since its start: {count}."),
+            "The member's log has the error. Without new snapshots, its transaction logs fill the disk.",
+        );
+    }
     if count("disk_damaged_files").is_some() && member.status.disk["lastDamage"].is_null() {
         let problem = format!("{name} found damaged or missing files when it read its disk.");
         report.add(
@@ -448,7 +456,8 @@ fn archive(facts: &EnsembleFacts, report: &mut Report) {
             add(
                 Warning,
                 format!("Expired objects stay in the archive: {error}."),
-                "Allow deletions, or raise archive.retainDays above the bucket's retention lock.",
+                "Allow deletions, keep the objects out of cold storage, and raise \
+                 archive.retainDays above the bucket's retention lock.",
             );
         }
         for gap in archive["gaps"].as_array().into_iter().flatten() {
@@ -489,6 +498,9 @@ fn backups(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut Report) 
         && hours >= thresholds.max_backup_age_hours
         && facts.unreachable.is_empty()
     {
+        if has_unasked_voters(facts) {
+            return report.skip(Check::Backups, NEEDS_ALL_MEMBERS);
+        }
         report.add(
             Warning,
             Check::Backups,
@@ -601,7 +613,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_digests_and_damage_at_the_start_are_reported() {
+    fn wrong_digests_failed_snapshots_and_damage_at_the_start_are_reported() {
         let found = |metric: &str, count: u64| {
             let mut member = member(1);
             member.monitor = Ok(serde_json::json!({metric: count}));
@@ -609,6 +621,30 @@ mod tests {
         };
         assert_eq!(found("digest_mismatches_count", 0), "");
         assert!(found("digest_mismatches_count", 1).contains("has differed"));
+        assert!(found("snapshot_error_count", 1).contains("could not write"));
         assert!(found("disk_damaged_files", 1).contains("found damaged"));
+    }
+
+    #[test]
+    fn a_missing_download_is_reported_only_if_all_voters_were_asked() {
+        let found = |voters: &[i64]| {
+            let mut member = member(1);
+            (member.status.serving, member.status.voters) = (true, voters.into());
+            let facts = EnsembleFacts {
+                name: "demo".into(),
+                members: vec![member],
+                unreachable: Vec::new(),
+                largest_nodes: Err(String::new()),
+                resource: None,
+                now: Timestamp::UNIX_EPOCH,
+            };
+            let thresholds = Thresholds {
+                max_fsync_ms: 50,
+                max_backup_age_hours: 0,
+            };
+            problems(|report| backups(&facts, &thresholds, report))
+        };
+        assert!(found(&[1]).starts_with("No backup"));
+        assert_eq!(found(&[1, 2, 3]), "");
     }
 }

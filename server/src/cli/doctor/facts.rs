@@ -63,6 +63,8 @@ pub(super) struct Certificate {
 pub(super) struct DirectoryFacts {
     /// The tree's largest nodes, or the damage that keeps a server from loading it.
     pub(super) tree: Result<LargestNodes, String>,
+    /// Replayed transactions whose digest differs from that of the tree.
+    pub(super) digest_mismatches: u64,
     pub(super) damaged_snapshots: Vec<String>,
     pub(super) disks: Vec<Disk>,
     pub(super) has_log: bool,

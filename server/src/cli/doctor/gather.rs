@@ -158,14 +158,15 @@ pub(super) fn data_directory(data: &Path, log: &Path) -> Result<DirectoryFacts, 
     // Other errors are no damage: a running server may have purged the file.
     let damaged = errors.filter(|error| matches!(error, StorageError::InvalidFile { .. }));
     let limit_bytes = ClientConfig::default().jute_buffer_bytes_max;
-    let tree = match storage::inspect(data, log) {
-        Ok(Some(database)) => Ok(LargestNodes::of(&database.freeze(), limit_bytes)),
+    let database = match storage::inspect(data, log) {
+        Ok(Some(database)) => Ok(database),
         Ok(None) => return Err(GatherError::NoData(data.into())),
         Err(error) if error.is_damage() => Err(error.to_string()),
         Err(error) => return Err(error.into()),
     };
     Ok(DirectoryFacts {
-        tree,
+        digest_mismatches: database.as_ref().map_or(0, |it| it.digest_mismatches()),
+        tree: database.map(|it| LargestNodes::of(&it.freeze(), limit_bytes)),
         damaged_snapshots: damaged.map(|error| error.to_string()).collect(),
         disks,
         has_log: storage::read_log(&log.join(VERSION_DIR), crate::ids::Zxid::ZERO)?
