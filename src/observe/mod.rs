@@ -411,6 +411,8 @@ async fn read_claims(
             .as_ref()
             .and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage"))
             .map(|quantity| quantity.0.clone()),
+        pending: { claim.status.as_ref() }
+            .is_some_and(|status| status.phase.as_deref() == Some("Pending")),
         capacity: { claim.status.as_ref() }
             .and_then(|status| status.capacity.as_ref()?.get("storage"))
             .map(|quantity| quantity.0.clone()),

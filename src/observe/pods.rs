@@ -6,7 +6,9 @@ use crate::crd::names::{
 };
 use crate::objects::{CERTIFICATE_VOLUME, INIT_CONTAINER};
 use crate::plan::observed::{ContainerView, PodView, RestoreView};
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, PodStatus};
+use k8s_openapi::api::core::v1::{
+    ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodStatus,
+};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
@@ -70,6 +72,8 @@ pub(crate) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
         deletion_deadline: { pod.metadata.deletion_timestamp.as_ref() }.map(|time| time.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         container,
+        failed_start: { pod.status.as_ref().zip(unready_since) }
+            .and_then(|(status, since)| failed_start(status, since)),
         restore: restore_state(pod),
         destination: annotation(ANNOTATION_DESTINATION),
         ready: partly_unready_since.is_none(),
@@ -100,17 +104,31 @@ const STARTING_REASONS: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 fn waiting_error(container: &ContainerStatus) -> Option<(&str, &str)> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
     let reason = waiting.reason.as_deref().unwrap_or("ContainerCreating");
-    let last = container
-        .last_state
-        .as_ref()
-        .and_then(|state| state.terminated.as_ref());
-    let words = match last {
-        Some(last) if last.reason.as_deref() == Some("OOMKilled") => {
-            Some("it ran out of memory (OOMKilled). Increase its memory limit")
-        }
-        _ => { last.and_then(|last| last.message.as_deref()) }.or(waiting.message.as_deref()),
-    };
+    let words = { last_run(container).and_then(exit_message) }.or(waiting.message.as_deref());
     (!STARTING_REASONS.contains(&reason)).then(|| (reason, words.unwrap_or_default()))
+}
+
+fn last_run(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    container.last_state.as_ref()?.terminated.as_ref()
+}
+
+fn exit_message(run: &ContainerStateTerminated) -> Option<&str> {
+    match run.reason.as_deref() {
+        Some("OOMKilled") => Some("it ran out of memory (OOMKilled). Increase its memory limit"),
+        _ => run.message.as_deref(),
+    }
+}
+
+/// Why the last run of the server or of `init` failed, if that run never became ready. The kubelet
+/// reports CrashLoopBackOff only while it delays the next run.
+fn failed_start(status: &PodStatus, unready_since: Timestamp) -> Option<String> {
+    let inits = status.init_container_statuses.iter().flatten();
+    let run = { inits.chain(status.container_statuses.iter().flatten()) }
+        .filter(|it| !it.ready && [SERVER_CONTAINER, INIT_CONTAINER].contains(&it.name.as_str()))
+        .find_map(last_run)?;
+    (run.exit_code != 0 && run.started_at.as_ref()?.0 >= unready_since).then(|| {
+        exit_message(run).map_or_else(|| format!("exit code {}", run.exit_code), str::to_owned)
+    })
 }
 
 /// The state of the server as the kubelet reports it. Other containers matter only if they keep the

@@ -3,7 +3,7 @@
 use super::Observed;
 use crate::crd::names::ANNOTATION_APPLIED_HASH;
 use crate::objects::DesiredObject;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The objects to create, update or delete, in order.
 pub(super) fn differing(desired: Vec<DesiredObject>, observed: &Observed) -> Vec<DesiredObject> {
@@ -24,8 +24,16 @@ pub(super) fn differing(desired: Vec<DesiredObject>, observed: &Observed) -> Vec
 
 /// The hash of the last applied object detects a field that is no longer desired. Comparing the
 /// fields detects one that somebody else changed.
-pub(super) fn differs(body: &Value, live: &Value) -> bool {
+fn differs(body: &Value, live: &Value) -> bool {
     !was_applied(body, live) || !covers(live, body)
+}
+
+/// As [`differs`], but accepts changed labels. A mutating webhook would repeat such a change forever,
+/// and the operator finds users' Secrets by their names.
+pub(super) fn user_secret_differs(body: &Value, live: &Value) -> bool {
+    let mut body = body.clone();
+    body["metadata"]["labels"] = json!({});
+    differs(&body, live)
 }
 
 /// Whether `live` differs from `body`, although `body` is what the operator wrote last.
@@ -140,7 +148,6 @@ pub(super) fn parse_quantity(text: &str) -> Option<i128> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn fields_that_the_api_server_adds_are_ignored() {

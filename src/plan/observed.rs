@@ -245,6 +245,8 @@ pub struct PodView {
     pub node: Option<String>,
     /// The state of the server's container.
     pub container: ContainerView,
+    /// Why the server's last start failed. None once the server is ready.
+    pub failed_start: Option<String>,
     /// The state of `init`, if its arguments name an archive.
     pub restore: Option<RestoreView>,
     /// The archive that the pod is configured to write.
@@ -302,6 +304,8 @@ pub struct ClaimView {
     pub created: Option<Timestamp>,
     /// The requested size.
     pub requested: Option<String>,
+    /// Whether the claim still waits for its volume.
+    pub pending: bool,
     /// The size of the bound volume.
     pub capacity: Option<String>,
     /// The last change of anything but the status.

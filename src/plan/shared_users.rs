@@ -1,6 +1,6 @@
 //! Decides who may share an ensemble by a ZooKeeperUser, and what the user gets.
 
-use super::drift::{differs, parse_quantity};
+use super::drift::{parse_quantity, user_secret_differs};
 use super::observed::UserPassword;
 use super::users::needs_certificate;
 use crate::certificates::CertificateFiles;
@@ -340,7 +340,7 @@ pub fn secret_to_write(
     desired.existing = Some(ObjectVersion::from_object(existing));
     let body = desired.body.as_ref();
     Ok(body
-        .is_some_and(|body| differs(body, existing))
+        .is_some_and(|body| user_secret_differs(body, existing))
         .then_some(desired))
 }
 

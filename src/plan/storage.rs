@@ -119,7 +119,15 @@ pub(super) fn growth(
     observed: &Observed,
     roster: &Roster,
 ) -> Option<Growth> {
-    too_small(cluster, observed, roster).0.into_iter().next()
+    // Kubernetes refuses to expand an unbound claim. Trying it would block the restart that may let
+    // its pod be scheduled.
+    let mut growing = too_small(cluster, observed, roster).0.into_iter();
+    growing.find(|growth| {
+        observed
+            .claims
+            .get(&growth.claim)
+            .is_some_and(|claim| !claim.pending)
+    })
 }
 
 /// The first claim that is too small and cannot grow.

@@ -124,7 +124,8 @@ pub(super) fn secrets_to_write(
             },
         };
         desired.existing = Some(ObjectVersion::from_object(secret));
-        let differs = { desired.body.as_ref() }.is_none_or(|body| drift::differs(body, secret));
+        let differs =
+            { desired.body.as_ref() }.is_none_or(|body| drift::user_secret_differs(body, secret));
         differs.then_some(desired)
     };
     { observed.secrets.generated.iter() }

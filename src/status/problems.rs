@@ -46,6 +46,7 @@ pub(super) fn worst_problem(
         .or_else(|| restore_skipped(cluster, observed))
         .or_else(|| older_volumes(cluster, observed, plan))
         .or_else(|| members_unreachable(cluster, observed, plan))
+        .or_else(|| start_failed(observed, plan))
         .or_else(|| member_does_not_serve(cluster, observed, plan))
         .or_else(|| member_lags(observed, plan))
         .or_else(|| wrong_member(observed))
@@ -311,6 +312,16 @@ fn member_cannot_run(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -
             Reason::MemberCannotRun,
             format!("{} cannot run: {reason}: {message}", member.pod),
         ))
+    })
+}
+
+/// A member in a crash loop runs again.
+fn start_failed(observed: &Observed, plan: &Plan) -> Option<Problem> {
+    plan.roster.members.iter().find_map(|Member { pod, .. }| {
+        let view = observed.pods.get(pod).filter(|view| !view.terminating)?;
+        let error = view.failed_start.as_ref()?;
+        let message = format!("{pod} does not serve, and its last start failed: {error}");
+        Some((Reason::MemberCannotRun, message))
     })
 }
 

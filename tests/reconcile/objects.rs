@@ -228,11 +228,11 @@ async fn an_annotation_that_an_object_was_created_with_is_removed_once_the_spec_
 #[tokio::test]
 async fn changes_of_a_mutating_webhook_stay_and_block_nothing() {
     let mut cluster = TestCluster::new(size(3, 0));
-    cluster.state().webhook = Some(|set| {
+    cluster.state().webhook = Some(("StatefulSet", |set| {
         let server = &mut set["spec"]["template"]["spec"]["containers"][0];
         server["image"] = json!("mirror.example.com/zookeeper");
         server["resources"]["requests"]["ephemeral-storage"] = json!("1Gi");
-    });
+    }));
     cluster.settle_ready().await;
     cluster.set_spec(size(5, 0));
     cluster.settle_ready().await;
@@ -255,4 +255,16 @@ async fn changes_of_a_mutating_webhook_stay_and_block_nothing() {
     cluster.settle_ready().await;
     let set = cluster.object(STATEFUL_SET);
     assert_eq!(set["spec"]["updateStrategy"]["type"], "OnDelete");
+}
+
+#[tokio::test]
+async fn a_webhook_may_overwrite_the_labels_of_secrets() {
+    let mut cluster =
+        TestCluster::new(json!({"replicas": 3, "auth": {"users": [{"name": "kafka"}]}}));
+    cluster.state().webhook = Some(("Secret", |secret| {
+        secret["metadata"]["labels"]["app.kubernetes.io/part-of"] = json!("shop");
+    }));
+    cluster.settle_ready().await;
+    cluster.replace_operator();
+    assert_eq!(cluster.settle().await, 0);
 }

@@ -299,6 +299,35 @@ async fn a_server_that_exceeds_its_memory_limit_is_reported_as_such() {
 }
 
 #[tokio::test]
+async fn a_crash_loop_is_also_reported_between_its_back_offs() {
+    const UNREADY: &str = "2026-01-01T00:00:00Z";
+    // A run that started earlier was ready, so its end is no crash loop yet.
+    for (started, is_loop) in [(UNREADY, true), ("2025-12-31T00:00:00Z", false)] {
+        let killed =
+            json!({"terminated": {"exitCode": 137, "reason": "OOMKilled", "startedAt": started}});
+        for state in [json!({"running": {}}), killed.clone()] {
+            let cluster = TestCluster::ready(size(3, 0)).await;
+            cluster.edit_object(&pod_path(0), |pod| {
+                pod["status"]["conditions"] = json!([{"type": "Ready", "status": "False",
+                    "reason": "ContainersNotReady", "lastTransitionTime": UNREADY}]);
+                let server = &mut pod["status"]["containerStatuses"][0];
+                server["ready"] = json!(false);
+                server["state"] = state.clone();
+                server["lastState"] = killed.clone();
+            });
+            cluster.touch();
+            cluster.reconcile().await.unwrap();
+            let message = cluster.condition("Degraded").message;
+            assert_eq!(
+                message.contains("memory limit"),
+                is_loop,
+                "{state}: {message}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_pod_that_stays_unready_with_a_ready_server_is_reported() {
     let cluster = TestCluster::ready(size(3, 0)).await;
     let now = cluster.state().now.to_string();

@@ -131,3 +131,20 @@ async fn a_volume_template_with_another_storage_class_is_kept_because_it_is_immu
     cluster.settle_ready().await;
     assert_eq!(templates(&cluster), before);
 }
+
+#[tokio::test]
+async fn an_unbound_claim_grows_once_it_is_bound_and_blocks_no_restart() {
+    let mut cluster = TestCluster::ready(with_size("1Gi")).await;
+    cluster.set_spec(with_size("2Gi"));
+    cluster.set("config", json!({"snapCount": 5000}));
+    for (phase, size) in [("Pending", "1Gi"), ("Bound", "2Gi")] {
+        cluster.edit_object(&claim_path(0), |claim| {
+            claim["status"]["phase"] = json!(phase)
+        });
+        cluster.touch();
+        cluster.settle_ready().await;
+        cluster.assert_restarts(3);
+        let claim = cluster.object(&claim_path(0));
+        assert_eq!(claim["spec"]["resources"]["requests"]["storage"], size);
+    }
+}

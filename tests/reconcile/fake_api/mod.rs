@@ -36,6 +36,8 @@ pub(crate) fn claim_path(ordinal: u64) -> String {
     path("persistentvolumeclaims", &format!("data-demo-{ordinal}"))
 }
 
+type Mutation = fn(&mut Value);
+
 #[derive(Clone, Default)]
 pub(crate) struct State {
     pub(crate) now: Timestamp,
@@ -88,8 +90,8 @@ pub(crate) struct State {
     pub(crate) creation_forbidden: bool,
     /// Path and content of an object that another client writes just before the operator does.
     pub(crate) concurrent_write: Option<(String, Value)>,
-    /// A mutating webhook for StatefulSets.
-    pub(crate) webhook: Option<fn(&mut Value)>,
+    /// A kind, and its mutating webhook.
+    pub(crate) webhook: Option<(&'static str, Mutation)>,
     last_version: u64,
 }
 
@@ -176,7 +178,7 @@ impl State {
             return (code, answer);
         }
         let body = &mut body.clone();
-        if let Some(mutate) = self.webhook.filter(|_| body["kind"] == "StatefulSet") {
+        if let Some((_, mutate)) = self.webhook.filter(|(kind, _)| body["kind"] == *kind) {
             mutate(body);
         }
         match *method {

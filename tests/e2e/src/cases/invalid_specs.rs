@@ -140,10 +140,11 @@ fn make_invalid_changes(kube: &Kube) -> Outcome {
     kube.run(&[&PATCH[..], &[valid]].concat()).map(drop)
 }
 
-/// Without its storage class, a claim stays unbound, and Kubernetes refuses to expand it.
+/// The operator expands a claim once it is bound. Kubernetes refuses that without a storage class.
 fn set_refused_size_back(kube: &Kube) -> Outcome {
     let (name, claim, limit) = ("unbound", "data-unbound-0", Duration::from_secs(120));
-    let spec = json!({"replicas": 1, "storage": {"data": {"storageClassName": "missing"}}});
+    let spec = json!({"replicas": 1, "storage": {"data": {"storageClassName": "missing"}},
+        "pod": {"nodeSelector": {"matches": "no-node"}}});
     kube.create(&manifest(name, &spec))?;
     wait_until("the claim exists", limit, || kube.get(&["pvc", claim]))?;
     let set_size = |size: &str| {
@@ -151,6 +152,15 @@ fn set_refused_size_back(kube: &Kube) -> Outcome {
         kube.run(&["patch", "zk", name, "--type=merge", "--patch", &patch])
     };
     set_size("1000Gi")?;
+    let volume = format!("{}-{claim}", kube.namespace);
+    kube.create(&json!({
+        "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": volume},
+        "spec": {
+            "storageClassName": "missing", "capacity": {"storage": "100Gi"},
+            "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/never-mounted"},
+            "claimRef": {"namespace": kube.namespace, "name": claim}
+        }
+    }))?;
     wait_until("the expansion is refused", limit, || {
         degraded(&kube.get(&["zk", name])?, "ReconcileFailed", &[claim])
     })?;
@@ -168,8 +178,9 @@ fn set_refused_size_back(kube: &Kube) -> Outcome {
         claim,
         "--ignore-not-found",
         "--timeout=120s",
-    ])
-    .map(drop)
+    ])?;
+    kube.run(&["delete", "pv", &volume, "--timeout=120s"])
+        .map(drop)
 }
 
 /// Rules of the API server cannot find two unusual spellings of one key, so the operator does.
