@@ -1,7 +1,7 @@
 //! `cargo xtask instructions`: the number of CPU instructions for each step of a request.
 //!
 //! Unlike times, these numbers do not depend on other work on the machine, so a test can compare them. valgrind counts
-//! them. It also hides the CPU's model from the program: with a CPU that has AVX2, `memcpy`, CRC-32 and Adler-32 always
+//! them. It also hides the CPU's model from the program: with a CPU that has AVX2, CRC-32 and Adler-32 always
 //! choose the same code. Other architectures have other counts, so only x86-64 is checked.
 
 use std::path::Path;
@@ -12,12 +12,12 @@ use fs_err as fs;
 use local_cluster::command;
 use local_cluster::prerequisites::{debian, ensure_installed};
 use local_cluster::progress::Progress;
-use local_cluster::project::Project;
+use local_cluster::project::{Project, create_empty_dir};
 
-use crate::bench::cargo;
+use crate::image::Platform;
 
-/// The program of the package `zookeeper-server` that runs the steps.
-const EXAMPLE: &str = "instructions";
+/// The package and program that runs the steps.
+const PROGRAM: &str = "instruction-counts";
 /// The recorded numbers: lines with a request, its step and the instructions.
 const RECORDED: &str = "server/instructions.txt";
 /// A step may take this many percent more than recorded.
@@ -35,30 +35,22 @@ pub(crate) fn instructions(project: &Project, progress: &Progress, check: bool) 
         return Ok(());
     }
     ensure_installed(project, progress, &[debian("valgrind", "valgrind")])?;
-    let package = [
-        "build",
-        "--release",
-        "--locked",
-        "--package",
-        "zookeeper-server",
-    ];
-    let mut build = cargo(project, &package);
-    // In the project's build directory, it would block every test stage that needs the image.
-    let target = project.target.join(EXAMPLE);
-    build.env("CARGO_TARGET_DIR", &target);
+    Platform::Amd64.install_prerequisites(project, progress)?;
     progress.step("Build the server", |_| {
+        let mut build = Platform::Amd64.cargo(project);
         let log = project.logs().join("instructions.log");
-        command::run_logged(build.args(["--example", EXAMPLE]), &log)
+        command::run_logged(build.args(["-p", PROGRAM]), &log)
     })?;
-    let program = target.join("release/examples").join(EXAMPLE);
+    let program = Platform::Amd64.programs(project).join(PROGRAM);
+    let dir = project.target.join("instructions");
     let steps = command::output(&mut Command::new(&program))?;
     let mut measured = String::new();
     progress.step("Count instructions", |bar| {
         let total = steps.lines().count();
         for (done, step) in steps.lines().enumerate() {
             bar.count(done, total, "steps");
-            let once = count(&program, step, REPEATS)?;
-            let twice = count(&program, step, 2 * REPEATS)?;
+            let once = least_count(&program, &dir, step, REPEATS)?;
+            let twice = least_count(&program, &dir, step, 2 * REPEATS)?;
             measured += &format!("{step} {}\n", twice.saturating_sub(once) / REPEATS);
         }
         Ok(())
@@ -70,19 +62,24 @@ pub(crate) fn instructions(project: &Project, progress: &Progress, check: bool) 
     compare(&fs::read_to_string(recorded)?, &measured)
 }
 
+/// The smallest of three counts. Single counts vary by about 2 %, which is most of the tolerance.
+fn least_count(program: &Path, dir: &Path, step: &str, repeats: u64) -> Result<u64> {
+    (0..3).try_fold(u64::MAX, |least, _| {
+        Ok(least.min(count(program, dir, step, repeats)?))
+    })
+}
+
 /// Runs a step `repeats` times, and returns the instructions of the whole process.
-fn count(program: &Path, step: &str, repeats: u64) -> Result<u64> {
+fn count(program: &Path, dir: &Path, step: &str, repeats: u64) -> Result<u64> {
+    create_empty_dir(dir)?;
     let mut valgrind = Command::new("valgrind");
     valgrind
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null"])
         .arg("--log-fd=1")
+        .current_dir(dir)
         .arg(program)
         .args(step.split(' '))
         .arg(repeats.to_string());
-    if step.starts_with("getData") {
-        // Its replies collect in one buffer. By default, glibc copies that buffer in some runs and not in others.
-        valgrind.envs([("MALLOC_MMAP_THRESHOLD_", "4096"), ("MALLOC_TOP_PAD_", "0")]);
-    }
     let output = command::output(&mut valgrind)?;
     let total = output
         .lines()

@@ -1,10 +1,12 @@
-//! Runs one step of one kind of request a number of times: `instructions REQUEST STEP COUNT`, or without
-//! arguments prints all requests with their steps. `cargo xtask instructions` counts its instructions.
+//! Runs one step of one kind of request a number of times: `instruction-counts REQUEST STEP COUNT`.
+//! Writes a transaction log to the current directory. Without arguments, prints all requests with
+//! their steps. `cargo xtask instructions` counts its instructions.
 
 // A benchmark fails where it unwraps an error.
 #![allow(clippy::unwrap_used)]
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use zookeeper_server::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Zxid};
@@ -20,6 +22,10 @@ use zookeeper_server::storage::{LogOptions, TxnLog};
 use zookeeper_server::tree::{Database, open_unsafe};
 use zookeeper_server::txn::{PrepareSettings, Preparer, SessionCheck, TxnEntry};
 use zookeeper_server::zab::Batch;
+
+/// The server's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Requests of which `COUNT` go through the step. The server stops reading from a client with 1,000
 /// outstanding requests or 256 KiB of unread replies.
@@ -173,14 +179,13 @@ fn main() {
     }
     let requests = (0..REQUESTS).map(|number| request(kind, number));
     let requests = requests.collect::<Vec<_>>();
-    let dir = tempfile::TempDir::new().unwrap();
     let options = LogOptions {
         pre_alloc_bytes: 64 << 20,
         force_sync: false,
         size_limit_bytes: None,
         fsync_warning_threshold: Duration::MAX,
     };
-    let mut log = TxnLog::open(dir.path(), options, server.last, &[]).unwrap();
+    let mut log = TxnLog::open(Path::new("."), options, server.last, &[]).unwrap();
 
     for request in &requests[..count_at(0)] {
         let served = server.service.serve(&connection, request);
