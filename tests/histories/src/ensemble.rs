@@ -134,6 +134,18 @@ impl Ensemble {
             .map_err(|error| format!("can't write a hosts file: {error}"))
     }
 
+    /// Makes the names of all members resolve to an address at which no member listens.
+    pub fn write_wrong_hosts(&self) -> Outcome {
+        let lines = self
+            .members
+            .iter()
+            .map(|member| format!("127.0.0.2 member{}\n", member.id));
+        let text = lines.collect::<String>();
+        { self.members.iter() }
+            .try_for_each(|member| fs::write(hosts_file(member), &text))
+            .map_err(|error| format!("can't write a hosts file: {error}"))
+    }
+
     /// Starts a member that is stopped.
     pub fn start_member(&mut self, index: usize) -> Outcome {
         let member = &mut self.members[index];

@@ -3,9 +3,11 @@
 
 use crate::config::HostPort;
 use crate::net::{BACKLOG, listen_on};
+use futures::{FutureExt, TryFutureExt};
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::time::timeout;
@@ -27,12 +29,10 @@ pub(super) async fn connect(
     {
         return Ok(stream);
     }
-    let resolved = within(
-        limit,
-        "resolve the name",
-        lookup_host((to.host.as_str(), to.port)),
-    )
-    .await?;
+    // Tokio panics if it can't start a thread for the lookup. That must not end the caller's retries.
+    let lookup = AssertUnwindSafe(lookup_host((to.host.as_str(), to.port))).catch_unwind();
+    let lookup = lookup.unwrap_or_else(|_| Err(io::Error::other("can't start a thread")));
+    let resolved = within(limit, "resolve the name", lookup).await?;
     connect_to_any(&resolved.collect::<Vec<_>>(), limit).await
 }
 

@@ -38,6 +38,9 @@ const RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// How long a peer's IP address is used after its connection ended.
 const RECENT_IP_LIFETIME: Duration = Duration::from_secs(5);
+/// How long the address of a peer that became unreachable is a fallback for its name. After a
+/// partition, the peer probably has the same address, and DNS may still be down.
+const UNREACHABLE_IP_LIFETIME: Duration = Duration::from_mins(15);
 
 /// How long DNS may return a peer's former address. CoreDNS and a node's cache each keep it for 30 s.
 const STALE_DNS_MAX: Duration = Duration::from_secs(60);
@@ -62,6 +65,8 @@ struct PeerState {
     is_member: bool,
     /// The peer's IP address on the last connection, and when that began or ended.
     last_ip: Option<(IpAddr, Instant)>,
+    /// Whether the last connection ended without a packet from the peer.
+    became_unreachable: bool,
     /// The newest message, and whether the current connection has sent it.
     latest: Option<Vec<u8>>,
     sent: bool,
@@ -240,7 +245,17 @@ impl ElectionNet {
                     }
                 }
             };
-            match self.dial(&peer, &address, seen).await {
+            let mut dialled = self.dial(&peer, &address, seen).await;
+            if dialled.is_err()
+                && let Some(ip) = self.fallback_ip(&peer)
+            {
+                let former = HostPort::new(ip.to_string(), address.port);
+                let attempt = timeout(RETRY_MAX, self.dial(&peer, &former, Some(ip)));
+                if let Ok(Ok(())) = attempt.await {
+                    dialled = Ok(());
+                }
+            }
+            match dialled {
                 Ok(()) => {}
                 Err(error) if pause == RETRY_MAX && !is_reported => {
                     is_reported = true;
@@ -252,6 +267,22 @@ impl ElectionNet {
             let _woken = timeout(pause, peer.wake_dialer.notified()).await;
             pause = (pause * 2).min(RETRY_MAX);
         }
+    }
+
+    /// The address at which a peer became unreachable, unless any peer has recently used it.
+    fn fallback_ip(&self, peer: &Peer) -> Option<IpAddr> {
+        let (ip, _) = {
+            let state = peer.state.lock();
+            state.last_ip.filter(|(_, at)| {
+                state.became_unreachable && at.elapsed() < UNREACHABLE_IP_LIFETIME
+            })?
+        };
+        let ip = ip.to_canonical();
+        let peers = self.shared.peers.lock();
+        let mut used = peers
+            .values()
+            .filter_map(|peer| peer.state.lock().recent_ip());
+        used.all(|used| used.to_canonical() != ip).then_some(ip)
     }
 
     async fn dial(
@@ -431,7 +462,7 @@ impl ElectionNet {
             has_answered = true;
         };
         debug!(peer = %peer.id, %error, "election connection ended");
-        note_disconnected(&peer, number);
+        note_disconnected(&peer, number, &error);
         let mut state = peer.state.lock();
         if used_recent_ip && !has_answered && state.connection == 0 {
             // The address may be that of a proxy, so the next attempt resolves the peer's name.
@@ -480,10 +511,15 @@ fn abort_tasks(state: &mut PeerState) {
     }
 }
 
-fn note_disconnected(peer: &Peer, number: u64) {
+fn note_disconnected(peer: &Peer, number: u64, error: &io::Error) {
+    use io::ErrorKind::{HostUnreachable, NetworkUnreachable, TimedOut};
     let mut state = peer.state.lock();
     if state.connection == number {
         state.connection = 0;
+        state.became_unreachable = matches!(
+            error.kind(),
+            TimedOut | HostUnreachable | NetworkUnreachable
+        );
         if let Some((_, until)) = &mut state.last_ip {
             *until = Instant::now();
         }
@@ -512,8 +548,12 @@ async fn write_latest(peer: Arc<Peer>, number: u64, mut write: PeerWriteHalf) {
         let len = u32::try_from(body.len()).expect("a notification is far shorter than 4 GiB");
         let mut frame = len.to_be_bytes().to_vec();
         frame.extend(body);
-        if write.write_all(&frame).await.is_err() || write.flush().await.is_err() {
-            note_disconnected(&peer, number);
+        let sent = async {
+            write.write_all(&frame).await?;
+            write.flush().await
+        };
+        if let Err(error) = sent.await {
+            note_disconnected(&peer, number, &error);
             return;
         }
     }
@@ -673,5 +713,19 @@ mod tests {
         let (stream, from) = listener.accept().await.unwrap();
         net.receive_connection(stream, from).await.unwrap();
         assert_eq!(net.recent_ip(ServerId(8)), None);
+    }
+
+    #[tokio::test]
+    async fn a_former_address_is_no_fallback_once_another_peer_has_it() {
+        let (net, _) = start().await;
+        let [lost, other] = [8, 9].map(|id| net.get_or_add_peer(ServerId(id), None));
+        let ip = IpAddr::from([10, 0, 0, 1]);
+        lost.state.lock().last_ip = Some((ip, Instant::now() - RECENT_IP_LIFETIME));
+        assert_eq!(net.fallback_ip(&lost), None);
+        lost.state.lock().became_unreachable = true;
+        assert_eq!(net.fallback_ip(&lost), Some(ip));
+        other.state.lock().last_ip = Some((ip, Instant::now()));
+        other.state.lock().connection = 1;
+        assert_eq!(net.fallback_ip(&lost), None);
     }
 }

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 /// How long the name server returns old addresses.
 const STALE: Duration = Duration::from_millis(1_500);
+/// Longer than the timeout of an election connection plus the usual lifetime of its address.
+const LONG_PARTITION: Duration = Duration::from_secs(15);
 
 /// A follower gets a new address; then the leader, while the others know only its old one; then all
 /// members, two of which swap theirs.
@@ -83,6 +85,22 @@ pub(crate) fn behind_firewalls(environment: &Environment) -> Outcome<String> {
     let mut ensemble = Ensemble::start(environment, "SSS")?;
     ensemble.network.expire_election_connections()?;
     fail_over(&mut ensemble).map_err(|error| format!("{error}\n{}", ensemble.explain("firewalls")))
+}
+
+/// A partition outlasts the election connections, and heals while no name resolves to a member.
+pub(crate) fn without_dns(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start(environment, "SSS")?;
+    ensemble.write_wrong_hosts()?;
+    ensemble
+        .network
+        .set_faults(&ensemble.partition(|_, _| true), 0)?;
+    std::thread::sleep(LONG_PARTITION);
+    ensemble.network.heal()?;
+    let healed = Instant::now();
+    ensemble
+        .wait_until_all_serve()
+        .map_err(|error| format!("{error}\n{}", ensemble.explain("dns")))?;
+    Ok(format!("all served after {:.1?}", healed.elapsed()))
 }
 
 fn fail_over(ensemble: &mut Ensemble) -> Outcome<String> {

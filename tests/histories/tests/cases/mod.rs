@@ -62,6 +62,10 @@ pub(crate) const ALL: &[Case] = &[
         run: addresses::behind_firewalls,
     },
     Case {
+        name: "members_elect_a_leader_after_a_partition_without_dns",
+        run: addresses::without_dns,
+    },
+    Case {
         name: "writes_continue_with_slow_disks",
         run: disks::run,
     },
