@@ -139,7 +139,8 @@ impl Election {
                     ..LeaseSpec::default()
                 }),
             };
-            return self.write_result(self.leases.create(&PostParams::default(), &lease).await);
+            self.leases.create(&PostParams::default(), &lease).await?;
+            return Ok(Attempt::Acquired);
         };
         let spec = lease.spec.get_or_insert_default();
         let holder = spec
@@ -159,21 +160,11 @@ impl Election {
         spec.lease_duration_seconds = Some(LEASE_SECONDS);
         spec.renew_time = Some(now);
         // The write fails if another operator wrote first: `lease` has the resourceVersion.
-        self.write_result(
-            self.leases
-                .replace(LEASE, &PostParams::default(), &lease)
-                .await,
-        )
-    }
-
-    fn write_result(&self, result: Result<Lease, kube::Error>) -> Result<Attempt, kube::Error> {
-        match result {
-            Ok(_) => Ok(Attempt::Acquired),
-            Err(kube::Error::Api(status)) if status.code == 409 => {
-                Ok(Attempt::HeldByOther("another".to_owned()))
-            }
-            Err(error) => Err(error),
-        }
+        // This operator's own delayed write causes a conflict, too, so only the next read decides.
+        self.leases
+            .replace(LEASE, &PostParams::default(), &lease)
+            .await?;
+        Ok(Attempt::Acquired)
     }
 
     /// Whether the holder has not renewed for the lease duration, measured by the local clock.
@@ -271,5 +262,25 @@ mod tests {
             () = election.acquire() => {}
             () = answers_again => {}
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_holder_retries_after_conflicts_until_its_deadline() {
+        let service = tower::service_fn(async |request: Request<Body>| {
+            let (code, body) = match *request.method() {
+                http::Method::GET => (200, r#"{"spec":{"holderIdentity":"me"}}"#),
+                _ => (
+                    409,
+                    r#"{"status":"Failure","reason":"Conflict","code":409}"#,
+                ),
+            };
+            Response::builder()
+                .status(code)
+                .body(Body::from(body.as_bytes().to_vec()))
+        });
+        let mut election = Election::new(Client::new(service, "n"), "n", "me".to_owned());
+        let start = Instant::now();
+        election.renew_until_lost().await;
+        assert!(start.elapsed() >= RENEW_DEADLINE);
     }
 }

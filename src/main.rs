@@ -140,6 +140,8 @@ fn init_logging(run: &Run) -> Result<(), Failure> {
     });
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
+        // Reporting a closed stderr on stderr would panic.
+        .log_internal_errors(false)
         .with_writer(std::io::stderr);
     match format {
         LogFormat::Text => builder.with_ansi(terminal).init(),
@@ -148,10 +150,20 @@ fn init_logging(run: &Run) -> Result<(), Failure> {
     Ok(())
 }
 
+/// By default, a request waits forever for an API server that has lost power.
+async fn kubernetes_client() -> Result<kube::Client, kube::Error> {
+    let mut config = kube::Config::infer()
+        .await
+        .map_err(kube::Error::InferConfig)?;
+    config.read_timeout = Some(controller::READ_TIMEOUT);
+    config.reset_reader_on_write = true;
+    config.try_into()
+}
+
 async fn run_operator(run: Run) -> Result<(), Failure> {
     init_logging(&run)?;
     let mut stop = Box::pin(stop_signal()?);
-    let client = kube::Client::try_default()
+    let client = kubernetes_client()
         .await
         .map_err(|error| Failure::Cluster(Box::new(error)))?;
     let metrics = Arc::new(Metrics::default());

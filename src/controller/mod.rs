@@ -6,7 +6,7 @@ mod shared_users;
 mod update_limiter;
 mod watch;
 
-pub use watch::{WatchedCluster, run};
+pub use watch::{READ_TIMEOUT, WatchedCluster, run};
 
 use crate::apply::{ApplyError, WriteOutcome, Writer};
 use crate::crd::names::{ANNOTATION_OPERATOR, OPERATOR};

@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Duration;
 use std::time::Instant;
 use tokio::sync::Notify;
 
@@ -33,6 +34,15 @@ const USER_CONCURRENCY: u16 = 4;
 
 /// A watched cluster. All clusters share a watch, so one that this release cannot read must not stop it.
 pub type WatchedCluster = Guarded<ZooKeeperCluster>;
+
+/// Watches are renewed after this time. Only then does kube notice a dead connection.
+const WATCH_SECONDS: u32 = 60;
+/// The longest silence of the API server. It ends watches and other requests after 60 s by itself.
+pub const READ_TIMEOUT: Duration = Duration::from_secs(WATCH_SECONDS as u64 + 15);
+
+fn watch_config() -> watcher::Config {
+    watcher::Config::default().timeout(WATCH_SECONDS)
+}
 
 /// Reconciles the clusters of these namespaces, or of all if there are none, until `stop` resolves.
 /// Reconciliations in progress are completed.
@@ -52,7 +62,7 @@ pub async fn run(
     let controllers: Vec<_> = { scopes.iter().copied() }
         .map(|namespace| {
             let clusters = api_in::<WatchedCluster>(&operator.client, namespace);
-            let controller = Controller::new(clusters, watcher::Config::default())
+            let controller = Controller::new(clusters, watch_config())
                 .with_config(controller::Config::default().concurrency(share.max(2)));
             (namespace, controller)
         })
@@ -77,7 +87,7 @@ pub async fn run(
             let users = users.clone();
             let controller = controller.watches(
                 api_in::<WatchedCluster>(&operator.client, scopes[own]),
-                watcher::Config::default(),
+                watch_config(),
                 move |cluster| trigger_users(&users, own, &cluster),
             );
             run_user_controller(&operator, controller, stop.clone())
@@ -93,32 +103,29 @@ async fn run_backup_controller(
     namespace: Option<&String>,
     stop: impl Future<Output = ()>,
 ) {
-    Controller::new(
-        api_in(&operator.client, namespace),
-        watcher::Config::default(),
-    )
-    .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
-    .run(
-        async |backup: Arc<Guarded<ZooKeeperBackup>>, operator: Arc<Operator>| {
-            let Some(backup) = readable_or_warn(&backup) else {
-                return Ok(controller::Action::await_change());
-            };
-            let result = catch_panic(backup, operator.reconcile_backup(backup)).await;
-            let delay = result.unwrap_or(Ok(Some(RETRY_DELAY_MAX)))?;
-            Ok(delay.map_or_else(
-                controller::Action::await_change,
-                controller::Action::requeue,
-            ))
-        },
-        |_, error: &ReconcileError, _| {
-            tracing::warn!(%error, "reconciliation of a ZooKeeperBackup failed; retrying");
-            controller::Action::requeue(RETRY_DELAY_MAX)
-        },
-        operator.clone(),
-    )
-    .take_until(stop)
-    .for_each(|_| std::future::ready(()))
-    .await;
+    Controller::new(api_in(&operator.client, namespace), watch_config())
+        .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
+        .run(
+            async |backup: Arc<Guarded<ZooKeeperBackup>>, operator: Arc<Operator>| {
+                let Some(backup) = readable_or_warn(&backup) else {
+                    return Ok(controller::Action::await_change());
+                };
+                let result = catch_panic(backup, operator.reconcile_backup(backup)).await;
+                let delay = result.unwrap_or(Ok(Some(RETRY_DELAY_MAX)))?;
+                Ok(delay.map_or_else(
+                    controller::Action::await_change,
+                    controller::Action::requeue,
+                ))
+            },
+            |_, error: &ReconcileError, _| {
+                tracing::warn!(%error, "reconciliation of a ZooKeeperBackup failed; retrying");
+                controller::Action::requeue(RETRY_DELAY_MAX)
+            },
+            operator.clone(),
+        )
+        .take_until(stop)
+        .for_each(|_| std::future::ready(()))
+        .await;
 }
 
 /// The ZooKeeperUsers of a watched namespace.
@@ -136,7 +143,7 @@ fn user_controller(
         request.notified().await;
         Some(((), request))
     });
-    let controller = Controller::new(api_in(client, namespace), watcher::Config::default())
+    let controller = Controller::new(api_in(client, namespace), watch_config())
         .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
         .reconcile_all_on(requests);
     let cache = controller.store();
@@ -214,7 +221,7 @@ async fn run_controller(
     stop: impl Future<Output = ()> + Send + Sync + 'static,
 ) {
     let client = &operator.client;
-    let ours = watcher::Config::default().labels(LABEL_CLUSTER);
+    let ours = watch_config().labels(LABEL_CLUSTER);
     // The label names the owner. A change of any owned object makes the operator read all of them.
     let touching = |operator: &Arc<Operator>| {
         let operator = operator.clone();
@@ -233,7 +240,7 @@ async fn run_controller(
         }};
     }
     let clusters = controller.store();
-    let others = watcher::Config::default().labels(&format!("!{LABEL_CLUSTER}"));
+    let others = watch_config().labels(&format!("!{LABEL_CLUSTER}"));
     // Anybody's policy can isolate the members of its namespace.
     let in_same_namespace = {
         let operator = operator.clone();

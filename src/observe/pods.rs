@@ -125,6 +125,8 @@ fn failed_start(status: &PodStatus, unready_since: Timestamp) -> Option<String> 
     let inits = status.init_container_statuses.iter().flatten();
     let run = { inits.chain(status.container_statuses.iter().flatten()) }
         .filter(|it| !it.ready && [SERVER_CONTAINER, INIT_CONTAINER].contains(&it.name.as_str()))
+        // The first restart has no back-off.
+        .filter(|it| it.restart_count > 1)
         .find_map(last_run)?;
     (run.exit_code != 0 && run.started_at.as_ref()?.0 >= unready_since).then(|| {
         exit_message(run).map_or_else(|| format!("exit code {}", run.exit_code), str::to_owned)

@@ -315,7 +315,7 @@ fn member_cannot_run(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -
     })
 }
 
-/// A member in a crash loop runs again.
+/// Reports a crash loop between the kubelet's back-offs.
 fn start_failed(observed: &Observed, plan: &Plan) -> Option<Problem> {
     plan.roster.members.iter().find_map(|Member { pod, .. }| {
         let view = observed.pods.get(pod).filter(|view| !view.terminating)?;

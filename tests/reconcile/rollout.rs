@@ -312,6 +312,7 @@ async fn a_crash_loop_is_also_reported_between_its_back_offs() {
                     "reason": "ContainersNotReady", "lastTransitionTime": UNREADY}]);
                 let server = &mut pod["status"]["containerStatuses"][0];
                 server["ready"] = json!(false);
+                server["restartCount"] = json!(2);
                 server["state"] = state.clone();
                 server["lastState"] = killed.clone();
             });
