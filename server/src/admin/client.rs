@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-const TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest response that is read. `/member` has about 200 bytes for each member.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 

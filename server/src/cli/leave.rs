@@ -1,6 +1,7 @@
 //! `zookeeper-server leave`: waits until this member may stop. Pods run it as their preStop hook.
 
 use super::{FAILED, USAGE, block_on, fail, own_admin_server};
+use crate::admin::client;
 use crate::admin::connection::AdminSecurity;
 use crate::admin::leave::{LeavePermission, LeaveResponse, post_leave};
 use crate::config::{IdNeed, read_config};
@@ -38,7 +39,9 @@ impl Leave {
             Ok(server) => server,
             Err(error) => return fail(FAILED, error),
         };
-        match block_on(async { Ok(self.wait(&server, &security).await) }) {
+        let tick = Duration::from_millis(config.tick_time_ms.unsigned_abs().into());
+        let sync_limit = tick * config.quorum.sync_limit_ticks.unsigned_abs();
+        match block_on(async { Ok(self.wait(&server, &security, sync_limit).await) }) {
             Ok(reason) => println!("{reason}"),
             Err(error) => return fail(FAILED, error),
         }
@@ -46,15 +49,27 @@ impl Leave {
     }
 
     /// Returns the reason why the wait ended.
-    async fn wait(&self, server: &HostPort, security: &AdminSecurity) -> String {
+    async fn wait(
+        &self,
+        server: &HostPort,
+        security: &AdminSecurity,
+        sync_limit: Duration,
+    ) -> String {
         let begun = Instant::now();
         let mut patience = WaitLimits {
             at_least: Duration::from_secs(self.at_least),
             at_most: Duration::from_secs(self.at_most),
             last_decision: Duration::ZERO,
+            unknown_max: UNKNOWN_MAX,
         };
         loop {
+            let sent = Instant::now();
             let response = post_leave(security, server, "/leave").await;
+            if sent.elapsed() >= client::TIMEOUT {
+                // The leader may have lost power. Its followers notice that only after syncLimit, and
+                // one more request may time out then.
+                patience.unknown_max = sync_limit + client::TIMEOUT + UNKNOWN_MAX;
+            }
             let response = response.unwrap_or_else(|error| {
                 LeaveResponse::unknown(format!("the AdminServer does not answer: {error}"))
             });
@@ -73,12 +88,14 @@ struct WaitLimits {
     at_most: Duration,
     /// When a leader last decided, since the start of the wait.
     last_decision: Duration,
+    /// How long to wait for the next decision.
+    unknown_max: Duration,
 }
 
 impl WaitLimits {
     fn is_over(&mut self, elapsed: Duration, answer: LeavePermission) -> bool {
         if answer != LeavePermission::Unknown {
-            self.last_decision = elapsed;
+            (self.last_decision, self.unknown_max) = (elapsed, UNKNOWN_MAX);
         }
         if elapsed >= self.at_most {
             return true;
@@ -86,7 +103,7 @@ impl WaitLimits {
         let may_go = match answer {
             LeavePermission::Free | LeavePermission::Go => true,
             LeavePermission::Hold => false,
-            LeavePermission::Unknown => elapsed - self.last_decision >= UNKNOWN_MAX,
+            LeavePermission::Unknown => elapsed - self.last_decision >= self.unknown_max,
         };
         may_go && elapsed >= self.at_least
     }
@@ -103,6 +120,7 @@ mod tests {
             at_least: Duration::from_secs(at_least),
             at_most: Duration::from_secs(at_most),
             last_decision: Duration::ZERO,
+            unknown_max: UNKNOWN_MAX,
         };
         let mut passed = 0;
         loop {

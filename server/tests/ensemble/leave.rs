@@ -88,6 +88,28 @@ async fn of_two_members_stopped_at_once_the_second_waits_until_the_first_has_res
 }
 
 #[test]
+fn a_follower_waits_until_a_silent_leader_is_replaced() {
+    let config = format!(
+        "admin.serverPort={}\ntickTime=1000\nsyncLimit=6\n",
+        free_ports(1)[0]
+    );
+    let mut ensemble = configure("SSS", &config);
+    use_own_addresses(&ensemble);
+    ensemble.start_all().unwrap();
+    let leader = ensemble.leader().unwrap();
+    ensemble.members[leader].pause().unwrap();
+    let follower = &ensemble.members[(leader + 1) % 3];
+    let mut leave = leave(follower, 0, 60);
+    wait_until("the refusal of the next leader", PATIENCE, || {
+        assert!(!has_ended(&mut leave), "the follower did not wait");
+        follower.log().contains("must keep running")
+    })
+    .unwrap();
+    ensemble.members[leader].resume().unwrap();
+    wait_for_end(&mut leave);
+}
+
+#[test]
 fn no_member_waits_if_all_are_stopped_at_once() {
     let ensemble = start_three();
     let begun = Instant::now();
