@@ -167,7 +167,10 @@ def test_tutorial_files(scratch, image):
     """The tutorial's Compose file, zoo.cfg, myid files and mounted directories, which belong to root."""
     file = scratch / "tutorial" / "docker-compose-zk.yml"
     shutil.copytree(PROJECT / "tests/compose/tutorial", file.parent)
-    file.write_text(file.read_text().replace("image: leesper/zookeeper", f"image: {image}"))
+    text = file.read_text().replace("image: leesper/zookeeper", f"image: {image}")
+    # Other Compose files mount myid read-only, so the server can't change its owner.
+    (file.parent / "myid").write_text("2\n")
+    file.write_text(text.replace("- ./zookeeper/zk2:", "- ./myid:/opt/data/myid:ro\n      - ./zookeeper/zk2:"))
     run("docker", "network", "create", "zoo-net")
     ensemble = Ensemble(file)
     with ensemble.running():

@@ -8,23 +8,22 @@ use super::connection::Origin;
 use super::http::{AdminState, error_body, page};
 use crate::metrics::{METRICS, Number};
 use crate::service::{Maintenance, RestoreError, Serving, identities};
-use axum::body::{Body, HttpBody};
+use axum::body::Body;
 use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::{Buf, Bytes};
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use serde_json::Map;
 use std::collections::HashMap;
-use std::future::poll_fn;
 use std::io::{self, Read};
 use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 use tracing::{info, warn};
 
@@ -258,18 +257,17 @@ pub(super) async fn restore(
     page(code, "restore", error_body(&problem))
 }
 
-/// Sends the body to the channel until the body ends or the receiver is dropped.
-async fn send_body(mut body: Body, pieces: mpsc::Sender<io::Result<Bytes>>) {
-    while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-        let piece = match frame {
-            Ok(frame) => match frame.into_data() {
-                Ok(data) => Ok(data),
-                // Trailers.
-                Err(_) => continue,
-            },
-            Err(error) => Err(io::Error::other(error)),
-        };
-        if pieces.send(piece).await.is_err() {
+/// Sends the body to the channel until the body ends or stalls, or the receiver is dropped.
+async fn send_body(body: Body, pieces: mpsc::Sender<io::Result<Bytes>>) {
+    const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+    let mut body = body.into_data_stream().map_err(io::Error::other);
+    let stalled = |_| Some(Err(io::Error::other("the upload has stalled")));
+    while let Some(piece) = timeout(STALL_TIMEOUT, body.next())
+        .await
+        .unwrap_or_else(stalled)
+    {
+        let has_failed = piece.is_err();
+        if pieces.send(piece).await.is_err() || has_failed {
             return;
         }
     }
@@ -310,5 +308,13 @@ mod tests {
         assert!(!limiter.try_acquire(start + Duration::from_secs(299)));
         assert!(limiter.try_acquire(start + Duration::from_secs(301)));
         assert!(!limiter.try_acquire(start + Duration::from_secs(302)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_upload_ends_with_an_error() {
+        let (pieces, mut received) = mpsc::channel(1);
+        let silence = futures::stream::pending::<io::Result<Bytes>>();
+        send_body(Body::from_stream(silence), pieces).await;
+        assert!(received.recv().await.unwrap().is_err());
     }
 }

@@ -335,11 +335,17 @@ fn change_owner_recursively(path: &Path) -> Result<()> {
     for entry in fs::read_dir(path).map_err(ContainerError::io("read", path))? {
         let entry = entry.map_err(ContainerError::io("read", path))?;
         match entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            // A mounted myid file, or the snapshots of a storage server.
+            _ if is_read_only(&entry.path()) => {}
             true => change_owner_recursively(&entry.path())?,
             false => change_owner(&entry.path())?,
         }
     }
     Ok(())
+}
+
+fn is_read_only(path: &Path) -> bool {
+    rustix::fs::access(path, rustix::fs::Access::WRITE_OK) == Err(rustix::io::Errno::ROFS)
 }
 
 fn change_owner(path: &Path) -> Result<()> {

@@ -12,6 +12,7 @@ mod leave;
 mod logging;
 mod manuals;
 mod memory;
+mod open_files;
 mod purge;
 mod ready;
 mod run;

@@ -1,7 +1,7 @@
 //! `zookeeper-server run`: runs a server in the foreground.
 
 use super::logging::Logging;
-use super::{FAILED, USAGE, fail, key_value, memory};
+use super::{FAILED, USAGE, fail, key_value, memory, open_files};
 use crate::config::{IdNeed, ServerConfig, read_config};
 use crate::node::{self, NodeError};
 use clap::Args;
@@ -40,10 +40,11 @@ impl Run {
             Some(file) => read_config(file, &self.define, IdNeed::Required),
             None => ServerConfig::without_file(&self.define),
         };
-        let config = match config {
+        let mut config = match config {
             Ok(config) => config,
             Err(error) => return fail(USAGE, error),
         };
+        open_files::adjust_limits(&mut config.client);
         let (clients, peers) = match build_runtimes() {
             Ok(runtimes) => runtimes,
             Err(error) => return fail(FAILED, format!("can't start threads: {error}")),

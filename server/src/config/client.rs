@@ -35,7 +35,7 @@ section! {
         listen_backlog: i32 = number("clientPortListenBacklog", -1, 65_535, -1);
         /// Connections from one address. 0 sets no limit.
         max_client_cnxns: u32 = number("maxClientCnxns", 0, COUNT_MAX, 60);
-        /// Connections in total. 0 sets no limit.
+        /// Connections in total. 0: as many as the limit of open files allows.
         max_cnxns: u32 = number("maxCnxns", 0, COUNT_MAX, 0);
         /// Shortest session timeout in milliseconds that a client can get.
         min_session_timeout_ms: i32 =

@@ -30,6 +30,7 @@ use crate::txn::Preparer;
 use crate::zab::{NowMs, Zab};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -55,7 +56,10 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
     // unchanged.
     let tls = client_tls(&config)?;
     let (events, receiver) = mpsc::channel();
+    let has_loaded = Arc::new(AtomicBool::new(false));
+    handle_signals(events.clone(), Arc::clone(&has_loaded))?;
     let prepared = prepare(&config, &events, peers).await?;
+    has_loaded.store(true, Ordering::Relaxed);
     let service = Arc::clone(&prepared.service);
     service.set_consensus(Arc::clone(&prepared.inbox) as Arc<dyn Consensus>);
     let maintenance = Arc::new(DiskMaintenance::new(
@@ -124,7 +128,7 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
             operation: "start the engine's thread",
             source,
         })?;
-    let result = wait_for_end(result, &events).await;
+    let result = result.await.unwrap_or(Err(NodeError::EngineStopped));
     for listener in listeners {
         listener.abort();
     }
@@ -142,10 +146,11 @@ fn start_audit_log(config: &AuditConfig) -> Result<Option<AuditLog>, NodeError> 
     })
 }
 
-/// Waits until the engine has ended, and stops it after a signal.
-async fn wait_for_end(
-    result: oneshot::Receiver<Result<(), NodeError>>,
-    events: &mpsc::Sender<NodeEvent>,
+/// Stops the engine after a signal, or the process while it reads its disk. The first process of a
+/// container ignores signals for which it has no handler.
+fn handle_signals(
+    events: mpsc::Sender<NodeEvent>,
+    has_loaded: Arc<AtomicBool>,
 ) -> Result<(), NodeError> {
     use tokio::signal::unix::{SignalKind, signal};
     let system = |source| NodeError::System {
@@ -154,15 +159,24 @@ async fn wait_for_end(
     };
     let mut terminate = signal(SignalKind::terminate()).map_err(system)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(system)?;
-    tokio::pin!(result);
-    let signal = tokio::select! {
-        ended = &mut result => return ended.unwrap_or(Err(NodeError::EngineStopped)),
-        _ = terminate.recv() => "SIGTERM",
-        _ = interrupt.recv() => "SIGINT",
-    };
-    info!(signal, "stopping");
-    let _engine_ended = events.send(NodeEvent::Shutdown);
-    result.await.unwrap_or(Err(NodeError::EngineStopped))
+    let mut quit = signal(SignalKind::quit()).map_err(system)?;
+    tokio::spawn(async move {
+        let signal = loop {
+            tokio::select! {
+                _ = terminate.recv() => break "SIGTERM",
+                _ = interrupt.recv() => break "SIGINT",
+                // Runbooks for Apache's server send it.
+                Some(()) = quit.recv() => info!("ignoring SIGQUIT: this server has no thread dumps"),
+            }
+        };
+        info!(signal, "stopping");
+        if !has_loaded.load(Ordering::Relaxed) {
+            // Reading can't be cancelled, and the disk survives an end at any moment.
+            std::process::exit(0);
+        }
+        let _engine_ended = events.send(NodeEvent::Shutdown);
+    });
+    Ok(())
 }
 
 /// Starts the AdminServer. If its port is in use, the server runs without it, as in Java: several

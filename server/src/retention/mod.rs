@@ -57,6 +57,15 @@ impl Inventory {
         self.volumes.len() - 1
     }
 
+    /// The space that is neither free nor taken by the member's files.
+    fn other_bytes(&self) -> u64 {
+        let other = |it: &Volume| {
+            it.size_bytes
+                .saturating_sub(it.free_bytes.saturating_add(it.own_bytes))
+        };
+        self.volumes.iter().map(other).fold(0, u64::saturating_add)
+    }
+
     /// How many logs begin at or before `zxid`.
     fn logs_begun(&self, zxid: Zxid) -> usize {
         self.logs.partition_point(|log| log.zxid <= zxid)
@@ -169,10 +178,13 @@ impl Policy {
 
     /// The transaction whose log a learner needs, unless keeping it would soon make the volume low.
     fn kept_for_learners(&self, files: &Inventory) -> Option<Zxid> {
-        let index = files.log_volume();
+        self.syncing_from
+            .filter(|_| !self.is_almost_low(files, files.log_volume()))
+    }
+
+    fn is_almost_low(&self, files: &Inventory, index: usize) -> bool {
         let volume = &files.volumes[index];
-        let needed = self.reserve(files, index) + self.base_reserve(volume) / 2;
-        self.syncing_from.filter(|_| volume.free_bytes >= needed)
+        volume.free_bytes < self.reserve(files, index) + self.base_reserve(volume) / 2
     }
 
     fn worst_shortage(&self, files: &Inventory) -> Shortage {
@@ -297,6 +309,30 @@ impl Plan {
         files.volumes[DATA].release(snapshot.bytes);
         self.delete.push(snapshot.path);
         true
+    }
+}
+
+/// A deletion whose space may not be free yet. ZFS, btrfs and CephFS report free space late. A new
+/// plan would meanwhile delete more history for the same shortage.
+pub(crate) struct Deletion {
+    /// [`Inventory::other_bytes`] once half of the space is free.
+    other_bytes_max: u64,
+}
+
+impl Deletion {
+    /// `None` if `plan` frees nothing of `planned`. `before` is the inventory just before the deletion.
+    pub(crate) fn new(planned: &Inventory, plan: &Plan, before: &Inventory) -> Option<Self> {
+        let own_bytes =
+            |files: &Inventory| files.volumes.iter().map(|it| it.own_bytes).sum::<u64>();
+        let deleted_bytes = own_bytes(planned) - own_bytes(&plan.remaining);
+        let other_bytes_max = before.other_bytes().saturating_add(deleted_bytes / 2);
+        (deleted_bytes > 0).then_some(Deletion { other_bytes_max })
+    }
+
+    /// Whether the space is not free yet, and the volumes have enough other space to wait for it.
+    pub(crate) fn is_worth_awaiting(&self, files: &Inventory, policy: &Policy) -> bool {
+        files.other_bytes() > self.other_bytes_max
+            && (0..files.volumes.len()).all(|index| !policy.is_almost_low(files, index))
     }
 }
 

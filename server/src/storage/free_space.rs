@@ -22,9 +22,13 @@ pub(super) fn required_bytes(dir: &Path, pre_alloc_bytes: u64) -> u64 {
     }
 }
 
-/// Free bytes as the file system reports them.
+/// Free bytes as the file system reports them. Unlimited if it reports no size, as some FUSE
+/// file systems do.
 pub(super) fn available_bytes(dir: &Path) -> io::Result<u64> {
     let stat = statvfs(dir)?;
+    if stat.f_blocks == 0 {
+        return Ok(u64::MAX);
+    }
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
@@ -67,6 +71,11 @@ mod tests {
         assert!(!can_allocate(dir.path(), 1 << 60).unwrap_or(false));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
         assert!(required_bytes(dir.path(), 0) <= REQUIRED_BYTES_MIN);
+    }
+
+    #[test]
+    fn a_file_system_without_a_size_is_never_full() {
+        assert_eq!(available_bytes(Path::new("/proc")).unwrap(), u64::MAX);
     }
 
     #[test]

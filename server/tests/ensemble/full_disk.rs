@@ -369,3 +369,44 @@ fn an_unfinished_snapshot_that_exceeds_its_estimate_makes_the_disk_low() {
     fs::write(path, vec![0; 15 << 20]).unwrap();
     wait_for_disk(&ensemble.members[0], |disk| disk["low"] == true);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_deletes_no_more_history_while_its_file_system_has_not_freed_the_space() {
+    let (ensemble, disks) = start_on_small_disks("S", "autopurge.purgeInterval=24\nsnapCount=4\n");
+    let server = &ensemble.members[0];
+    let client = connect(server.client).await;
+    // The reserve includes a snapshot once the purge of the start is over.
+    wait_for_disk(server, |disk| {
+        disk["reserveBytes"].as_u64() > Some(DISK_BYTES / 10)
+    });
+    for _ in 0..64 {
+        client
+            .set_data("/", &vec![1; 64 << 10], None)
+            .await
+            .unwrap();
+    }
+    // Open files keep their space, as all deleted files do for a while on btrfs.
+    let entries = fs::read_dir(disks[0].path().join("version-2")).unwrap();
+    let _open: Vec<_> = entries.map(|it| File::open(it.unwrap().path())).collect();
+    let stat = rustix::fs::statvfs(disks[0].path()).unwrap();
+    let ballast = vec![0; (stat.f_bavail * stat.f_frsize - DISK_BYTES * 18 / 100) as usize];
+    fs::write(disks[0].path().join("ballast"), ballast).unwrap();
+    let deletions = || server.log().matches("reason=\"free disk space\"").count();
+    wait_until("a deletion", PATIENCE, || deletions() > 0).unwrap();
+    // Four measurements of the disk.
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(deletions(), 1);
+}
+
+#[test]
+fn a_server_handles_signals_while_it_waits_to_start() {
+    let mut ensemble = configure("S", SMALL_LOGS);
+    let server = &mut ensemble.members[0];
+    let disk = SmallDisk::mount(server);
+    disk.fill();
+    server.start().unwrap();
+    server.wait_for_line(&["before starting"]).unwrap();
+    server.signal("SIGQUIT".parse().unwrap()).unwrap();
+    server.wait_for_line(&["ignoring SIGQUIT"]).unwrap();
+    assert!(server.terminate().unwrap().success());
+}

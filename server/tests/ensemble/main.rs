@@ -82,6 +82,28 @@ fn wait_until_logged(member: &Server, bytes: &[u8]) {
     wait_for(&what, PATIENCE, || member.find_log_with(bytes)).unwrap();
 }
 
+#[test]
+fn clients_can_exceed_the_soft_limit_of_open_files_but_leave_some_for_the_disk() {
+    let mut ensemble = configure("S", "snapCount=10\nmaxClientCnxns=0\n");
+    ensemble.members[0].wrapper = ["prlimit", "--nofile=64:256"].map(Into::into).into();
+    ensemble.start_all().unwrap();
+    let server = &ensemble.members[0];
+    let request = Connect {
+        timeout_ms: 30_000,
+        ..Connect::default()
+    };
+    let connect = |_| harness::Client::connect(server.client, &request).ok();
+    let mut clients: Vec<_> = (0..256).map_while(connect).collect();
+    assert!(clients.len() > 64, "{} clients", clients.len());
+    server.wait_for_line(&["too many connections"]).unwrap();
+    // These writes begin new logs and snapshots.
+    for number in 0..50 {
+        let created = clients[0].create(&format!("/{number}"), b"", create_mode::PERSISTENT);
+        assert_eq!(created.unwrap(), code::OK);
+    }
+    assert!(!server.log().contains("os error 24"));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_written_through_one_member_is_read_through_each() {
     let ensemble = start("SSS", "");

@@ -11,7 +11,7 @@ use crate::ids::{WallMs, Zxid};
 use crate::metrics::METRICS;
 use crate::node::NodeEvent;
 use crate::node::clock::wall_now;
-use crate::retention::{Forecast, Inventory, Plan, Policy, StoredFile};
+use crate::retention::{Deletion, Forecast, Inventory, Plan, Policy, StoredFile};
 use crate::service::{DamageStatus, DiskStatus, Service, Serving};
 use crate::storage::scrub::{Finding, Verified};
 use crate::storage::{
@@ -25,6 +25,8 @@ use tracing::{error, info, warn};
 
 /// The pause after a failed deletion, and between two snapshots for repairs.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
+/// The longest wait for the space of deleted files. btrfs frees it within 30 s.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// The files that the engine should begin.
 #[derive(Default)]
@@ -44,6 +46,8 @@ struct DiskMonitor {
     verified: Verified,
     /// Damaged files that are not replaced yet.
     damaged: Vec<Finding>,
+    /// The last deletion and its time, until its space is free.
+    deletion: Option<(Deletion, Instant)>,
     tree: TreeSize,
     /// One for each volume.
     forecasts: [Forecast; 2],
@@ -108,6 +112,7 @@ pub(crate) fn start(
         has_unchecked_log: false,
         verified: Verified::default(),
         damaged: Vec::new(),
+        deletion: None,
         tree: TreeSize::default(),
         forecasts: Default::default(),
         status: DiskStatus::default(),
@@ -181,9 +186,15 @@ impl DiskMonitor {
             self.measure_tree(&files);
         }
         let policy = self.policy(now);
+        self.deletion.take_if(|(deletion, at)| {
+            at.elapsed() >= DELETION_TIMEOUT || !deletion.is_worth_awaiting(&files, &policy)
+        });
         let plan = Plan::new(files.clone(), &policy);
+        // A snapshot for the shortage is useful only if the postponed deletions won't end it.
+        let postponed = self.deletion.is_some().then(|| plan.remaining.clone());
         if let Some(since) = since
             && now >= self.next_change
+            && postponed.is_none()
         {
             match self.change_files(&files, &plan, &policy, since) {
                 Ok(true) => files = plan.remaining,
@@ -203,7 +214,8 @@ impl DiskMonitor {
         }
         Ok(Wanted {
             new_log: mem::take(&mut self.has_unchecked_log) || policy.wants_new_log(&files),
-            snapshot: repairs || policy.wants_snapshot(&files, self.tree.zxid),
+            snapshot: repairs
+                || policy.wants_snapshot(postponed.as_ref().unwrap_or(&files), self.tree.zxid),
         })
     }
 
@@ -331,7 +343,12 @@ impl DiskMonitor {
             if syncing_from.is_some_and(|now| policy.syncing_from.is_none_or(|then| now < then)) {
                 return Ok(false);
             }
+            // Measured directly before and after, because other programs use the volume, too.
+            let deletion = Deletion::new(files, plan, &self.inventory()?);
             delete_planned(&self.directories, plan)?;
+            let after = self.inventory()?;
+            let deletion = deletion.filter(|it| it.is_worth_awaiting(&after, policy));
+            self.deletion = deletion.map(|it| (it, Instant::now()));
             let reason = if policy.is_purge_due {
                 "autopurge.purgeInterval"
             } else {

@@ -115,6 +115,8 @@ impl Snapshots {
             });
         if let Err(error) = spawned {
             self.schedule.note_finished(Instant::now());
+            self.failed_at = Some(Instant::now());
+            METRICS.snapshot_error_count.add(1);
             error!(%error, "can't start a thread for a snapshot");
         }
     }
