@@ -78,7 +78,7 @@ pub(super) struct Election {
     round: i64,
     /// The best vote received, which we support.
     proposal: Vote,
-    /// Votes of this round, including ours.
+    /// Votes of this round, including ours. Empty if a reconfiguration has named the leader.
     received: BTreeMap<ServerId, (Vote, PeerState)>,
     /// Votes of members that have a leader, from any round.
     out_of_election: BTreeMap<ServerId, (Vote, PeerState)>,
@@ -215,6 +215,7 @@ impl Election {
     /// Source: `QuorumPeer.java` updateVote.
     pub(super) fn set_leader(&mut self, core: &Core, leader: ServerId) {
         self.lost_supporters.clear();
+        self.received.clear();
         self.lost_leader = None;
         self.proposal = Vote {
             leader,
@@ -392,12 +393,14 @@ impl Election {
     }
 
     /// Whether, after we won, so many voters support another leader that we can't get a quorum.
-    /// Java waits for initLimit instead.
+    /// Java waits for initLimit instead. A voter that has neither voted nor connected is probably
+    /// down, so it can't replace them.
     pub(super) fn has_lost_quorum(
         &mut self,
         core: &Core,
         from: ServerId,
         notification: &Notification,
+        is_connected: impl Fn(ServerId) -> bool,
     ) -> bool {
         let configs = &core.configs;
         if !configs.is_voter(from) {
@@ -408,12 +411,14 @@ impl Election {
         let looks_beyond_us = notification.state == PeerState::Looking
             && vote.round == self.round
             && vote.rank() > self.proposal.rank();
-        if looks_beyond_us || self.looks_in_later_round(notification) {
-            self.lost_supporters.insert(from);
-        } else {
+        if !looks_beyond_us && !self.looks_in_later_round(notification) {
             self.lost_supporters.remove(&from);
+            return false;
         }
-        !configs.is_quorum_of(|id| !self.lost_supporters.contains(&id))
+        self.lost_supporters.insert(from);
+        let is_up =
+            |id| self.received.is_empty() || self.received.contains_key(&id) || is_connected(id);
+        !configs.is_quorum_of(|id| is_up(id) && !self.lost_supporters.contains(&id))
     }
 
     pub(super) fn looks_in_later_round(&self, notification: &Notification) -> bool {

@@ -402,8 +402,9 @@ impl Zab {
         // Don't wait for initLimit if the other members elect another leader.
         let in_vain = match &self.phase {
             Phase::Leading(leader) if !leader.is_serving() => {
+                let is_connected = |id| leader.learners().values().any(|learner| learner.id == id);
                 self.election
-                    .has_lost_quorum(&self.core, from, &notification)
+                    .has_lost_quorum(&self.core, from, &notification, is_connected)
             }
             Phase::Learning(learner) if learner.is_connecting() => {
                 from == learner.leader() && self.election.looks_in_later_round(&notification)

@@ -432,6 +432,21 @@ fn an_elected_leader_gives_up_once_the_others_vote_for_a_better_candidate() {
 }
 
 #[test]
+fn an_elected_leader_that_loses_its_supporter_does_not_wait_for_a_silent_voter() {
+    for has_connected in [false, true] {
+        let (mut member, _) = Member::start(durable(1, vec![entry(1, 1)]));
+        member.notify(OTHER, PeerState::Looking, vote(ME, zxid(1, 1), 1));
+        member.now = member.now.plus(1000);
+        member.step(Input::Tick);
+        if has_connected {
+            member.receive_from(CONN, info(LEADER, Role::Participant, 1));
+        }
+        let out = member.notify(OTHER, PeerState::Looking, vote(OTHER, zxid(1, 1), 2));
+        assert_eq!(starts_election(&out), !has_connected);
+    }
+}
+
+#[test]
 fn a_leader_commits_only_what_is_durable_on_a_quorum() {
     let mut member = Member::leading();
     member.propose(entry(2, 1));
