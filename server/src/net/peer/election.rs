@@ -10,6 +10,7 @@ use crate::net::BoundedTasks;
 use crate::net::tls::HandshakeError;
 use crate::quorum_proto::{ELECTION_FRAME_MAX, Hello, decode_notification, encode_notification};
 use crate::zab::Notification;
+use futures::future::join;
 use parking_lot::Mutex;
 use socket2::{SockRef, TcpKeepalive};
 use std::collections::BTreeMap;
@@ -56,6 +57,8 @@ struct Peer {
     /// There is a message to send, or the connection has ended.
     wake_writer: Notify,
     wake_dialer: Notify,
+    /// The peer has asked this member to dial it.
+    requested_dial: Notify,
 }
 
 #[derive(Default)]
@@ -65,6 +68,8 @@ struct PeerState {
     is_member: bool,
     /// The peer's IP address on the last connection, and when that began or ended.
     last_ip: Option<(IpAddr, Instant)>,
+    /// The address from which the peer has asked to be dialled since its last connection began.
+    hello_ip: Option<IpAddr>,
     /// Whether the last connection ended without a packet from the peer.
     became_unreachable: bool,
     /// The newest message, and whether the current connection has sent it.
@@ -206,6 +211,7 @@ impl ElectionNet {
                 state: Mutex::default(),
                 wake_writer: Notify::new(),
                 wake_dialer: Notify::new(),
+                requested_dial: Notify::new(),
             })
         });
         if address.is_some() {
@@ -233,7 +239,9 @@ impl ElectionNet {
     async fn dial_until_connected(self, peer: Arc<Peer>) {
         let mut pause = RETRY_MIN;
         let mut is_reported = false;
+        let mut was_interrupted = false;
         loop {
+            let requested = peer.requested_dial.notified();
             let (address, seen) = {
                 let mut state = peer.state.lock();
                 let address = state.address.clone();
@@ -245,8 +253,18 @@ impl ElectionNet {
                     }
                 }
             };
-            let mut dialled = self.dial(&peer, &address, seen).await;
+            // A slow attempt may go to the former address of a peer that has returned. The next one
+            // is not interrupted, because the network may just be slow.
+            let mut dialled = tokio::select! {
+                dialled = self.dial(&peer, &address, seen) => dialled,
+                _ = join(requested, sleep(RETRY_MAX)), if !was_interrupted => {
+                    was_interrupted = true;
+                    continue;
+                }
+            };
+            was_interrupted = false;
             if dialled.is_err()
+                && address.host.parse::<IpAddr>().is_err()
                 && let Some(ip) = self.fallback_ip(&peer)
             {
                 let former = HostPort::new(ip.to_string(), address.port);
@@ -381,9 +399,11 @@ impl ElectionNet {
             drop(stream);
             let mut state = peer.state.lock();
             state.last_ip = remote.map(|address| (address, Instant::now()));
+            state.hello_ip = remote;
             state.connection = 0;
             state.sent = false;
             abort_tasks(&mut state);
+            peer.requested_dial.notify_waiters();
             self.start_dialer(&peer, &mut state);
         } else {
             self.replace_connection(&peer, stream, false);
@@ -429,10 +449,16 @@ impl ElectionNet {
             .clone()
             .read_frames(Arc::clone(peer), number, read, used_recent_ip);
         let writer = write_latest(Arc::clone(peer), number, write);
+        let is_identified = self.shared.me < peer.id
+            || state.hello_ip.take().map(|ip| ip.to_canonical())
+                == remote.map(|ip| ip.to_canonical());
+        let check = self
+            .clone()
+            .check_ip(Arc::clone(peer), number, remote, is_identified);
         state.tasks = vec![
             self.runtime.spawn(reader),
             self.runtime.spawn(writer),
-            self.runtime.spawn(check_last_ip(Arc::clone(peer), number)),
+            self.runtime.spawn(check),
         ];
     }
 
@@ -471,21 +497,41 @@ impl ElectionNet {
             self.start_dialer(&peer, &mut state);
         }
     }
-}
 
-/// Forgets a connection's IP address if DNS still disagrees after [`STALE_DNS_MAX`]. It then belongs to
-/// a proxy or NAT gateway, and trying it would delay the next fail-over.
-async fn check_last_ip(peer: Arc<Peer>, number: u64) {
-    sleep(STALE_DNS_MAX).await;
-    let address = peer.state.lock().address.clone();
-    if let Some(HostPort { host, port }) = address
-        && let Ok(mut resolved) = lookup_host((host, port)).await
-    {
-        let mut state = peer.state.lock();
-        if state.connection == number {
-            state
-                .last_ip
-                .take_if(|(ip, _)| resolved.all(|it| it.ip() != ip.to_canonical()));
+    /// Forgets a connection's IP address if DNS still disagrees after [`STALE_DNS_MAX`]. It may belong
+    /// to a proxy or NAT gateway, and trying it would delay the next fail-over.
+    ///
+    /// Also replaces the connection, unless the peer has sent its id from that address. The accepting
+    /// side sends no id, so it may be another member that has got the address.
+    async fn check_ip(self, peer: Arc<Peer>, number: u64, ip: Option<IpAddr>, is_identified: bool) {
+        let Some(ip) = ip else { return };
+        loop {
+            sleep(STALE_DNS_MAX).await;
+            let Some(address) = peer.state.lock().address.clone() else {
+                return;
+            };
+            let resolved = lookup_host((address.host.as_str(), address.port)).await;
+            if peer.state.lock().connection != number {
+                return;
+            }
+            let Ok(resolved) = resolved else { continue };
+            let resolved: Vec<_> = resolved.map(|it| it.ip().to_canonical()).collect();
+            if resolved.contains(&ip.to_canonical()) {
+                return;
+            }
+            peer.state.lock().last_ip = None;
+            if is_identified {
+                return;
+            }
+            // After a swap of addresses, another peer's dialer would displace the new connection.
+            for other in self.shared.peers.lock().values() {
+                let last_ip = &mut other.state.lock().last_ip;
+                last_ip.take_if(|(ip, _)| resolved.contains(&ip.to_canonical()));
+            }
+            match self.dial(&peer, &address, None).await {
+                Ok(()) => return,
+                Err(error) => debug!(peer = %peer.id, %address, %error, "election dial failed"),
+            }
         }
     }
 }
@@ -700,7 +746,9 @@ mod tests {
         peer.state.lock().connection = 1;
         for (ip, is_kept) in [("::ffff:127.0.0.1", true), ("10.0.0.1", false)] {
             peer.state.lock().last_ip = Some((ip.parse().unwrap(), Instant::now()));
-            check_last_ip(Arc::clone(&peer), 1).await;
+            net.clone()
+                .check_ip(Arc::clone(&peer), 1, ip.parse().ok(), true)
+                .await;
             assert_eq!(net.recent_ip(ServerId(8)).is_some(), is_kept);
         }
     }
@@ -727,5 +775,47 @@ mod tests {
         other.state.lock().last_ip = Some((ip, Instant::now()));
         other.state.lock().connection = 1;
         assert_eq!(net.fallback_ip(&lost), None);
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_returns_does_not_wait_for_a_dial_to_its_former_address() {
+        let (net, port) = start().await;
+        let move_to = |listener: &TcpListener| {
+            let address = HostPort::new("127.0.0.1", listener.local_addr().unwrap().port());
+            net.get_or_add_peer(ServerId(0), Some(address))
+        };
+        // The kernel ignores connection requests while the backlog is full.
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        SockRef::from(&silent).listen(0).unwrap();
+        let _queued = TcpStream::connect(silent.local_addr().unwrap()).await;
+        let peer = move_to(&silent);
+        net.start_dialer(&peer, &mut peer.state.lock());
+        tokio::task::yield_now().await;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        move_to(&listener);
+        let _stream = announce(port, 0).await;
+        let dialled = timeout(Duration::from_secs(30), listener.accept()).await;
+        dialled.unwrap().unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_connection_to_an_address_that_dns_does_not_confirm_is_replaced() {
+        let (net, _) = start().await;
+        let port = harness::free_ports(1)[0];
+        let [right_ip, wrong_ip] = [1, 2].map(|last| IpAddr::from([127, 0, 0, last]));
+        let right = TcpListener::bind((right_ip, port)).await.unwrap();
+        let _wrong = TcpListener::bind((wrong_ip, port)).await.unwrap();
+        let address = HostPort::new("localhost", port);
+        let peer = net.get_or_add_peer(ServerId(0), Some(address));
+        let other = net.get_or_add_peer(ServerId(8), None);
+        other.state.lock().last_ip = Some((right_ip, Instant::now()));
+        let former = HostPort::new(wrong_ip.to_string(), port);
+        net.dial(&peer, &former, Some(wrong_ip)).await.unwrap();
+        tokio::time::pause();
+        sleep(STALE_DNS_MAX).await;
+        tokio::time::resume();
+        let dialled = timeout(Duration::from_secs(30), right.accept()).await;
+        dialled.unwrap().unwrap();
+        assert_eq!(other.state.lock().last_ip, None);
     }
 }
