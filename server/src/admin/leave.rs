@@ -52,6 +52,9 @@ pub(crate) struct LeaveResponse {
     /// permission. After an election, members pass these requests on to the new leader.
     #[serde(default)]
     pub(crate) leaving: BTreeMap<i64, u64>,
+    /// The member still follows a leader, but its request to that leader failed.
+    #[serde(default, rename = "leaderUnreachable")]
+    pub(crate) is_leader_unreachable: bool,
 }
 
 impl LeaveResponse {
@@ -60,6 +63,7 @@ impl LeaveResponse {
             answer,
             because: because.to_string(),
             leaving: BTreeMap::new(),
+            is_leader_unreachable: false,
         }
     }
 
@@ -141,9 +145,10 @@ async fn request_permission(admin: &AdminState) -> LeaveResponse {
         Some((me, Some(leader))) => {
             match post_leave(&admin.security, &leader, &request_path(me, &heard)).await {
                 Ok(response) => response,
-                Err(error) => {
-                    LeaveResponse::unknown(format!("the leader does not answer: {error}"))
-                }
+                Err(error) => LeaveResponse {
+                    is_leader_unreachable: true,
+                    ..LeaveResponse::unknown(format!("the leader does not answer: {error}"))
+                },
             }
         }
     }

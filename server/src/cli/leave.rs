@@ -73,6 +73,11 @@ impl Leave {
             let response = response.unwrap_or_else(|error| {
                 LeaveResponse::unknown(format!("the AdminServer does not answer: {error}"))
             });
+            if response.is_leader_unreachable {
+                // Requests fail at once if the dead leader has no route. The election is still to come.
+                let waited = (begun.elapsed() - patience.last_decision).min(sync_limit);
+                patience.unknown_max = patience.unknown_max.max(waited + UNKNOWN_MAX);
+            }
             if patience.is_over(begun.elapsed(), response.answer) {
                 return response.because;
             }

@@ -110,6 +110,21 @@ fn a_follower_waits_until_a_silent_leader_is_replaced() {
 }
 
 #[test]
+fn a_follower_waits_for_the_election_if_requests_to_its_silent_leader_fail_at_once() {
+    // The AdminServers have different ports, so the leader's host refuses the requests.
+    let mut ensemble = configure("SSS", "tickTime=1000\nsyncLimit=6\n");
+    use_own_addresses(&ensemble);
+    ensemble.start_all().unwrap();
+    let leader = ensemble.leader().unwrap();
+    ensemble.members[leader].pause().unwrap();
+    ensemble.members[(leader + 2) % 3].kill();
+    let follower = &ensemble.members[(leader + 1) % 3];
+    wait_for_end(&mut leave(follower, 0, 60));
+    let log = follower.log();
+    assert!(log.contains("does not answer") && log.contains("no leader to ask"));
+}
+
+#[test]
 fn no_member_waits_if_all_are_stopped_at_once() {
     let ensemble = start_three();
     let begun = Instant::now();
