@@ -57,13 +57,13 @@ impl Inventory {
         self.volumes.len() - 1
     }
 
-    /// The space that is neither free nor taken by the member's files.
-    fn other_bytes(&self) -> u64 {
+    /// The space that is neither free nor taken by the member's files. It can be negative: btrfs
+    /// reports the sizes of files before compression.
+    fn other_bytes(&self) -> i128 {
         let other = |it: &Volume| {
-            it.size_bytes
-                .saturating_sub(it.free_bytes.saturating_add(it.own_bytes))
+            i128::from(it.size_bytes) - i128::from(it.free_bytes) - i128::from(it.own_bytes)
         };
-        self.volumes.iter().map(other).fold(0, u64::saturating_add)
+        self.volumes.iter().map(other).sum()
     }
 
     /// How many logs begin at or before `zxid`.
@@ -316,7 +316,7 @@ impl Plan {
 /// plan would meanwhile delete more history for the same shortage.
 pub(crate) struct Deletion {
     /// [`Inventory::other_bytes`] once half of the space is free.
-    other_bytes_max: u64,
+    other_bytes_max: i128,
 }
 
 impl Deletion {
@@ -325,7 +325,7 @@ impl Deletion {
         let own_bytes =
             |files: &Inventory| files.volumes.iter().map(|it| it.own_bytes).sum::<u64>();
         let deleted_bytes = own_bytes(planned) - own_bytes(&plan.remaining);
-        let other_bytes_max = before.other_bytes().saturating_add(deleted_bytes / 2);
+        let other_bytes_max = before.other_bytes() + i128::from(deleted_bytes / 2);
         (deleted_bytes > 0).then_some(Deletion { other_bytes_max })
     }
 

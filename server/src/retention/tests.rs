@@ -193,3 +193,16 @@ fn a_volume_with_only_snapshots_reserves_space_for_one_and_gets_one_after_delete
     policy.shrunk_bytes = 890;
     assert!(policy.wants_snapshot(&files, Zxid(3050)));
 }
+
+#[test]
+fn a_deletion_is_awaited_until_its_space_is_free_also_with_compression() {
+    for saved_bytes in [0, 1_000] {
+        let mut files = hourly(30, 10, 10_000);
+        files.volumes[0].size_bytes -= saved_bytes;
+        let mut plan = Plan::new(files.clone(), &DUE);
+        let deletion = Deletion::new(&files, &plan, &files).unwrap();
+        assert!(!deletion.is_worth_awaiting(&plan.remaining, &DUE));
+        plan.remaining.volumes[0].free_bytes = 10_000;
+        assert!(deletion.is_worth_awaiting(&plan.remaining, &DUE));
+    }
+}
