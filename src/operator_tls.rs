@@ -19,7 +19,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::copy_bidirectional;
+use tokio::io::{copy, split};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -101,12 +101,18 @@ impl OperatorTls {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_no_client_auth();
-        let mut far = connect(&Arc::new(config), TcpStream::connect(member).await?).await?;
+        let far = connect(&Arc::new(config), TcpStream::connect(member).await?).await?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
         tokio::spawn(async move {
             let (mut near, _) = timeout(ACCEPT_TIMEOUT, listener.accept()).await??;
-            copy_bidirectional(&mut near, &mut far).await
+            let ((mut from_near, mut to_near), (mut from_far, mut to_far)) =
+                (near.split(), split(far));
+            // Either side ends both directions: a member that has lost power never closes its own.
+            tokio::select! {
+                copied = copy(&mut from_near, &mut to_far) => copied,
+                copied = copy(&mut from_far, &mut to_near) => copied,
+            }
         });
         Ok(address)
     }
