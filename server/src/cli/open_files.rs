@@ -6,7 +6,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use tracing::{info, warn};
 
 /// Bounds of the number of files that remain for logs, snapshots, members and the AdminServer.
-const RESERVE_MIN: u32 = 128;
+const RESERVE_MIN: u32 = 512;
 const RESERVE_MAX: u32 = 1_024;
 
 /// Raises the soft limit to the hard limit, as the JVM does, and lowers `maxCnxns` to fit.
