@@ -22,6 +22,8 @@ mount -t proc proc proc
 ip link set lo up
 # Images of Debian can have a policy against services.
 rm -f usr/sbin/policy-rc.d
+# Indexing all man pages would take most of the time.
+rm -f var/lib/man-db/auto-update
 # Instead of systemd, this starts and stops the service by its unit.
 cat >usr/bin/systemctl <<'END'
 #!/bin/sh

@@ -41,7 +41,7 @@ const FLAGS: [&str; 8] = [
 /// fail because of an old bug that a new random input finds.
 const CHECK_INPUTS: u32 = 50_000;
 /// The maximum time for each target in [`check`], for slow machines.
-const CHECK_SECONDS: u32 = 15;
+const CHECK_SECONDS: u32 = 25;
 
 /// The options of `fuzz`.
 #[derive(Debug, Clone, Args)]

@@ -130,9 +130,10 @@ impl Stage {
         Stage::Unit,
         Stage::Ensembles,
         Stage::CertManager,
+        // It has its own build directory, so it need not wait for the build of `Unit`.
+        Stage::Fuzz,
         Stage::Conformance,
         Stage::Instructions,
-        Stage::Fuzz,
         Stage::Book,
         Stage::Dependencies,
         Stage::Interop,
