@@ -210,6 +210,17 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="ZooKeeperAuditLinesDropped", name="bad", severity="warning"}', value: 1}
+  - name: InternalError
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'internal_errors{job="zookeeper-members", name="good"}', values: '0x60'}
+      - {series: 'internal_errors{job="zookeeper-members", name="bad"}', values: '1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ZooKeeperInternalError", name="bad", severity="warning"}', value: 1}
   - name: MemberNotScraped
     interval: 1m
     input_series:

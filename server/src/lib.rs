@@ -41,6 +41,8 @@ pub mod sessions;
 mod shrink;
 pub mod shutdown_permission;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
+mod stderr;
+#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod storage;
 pub mod tree;
 pub mod txn;

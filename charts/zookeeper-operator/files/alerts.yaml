@@ -235,6 +235,14 @@ groups:
         annotations:
           summary: "The audit log of {{ $labels.namespace }}/{{ $labels.pod }} is incomplete"
           description: "Events arrived faster than the member could write them."
+      - alert: ZooKeeperInternalError
+        expr: max by (namespace, name, pod) (internal_errors{job="zookeeper-members"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} has had an internal error"
+          description: "Background work may have stopped. Save the member's log, then restart it."
       - alert: ZooKeeperMemberNotScraped
         expr: |-
           max by (namespace, name, pod) (up{job="zookeeper-members"}) == 0

@@ -1,11 +1,14 @@
 //! Logging to standard error, coloured only on a terminal.
 
 use crate::admin::log_level;
+use crate::metrics::METRICS;
+use crate::stderr;
 use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use std::backtrace::Backtrace;
 use std::fmt;
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 use tracing::warn;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
@@ -60,6 +63,22 @@ impl FormatTime for Clock {
     }
 }
 
+/// Only a panic of the engine ends the process. Others end a connection or background work, such as
+/// deleting old files, and would go unnoticed.
+fn count_panics() {
+    std::panic::set_hook(Box::new(|panic| {
+        METRICS.internal_errors.add(1);
+        // The default hook would block while standard error is not read.
+        let thread = std::thread::current();
+        let name = thread.name().unwrap_or_default();
+        let text = format!("thread '{name}' {panic}\n{}\n", Backtrace::capture());
+        let _closed = stderr::Lines.write_all(text.as_bytes());
+        if name == "main" {
+            stderr::flush();
+        }
+    }));
+}
+
 impl Logging {
     pub(super) fn start(&self) {
         let tz = std::env::var("TZ").ok();
@@ -69,7 +88,7 @@ impl Logging {
             tracing_subscriber::registry().with(log_level::replaceable_filter(&self.log_level));
         let lines = tracing_subscriber::fmt::layer()
             .with_timer(Clock(zone.unwrap_or(TimeZone::UTC)))
-            .with_writer(std::io::stderr);
+            .with_writer(|| stderr::Lines);
         match self.log_format {
             Format::Json => logger.with(lines.json().flatten_event(true)).init(),
             Format::Text => {
@@ -78,6 +97,10 @@ impl Logging {
                 logger.with(lines.with_ansi(colour)).init();
             }
         }
+        if let Err(error) = stderr::start_thread() {
+            warn!(%error, "can't start a thread for log lines: the server will wait for standard error");
+        }
+        count_panics();
         if is_unknown {
             let tz = tz.unwrap_or_default();
             warn!(%tz, "TZ is not a time zone, so log lines use UTC; set a name such as Asia/Shanghai");
@@ -104,5 +127,14 @@ mod tests {
             assert!(line.ends_with(offset), "{tz:?}: {line}");
         }
         assert!(time_zone(Some("Nowhere/Else")).is_none());
+    }
+
+    #[test]
+    fn a_panic_of_any_thread_is_counted() {
+        let (hook, before) = (std::panic::take_hook(), METRICS.internal_errors.get());
+        count_panics();
+        let ended = std::thread::spawn(|| panic!("on purpose")).join();
+        std::panic::set_hook(hook);
+        assert!(ended.is_err() && METRICS.internal_errors.get() > before);
     }
 }

@@ -28,9 +28,10 @@ mod undo;
 use crate::admin::connection::AdminSecurity;
 use crate::config::{HostPort, PeerTlsConfig, ServerConfig};
 use crate::net::tls::{PeerTls, TlsError};
+use crate::stderr;
 use clap::{Parser, Subcommand};
 use std::fmt::Display;
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -192,7 +193,8 @@ fn fail(code: u8, error: impl Display) -> ExitCode {
     } else {
         "zookeeper-server"
     };
-    eprintln!("{name}: {error}");
+    let _closed = stderr::Lines.write_all(format!("{name}: {error}\n").as_bytes());
+    stderr::flush();
     ExitCode::from(code)
 }
 

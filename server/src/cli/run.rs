@@ -54,7 +54,10 @@ impl Run {
         // Doesn't wait for pending DNS lookups.
         peers.shutdown_background();
         match ended {
-            Ok(()) => ExitCode::SUCCESS,
+            Ok(()) => {
+                crate::stderr::flush();
+                ExitCode::SUCCESS
+            }
             // An invalid key store or trust store is a configuration error.
             Err(error @ NodeError::Tls(_)) => fail(USAGE, error),
             Err(error) => fail(FAILED, error),

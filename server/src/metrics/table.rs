@@ -381,6 +381,8 @@ metrics! {
             "Clients connected without TLS, except over the loopback interface."
         wrong_session_passwords: Polled(Counter) "Clients that gave a wrong password for a session."
         audit_lines_dropped: Polled(Counter) "Lines that the audit log could not write in time."
+        log_lines_dropped: Number(Counter) "Log lines that standard error did not accept in time."
+        internal_errors: Number(Counter) "Panics. Each may have ended a connection or background work."
     }
 }
 

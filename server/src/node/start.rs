@@ -25,7 +25,7 @@ use crate::net::peer::{PeerSecurity, PeerSink};
 use crate::net::tls::TlsServer;
 use crate::net::{BACKLOG, listen_on};
 use crate::service::{Consensus, Service};
-use crate::storage::{Directories, SnapshotDir, read_cluster_id};
+use crate::storage::{Directories, SnapshotDir, StorageError, read_cluster_id};
 use crate::txn::Preparer;
 use crate::zab::{NowMs, Zab};
 use std::collections::VecDeque;
@@ -171,6 +171,7 @@ fn handle_signals(
         };
         info!(signal, "stopping");
         if !has_loaded.load(Ordering::Relaxed) {
+            crate::stderr::flush();
             // Reading can't be cancelled, and the disk survives an end at any moment.
             std::process::exit(0);
         }
@@ -292,10 +293,17 @@ impl PreparedNode {
 /// ended instead, it would only be restarted.
 async fn open_disk(config: &ServerConfig) -> Result<(Disk, OpenDisk), NodeError> {
     const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+    let mut has_purged = false;
     loop {
         let opened = Disk::new(config).and_then(|disk| {
-            let open = disk.open()?;
-            Ok((disk, open))
+            let open = disk.open();
+            if !has_purged && open.as_ref().is_err_and(StorageError::is_disk_full) {
+                has_purged = true;
+                if let Err(problem) = disk.purge_before_start() {
+                    warn!(%problem, "autopurge failed");
+                }
+            }
+            Ok((disk, open?))
         });
         match opened {
             Err(problem) if problem.is_disk_full() => {

@@ -210,7 +210,9 @@ impl ConnState {
                 outcome = Outcome::Failure("wrong password for the superuser".to_owned());
             }
         } else {
-            info!(%peer, scheme = %packet.scheme.escape_debug(), "a client's credentials are refused");
+            // Anybody can send a name of many kilobytes.
+            let scheme = format!("{:.64}", packet.scheme);
+            info!(%peer, scheme = %scheme.escape_debug(), "a client's credentials are refused");
             self.fail_authentication(xid, ErrorCode::AUTH_FAILED);
         }
         Some(Login::new(&packet.scheme, outcome))

@@ -410,3 +410,28 @@ fn a_server_handles_signals_while_it_waits_to_start() {
     server.wait_for_line(&["ignoring SIGQUIT"]).unwrap();
     assert!(server.terminate().unwrap().success());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn autopurge_frees_a_disk_that_is_too_full_for_a_start() {
+    let config = "autopurge.purgeInterval=24\nsnapCount=4\n";
+    let (mut ensemble, disks) = start_on_small_disks("S", config);
+    let server = &mut ensemble.members[0];
+    let client = connect(server.client).await;
+    for _ in 0..64 {
+        client.set_data("/", &[1; 64 << 10], None).await.unwrap();
+    }
+    server.stop().unwrap();
+    // A disk of Apache's server lacks these files.
+    for entry in fs::read_dir(disks[0].path().join("version-2")).unwrap() {
+        let entry = entry.unwrap();
+        let name = entry.file_name().into_string().unwrap();
+        if name == "durableZxid" || name.starts_with("tmp.") {
+            fs::remove_file(entry.path()).unwrap();
+        }
+    }
+    disks[0].fill();
+    server.start().unwrap();
+    server.wait_for_line(&["before starting"]).unwrap();
+    let (_, stat) = connect(server.client).await.get_data("/").await.unwrap();
+    assert_eq!(stat.version, 64);
+}

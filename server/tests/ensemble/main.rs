@@ -11,6 +11,7 @@ mod full_disk;
 mod http;
 mod leave;
 mod logins;
+mod logs;
 mod metrics;
 mod observers;
 mod old_files;

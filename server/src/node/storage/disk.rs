@@ -8,7 +8,7 @@ use crate::node::NodeError;
 use crate::service::Service;
 use crate::storage::{
     Damage, Directories, EpochFiles, LogOptions, Recovered, SnapshotDir, StorageError, TxnLog,
-    delete_quarantined, log_step_bytes, recover, recover_epochs, sync_and_evict_log,
+    delete_quarantined, log_step_bytes, recover, recover_epochs, snapshot, sync_and_evict_log,
 };
 use crate::tree::Database;
 use crate::zab::{DurableState, Entry};
@@ -117,6 +117,19 @@ impl Disk {
     pub(crate) fn has_free_space(&self) -> Result<bool, StorageError> {
         let step = self.config.storage.pre_alloc_bytes;
         self.directories.have_free_space(step)
+    }
+
+    /// Like [`Self::purge`], but first loads the snapshot that would remain. It may have a valid
+    /// checksum and still be unusable, and no tree in memory could replace it.
+    pub(crate) fn purge_before_start(&self) -> Result<(), StorageError> {
+        if self.config.purge.purge_interval_hours == 0 {
+            return Ok(());
+        }
+        let files = snapshot::list_snapshots(&self.directories.snapshots())?;
+        if let Some(kept) = files.iter().find(|file| snapshot::check(file).is_ok()) {
+            snapshot::load(kept, self.config.container.extended_types_enabled)?;
+        }
+        self.purge()
     }
 
     /// If autopurge is enabled, deletes everything that the newest intact snapshot does not need.
