@@ -40,8 +40,8 @@ const FLAGS: [&str; 8] = [
 /// The number of inputs for each target in [`check`]. They depend only on the committed corpus, so a change can't
 /// fail because of an old bug that a new random input finds.
 const CHECK_INPUTS: u32 = 50_000;
-/// The maximum time for each target in [`check`], for slow machines.
-const CHECK_SECONDS: u32 = 25;
+/// An input of the target `configuration` takes about twenty times as long as the slowest others.
+const CHECK_CONFIGURATION_INPUTS: u32 = 6_000;
 
 /// The options of `fuzz`.
 #[derive(Debug, Clone, Args)]
@@ -127,10 +127,11 @@ impl Fuzz {
         let found = self.work.join("discarded").join(target);
         create_empty_dir(&found)?;
         let mut program = self.program(target)?;
-        program
-            .arg("-seed=1")
-            .arg(format!("-runs={CHECK_INPUTS}"))
-            .arg(format!("-max_total_time={CHECK_SECONDS}"));
+        let inputs = match target {
+            "configuration" => CHECK_CONFIGURATION_INPUTS,
+            _ => CHECK_INPUTS,
+        };
+        program.arg("-seed=1").arg(format!("-runs={inputs}"));
         self.run(target, program.arg(found).arg(self.corpus(target)?), log)
     }
 
