@@ -74,6 +74,15 @@ pub(crate) fn flush() {
     CHANGED.wait_while_for(&mut QUEUE.lock(), |queue| queue.bytes > 0, FLUSH_TIMEOUT);
 }
 
+/// Calls [`flush`] at every return from a function, and after a panic.
+pub(crate) struct FlushOnDrop;
+
+impl Drop for FlushOnDrop {
+    fn drop(&mut self) {
+        flush();
+    }
+}
+
 fn write_lines() {
     let mut queue = QUEUE.lock();
     loop {

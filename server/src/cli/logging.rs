@@ -73,9 +73,6 @@ fn count_panics() {
         let name = thread.name().unwrap_or_default();
         let text = format!("thread '{name}' {panic}\n{}\n", Backtrace::capture());
         let _closed = stderr::Lines.write_all(text.as_bytes());
-        if name == "main" {
-            stderr::flush();
-        }
     }));
 }
 

@@ -194,7 +194,6 @@ fn fail(code: u8, error: impl Display) -> ExitCode {
         "zookeeper-server"
     };
     let _closed = stderr::Lines.write_all(format!("{name}: {error}\n").as_bytes());
-    stderr::flush();
     ExitCode::from(code)
 }
 

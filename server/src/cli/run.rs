@@ -4,6 +4,7 @@ use super::logging::Logging;
 use super::{FAILED, USAGE, fail, key_value, memory, open_files};
 use crate::config::{IdNeed, ServerConfig, read_config};
 use crate::node::{self, NodeError};
+use crate::stderr::FlushOnDrop;
 use clap::Args;
 use std::io;
 use std::path::PathBuf;
@@ -36,6 +37,7 @@ fn build_runtimes() -> io::Result<(Runtime, Runtime)> {
 impl Run {
     pub(super) fn execute(self) -> ExitCode {
         self.logging.start();
+        let _flush = FlushOnDrop;
         let config = match &self.config {
             Some(file) => read_config(file, &self.define, IdNeed::Required),
             None => ServerConfig::without_file(&self.define),
@@ -54,10 +56,7 @@ impl Run {
         // Doesn't wait for pending DNS lookups.
         peers.shutdown_background();
         match ended {
-            Ok(()) => {
-                crate::stderr::flush();
-                ExitCode::SUCCESS
-            }
+            Ok(()) => ExitCode::SUCCESS,
             // An invalid key store or trust store is a configuration error.
             Err(error @ NodeError::Tls(_)) => fail(USAGE, error),
             Err(error) => fail(FAILED, error),
