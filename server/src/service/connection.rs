@@ -247,6 +247,8 @@ pub(crate) struct ConnState {
     pub(crate) waits_for_client: bool,
     /// A long reply or request waits until other connections use less memory.
     pub(crate) waits_for_memory: bool,
+    /// The task does not read from the socket, and resumes only after a wake-up.
+    pub(crate) is_held_back: bool,
     /// How much of the incomplete request had arrived when it was last checked.
     pub(crate) received_bytes: usize,
     pub(crate) is_in_wake_list: bool,
@@ -356,6 +358,7 @@ impl Connection {
                     progress_bytes: 0,
                     waits_for_client: false,
                     waits_for_memory: false,
+                    is_held_back: false,
                     received_bytes: 0,
                     is_in_wake_list: false,
                     is_in_journal: false,
@@ -543,6 +546,7 @@ impl ConnState {
         let is_only_output = self.phase == Phase::Open
             && self.sending_bytes == 0
             && self.input_bytes == 0
+            && !self.is_held_back
             && self.queue.is_empty()
             && self.pending_replies.is_empty()
             && self.watch_restore.is_none();

@@ -220,10 +220,12 @@ impl ConnState {
         }
     }
 
-    /// Notes the length of the input. Call it before [`ConnState::note_remaining_input`].
-    pub(super) fn note_received(&mut self, input_bytes: usize) {
+    /// Notes the length of the input and of its processed part. Call it before
+    /// [`ConnState::note_remaining_input`].
+    pub(super) fn note_received(&mut self, input_bytes: usize, consumed_bytes: usize) {
         if self.has_partial_request {
             self.note_progress(input_bytes.saturating_sub(self.received_bytes));
+            self.has_partial_request = consumed_bytes == 0;
         }
     }
 

@@ -143,6 +143,19 @@ fn a_client_whose_long_request_waits_for_memory_is_not_slow() {
 }
 
 #[test]
+fn a_long_request_waits_for_memory_although_it_arrives_with_the_end_of_another() {
+    let service = service();
+    let connection = watcher(&service, "/a");
+    let mut ping = [50_000, -2, OpCode::PING.0].map(i32::to_be_bytes).concat();
+    ping.resize(50_004, 0);
+    assert!(!service.serve(&connection, &ping[..50_000]).lacks_memory);
+    let holder = watcher(&service, "/a");
+    holder.state.lock().out.raw(&[0; CONNECTION_BYTES_MAX]);
+    let served = service.serve(&connection, &[&ping, &ping[..100]].concat());
+    assert_eq!((served.consumed, served.lacks_memory), (ping.len(), true));
+}
+
+#[test]
 fn a_list_of_paths_is_omitted_if_it_is_far_longer_than_the_stored_paths() {
     let service = service();
     let long = format!("/{}", "x".repeat(LONG));

@@ -298,6 +298,23 @@ fn the_engine_sends_a_reply_and_leaves_the_connections_task_only_what_it_could_n
 }
 
 #[test]
+fn the_engine_wakes_a_task_that_stopped_reading_because_of_replies_that_the_engine_then_sends() {
+    let mut member = Member::new();
+    let client = member.open();
+    let connection = &client.connection;
+    let socket = Arc::new(Socket(Mutex::new(usize::MAX)));
+    connection.set_socket(Arc::downgrade(&socket));
+    let exists = (2, OpCode::EXISTS, b"\0\0\0\x01/\0".to_vec());
+    client.send(&[create(1, "/a"), exists, create(3, "/b")]);
+    connection.state.lock().out.raw(&vec![0; 1 << 20]);
+    member.commit_create(client.session(), 1);
+    assert!(member.service.serve(connection, &[]).held_back);
+    connection.signalled.store(false, Ordering::Release);
+    member.commit_create(client.session(), 3);
+    assert!(connection.signalled.load(Ordering::Acquire));
+}
+
+#[test]
 fn of_a_large_batch_only_a_learner_sends_replies_itself_and_only_a_few() {
     for (serving, count, is_sent) in [
         (Serving::Follower, 16, true),

@@ -260,7 +260,7 @@ impl Service {
             // Continue once other connections have been served.
             connection.wake();
         }
-        batch.state.note_received(input.len());
+        batch.state.note_received(input.len(), served.consumed);
         let rest = &input[served.consumed..];
         if !batch
             .state
@@ -270,6 +270,7 @@ impl Service {
             served.lacks_memory = true;
         }
         batch.state.waits_for_memory = served.lacks_memory;
+        batch.state.is_held_back = served.held_back;
         batch.finish();
         // The engine needs these locks for the writes. The connection's lock stays: a connection
         // that takes over the session closes this one first, and so submits its writes later.

@@ -461,6 +461,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
         input.drain(..consumed);
         if input.is_empty() && input.capacity() > IDLE_CAPACITY {
             input = Vec::new();
+        } else if consumed > 0 && self.must_retry {
+            // While the rest waits for memory, only its length is counted.
+            input.shrink_to(IDLE_CAPACITY);
         }
         self.input = input;
     }
