@@ -70,6 +70,8 @@ pub(super) struct Listed {
     /// What zoo.cfg itself lists. It is the ensemble before the first reconfiguration.
     pub(super) seed: Ensemble,
     pub(super) dynamic: DynamicConfig,
+    /// The file of a stored ensemble, if zoo.cfg names none.
+    pub(super) ignored: Option<PathBuf>,
 }
 
 fn is_ensemble_key(key: &str) -> bool {
@@ -103,8 +105,10 @@ pub(super) fn ensemble(s: &mut Settings, file: Option<&Path>, multi: bool) -> Re
     seed.check_groups().map_err(|problem| s.invalid(problem))?;
     let Some(named) = named else {
         let stem = file.map(|file| with_suffix(file, ".dynamic"));
+        let ignored = stem.as_deref().and_then(|stem| newest(stem).ok()?);
         let dynamic = DynamicConfig { stem };
         return Ok(Listed {
+            ignored,
             ensemble: seed.clone(),
             next: None,
             seed,
@@ -136,6 +140,7 @@ pub(super) fn ensemble(s: &mut Settings, file: Option<&Path>, multi: bool) -> Re
     let next = dynamic.next().filter(|next| next.exists());
     let next = next.map(|next| read_next(&next, multi)).transpose()?;
     Ok(Listed {
+        ignored: None,
         next: next.filter(|next| next.version > ensemble.version),
         ensemble,
         seed,

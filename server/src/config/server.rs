@@ -161,6 +161,15 @@ fn build(mut settings: Settings, need: IdNeed, file: Option<&Path>) -> Result<Se
     config.ensemble = listed.ensemble;
     config.ensemble_next = listed.next.filter(|_| config.reconfig_enabled);
     config.dynamic = listed.dynamic;
+    if let Some(ignored) = listed.ignored.filter(|_| config.reconfig_enabled) {
+        let problem = format!(
+            "zoo.cfg does not name {}, so this member forgets any `reconfig`; if zoo.cfg is \
+             generated or read-only, set dynamicConfigFile={}",
+            ignored.display(),
+            ignored.with_extension("").display()
+        );
+        s.warn("reconfigEnabled", problem);
+    }
     check_ensemble(s, &config)?;
     if need == IdNeed::Required {
         config.server_id = read_server_id(s, &config)?;

@@ -413,6 +413,21 @@ fn a_dynamic_file_lists_only_the_ensemble_and_has_the_version_in_its_name() {
 }
 
 #[test]
+fn a_stored_ensemble_that_zoo_cfg_does_not_name_causes_a_warning() {
+    let dir = ConfigDir::new();
+    dir.write("myid", "1");
+    let list = "server.1=a:1:2;2181\nserver.2=b:1:2;2181\nserver.3=c:1:2;2181\n";
+    let cfg = format!("dataDir=DIR\ninitLimit=1\nsyncLimit=1\nreconfigEnabled=true\n{list}");
+    let warns = |cfg: &str| dir.read(cfg).unwrap().warnings.concat().contains("forgets");
+    assert!(!warns(&cfg));
+    dir.write("zoo.cfg.dynamic.10000000a", list);
+    assert!(warns(&cfg));
+    assert!(!warns(&format!(
+        "{cfg}dynamicConfigFile=DIR/zoo.cfg.dynamic\n"
+    )));
+}
+
+#[test]
 fn tls_auth_and_metrics_keys_are_read_and_debug_output_hides_passwords() {
     let config = ConfigDir::new()
         .read(

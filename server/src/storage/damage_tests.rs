@@ -420,3 +420,14 @@ fn a_log_truncated_to_the_start_of_an_epoch_is_complete() {
     member.log.truncate(start_of_epoch).unwrap();
     assert_eq!(state(&start(&member).unwrap()).0, Zxid(3));
 }
+
+#[test]
+fn an_epoch_file_that_outlives_the_data_does_not_rank_an_empty_disk() {
+    let member = Member::new();
+    fs::remove_file(member.path("snapshot.0")).unwrap();
+    fs::write(member.path("currentEpoch"), "7").unwrap();
+    fs::write(member.path("acceptedEpoch"), "7").unwrap();
+    let last = start(&member).unwrap().last_logged;
+    let epochs = EpochFiles::open(&member.directories.snapshots(), last).unwrap();
+    assert_eq!((epochs.current().0, epochs.accepted().0), (0, 7));
+}

@@ -120,6 +120,17 @@ impl EpochFiles {
     }
 }
 
+/// Lowers `currentEpoch` to that of a history whose later part is given up. Votes compare this epoch
+/// first, so the member would otherwise win against one that has the lost transactions.
+pub(super) fn lower_current(dir: &Path, end: Zxid) -> Result<(), StorageError> {
+    match read(&dir.join(CURRENT)) {
+        Ok(Some(current)) if current > end.epoch() => write(dir, CURRENT, end.epoch()),
+        Err(problem) if !problem.is_damage() => Err(problem),
+        // `EpochFiles::open` reports a damaged file.
+        _ => Ok(()),
+    }
+}
+
 fn read(path: &Path) -> Result<Option<Epoch>, StorageError> {
     let text = match files::read_text(path) {
         Ok(Some(text)) => text,

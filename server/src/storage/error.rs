@@ -116,6 +116,17 @@ pub enum StorageError {
         /// The last transaction that was durable.
         durable: Zxid,
     },
+    /// The directory of the logs is new, or not the one that the server last used.
+    #[error(
+        "the snapshots in {1} belong to another transaction log than that in {0}, whose file logDirId \
+         differs or is missing; check dataLogDir (spec.storage.log), and that its volume is mounted", log_dir.display(), snap_dir.display()
+    )]
+    LogDirChanged {
+        /// Where the logs should be.
+        log_dir: PathBuf,
+        /// Where the snapshots are.
+        snap_dir: PathBuf,
+    },
     /// Every snapshot is damaged, or the log after the newest intact one ends before a damaged one.
     #[error("no usable snapshot in {}: {problem}", path.display())]
     NoUsableSnapshot {
@@ -206,6 +217,7 @@ impl StorageError {
             | StorageError::LogDamaged { .. }
             | StorageError::LogGap { .. }
             | StorageError::LogEndMissing { .. }
+            | StorageError::LogDirChanged { .. }
             | StorageError::NoUsableSnapshot { .. }
             | StorageError::LogsWithoutSnapshot { .. }
             | StorageError::BadEpoch { .. }

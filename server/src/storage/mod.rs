@@ -14,6 +14,7 @@ mod free_space;
 mod identity;
 mod inventory;
 pub mod log;
+mod log_dir_id;
 mod purge;
 mod quarantine;
 mod recover;

@@ -4,6 +4,7 @@
 use super::directories::Directories;
 use super::error::StorageError;
 use super::files;
+use super::log_dir_id;
 use super::snapshot::list_snapshots;
 use crate::ids::Zxid;
 use std::fs;
@@ -17,7 +18,7 @@ const STAGING_DIR: &str = "damaged.new";
 
 /// Moves all logs and all snapshots except the one at `kept` into quarantine, in place of an older
 /// set. The snapshot at `kept` must be durable: after a crash in between, the next start finds it
-/// and the damage.
+/// and the damage. From now on, the history continues in this directory of logs.
 ///
 /// # Errors
 /// [`StorageError::Io`].
@@ -39,7 +40,7 @@ pub fn quarantine_files(directories: &Directories, kept: Zxid) -> Result<(), Sto
             tracing::warn!(dir = %aside.display(), "moved damaged files here; you may delete them, and the next damage replaces them");
         }
     }
-    Ok(())
+    log_dir_id::record(directories)
 }
 
 /// Moves files into quarantine, in this order, beside those that are there.

@@ -1,11 +1,12 @@
 //! Recovers the database from a disk at a server's start. Source: `FileTxnSnapLog.java` restore.
 
 use super::directories::Directories;
-use super::epochs::EpochFiles;
+use super::epochs::{self, EpochFiles};
 use super::error::StorageError;
 use super::identity;
 use super::inventory::list_gaps;
 use super::log::{LogOptions, TornTail, TxnLog, read_log, watermark};
+use super::log_dir_id;
 use super::quarantine::quarantine_files;
 use super::snapshot::{self, LoadedSnapshot, SnapshotOptions, list_snapshots, save_snapshot};
 use crate::config::{ServerConfig, StorageConfig};
@@ -172,7 +173,10 @@ pub fn recover_with(
 ) -> Result<Recovered, StorageError> {
     snapshot::remove_leftovers(&directories.snapshots())?;
     let mut last_intact = Zxid::ZERO;
-    let recovered = match read_history(directories, options, None, &mut last_intact) {
+    let log_dir_check = log_dir_id::check(directories);
+    let history = read_history(directories, options, None, &mut last_intact);
+    let history = history.and_then(|history| log_dir_check.map(|()| history));
+    let recovered = match history {
         Err(problem) if problem.is_damage() => {
             let durable = watermark::read(&directories.logs());
             let damage = Damage {
@@ -189,6 +193,9 @@ pub fn recover_with(
         }
         read => read?,
     };
+    if recovered.damage.is_none() {
+        log_dir_id::record(directories)?;
+    }
     // The marker is valid for one start only. It is deleted after the first snapshot was written,
     // so that a crash in between leaves a disk that may still vote.
     identity::remove_initialize_marker(directories.data_dir(), directories.log_dir())?;
@@ -199,6 +206,10 @@ pub fn recover_with(
 /// empty disk.
 pub(crate) fn inspect(data_dir: &Path, log_dir: &Path) -> Result<Option<Database>, StorageError> {
     let directories = Directories::unlocked(data_dir, log_dir);
+    // Otherwise the caller may not know of a separate directory.
+    if data_dir != log_dir {
+        log_dir_id::check(&directories)?;
+    }
     let options = RecoverOptions::of(&StorageConfig::default(), false);
     let read = |end| read_existing_history(&directories, &options, end, &mut Zxid::default());
     let durable = watermark::read(&directories.logs());
@@ -306,6 +317,7 @@ fn keep_intact_part(
     } else {
         read_history(directories, options, Some(end), &mut Zxid::default())?.database
     };
+    epochs::lower_current(&directories.snapshots(), end)?;
     save_snapshot(
         &directories.snapshots(),
         end,
@@ -347,6 +359,7 @@ fn start_empty(
         return Ok(Recovered::without_history(options.extended_types, None));
     }
     let database = Database::with_extended_types(options.extended_types);
+    epochs::lower_current(&directories.snapshots(), Zxid::ZERO)?;
     save_snapshot(
         &directories.snapshots(),
         Zxid::ZERO,
@@ -528,12 +541,6 @@ fn replay(
     METRICS.startup_txns_loaded.add(replayed as f64);
     METRICS.startup_txns_load_time.add_ms_since(started);
     tracing::debug!(snapshot = ?snapshot, replayed, last = %last, "replayed the log");
-    if database.digest_mismatches() > 0 {
-        tracing::error!(
-            transactions = database.digest_mismatches(),
-            "the tree's digest differs from the leader's; this member's data may differ from the others'"
-        );
-    }
     Ok(Recovered {
         database,
         last_logged: last,

@@ -652,3 +652,24 @@ fn a_log_that_lost_the_end_of_an_epoch_is_not_sent_to_a_learner() {
     assert_eq!(search(at(1, 5)).unwrap(), None);
     assert_eq!(search(at(3, 1)).unwrap(), Some(at(3, 1)));
 }
+
+#[test]
+fn the_history_of_a_standalone_server_continues_after_its_counter_overflows() {
+    use crate::history::{DataDir, Source};
+    let overflow = 1 << 32;
+    for last in [overflow, overflow + 2] {
+        let mut member = Member::new();
+        member.write([overflow - 3]);
+        member.snapshot();
+        member.write(overflow - 2..overflow);
+        // As if the nodes of these transactions had been deleted.
+        member.database = Database::new();
+        member.write(overflow..=last);
+        member.snapshot();
+        let dir = member.directories.snapshots();
+        let source = DataDir::new(dir.clone(), dir, None);
+        let read = source.transactions(Zxid(overflow - 3)).unwrap();
+        let zxids: Vec<_> = read.map(|it| it.unwrap().position().zxid.0).collect();
+        assert_eq!(zxids, Vec::from_iter(overflow - 2..=last));
+    }
+}

@@ -174,6 +174,9 @@ impl Database {
         self.log_digest(header.zxid);
         if let DigestCheck::Mismatch { .. } = digest {
             self.digest_mismatches += 1;
+            if self.digest_mismatches == 1 {
+                log_mismatch(header.zxid);
+            }
         }
         Applied {
             err: result.as_ref().err().copied().unwrap_or(ErrorCode::OK),
@@ -417,4 +420,9 @@ impl ApplyContext<'_> {
             let _ = self.delete(&path);
         }
     }
+}
+
+#[cold]
+fn log_mismatch(zxid: Zxid) {
+    tracing::error!(%zxid, "the tree's digest differs from the leader's; this member's data may differ from the others'");
 }

@@ -105,7 +105,7 @@ impl LearnerSync<'_> {
         let plan = if self.core.settings.sync.force_snapshot {
             Plan::Snap
         } else {
-            plan(&self.core.history, last_logged)
+            plan(&self.core.history, last_logged, self.learner.is_cumulative)
         };
         self.carry_out(plan, out)
     }
@@ -259,13 +259,18 @@ enum Plan {
     Snap,
 }
 
-fn plan(history: &History, learner_end: Option<Zxid>) -> Plan {
+fn plan(history: &History, learner_end: Option<Zxid>, is_our_follower: bool) -> Plan {
     let Some(end) = learner_end else {
         // An uninitialised disk has no history to continue.
         return Plan::Snap;
     };
     let committed = history.committed();
-    if end == committed {
+    // Only standalone servers write in this epoch, and all of them use the same zxids.
+    let was_standalone = end > Zxid::ZERO && end.epoch() == Epoch(0);
+    // A Java learner would keep the part of its log that is ahead of the snapshot.
+    if was_standalone && (end <= committed || is_our_follower) {
+        Plan::Snap
+    } else if end == committed {
         Plan::Diff(end)
     } else if end > committed {
         // A learner's log ends at an epoch's first position if the learner synchronised with that

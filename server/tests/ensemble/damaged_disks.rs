@@ -1,7 +1,7 @@
 //! Logs with flipped bits, and logs that a power failure left half-written.
 
 use crate::clients::{connect, create_with_retries, has_node};
-use crate::{http, start, wait_until_logged};
+use crate::{configure, delete_data, http, start, wait_until_logged};
 use harness::{PATIENCE, Server, wait_for};
 use std::fs;
 use std::process::Command;
@@ -78,6 +78,94 @@ async fn a_member_whose_log_is_damaged_in_the_middle_is_synced_by_the_leader_and
     for path in ["/a", "/b", "/c", "/d", "/e"] {
         assert!(has_node(&ensemble.members[damaged], path).await, "{path}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_its_log_volume_has_no_vote_until_a_leader_has_synced_it() {
+    let mut ensemble = start("SSS", &format!("{SMALL_LOGS}dataLogDir=DIR/logs\n"));
+    let client = connect(ensemble.connect_string()).await;
+    create_with_retries(&client, "/kept").await;
+    let logs = ensemble.members[0].dir.join("logs");
+    let unmounted = logs.with_extension("unmounted");
+    ensemble.members.iter_mut().for_each(Server::kill);
+    fs::rename(&logs, &unmounted).unwrap();
+    ensemble.members[0].start().unwrap();
+    let report = wait_for_damage_report(&ensemble.members[0]);
+    assert!(report.contains("check dataLogDir"), "{report}");
+    ensemble.start_all().unwrap();
+    assert!(has_node(&ensemble.members[0], "/kept").await);
+    // It votes again after a restart.
+    ensemble.members.iter_mut().for_each(Server::kill);
+    ensemble.members[0].start().unwrap();
+    ensemble.members[1].start().unwrap();
+    ensemble.leader().unwrap();
+    // The old volume lacks what the member has acknowledged since.
+    ensemble.members.iter_mut().for_each(Server::kill);
+    fs::remove_dir_all(&logs).unwrap();
+    fs::rename(&unmounted, &logs).unwrap();
+    ensemble.members[0].start().unwrap();
+    wait_for_damage_report(&ensemble.members[0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_returns_with_an_abandoned_history_does_not_replace_later_writes() {
+    let mut ensemble = start("SSS", SMALL_LOGS);
+    let mut write_with = async |running: [usize; 2], path, emptied: Option<usize>| {
+        ensemble.members.iter_mut().for_each(Server::kill);
+        if let Some(emptied) = emptied {
+            delete_data(&ensemble.members[emptied]);
+        }
+        for member in running {
+            ensemble.members[member].start().unwrap();
+        }
+        ensemble.leader().unwrap();
+        create_with_retries(&connect(ensemble.connect_string()).await, path).await;
+    };
+    write_with([1, 2], "/abandoned", None).await;
+    write_with([1, 2], "/abandoned-too", None).await;
+    write_with([0, 1], "/kept", Some(1)).await;
+    ensemble.start_all().unwrap();
+    for member in &ensemble.members {
+        assert!(has_node(member, "/kept").await, "{member} lost the write");
+        assert!(!has_node(member, "/abandoned").await, "{member} differs");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_that_were_different_standalone_servers_get_the_leaders_data() {
+    let mut ensemble = configure("SS", SMALL_LOGS);
+    let paths = ["/first", "/second"];
+    for (member, path) in ensemble.members.iter().zip(paths) {
+        let mut alone = start("S", SMALL_LOGS);
+        let client = connect(alone.connect_string()).await;
+        create_with_retries(&client, path).await;
+        alone.members[0].kill();
+        let [from, to] = [&alone.members[0], member].map(|it| it.dir.join("data/version-2"));
+        fs::rename(from, to).unwrap();
+    }
+    ensemble.start_all().unwrap();
+    let leader = ensemble.leader().unwrap();
+    assert!(has_node(&ensemble.members[1 - leader], paths[leader]).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_votes_after_an_accepted_loss_does_not_outrank_one_with_more_data() {
+    let mut ensemble = start("SSS", SMALL_LOGS);
+    create_with_retries(&connect(ensemble.connect_string()).await, "/kept").await;
+    wait_until_logged(&ensemble.members[0], b"/kept");
+    wait_until_logged(&ensemble.members[1], b"/kept");
+    // The first member misses an election.
+    ensemble.members.iter_mut().for_each(Server::kill);
+    ensemble.members[1].start().unwrap();
+    ensemble.members[2].start().unwrap();
+    ensemble.leader().unwrap();
+    ensemble.members.iter_mut().for_each(Server::kill);
+    flip_a_bit(&ensemble.members[1], "/kept");
+    zookeeper_server::storage::accept_any_loss(&ensemble.members[1].dir.join("data")).unwrap();
+    ensemble.members[0].start().unwrap();
+    ensemble.members[1].start().unwrap();
+    ensemble.leader().unwrap();
+    assert!(has_node(&ensemble.members[1], "/kept").await);
 }
 
 /// A record with a high zxid. Source of the format: `FileTxnLog.java`.

@@ -8,7 +8,8 @@ config*) echo current ;;
 "get pods"*) echo '{"items": []}' ;;
 "get secret/"*) cat "${2#secret/}" ;;
 port-forward*)
-    port=$(cat "${2#pod/}$3") || { echo "error: pod is not running" >&2; exit 1; }
+    port=$(cat "${2#pod/}$3" 2>/dev/null) ||
+        { printf 'E1229 03:15:33 a log line\nerror: pod is not running\n' >&2; exit 1; }
     # As behind a wrapper, the forwarder is not the process that the plugin started.
     sleep 600 &
     echo $! >> forwarders

@@ -296,14 +296,27 @@ fn discard(mut output: impl AsyncRead + Send + Unpin + 'static) {
     tokio::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
 }
 
-/// kubectl's last line is its error; earlier ones are its log.
+/// kubectl's error, and any explanation from its credential plugin.
 fn failure(output: &std::process::Output) -> String {
-    match String::from_utf8_lossy(&output.stderr)
-        .trim()
-        .lines()
-        .last()
-    {
-        Some(line) => printable(line.trim_start_matches("error: ")),
-        None => format!("kubectl ended with {}", output.status),
+    let text = String::from_utf8_lossy(&output.stderr);
+    let mut lines: Vec<String> = Vec::new();
+    for line in text.lines().filter(|line| !is_log_line(line)) {
+        let line = printable(line.trim().trim_start_matches("error: "));
+        // kubectl runs a failing plugin several times.
+        if !line.is_empty() && !lines.contains(&line) {
+            lines.push(line);
+        }
     }
+    if lines.is_empty() {
+        return format!("kubectl ended with {}", output.status);
+    }
+    lines.join("; ")
+}
+
+/// klog begins a line with its level and date, such as `E1229`.
+fn is_log_line(line: &str) -> bool {
+    let date = line
+        .strip_prefix(['I', 'W', 'E'])
+        .and_then(|it| it.get(..4));
+    date.is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()))
 }

@@ -181,3 +181,36 @@ pub(super) fn run_with_heartbeat<T: Send>(
         }
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn a_purge_before_the_start_needs_a_snapshot_that_can_be_loaded() {
+        let temp = tempfile::tempdir().unwrap();
+        let mut config = ServerConfig::without_file(&[]).unwrap();
+        (config.data_dir, config.data_log_dir) = (temp.path().into(), temp.path().into());
+        config.purge.purge_interval_hours = 1;
+        let disk = Disk::new(&config).unwrap();
+        for zxid in [Zxid(1), Zxid(2)] {
+            let mut database = Database::new();
+            database.set_last_processed(zxid);
+            disk.snapshots().save(zxid, &database.freeze()).unwrap();
+        }
+        let files = snapshot::list_snapshots(&disk.directories.snapshots()).unwrap();
+        let intact = fs::read(&files[0].path).unwrap();
+        let at = intact.windows(3).position(|it| it == b"zoo").unwrap();
+        // The children of /zookeeper lose their parent, but Adler-32 stays the same.
+        fs::write(
+            &files[0].path,
+            [&intact[..at], b"{mp", &intact[at + 3..]].concat(),
+        )
+        .unwrap();
+        snapshot::check(&files[0]).unwrap();
+        assert!(disk.purge_before_start().is_err() && files[1].path.exists());
+        fs::write(&files[0].path, intact).unwrap();
+        assert!(disk.purge_before_start().is_ok() && !files[1].path.exists());
+    }
+}

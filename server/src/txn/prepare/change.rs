@@ -13,12 +13,15 @@ use crate::txn::Txn;
 use std::borrow::Cow;
 
 /// The version after a change. Source: checkAndIncVersion; 3.9.5 wraps from the largest number to
-/// the smallest.
+/// the smallest. Later releases skip -1, which in a request means any version (ZOOKEEPER-4743).
 fn next_version(current: i32, expected: i32) -> Result<i32, ErrorCode> {
     if expected != -1 && expected != current {
         return Err(ErrorCode::BAD_VERSION);
     }
-    Ok(current.wrapping_add(1))
+    Ok(match current.wrapping_add(1) {
+        -1 => 0,
+        next => next,
+    })
 }
 
 /// The parent of a node that may be deleted. Source: getParentPathAndValidate, `DataTree.java`
@@ -170,5 +173,17 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_acl(&node, Perms::READ)?;
         let version = next_version(node.stat().version, version)?;
         Ok(Txn::Check { path, version })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::next_version;
+
+    #[test]
+    fn versions_wrap_and_skip_the_one_that_matches_any() {
+        for (current, next) in [(i32::MAX, i32::MIN), (-3, -2), (-2, 0), (-1, 0)] {
+            assert_eq!(next_version(current, current), Ok(next));
+        }
     }
 }

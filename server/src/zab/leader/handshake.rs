@@ -10,6 +10,11 @@ use crate::zab::sync::{SyncEvent, SyncParams};
 use crate::zab::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
 use std::sync::Arc;
 
+/// A voter with a new disk has forgotten the epochs that it accepted, so absent members may have used
+/// later ones than this quorum knows. Their history must not win when they return. A restore skips
+/// more epochs than this.
+const FORGOTTEN_EPOCHS_MAX: i64 = 500;
+
 impl Leader {
     pub(super) fn register(
         &mut self,
@@ -31,6 +36,10 @@ impl Leader {
             }
             if core.configs.is_voter(id) {
                 self.connecting.insert(id);
+                if accepted_epoch == Epoch(0) && core.history_epoch() > Epoch(0) {
+                    let forgotten = core.accepted_epoch.0.saturating_add(FORGOTTEN_EPOCHS_MAX);
+                    self.epoch = self.epoch.max(Epoch(forgotten).next());
+                }
             }
         } else if accepted_epoch > self.epoch && core.configs.is_member(id) {
             // It can't follow us, since it accepted a later epoch than ours. A new election leads

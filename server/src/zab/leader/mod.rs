@@ -28,7 +28,7 @@ enum Progress {
 pub(super) struct Leader {
     progress: Progress,
     /// Final after discovery. Until then, one above the highest epoch that this member or a learner
-    /// has accepted.
+    /// may have accepted.
     epoch: Epoch,
     /// Voters that registered.
     connecting: BTreeSet<ServerId>,
