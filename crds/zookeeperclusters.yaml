@@ -540,7 +540,9 @@ spec:
                 - message: set observers to a number from 0 to 50
                   rule: self >= 0 && self <= 50
               paused:
-                description: Stops the operator from changing anything. It still reports status. Defaults to false.
+                description: |-
+                  Stops the operator from changing anything. It still reports status, and applies
+                  `storage.retention: Retain`. Defaults to false.
                 nullable: true
                 type: boolean
               pod:

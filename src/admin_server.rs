@@ -1,6 +1,7 @@
 //! HTTP requests to a member's AdminServer, each over its own connection.
 
 use crate::crd::names::PORT_ADMIN;
+use crate::error_text::describe;
 use crate::operator_tls::OperatorTls;
 use futures::FutureExt;
 use futures::future::{Either, select};
@@ -8,7 +9,7 @@ use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Bytes;
 use hyper_util::rt::TokioIo;
-use std::fmt::Display;
+use std::error::Error;
 use std::net::{IpAddr, SocketAddr};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -26,8 +27,8 @@ pub(crate) struct Response {
     pub(crate) body: Result<Bytes, String>,
 }
 
-fn to_message(error: impl Display) -> String {
-    error.to_string()
+fn to_message(error: impl Into<Box<dyn Error + Send + Sync>>) -> String {
+    describe(&*error.into())
 }
 
 /// Sends a request to the member at `ip`, and reads at most `bytes_max` of the response's body. With

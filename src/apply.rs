@@ -11,6 +11,7 @@ use crate::certificates::{CertificateFiles, CertificateUse, issue_for_user};
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{ANNOTATION_HAND_OVER, ANNOTATION_RESTARTING, OPERATOR};
 use crate::ensemble::{EnsembleAdmin, EnsembleError, MembershipChange};
+use crate::error_text::describe;
 use crate::objects::{Credentials, DesiredObject, Kind, Password, superuser_secret};
 use crate::observe::{Clock, LeaderAccess, api};
 use crate::operator_tls::OperatorTls;
@@ -40,7 +41,7 @@ use std::sync::Arc;
 #[derive(Debug, thiserror::Error)]
 pub enum ApplyError {
     /// The API server refused a write.
-    #[error("cannot {what}: {source}")]
+    #[error("cannot {what}: {}", describe(source.as_ref()))]
     Write {
         /// The write, such as `create Secret default/demo-auth`.
         what: String,
@@ -573,7 +574,7 @@ impl Writer {
             .publish(&event, &resource.object_ref(&()))
             .await
         {
-            tracing::warn!(%error, reason, "cannot record an Event");
+            tracing::warn!(error = describe(&error), reason, "cannot record an Event");
         }
     }
 }

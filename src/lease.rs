@@ -3,6 +3,7 @@
 //! The Lease only avoids duplicate work: a holder may notice late that it lost the Lease.
 //! Destructive writes are safe without it, as each names the object version it is based on.
 
+use crate::error_text::describe;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -62,7 +63,10 @@ impl Election {
                 Ok(Ok(Attempt::HeldByOther(holder))) => {
                     tracing::debug!(holder, "the lease is held by another operator")
                 }
-                Ok(Err(error)) => tracing::warn!(%error, "cannot acquire the lease; retrying"),
+                Ok(Err(error)) => tracing::warn!(
+                    error = describe(&error),
+                    "cannot acquire the lease; retrying"
+                ),
                 Err(_) => tracing::warn!("the API server does not answer; retrying"),
             }
             tokio::time::sleep(RENEW_INTERVAL).await;
@@ -89,7 +93,7 @@ impl Election {
                 Ok(Ok(Attempt::HeldByOther(holder))) => {
                     return LeaseLost(format!("{holder} holds it"));
                 }
-                Ok(Err(error)) => error.to_string(),
+                Ok(Err(error)) => describe(&error),
                 Err(_) => "the API server does not answer".to_owned(),
             };
             if Instant::now() >= give_up {
@@ -118,7 +122,10 @@ impl Election {
             .replace(LEASE, &PostParams::default(), &lease)
             .await
         {
-            tracing::warn!(%error, "the lease could not be released; it will expire");
+            tracing::warn!(
+                error = describe(&error),
+                "the lease could not be released; it will expire"
+            );
         }
     }
 

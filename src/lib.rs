@@ -8,6 +8,7 @@
 #![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
 pub mod crd;
+mod error_text;
 pub mod reasons;
 pub mod valid;
 

@@ -6,6 +6,7 @@
 
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::ANNOTATION_OPERATOR;
+use crate::error_text::describe;
 use crate::lease::LEASE;
 use crate::observe::Clock;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -69,7 +70,13 @@ impl OtherOperators {
             return is_recent(seen.unchanged_since, TAKEOVER_DELAY);
         }
         let leases: Api<Lease> = Api::namespaced(self.client.clone(), namespace);
-        let read = leases.get_opt(LEASE).await;
+        let read = leases.get_opt(LEASE).await.inspect_err(|error| {
+            tracing::warn!(
+                namespace,
+                error = describe(error),
+                "cannot read the lease of another operator, so it keeps its clusters"
+            );
+        });
         let mut leases = self.lock_leases();
         let Ok(lease) = read else {
             // While the API server does not answer, no operator can renew: start counting again.

@@ -1,5 +1,6 @@
 //! What the operator has to know about the Kubernetes distribution that it runs on.
 
+use crate::error_text::describe;
 use kube::Client;
 use std::time::Duration;
 
@@ -18,7 +19,10 @@ pub async fn assigns_user_ids(client: &Client) -> bool {
             }
             // OpenShift lets everybody read them.
             Err(kube::Error::Api(status)) if status.code == 403 => return false,
-            Err(error) => tracing::warn!(%error, "cannot read the API groups; retrying"),
+            Err(error) => tracing::warn!(
+                error = describe(&error),
+                "cannot read the API groups; retrying"
+            ),
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }

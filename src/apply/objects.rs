@@ -2,6 +2,7 @@
 
 use super::{ApplyError, WriteOutcome, Writer, write_error, write_outcome};
 use crate::crd::names::{CREATION_MANAGER, OPERATOR};
+use crate::error_text::describe;
 use crate::objects::{DesiredObject, ObjectVersion};
 use crate::observe::api;
 use kube::ResourceExt;
@@ -46,13 +47,20 @@ impl Writer {
         Ok(done)
     }
 
-    /// The result of applying an object, without storing it. None after an error, which the real
-    /// write then reports.
+    /// The result of applying an object, without storing it. None after an error.
     pub(crate) async fn dry_run(&self, namespace: &str, object: &DesiredObject) -> Option<Value> {
         let objects = api(&self.client, namespace, object.kind);
         let patch = Patch::Apply(with_type_meta(object, object.body.as_ref()?));
         let params = PatchParams::apply(OPERATOR).force().dry_run();
         let result = objects.patch(&object.name, &params, &patch).await;
+        if let Err(error) = &result {
+            tracing::warn!(
+                namespace,
+                name = object.name,
+                error = describe(error),
+                "a dry run failed"
+            );
+        }
         serde_json::to_value(result.ok()?).ok()
     }
 }

@@ -14,6 +14,7 @@ use crate::crd::status::UpdateState;
 use crate::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
 use crate::ensemble::EnsembleAdmin;
 use crate::metrics::Metrics;
+use crate::objects::Kind;
 use crate::observe::{Clock, MemberReader, ObserveError, observe, read_shared_users};
 use crate::other_operators::OtherOperators;
 use crate::plan::addresses::domain;
@@ -418,7 +419,10 @@ impl Operator {
                 if let (Some(body), Some(live)) = (&object.body, observed.objects.get(&object.kind))
                     && drift::has_drifted(body, live)
                     && let Some(result) = self.writer.dry_run(&cluster.namespace, object).await
-                    && drift::are_equal_in(body, live, &result)
+                    && (drift::are_equal_in(body, live, &result)
+                        // Otherwise a webhook's outage would restart all ensembles together.
+                        || (object.kind == Kind::StatefulSet
+                            && drift::manages_all_fields(live, &result)))
                 {
                     has_accepted |= observed.accepted_drift.insert(object.kind);
                 }

@@ -4,6 +4,7 @@ use super::{Operator, RETRY_DELAY_MAX, ReconcileError};
 use crate::apply::ApplyError;
 use crate::crd::names::LABEL_CLUSTER;
 use crate::crd::{ZooKeeperBackup, ZooKeeperCluster, ZooKeeperUser};
+use crate::error_text::describe;
 use crate::observe::Guarded;
 use crate::plan::shared_users::requested_cluster;
 use futures::future::{join_all, join3};
@@ -124,7 +125,7 @@ async fn run_backup_controller(
             operator.clone(),
         )
         .take_until(stop)
-        .for_each(|_| std::future::ready(()))
+        .for_each(log_watch_failure)
         .await;
 }
 
@@ -200,8 +201,14 @@ async fn run_user_controller(
             },
             operator.clone(),
         )
-        .for_each(|_| std::future::ready(()))
+        .for_each(log_watch_failure)
         .await;
+}
+
+async fn log_watch_failure<T, E>(result: Result<T, controller::Error<E, watcher::Error>>) {
+    if let Err(controller::Error::QueueError(error)) = result {
+        tracing::warn!(error = describe(&error), "a watch failed; retrying");
+    }
 }
 
 fn api_in<K>(client: &Client, namespace: Option<&String>) -> Api<K>
@@ -284,10 +291,8 @@ async fn run_controller(
     .for_each(|result| {
         if let Err(controller::Error::ObjectNotFound(object)) = &result {
             operator.forget(object.namespace.as_deref().unwrap_or(""), &object.name);
-        } else if let Err(error @ controller::Error::QueueError(_)) = &result {
-            tracing::warn!(%error, "a watch failed; retrying");
         }
-        std::future::ready(())
+        log_watch_failure(result)
     })
     .await;
 }

@@ -202,7 +202,8 @@ pub struct ZooKeeperClusterSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub updates: Option<Updates>,
 
-    /// Stops the operator from changing anything. It still reports status. Defaults to false.
+    /// Stops the operator from changing anything. It still reports status, and applies
+    /// `storage.retention: Retain`. Defaults to false.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
 }

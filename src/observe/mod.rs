@@ -19,6 +19,7 @@ pub use shared_users::{
 };
 
 use crate::crd::ZooKeeperClusterStatus;
+use crate::error_text::describe;
 use crate::objects::{
     DATA_VOLUME, Kind, LOG_VOLUME, certificate_files, claim_name, member_of_claim,
 };
@@ -56,7 +57,7 @@ pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 #[derive(Debug, thiserror::Error)]
 pub enum ObserveError {
     /// The API server did not return an object.
-    #[error("cannot read {what}: {source}")]
+    #[error("cannot read {what}: {}", describe(source.as_ref()))]
     Read {
         /// The object.
         what: String,

@@ -1,7 +1,7 @@
 //! Decides whether members with empty disks may vote. DNS plays no part in this: a name that does
 //! not resolve does not prove that there is no ensemble.
 
-use super::membership;
+use super::membership::{self, Roster};
 use super::observed::{ContainerView, Observed, ReportError};
 use super::quorum::{Ensemble, majority};
 use super::recovery::Recovery;
@@ -141,10 +141,11 @@ pub fn rebootstrap(
 pub fn disks_to_initialize(
     cluster: &ValidCluster,
     observed: &Observed,
+    roster: &Roster,
     recovery: Option<&Recovery>,
 ) -> EmptyDiskVoters {
     // Without a volume, a single member starts with an empty disk every time.
-    let alone = cluster.members.len() == 1 && cluster.members[0].role == Role::Participant;
+    let alone = matches!(roster.server_list[..], [(_, Role::Participant)]);
     if may_bootstrap(cluster, observed) || (cluster.ephemeral && alone) {
         return EmptyDiskVoters::All;
     }

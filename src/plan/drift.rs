@@ -1,7 +1,7 @@
 //! Finds the objects that differ from their desired state, so that an unchanged one is not written.
 
 use super::Observed;
-use crate::crd::names::ANNOTATION_APPLIED_HASH;
+use crate::crd::names::{ANNOTATION_APPLIED_HASH, CREATION_MANAGER, OPERATOR};
 use crate::objects::DesiredObject;
 use serde_json::{Value, json};
 
@@ -54,6 +54,26 @@ pub(crate) fn are_equal_in(body: &Value, one: &Value, other: &Value) -> bool {
         }
         _ => one == other,
     }
+}
+
+/// Whether the operator still manages every field that it manages in `applied`, the result of a dry
+/// run. An edit takes a field from its manager, but a mutating webhook's change does not. So this
+/// recognises such a change while its webhook is down.
+pub(crate) fn manages_all_fields(live: &Value, applied: &Value) -> bool {
+    fn fields<'a>(object: &'a Value, manager: &str) -> impl Iterator<Item = &'a Value> {
+        let entries = object["metadata"]["managedFields"].as_array();
+        { entries.into_iter().flatten() }
+            .filter(move |entry| entry["manager"] == manager)
+            .filter_map(|entry| entry.get("fieldsV1"))
+            .filter(|fields| fields.get("f:spec").is_some())
+    }
+    fn contains(all: &Value, some: &Value) -> bool {
+        let mut some = some.as_object().into_iter().flatten();
+        some.all(|(key, some)| all.get(key).is_some_and(|all| contains(all, some)))
+    }
+    let mut managed = fields(live, OPERATOR).chain(fields(live, CREATION_MANAGER));
+    let wanted = fields(applied, OPERATOR).next();
+    wanted.is_some_and(|wanted| managed.any(|managed| contains(managed, wanted)))
 }
 
 /// Whether `live` has every field of `want`. Other fields, such as defaults, do not count.
@@ -185,5 +205,24 @@ mod tests {
         assert!(covered("500m", "0.5"));
         assert!(covered("10e9", "1e10"));
         assert!(!covered("1Gi", "1G"));
+    }
+
+    #[test]
+    fn a_field_that_somebody_edited_is_no_longer_managed() {
+        let object = |manager: &str, spec: &Value| {
+            let entry = json!({"manager": manager, "fieldsV1": {"f:spec": spec}});
+            json!({"metadata": {"managedFields": [entry]}})
+        };
+        let all = json!({"f:replicas": {}, "f:updateStrategy": {"f:type": {}}});
+        let edited = json!({"f:replicas": {}, "f:updateStrategy": {}});
+        let applied = object(OPERATOR, &all);
+        assert!(manages_all_fields(&applied, &applied));
+        assert!(manages_all_fields(
+            &object(CREATION_MANAGER, &all),
+            &applied
+        ));
+        assert!(!manages_all_fields(&object(OPERATOR, &edited), &applied));
+        assert!(!manages_all_fields(&object("kubectl", &all), &applied));
+        assert!(!manages_all_fields(&applied, &json!({})));
     }
 }

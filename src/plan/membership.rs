@@ -3,7 +3,8 @@
 //! The committed membership comes from the members' reports. Without enough reports, the last
 //! stored membership stays as it is: missing members never scale the ensemble in.
 
-use super::bootstrap::{Rebootstrap, is_restoring, rebootstrap};
+use super::addresses::reported_membership;
+use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, rebootstrap};
 use super::observed::Observed;
 use super::quorum::Ensemble;
 use crate::objects::{Kind, ZOO_CFG_FILE};
@@ -130,8 +131,15 @@ impl Roster {
         observed: &Observed,
         living_pods: Option<u8>,
     ) -> Self {
-        let written = stored_membership(observed)
+        let mut written = stored_membership(observed)
             .map_or_else(|| initial_roles(cluster, observed), |written| written.roles);
+        // The volumes of an earlier cluster need a quorum of its members, whatever the spec says.
+        if observed.cluster_id.is_none() && !may_bootstrap(cluster, observed) {
+            let earlier = reported_membership(observed.reports.values().flatten());
+            for (id, role) in earlier.unwrap_or_default().roles {
+                written.entry(id).or_insert(role);
+            }
+        }
         Self::from_roles(cluster, &written, living_pods.unwrap_or(0))
     }
 

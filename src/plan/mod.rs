@@ -44,7 +44,7 @@ pub use update::{Stage, Update};
 pub use users::CredentialChange;
 
 use crate::certificates::MEMBER_NAME;
-use crate::crd::spec::{Plaintext, ServiceType};
+use crate::crd::spec::{Plaintext, Retention, ServiceType};
 use crate::objects::{
     BuildContext, DesiredObject, Kind, ObjectVersion, RenderedConfig, desired_objects,
     expand_placeholders, template_hashes,
@@ -236,6 +236,11 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
 }
 
 fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Action {
+    let claims = retention::changes(cluster, observed, &plan.ensemble, &plan.roster);
+    // Nothing may delay this: until then, deleting the resource deletes the volumes.
+    if cluster.retention == Retention::Retain && !claims.is_empty() {
+        return Action::ChangeClaims(claims);
+    }
     if cluster.paused {
         return Action::Paused;
     }
@@ -267,7 +272,6 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
     if let Some(growth) = storage::growth(cluster, observed, &plan.roster) {
         return Action::GrowVolume(growth);
     }
-    let claims = retention::changes(cluster, observed, &plan.ensemble, &plan.roster);
     if !claims.is_empty() {
         return Action::ChangeClaims(claims);
     }
@@ -425,6 +429,7 @@ fn build_context<'a>(
         empty_disk_voters: bootstrap::disks_to_initialize(
             cluster,
             observed,
+            roster,
             plan.recovery.as_ref(),
         ),
         had_quorum: observed.cluster_id.is_some(),

@@ -4,7 +4,7 @@ use super::observed::{MemberReport, MemberState, Observed};
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
 use crate::objects::{BOOTSTRAP_FILE, Kind, RECOVERY_FILE};
-use crate::valid::{Member, ServerId, ValidCluster};
+use crate::valid::{Member, ServerId, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::Timestamp;
 
 /// What is lost if the ensemble continues without a majority of its disks.
@@ -14,6 +14,8 @@ pub struct Loss {
     pub emptied: Vec<Member>,
     /// The voters outside the election. Their disks may have acknowledged writes that no other has.
     pub absent: Vec<Member>,
+    /// The observers with newer data than the voters, which a leader would replace.
+    pub newer_observers: Vec<Member>,
     /// When the quorum was lost.
     pub since: Timestamp,
     voting: Vec<ServerId>,
@@ -24,6 +26,7 @@ impl Loss {
     /// is valid for no other loss.
     pub fn consent(&self) -> String {
         let mut given_up: Vec<&Member> = self.emptied.iter().chain(&self.absent).collect();
+        given_up.extend(&self.newer_observers);
         given_up.sort_by_key(|member| member.ordinal);
         let pods: Vec<&str> = given_up.iter().map(|member| member.pod.as_str()).collect();
         format!("{RECOVERY_CONSENT}:{}:{}", pods.join(","), self.since)
@@ -70,7 +73,14 @@ pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) ->
     {
         return None;
     }
+    let zxid = |report: &MemberReport| parse_zxid(&report.last_zxid).filter(|_| report.has_data());
+    let newest = survivors.iter().filter_map(|(_, it)| zxid(it)).max();
     Some(Loss {
+        newer_observers: { observed.reports.iter() }
+            .filter(|(id, _)| !ensemble.voters.contains(id))
+            .filter(|(_, report)| report.as_ref().is_ok_and(|it| zxid(it) > newest))
+            .filter_map(|(id, _)| cluster.member_with_id(*id))
+            .collect(),
         voting: emptied[..missing].iter().map(|(id, _)| *id).collect(),
         emptied: { emptied.iter() }
             .filter_map(|(id, _)| cluster.member_with_id(*id))

@@ -105,7 +105,8 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
         .values()
         .filter_map(|report| report.as_ref().ok())
         .filter_map(|report| parse(report.version.rsplit('-').next()?))
-        .max();
+        // During a rolling restart, both running versions have to allow the change.
+        .max_by_key(|from| (!is_supported(*from, to), *from));
     let from = serving.or_else(|| of_image(image))?;
     (!is_supported(from, to)).then(|| UnsupportedVersion {
         from,

@@ -24,6 +24,15 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
              '{value:.64}': set it to the current time, written as 2026-01-31T12:00:00Z"
         ));
     }
+    // A smaller difference may be that between two clocks.
+    if let Some(Ok(since)) = cluster.authorities_since
+        && since.duration_since(observed.now).as_mins() > 0
+    {
+        warnings.push(format!(
+            "no certificate is replaced before {since}, the time in the annotation \
+             {ANNOTATION_ROTATE_AUTHORITIES}: check its time zone"
+        ));
+    }
     if plan.has_older_members && plan.update.is_none() && plan.action == Action::Nothing {
         warnings.push(
             "the members have no TLS and no audit log, because their server is of an older release: \

@@ -343,11 +343,11 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
             .and_then(|report| report.as_ref().ok());
         report.is_some_and(|report| report.plaintext_clients.is_none())
     };
-    if cluster.plaintext == Plaintext::Denied && { plan.ensemble.serving.iter() }
-        .any(ignores_denial)
-    {
+    let has_older_server = plan.ensemble.serving.iter().any(ignores_denial);
+    if cluster.plaintext == Plaintext::Denied && (has_older_server || plan.has_older_members) {
         warnings.push(
-            "tls.plaintext: Denied has no effect on members of an older release: update their image"
+            "tls.plaintext: Denied has no effect on members of an older release: update their image, \
+             and allow any update that status.update names"
                 .to_owned(),
         );
     }

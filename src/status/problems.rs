@@ -198,7 +198,13 @@ fn describe_loss(cluster: &ValidCluster, observed: &Observed, loss: &Loss) -> St
         });
         format!("{} does not answer ({known})", member.pod)
     });
-    let found: Vec<String> = emptied.chain(absent).collect();
+    let observers = loss.newer_observers.iter().map(|member| {
+        format!(
+            "the observer {} has newer data than the voters, so copy its volume first",
+            member.pod
+        )
+    });
+    let found: Vec<String> = emptied.chain(absent).chain(observers).collect();
     let remedy = match loss.absent.as_slice() {
         [] => "Bring back their volumes, and nothing is lost".to_owned(),
         absent => {
@@ -402,7 +408,8 @@ fn older_volumes(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Op
             format!(
                 "volumes of an earlier cluster exist ({claims}). So members with empty disks may not vote, \
                  and those with data are no majority. Bring back the missing volumes. If nobody needs the \
-                 data, annotate the resource with {ANNOTATION_BOOTSTRAP}=true"
+                 data, delete the resource and all its claims, and create it again. If the volumes are empty, \
+                 annotate the resource with {ANNOTATION_BOOTSTRAP}=true"
             ),
         )
     })

@@ -1,7 +1,7 @@
 //! Members with empty disks may vote until the first quorum and never after.
 
 use crate::fake_api::{CREATED, claim_path};
-use crate::test_cluster::{TestCluster, size};
+use crate::test_cluster::{CLUSTER, TestCluster, size};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 
@@ -123,4 +123,44 @@ async fn an_ensemble_with_a_wrong_cluster_domain_forms_once_the_domain_is_correc
     cluster.run(10).await;
     assert!(cluster.is_true("QuorumAvailable"));
     cluster.assert_restarts(2);
+}
+
+#[tokio::test]
+async fn an_ephemeral_member_may_vote_with_an_empty_disk_exactly_while_it_is_alone() {
+    let spec = json!({"replicas": 1, "storage": {"ephemeral": true}});
+    let mut cluster = TestCluster::ready(spec).await;
+    // The single member restarts before the others join.
+    cluster.set("config", json!({"snapCount": 5000}));
+    for replicas in [3, 1] {
+        cluster.set("replicas", json!(replicas));
+        for _ in 0..12 {
+            cluster.run(1).await;
+            let is_alone = !cluster.config_file("zoo.cfg").contains("server.2=")
+                && !cluster.config_file("zoo.cfg").contains("server.3=");
+            assert_eq!(cluster.empty_disk_voters(), is_alone.to_string());
+        }
+        cluster.settle_ready().await;
+    }
+}
+
+#[tokio::test]
+async fn a_cluster_that_is_recreated_with_too_few_members_starts_its_old_ones_and_then_shrinks() {
+    let mut cluster = TestCluster::ready(size(3, 0)).await;
+    let is_retained = |path: &str| path == CLUSTER || path.contains("/persistentvolumeclaims/");
+    cluster.state().objects.retain(|path, _| is_retained(path));
+    cluster.edit_object(&claim_path(0), |claim| {
+        claim["metadata"]["creationTimestamp"] = json!("2025-01-01T00:00:00Z");
+    });
+    cluster.edit(|resource| {
+        resource["metadata"]["uid"] = json!("another");
+        resource["status"] = Value::Null;
+    });
+    cluster.set_spec(size(1, 0));
+    for _ in 0..6 {
+        cluster.run(1).await;
+        // The fake makes each new pod ready, even without a quorum.
+        cluster.state().lose_quorum(&[]);
+    }
+    cluster.settle_ready().await;
+    assert_eq!(cluster.state().ensemble.roles.len(), 1);
 }

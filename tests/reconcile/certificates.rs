@@ -275,8 +275,11 @@ async fn an_annotation_replaces_the_authorities_and_all_certificates_at_once() {
     cluster.settle_ready().await;
     assert_warning(&cluster, "rotate-authorities is 'now'");
     let later = cluster.state().now + SignedDuration::from_mins(5);
-    cluster.state().now = later;
     cluster.annotate("rotate-authorities", &later.to_string());
+    cluster.settle_ready().await;
+    assert_warning(&cluster, "check its time zone");
+    cluster.state().now = later;
+    cluster.touch();
     cluster.settle_ready().await;
     let replaced = files(&cluster);
     for usage in CertificateUse::ALL {

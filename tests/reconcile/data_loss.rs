@@ -132,3 +132,14 @@ async fn a_recovery_restarts_a_slow_member_again_only_if_it_still_has_no_vote() 
     cluster.run(3).await;
     cluster.assert_restarts(1);
 }
+
+#[tokio::test]
+async fn a_consent_names_an_observer_whose_newer_data_would_be_lost() {
+    let cluster = TestCluster::ready(size(3, 2)).await;
+    cluster.state().lose_quorum(&[1, 2]);
+    cluster.state().ensemble.ahead = [5].into();
+    cluster.run(3).await;
+    let message = cluster.assert_degraded("QuorumLost");
+    assert!(message.contains("observer demo-4 has newer"), "{message}");
+    assert!(message.contains(":demo-0,demo-1,demo-4:"), "{message}");
+}

@@ -109,6 +109,7 @@ async fn while_a_cluster_is_paused_only_status_is_written_and_afterwards_all_cha
 async fn an_unsupported_version_change_is_refused_until_an_annotation_allows_it() {
     let image = |tag: &str| format!("ensemble.dev/zookeeper:{tag}");
     let mut cluster = TestCluster::ready(json!({"replicas": 3, "image": image("0.1.0")})).await;
+    cluster.state().ensemble.upgraded = [1].into();
     cluster.set("image", json!(image("0.3.0")));
     cluster.run(10).await;
     cluster.assert_degraded("UnsupportedVersionChange");

@@ -148,3 +148,13 @@ async fn an_unbound_claim_grows_once_it_is_bound_and_blocks_no_restart() {
         assert_eq!(claim["spec"]["resources"]["requests"]["storage"], size);
     }
 }
+
+#[tokio::test]
+async fn a_change_to_retain_protects_the_volumes_of_a_paused_cluster() {
+    let cluster = TestCluster::ready(with_retention(3, "Delete")).await;
+    cluster.set_spec(with_retention(3, "Retain"));
+    cluster.set("paused", json!(true));
+    cluster.run(3).await;
+    let claim = cluster.object(&claim_path(1));
+    assert_eq!(claim["metadata"]["ownerReferences"], json!([]));
+}

@@ -42,6 +42,10 @@ pub(crate) struct Ensemble {
     pub(crate) damaged_disks: BTreeSet<u8>,
     /// Followers that the leader reports as out of sync.
     pub(crate) lagging: BTreeSet<u8>,
+    /// Members with one more transaction than the others.
+    pub(crate) ahead: BTreeSet<u8>,
+    /// Members that report version 0.2.0 instead of 0.1.0.
+    pub(crate) upgraded: BTreeSet<u8>,
     /// Whether the preStop hooks keep the members of deleted pods running.
     pub(crate) delays_shutdowns: bool,
     /// The zoo.cfg that each member started with.
@@ -338,6 +342,7 @@ impl State {
         let had_quorum = !ensemble.roles.is_empty();
         let zxid = match (ensemble.empty_disks.contains(&id), had_quorum) {
             (true, _) => "0xffffffffffffffff",
+            (false, true) if ensemble.ahead.contains(&id) => "0x100000002",
             (false, true) => "0x100000001",
             (false, false) => "0x0",
         };
@@ -354,7 +359,14 @@ impl State {
             role: own_role,
             serving: serves,
             leader_id: leader,
-            version: "3.9.5-0.1.0".to_owned(),
+            version: format!(
+                "3.9.5-0.{}.0",
+                if ensemble.upgraded.contains(&id) {
+                    2
+                } else {
+                    1
+                }
+            ),
             last_zxid: zxid.to_owned(),
             config_version: format!("{:#x}", ensemble.version),
             config: Some(if had_quorum {
