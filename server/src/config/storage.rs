@@ -52,7 +52,8 @@ section! {
         digest_enabled: bool = flag("digest.enabled", true);
         /// Writes the last transaction's position into snapshots.
         serialize_last_processed_zxid: bool = flag("serializeLastProcessedZxid.enabled", true);
-        /// Accepts logs without any snapshot. For upgrades from ZooKeeper 3.4.
+        /// Accepts logs without any snapshot, and logs that lack transactions. Set it only for the
+        /// first start after an upgrade from ZooKeeper 3.4.
         trust_empty_snapshot: bool = flag("snapshot.trust.empty", false);
         /// Compression of snapshots.
         compression: Compression = choice(

@@ -571,6 +571,7 @@ fn check_end(
         }),
         Some(durable) if last < durable && options.trust_empty_snapshot => {
             tracing::warn!(%last, %durable, "transactions are missing at the end of the log; continuing, because snapshot.trust.empty is set");
+            epochs::lower_current(&directories.snapshots(), last)?;
             watermark::write(&path, last)
         }
         Some(durable) if last < durable => Err(StorageError::LogEndMissing {

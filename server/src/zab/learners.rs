@@ -66,8 +66,9 @@ pub(super) struct LearnerState {
     pub(super) id: ServerId,
     pub(super) role: Role,
     pub(super) stage: Stage,
-    /// Whether it needs only the last of consecutive COMMITs.
-    pub(super) is_cumulative: bool,
+    /// Whether it runs this server, and so needs only the last of consecutive COMMITs. Only a leader
+    /// sets this.
+    pub(super) is_ours: bool,
     /// The kind of transfer that synchronises it; `None` before and after.
     pub(super) transfer: Option<Transfer>,
     /// It was sent everything committed up to here, or is being sent the snapshot of it.
@@ -93,7 +94,7 @@ impl LearnerState {
             id,
             role,
             stage,
-            is_cumulative: false,
+            is_ours: false,
             transfer: None,
             sent: Zxid::ZERO,
             has_acked_new_leader: false,

@@ -105,7 +105,7 @@ impl LearnerSync<'_> {
         let plan = if self.core.settings.sync.force_snapshot {
             Plan::Snap
         } else {
-            plan(&self.core.history, last_logged, self.learner.is_cumulative)
+            plan(&self.core.history, last_logged, self.learner.is_ours)
         };
         self.carry_out(plan, out)
     }
@@ -259,7 +259,7 @@ enum Plan {
     Snap,
 }
 
-fn plan(history: &History, learner_end: Option<Zxid>, is_our_follower: bool) -> Plan {
+fn plan(history: &History, learner_end: Option<Zxid>, is_ours: bool) -> Plan {
     let Some(end) = learner_end else {
         // An uninitialised disk has no history to continue.
         return Plan::Snap;
@@ -267,8 +267,10 @@ fn plan(history: &History, learner_end: Option<Zxid>, is_our_follower: bool) -> 
     let committed = history.committed();
     // Only standalone servers write in this epoch, and all of them use the same zxids.
     let was_standalone = end > Zxid::ZERO && end.epoch() == Epoch(0);
+    // After an accepted loss, a log of a later epoch need not contain `committed`.
+    let may_differ = was_standalone || end.epoch() > committed.epoch();
     // A Java learner would keep the part of its log that is ahead of the snapshot.
-    if was_standalone && (end <= committed || is_our_follower) {
+    if may_differ && (end <= committed || is_ours) {
         Plan::Snap
     } else if end == committed {
         Plan::Diff(end)

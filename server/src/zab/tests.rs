@@ -930,3 +930,23 @@ fn a_learner_needs_the_log_from_the_snapshot_that_it_is_sent() {
     member.add_observer(LearnerConn(9), None);
     assert_eq!(member.zab.syncing_from(), Some(zxid(1, 2)));
 }
+
+#[test]
+fn only_a_java_learner_is_truncated_to_an_earlier_epoch() {
+    for (id, is_ours) in [(OTHER, true), (OBSERVER, false)] {
+        let mut member = Member::elected();
+        member.receive_from(CONN, info(LEADER, Role::Participant, 2));
+        member.receive_from(CONN, ack_epoch(Some(zxid(1, 1))));
+        let late = LearnerConn(8);
+        member.receive_from(late, info(id, Role::Observer, 2));
+        let out = member.receive_from(late, ack_epoch(Some(zxid(2, 1))));
+        let (conn, zxid) = (late, zxid(1, 1));
+        let message = LeaderMessage::Trunc { zxid };
+        let expected = if is_ours {
+            Output::SnapshotToLearner { conn, zxid }
+        } else {
+            Output::ToLearner { conn, message }
+        };
+        assert!(out.contains(&expected), "{out:?}");
+    }
+}

@@ -46,7 +46,7 @@ impl Zab {
     /// Whether a learner is one of Apache's followers, which do not offer cumulative commits.
     pub(crate) fn is_apache_follower(&self, conn: LearnerConn) -> bool {
         let mut learners = self.known_learners().into_iter().flat_map(Learners::iter);
-        learners.any(|(at, it)| at == conn && it.role == Role::Participant && !it.is_cumulative)
+        learners.any(|(at, it)| at == conn && it.role == Role::Participant && !it.is_ours)
     }
 
     /// The connection of a synchronised learner.

@@ -157,7 +157,7 @@ impl Leader {
         let learners = self.learners.iter();
         for (conn, learner) in learners.filter(|(_, it)| it.stage == Stage::Synced) {
             let send = |message| Output::ToLearner { conn, message };
-            if !learner.is_cumulative || leader.is_some() {
+            if !learner.is_ours || learner.role == Role::Observer || leader.is_some() {
                 let entries = batch.entries();
                 out.extend(entries.map(|it| send(commit_message(learner.role, &it, leader))));
             } else if !is_covered {

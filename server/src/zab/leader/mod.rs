@@ -142,7 +142,7 @@ impl Leader {
                     return self.disconnect(conn, DisconnectReason::NewerConfig, out);
                 }
                 let mut learner = LearnerState::new(id, role, Stage::Registered, now);
-                learner.is_cumulative = is_cumulative && role == Role::Participant;
+                learner.is_ours = is_cumulative;
                 self.register(core, now, conn, learner, accepted_epoch, out)
             }
             LearnerMessage::AckEpoch {
