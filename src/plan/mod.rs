@@ -65,7 +65,7 @@ use std::net::Ipv6Addr;
 pub enum Action {
     /// The cluster is as the spec asks.
     Nothing,
-    /// `spec.paused` is set: nothing may change.
+    /// `spec.paused` is set: only `storage.retention: Retain` is still applied.
     Paused,
     /// Generate the superuser's password and store it in a Secret.
     GenerateSuperuserPassword,

@@ -88,11 +88,11 @@ impl DataDir {
         let (mut last, mut next) = (None, None);
         for entry in read_log(&self.logs, last_file.unwrap_or(from).max(from))? {
             let (zxid, payload) = entry?;
-            // Only a standalone server's counter overflows, and it has no uncommitted transactions.
-            if zxid.epoch() > from.epoch() && zxid.counter() == 0 {
-                return Ok(true);
-            }
             if zxid.epoch() > from.epoch() {
+                // Only a standalone server's counter overflows, and it commits all that it logs.
+                if zxid.counter() == 0 {
+                    return Ok(true);
+                }
                 next = Some(zxid);
                 break;
             }

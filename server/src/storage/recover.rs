@@ -173,6 +173,8 @@ pub fn recover_with(
 ) -> Result<Recovered, StorageError> {
     snapshot::remove_leftovers(&directories.snapshots())?;
     let mut last_intact = Zxid::ZERO;
+    // Before the read, which gives an empty disk a snapshot. A failure is reported after it, because
+    // the report needs `last_intact`.
     let log_dir_check = log_dir_id::check(directories);
     let history = read_history(directories, options, None, &mut last_intact);
     let history = history.and_then(|history| log_dir_check.map(|()| history));
