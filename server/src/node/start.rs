@@ -86,6 +86,7 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
 
     let mut listeners = vec![
         service.start_journal(&config.data_dir),
+        tokio::spawn(Arc::clone(&service).watch_users_file()),
         start_client_port(&config, &prepared, tls.as_ref()).await?,
     ];
     if let Some(tls) = tls.clone() {

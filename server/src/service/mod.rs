@@ -32,6 +32,7 @@ mod quota_counts;
 mod rate_limits;
 mod reads;
 mod registry;
+mod removed_users;
 #[cfg(test)]
 mod reply_tests;
 mod request_throttle;

@@ -3,6 +3,7 @@
 use crate::auth::Users;
 use crate::config::{AuthConfig, ClientConfig};
 use crate::ids::ServerId;
+use crate::proto::Id;
 use crate::tree::Watches;
 use std::borrow::Cow;
 use std::fs::File;
@@ -127,13 +128,24 @@ impl AuthConfig {
             let users = self.current_sasl_users();
             users.is_some_and(|users| users.password(name).is_some())
         };
-        !self.x509_users_only
-            || self.x509_super_user.as_deref() == Some(subject)
-            || subject.strip_prefix("CN=").is_some_and(is_user)
+        !self.requires_user(subject) || subject.strip_prefix("CN=").is_some_and(is_user)
+    }
+
+    fn requires_user(&self, subject: &str) -> bool {
+        self.x509_users_only && self.x509_super_user.as_deref() != Some(subject)
+    }
+
+    /// The SASL user who must exist for a connection to keep this identity.
+    pub(super) fn user_of<'a>(&self, id: &'a Id) -> Option<&'a str> {
+        match id.scheme.as_str() {
+            "sasl" => Some(&id.id),
+            "x509" if self.requires_user(&id.id) => id.id.strip_prefix("CN="),
+            _ => None,
+        }
     }
 }
 
-fn read_users(path: &Path) -> io::Result<Vec<u8>> {
+pub(super) fn read_users(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take(USERS_BYTES_MAX + 1)
@@ -173,7 +185,10 @@ mod tests {
             ..AuthConfig::default()
         };
         assert!(settings.accepts_subject("CN=bob"));
+        let alice = Id::new("x509", "CN=alice");
+        assert_eq!(settings.user_of(&alice), None);
         settings.x509_users_only = true;
+        assert_eq!(settings.user_of(&alice), Some("alice"));
         assert!(settings.accepts_subject("CN=alice"));
         for other in ["CN=bob", "alice", "CN=alice,O=Example"] {
             assert!(!settings.accepts_subject(other), "{other}");

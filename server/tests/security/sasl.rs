@@ -4,7 +4,9 @@ use crate::access::{Access, OPEN};
 use crate::digest_md5::{Login, directive};
 use crate::server::{connect, java, refusal, start, start_with_files};
 use harness::wire::{ALL, code, op};
-use harness::{Client, Decoder, Encoder, Ensemble, Reply, is_closed, scratch};
+use harness::{
+    Client, Decoder, Encoder, Ensemble, PATIENCE, Reply, is_closed, scratch, wait_until,
+};
 use std::fs;
 
 const JAAS: &str = "Server {\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n  \
@@ -213,6 +215,30 @@ fn a_new_password_in_the_users_file_is_valid_from_the_next_login_on() {
     assert_eq!(log_in("second").0, 0);
     // Clients that have logged in keep their identity, as in Java.
     assert_eq!(alice.who_am_i(), ["sasl:alice"]);
+}
+
+/// Only ours has this key.
+#[test]
+fn a_user_who_is_removed_from_the_users_file_is_disconnected() {
+    if java().is_some() {
+        return;
+    }
+    let server = start("sasl.user.carol=secret\nsasl.usersFile=DIR/users");
+    let file = server.members[0].dir.join("users");
+    fs::write(&file, "alice=secret\nbob=secret\n").unwrap();
+    let [mut bob, mut carol, mut alice] = ["bob", "carol", "alice"].map(|user| {
+        let mut client = connect(&server);
+        assert_eq!(log_in(&mut client, user, "secret").error, 0);
+        client
+    });
+    fs::write(&file, "bob=changed\n").unwrap();
+    wait_until("the disconnection", PATIENCE, || {
+        let is_closed = alice.ask(op::WHO_AM_I, b"").is_err();
+        assert_eq!(bob.who_am_i(), ["sasl:bob"]);
+        assert_eq!(carol.who_am_i(), ["sasl:carol"]);
+        is_closed
+    })
+    .unwrap();
 }
 
 /// Only ours: `super` is no provider's scheme in Java.
