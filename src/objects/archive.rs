@@ -66,6 +66,10 @@ pub(super) fn attach(
     }
     if let Some(backup) = &cluster.backup {
         volumes.extend(mount(DESTINATION, &backup.destination, server));
+        if cluster.restore_from.is_some() {
+            // `init` checks that the destination has no newer data.
+            mount(DESTINATION, &backup.destination, init);
+        }
     }
     volumes
 }

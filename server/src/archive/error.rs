@@ -39,6 +39,14 @@ pub enum ArchiveError {
         /// The evidence.
         problem: &'static str,
     },
+    /// Another program has added or deleted objects.
+    #[error("the archive {url} {problem}")]
+    Changed {
+        /// The archive.
+        url: String,
+        /// The change, and what to do.
+        problem: String,
+    },
     /// An object has changed since its upload.
     #[error("the archive's object {name} is damaged: {problem}")]
     Damaged {
@@ -71,7 +79,7 @@ impl ArchiveError {
             ArchiveError::InvalidSettings(_) => "InvalidSettings",
             ArchiveError::WrongKey { .. } => "WrongKey",
             ArchiveError::Foreign { .. } => "ForeignArchive",
-            ArchiveError::Damaged { .. } => "Damaged",
+            ArchiveError::Changed { .. } | ArchiveError::Damaged { .. } => "Damaged",
             ArchiveError::Local(_) => "MemberFailed",
         }
     }

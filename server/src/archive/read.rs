@@ -3,7 +3,7 @@
 use super::catalog::{Catalog, Object, total_bytes};
 use super::objects::{Connection, Objects};
 use super::{ArchiveError, Location, Result, Secret};
-use crate::history::{HistoryError, Range, Snapshot, Source, Transaction, Transactions};
+use crate::history::{HistoryError, Range, Snapshot, Source, Transaction, Transactions, now};
 use crate::ids::{WallMs, Zxid};
 use crate::service::JOURNAL_RENEWAL_INTERVAL;
 use crate::storage::follows;
@@ -49,6 +49,14 @@ impl Archive {
                 "there is no archive at {url}: manifest.json is missing; check the URL"
             ))
         })?)
+    }
+
+    /// Whether there is an archive with transactions.
+    pub(crate) fn is_used(location: &Location) -> Result<bool> {
+        let Some(objects) = Connection::new(location, None)?.open()? else {
+            return Ok(false);
+        };
+        Ok(objects.list_since(now())?.highest_zxid() > Zxid::ZERO)
     }
 
     pub(super) fn list(objects: Objects) -> Result<Self> {

@@ -12,17 +12,15 @@ use super::{ArchiveError, Result};
 use crate::history::now;
 use crate::ids::{WallMs, Zxid};
 use crate::jute::Record;
-use crate::storage::files;
+use crate::storage::{ARCHIVE_ID_FILE, files};
 use crate::tree::Database;
 use crate::txn::TxnEntry;
+use crate::zab::FORGOTTEN_EPOCHS_MAX;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
 
-/// Names the history that this member has proved to be its own, for when its log no longer can.
-/// The file is beside the snapshots, so that it is deleted with them.
-const HISTORY_FILE: &str = "archive-id";
 /// How often a member that does not serve checks whether it does.
 const SERVING_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Filling a gap uploads all later transactions again, which delays the new ones.
@@ -276,7 +274,8 @@ impl Shipper<'_> {
 
     /// Writes a lost manifest again, if this member's history still has objects.
     fn recover_manifest(&self, connection: &Connection) -> Result<Option<Objects>> {
-        let Some(history) = files::read_text(&self.archiver.snapshots.join(HISTORY_FILE))? else {
+        let Some(history) = files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?
+        else {
             return Ok(None);
         };
         let objects = connection.objects(history);
@@ -361,10 +360,19 @@ impl Shipper<'_> {
             Err(ArchiveError::Damaged { .. }) if self.is_proved(objects)? => None,
             is_same => is_same?,
         };
+        // A leader's snapshot hides a fork, but skipped epochs show that the quorum was recovered.
+        // They count from the leader's epoch, which can be lower than the head's.
+        let may_have_lost_head = !overlap.continues
+            && committed.position.zxid.epoch().0 - zxid.epoch().0 > FORGOTTEN_EPOCHS_MAX / 2;
         match is_same {
             Some(false) => {
-                files::remove(&archiver.snapshots.join(HISTORY_FILE))?;
+                files::remove(&archiver.snapshots.join(ARCHIVE_ID_FILE))?;
                 return Err(self.foreign("its last transaction is not in this ensemble's history"));
+            }
+            _ if may_have_lost_head => {
+                return Err(self.foreign(
+                    "an empty disk has voted since its last transaction, which may be lost",
+                ));
             }
             _ if self.is_proved(objects)? => {}
             Some(true) => self.note_proved(objects)?,
@@ -385,12 +393,12 @@ impl Shipper<'_> {
     }
 
     fn is_proved(&self, objects: &Objects) -> Result<bool> {
-        let proved = files::read_text(&self.archiver.snapshots.join(HISTORY_FILE))?;
+        let proved = files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?;
         Ok(proved.as_ref() == Some(&objects.history))
     }
 
     fn note_proved(&self, objects: &Objects) -> Result<()> {
-        let path = self.archiver.snapshots.join(HISTORY_FILE);
+        let path = self.archiver.snapshots.join(ARCHIVE_ID_FILE);
         Ok(files::replace(&path, objects.history.as_bytes())?)
     }
 

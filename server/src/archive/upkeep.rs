@@ -5,7 +5,7 @@ use super::catalog::{Catalog, DAMAGED_SUFFIX, DAY_MS, Object};
 use super::objects::Objects;
 use super::status::Task;
 use super::{Archive, ArchiveError, Result, Scope};
-use crate::history::now;
+use crate::history::{format_time, now};
 use crate::ids::WallMs;
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -70,7 +70,12 @@ pub(super) fn run_verification(archiver: &Archiver) {
         {
             continue;
         }
-        let result = verify(archiver, shipped.objects, verified).map(|(archive, expired)| {
+        let result = verify(archiver, shipped.objects, verified).map(|found| {
+            let Verified {
+                archive,
+                expired,
+                deletion,
+            } = found;
             let expiry = expired
                 .and_then(|expired| expire(archiver, &archive, &expired))
                 .inspect_err(
@@ -81,8 +86,9 @@ pub(super) fn run_verification(archiver: &Archiver) {
                 archive.catalog.snapshots.last().copied(),
                 Instant::now() + VERIFICATION_INTERVAL,
             );
+            deletion
         });
-        archiver.status.lock().verification = Some((now(), result.clone()));
+        archiver.status.lock().verification = Some((now(), result.clone().flatten()));
         if let Err(error) = result {
             warn!(%error, "the verification of the archive failed, and will be repeated");
             due = Instant::now();
@@ -91,20 +97,26 @@ pub(super) fn run_verification(archiver: &Archiver) {
     }
 }
 
+struct Verified {
+    archive: Archive,
+    /// The objects that may be deleted now, or the storage's error that forbids deletions.
+    expired: Result<Vec<Object>>,
+    /// Reported until the next regular verification, because a repetition would not find it again.
+    deletion: Result<()>,
+}
+
 /// Removes lost and damaged objects from the catalog, which then needs a snapshot. `verified` is
-/// the snapshot of the previous verification. Also returns the objects that may be deleted now,
-/// or the storage's error that forbids deletions.
-fn verify(
-    archiver: &Archiver,
-    objects: Objects,
-    verified: Option<Object>,
-) -> Result<(Archive, Result<Vec<Object>>)> {
+/// the snapshot of the previous verification.
+fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Result<Verified> {
     let before = archiver.catalog.lock().1.clone();
     let archive = Archive::list(objects)?;
     let Archive {
         objects,
         catalog: listed,
     } = &archive;
+    check_no_other_ensemble(archiver, listed)?;
+    let deletion = check_no_early_deletion(archiver, &before, listed)
+        .inspect_err(|error| warn!(%error, "older moments can't be restored any more"));
     archiver.update_catalog(objects, move |catalog| {
         // Uploads during the listing stay.
         before.objects().for_each(|object| catalog.remove(object));
@@ -129,7 +141,51 @@ fn verify(
         objects.put(&(object.name() + DAMAGED_SUFFIX), io::empty())?;
         archiver.update_catalog(objects, |catalog| catalog.mark_damaged(*object));
     }
-    result.map(|expired| (archive, expired))
+    Ok(Verified {
+        expired: result?,
+        archive,
+        deletion,
+    })
+}
+
+/// A copy of the ensemble's disks passes the proof of the history, and continues in a later epoch.
+fn check_no_other_ensemble(archiver: &Archiver, listed: &Catalog) -> Result<()> {
+    let last = listed.highest_zxid();
+    if archiver.archived() >= Some(last) {
+        return Ok(());
+    }
+    // Another member may have archived it.
+    archiver.sync()?;
+    if archiver.committed()?.position.zxid >= last {
+        return Ok(());
+    }
+    Err(ArchiveError::Changed {
+        url: archiver.location().url.clone(),
+        problem: format!(
+            "has the transaction {last} of another ensemble, such as a copy of this one's disks; \
+             give both ensembles unused URLs"
+        ),
+    })
+}
+
+/// A missing start of the archive is no gap, so only a comparison of two listings shows it.
+fn check_no_early_deletion(archiver: &Archiver, before: &Catalog, listed: &Catalog) -> Result<()> {
+    let mut missing = before.snapshots.difference(&listed.snapshots);
+    let oldest = retention_start(archiver);
+    match missing.find(|it| it.time > oldest && !listed.damaged.contains(it)) {
+        None => Ok(()),
+        Some(snapshot) => Err(ArchiveError::Changed {
+            url: archiver.location().url.clone(),
+            problem: format!(
+                "has lost the snapshot of {} before its expiry; check the bucket's lifecycle rules",
+                format_time(snapshot.time)
+            ),
+        }),
+    }
+}
+
+fn retention_start(archiver: &Archiver) -> WallMs {
+    WallMs(now().0 - i64::from(archiver.config.retain_days) * DAY_MS)
 }
 
 /// Requires that the newest snapshot was verified. Verifies the one that will be the oldest.
@@ -140,7 +196,7 @@ fn find_expired(
     let Some(verified) = catalog.snapshots.last() else {
         return Ok(Vec::new());
     };
-    let oldest = WallMs(now().0 - i64::from(archiver.config.retain_days) * DAY_MS);
+    let oldest = retention_start(archiver);
     let expired = catalog.expired(verified, oldest, archiver.config.retain_count);
     if let Some(base) = new_base(catalog, &expired).filter(|base| *base != verified) {
         objects.check_snapshot(base)?;

@@ -98,6 +98,12 @@ enum InitError {
         "this disk was already restored with other settings ({0}); to keep its data, set them back or remove them; to restore again, delete the ensemble with its disks"
     )]
     AlreadyRestored(String),
+    #[error("can't restore: this disk has the data of an earlier ensemble; use an empty one")]
+    NotEmpty,
+    #[error(
+        "can't restore: this ensemble would archive to {0}, whose data may be newer; restore from there if you need that data, and archive to an unused URL"
+    )]
+    UsedDestination(String),
     #[error(
         "the host name `{0}` does not end in a hyphen and a number, such as demo-2; set the server id with --id"
     )]
@@ -135,7 +141,7 @@ impl Init {
             if empty {
                 remove_restore_record(data)?;
             } else if self.restore_from.is_some() {
-                self.check_earlier_restore(data)?;
+                self.check_earlier_restore(data, may)?;
             }
             if let (true, Bootstrap::Yes, Some(url)) = (empty, may, &self.restore_from) {
                 // If the restore fails, the member must not start an empty ensemble.
@@ -194,17 +200,26 @@ impl Init {
             credentials_dir: self.restore_credentials_dir.clone(),
             encryption_key_file: self.restore_encryption_key_file.clone(),
         })?;
-        // First, so that no crash leaves restored data without a record.
-        let mut record = Value::from_iter(self.restore_request());
-        write_restore_record(target.data_dir(), &record.to_string())?;
         let warnings = RefCell::new(Vec::<String>::new());
-        let restored = restore(&archive, moment, target, false, &|problem| {
+        let note = |problem: String| {
             let mut warnings = warnings.borrow_mut();
             if warnings.len() < WARNINGS_MAX {
                 warnings.push(problem.chars().take(WARNING_CHARS_MAX).collect());
             }
             warn(problem);
-        })?;
+        };
+        // The configuration of a restored ensemble may be applied again months later.
+        if let Some(own) = Location::of(&config.archive) {
+            match Archive::is_used(&own) {
+                Ok(false) => {}
+                Ok(true) => return Err(InitError::UsedDestination(own.url)),
+                Err(error) => note(format!("can't check {} for newer data: {error}", own.url)),
+            }
+        }
+        // First, so that no crash leaves restored data without a record.
+        let mut record = Value::from_iter(self.restore_request());
+        write_restore_record(target.data_dir(), &record.to_string())?;
+        let restored = restore(&archive, moment, target, false, &note)?;
         record["zxid"] = json!(restored.position.zxid.to_string());
         record["time"] = json!(format_time(restored.position.time));
         record["warnings"] = json!(Some(warnings.take()).filter(|all| !all.is_empty()));
@@ -222,9 +237,13 @@ impl Init {
         ]
     }
 
-    /// Fails if the options were corrected too late. A damaged record does not stop a member.
-    fn check_earlier_restore(&self, data_dir: &Path) -> Result<(), InitError> {
-        let text = read_restore_record(data_dir).ok().flatten();
+    /// Fails if the disk has other data than the options ask for. A damaged record does not stop a
+    /// member.
+    fn check_earlier_restore(&self, data_dir: &Path, may: Bootstrap) -> Result<(), InitError> {
+        let text = match (read_restore_record(data_dir), may) {
+            (Ok(None), Bootstrap::Yes) => return Err(InitError::NotEmpty),
+            (text, _) => text.ok().flatten(),
+        };
         let Some(record) = text.and_then(|text| text.parse::<Value>().ok()) else {
             return Ok(());
         };

@@ -12,13 +12,14 @@ use crate::storage::snapshot::{self, LoadedSnapshot};
 use crate::storage::{Directories, EpochFiles, SnapshotOptions, SnapshotWriter, StorageError};
 use crate::tree::{Database, DigestCheck, Watches, paths};
 use crate::txn::Txn;
+use crate::zab::FORGOTTEN_EPOCHS_MAX;
 use std::io::{self, Read};
 use std::path::PathBuf;
 use std::{fmt, fs};
 
 /// The old ensemble may have had elections that the source does not know. A server refuses clients
-/// that have seen a higher zxid than its own.
-const SKIPPED_EPOCHS: i64 = 1000;
+/// that have seen a higher zxid than its own. Each recovery of its quorum has also skipped epochs.
+const SKIPPED_EPOCHS: i64 = 20 * FORGOTTEN_EPOCHS_MAX;
 
 /// The result of a restore.
 #[derive(Debug)]

@@ -37,7 +37,7 @@ pub enum RestoreError {
     InvalidSnapshot(String),
     /// The members of an ensemble share one history, which none of them can change alone.
     #[error(
-        "one member of an ensemble can't be restored alone: stop all members, put the snapshot into the empty dataDir of one, empty the disks of the others, and start the one with the snapshot first"
+        "one member of an ensemble can't be restored alone: stop all members, move their directories version-2 away, give each member a new one with the snapshot, and start them"
     )]
     InEnsemble,
     /// The server stopped meanwhile, or its disk failed.

@@ -6,6 +6,9 @@ use super::files;
 use crate::ids::{ServerId, Zxid};
 use std::path::{Path, PathBuf};
 
+/// Names the archive that this member has proved to have its history, for when its log no longer
+/// can. The file is beside the snapshots, so that it is deleted with them.
+pub(crate) const ARCHIVE_ID_FILE: &str = "archive-id";
 /// Java's name for the marker that lets an empty disk vote. Source: `FileTxnSnapLog.java` restore.
 /// Its content can also accept the loss of data on a damaged disk, which may vote then.
 pub const INITIALIZE_FILE: &str = "initialize";

@@ -30,6 +30,7 @@ pub use error::StorageError;
 pub use files::VERSION_DIR;
 pub(crate) use files::list_logs;
 pub(crate) use free_space::can_allocate;
+pub(crate) use identity::ARCHIVE_ID_FILE;
 pub use identity::{
     CLUSTER_ID_FILE, INITIALIZE_FILE, MYID_FILE, accept_any_loss, accept_loss_after, is_empty_disk,
     read_cluster_id, remove_initialize_marker, write_cluster_id, write_initialize_marker,

@@ -3,6 +3,7 @@
 use super::directories::Directories;
 use super::epochs::{self, EpochFiles};
 use super::error::StorageError;
+use super::files;
 use super::identity;
 use super::inventory::list_gaps;
 use super::log::{LogOptions, TornTail, TxnLog, read_log, watermark};
@@ -319,13 +320,7 @@ fn keep_intact_part(
     } else {
         read_history(directories, options, Some(end), &mut Zxid::default())?.database
     };
-    epochs::lower_current(&directories.snapshots(), end)?;
-    save_snapshot(
-        &directories.snapshots(),
-        end,
-        &database.freeze(),
-        options.snapshot,
-    )?;
+    restart_history(directories, options, end, &database)?;
     quarantine_files(directories, end)?;
     watermark::write(&directories.logs(), end)?;
     Ok(Recovered {
@@ -361,13 +356,7 @@ fn start_empty(
         return Ok(Recovered::without_history(options.extended_types, None));
     }
     let database = Database::with_extended_types(options.extended_types);
-    epochs::lower_current(&directories.snapshots(), Zxid::ZERO)?;
-    save_snapshot(
-        &directories.snapshots(),
-        Zxid::ZERO,
-        &database.freeze(),
-        options.snapshot,
-    )?;
+    restart_history(directories, options, Zxid::ZERO, &database)?;
     if durable > Zxid::ZERO {
         watermark::write(&directories.logs(), Zxid::ZERO)?;
     }
@@ -379,6 +368,21 @@ fn start_empty(
         end: None,
     };
     replay(directories, options, database, &start, whole_to)
+}
+
+/// Saves the tree at `end` as the start of a history that lacks any later transactions of this disk.
+fn restart_history(
+    directories: &Directories,
+    options: &RecoverOptions,
+    end: Zxid,
+    database: &Database,
+) -> Result<(), StorageError> {
+    let dir = directories.snapshots();
+    epochs::lower_current(&dir, end)?;
+    // The archive may end in lost transactions, and without its logs the member could not tell.
+    files::remove(&dir.join(identity::ARCHIVE_ID_FILE))?;
+    save_snapshot(&dir, end, &database.freeze(), options.snapshot)?;
+    Ok(())
 }
 
 fn has_transactions(directories: &Directories) -> Result<bool, StorageError> {

@@ -56,6 +56,11 @@ use learners::Learners;
 use std::sync::Arc;
 use sync::SyncEvent;
 
+/// A voter with a new disk has forgotten the epochs that it accepted, so absent members may have used
+/// later ones than its quorum knows. The leader skips this many, so that their history does not win
+/// when they return.
+pub(crate) const FORGOTTEN_EPOCHS_MAX: i64 = 500;
+
 /// Milliseconds on a monotonic clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NowMs(pub u64);

@@ -328,6 +328,63 @@ fn another_ensemble_neither_writes_to_an_archive_nor_expires_it() {
 }
 
 #[test]
+fn a_member_that_returns_after_a_recovery_does_not_continue_the_archive() {
+    let s3 = S3::start().unwrap();
+    let config = format!("{STANDBY}commitLogCount=0\nsnapshotSizeFactor=-1\n");
+    let mut ensemble = configure(&s3, "SSS", &config);
+    ensemble.start_led_by_the_last_voter().unwrap();
+    let [stale, emptied, archiver] = &mut ensemble.members[..] else {
+        unreachable!()
+    };
+    assert_eq!(post(archiver, "archive?active=true"), 200);
+    create(stale, "/start");
+    stale.stop().unwrap();
+    let lost = create_archived(archiver, "/lost");
+    emptied.kill();
+    archiver.kill();
+    fs::remove_dir_all(emptied.dir.join("data/version-2")).unwrap();
+    stale.start().unwrap();
+    emptied.start().unwrap();
+    stale.wait_until_it_serves().unwrap();
+    create(stale, "/new");
+    archiver.start().unwrap();
+    wait_for_error(archiver, "ForeignArchive", "");
+    assert_eq!(open(&s3).catalog().highest_zxid(), lost);
+}
+
+#[test]
+fn the_verification_finds_a_deleted_snapshot_and_the_transactions_of_a_copy() {
+    let s3 = S3::start().unwrap();
+    let owner = start(&s3, "S", "");
+    let member = &owner.members[0];
+    let assert_verification_fails = |backup: &str, text: &str| {
+        assert_eq!(post(member, &format!("backup?name={backup}")), 200);
+        wait_for_status(member, |it| {
+            it["verification"]["error"].to_string().contains(text)
+        });
+    };
+    create_archived(member, "/start");
+    wait_for_status(member, |it| it["verification"].is_object());
+    create_archived(member, "/a");
+    fs::remove_file(&files(&s3, "snapshots")[0]).unwrap();
+    assert_verification_fails("first", "lifecycle rules");
+
+    let mut copy = configure(&s3, "S", "standaloneEnabled=false\n");
+    let mut cp = Command::new("cp");
+    cp.arg("-r").arg(member.dir.join("data/version-2"));
+    assert!(
+        cp.arg(copy.members[0].dir.join("data"))
+            .status()
+            .unwrap()
+            .success()
+    );
+    copy.start_all().unwrap();
+    create_archived(&copy.members[0], "/copy");
+    create_archived(member, "/own");
+    assert_verification_fails("second", "another ensemble");
+}
+
+#[test]
 fn a_damaged_segment_is_found_named_as_a_gap_and_followed_by_a_snapshot() {
     let s3 = S3::start().unwrap();
     let mut ensemble = start(&s3, "S", "");

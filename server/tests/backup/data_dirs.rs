@@ -340,6 +340,23 @@ fn init_restores_only_the_empty_disk_of_a_new_ensembles_only_member() {
     assert!(succeeds(dir, &init(true, "latest")).contains("restored 7 nodes"));
     fs::remove_dir_all(dir.join("archive")).unwrap();
     assert!(succeeds(dir, &init(true, "latest")).contains("has data"));
+    fs::remove_file(dir.join("new/restored-from")).unwrap();
+    fails(dir, &init(true, "latest"), "data of an earlier ensemble");
+    succeeds(dir, &init(false, "latest"));
+}
+
+#[test]
+fn init_does_not_restore_again_after_the_ensemble_has_written_its_own_archive() {
+    let disk = Disk::new();
+    let ([_, source], dir) = (disk.sources(), disk.path());
+    let own = format!("{source}-own");
+    let config = format!("dataDir=new\nclientPort=1\narchive.url={own}\n");
+    fs::write(dir.join("zoo.cfg"), config).unwrap();
+    let init = "init zoo.cfg --id 1 --bootstrap true --restore-at latest --restore-from";
+    succeeds(dir, &format!("{init} {source}"));
+    succeeds(dir, &format!("archive import new {own}"));
+    fs::remove_dir_all(dir.join("new")).unwrap();
+    fails(dir, &format!("{init} {source}"), "may be newer");
 }
 
 #[test]

@@ -7,13 +7,8 @@ use crate::zab::election::Candidate;
 use crate::zab::learners::{LearnerState, Stage};
 use crate::zab::message::LeaderMessage;
 use crate::zab::sync::{SyncEvent, SyncParams};
-use crate::zab::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
+use crate::zab::{Core, DisconnectReason, FORGOTTEN_EPOCHS_MAX, LearnerConn, Next, NowMs, Output};
 use std::sync::Arc;
-
-/// A voter with a new disk has forgotten the epochs that it accepted, so absent members may have used
-/// later ones than this quorum knows. Their history must not win when they return. A restore skips
-/// more epochs than this.
-const FORGOTTEN_EPOCHS_MAX: i64 = 500;
 
 impl Leader {
     pub(super) fn register(
