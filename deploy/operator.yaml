@@ -3392,6 +3392,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            - name: POD_APP_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['app.kubernetes.io/name']
             - name: DEFAULT_SERVER_IMAGE
               value: "ensemble.dev/zookeeper:0.1.0"
             - name: CLUSTER_DOMAIN

@@ -32,7 +32,7 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Reconcile ZooKeeperClusters until stopped.
-    Run(Run),
+    Run(Box<Run>),
     /// Print the CustomResourceDefinition as YAML.
     Crd,
     /// Print all fields of ZooKeeperCluster as Markdown.
@@ -57,6 +57,10 @@ struct Run {
     /// Namespace of this operator. It holds the Lease for leader election. Unset: no election.
     #[arg(long, env = "POD_NAMESPACE")]
     operator_namespace: Option<String>,
+    /// Label `app.kubernetes.io/name` of this operator's pods. Unset: the members' NetworkPolicy admits
+    /// its whole namespace.
+    #[arg(long, env = "POD_APP_NAME")]
+    app_name: Option<String>,
     /// Name of this operator in the Lease and in Events.
     #[arg(long, env = "POD_NAME")]
     identity: Option<String>,
@@ -118,7 +122,7 @@ fn main() -> ExitCode {
             .enable_all()
             .build()
             .map_err(Failure::Runtime)
-            .and_then(|runtime| runtime.block_on(run_operator(run))),
+            .and_then(|runtime| runtime.block_on(run_operator(*run))),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -182,6 +186,7 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
         default_image: run.default_image.clone(),
         cluster_domain: run.cluster_domain.clone(),
         operator_namespace: run.operator_namespace.clone(),
+        operator_app_name: run.app_name.clone().filter(|name| !name.is_empty()),
         max_concurrent_updates: run.max_concurrent_updates,
         assigns_user_ids,
     };

@@ -119,6 +119,8 @@ named_enum! {
         DiskLow,
         /// A member has not repaired a damaged file.
         FileDamaged,
+        /// A member's volume claim was deleted, and only its pod keeps it.
+        VolumeBeingDeleted,
         /// The first member restores an archive.
         Restoring,
         /// The archive is up to date.

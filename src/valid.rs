@@ -47,6 +47,8 @@ pub struct Settings {
     pub cluster_domain: String,
     /// The operator's own namespace, if known. The NetworkPolicy lets it reach the AdminServer.
     pub operator_namespace: Option<String>,
+    /// The label `app.kubernetes.io/name` of its pods. With it, the NetworkPolicy admits only them.
+    pub operator_app_name: Option<String>,
     /// How many clusters are updated at the same time after an upgrade of the operator.
     pub max_concurrent_updates: usize,
     /// Whether Kubernetes assigns the pods' user ids: see [`platform`](crate::platform).
@@ -439,6 +441,11 @@ impl ValidCluster {
     /// `<name>-client`.
     pub fn client_service(&self) -> String {
         format!("{}-client", self.name)
+    }
+
+    /// Whether the members read users and their passwords from a file.
+    pub fn has_users_file(&self) -> bool {
+        !self.users.is_empty() || !self.user_namespaces.is_empty()
     }
 
     /// The ports that clients may use.

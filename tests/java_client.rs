@@ -31,6 +31,7 @@ fn cluster() -> ValidCluster {
         default_image: "server".to_owned(),
         cluster_domain: "cluster.local".to_owned(),
         operator_namespace: None,
+        operator_app_name: None,
         max_concurrent_updates: 1,
         assigns_user_ids: false,
     };

@@ -130,7 +130,7 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
         "DigestAuthenticationProvider.superDigestFile",
         &format!("{AUTH_DIRECTORY}/{DIGEST_FILE}"),
     );
-    if !cluster.users.is_empty() || !cluster.user_namespaces.is_empty() {
+    if cluster.has_users_file() {
         // Members read this file at every login, so a new password does not change zoo.cfg.
         line("sasl.usersFile", &format!("{AUTH_DIRECTORY}/{USERS_FILE}"));
     }

@@ -89,16 +89,17 @@ pub(super) fn network_policy(
     })
 }
 
-/// The operator's namespace. None for an operator outside of Kubernetes, whose address is unknown.
+/// The operator's pods. None for an operator outside of Kubernetes, whose address is unknown.
 fn operator(cluster: &ValidCluster) -> Option<Vec<NetworkPolicyPeer>> {
     let namespace = cluster.settings.operator_namespace.clone()?;
-    let labels = [("kubernetes.io/metadata.name".to_owned(), namespace)].into();
-    let namespace_selector = LabelSelector {
-        match_labels: Some(labels),
+    let with_label = |key: &str, value| LabelSelector {
+        match_labels: Some([(key.to_owned(), value)].into()),
         ..Default::default()
     };
+    let app_name = cluster.settings.operator_app_name.clone();
     Some(vec![NetworkPolicyPeer {
-        namespace_selector: Some(namespace_selector),
+        namespace_selector: Some(with_label("kubernetes.io/metadata.name", namespace)),
+        pod_selector: app_name.map(|name| with_label("app.kubernetes.io/name", name)),
         ..Default::default()
     }])
 }

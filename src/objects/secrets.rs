@@ -50,7 +50,8 @@ pub(super) fn auth_secret(cluster: &ValidCluster, context: &BuildContext<'_>) ->
         .password
         .map(digest)
         .or_else(|| current_file(context, DIGEST_FILE));
-    let users = (!cluster.users.is_empty()).then(|| users(cluster, context));
+    // Also without users: a missing file would not disconnect the last one.
+    let users = cluster.has_users_file().then(|| users(cluster, context));
     let entries: Vec<(&str, String)> = [(DIGEST_FILE, digest), (USERS_FILE, users)]
         .into_iter()
         .filter_map(|(file, text)| Some((file, text?)))

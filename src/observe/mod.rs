@@ -407,6 +407,8 @@ async fn read_claims(
     claims.extend(get_existing(client, cluster, &wanted, CLAIM_KIND).await?);
     let view = |claim: &PersistentVolumeClaim| ClaimView {
         created: claim.creation_timestamp().map(|time| time.0),
+        has_data_source: { claim.spec.as_ref() }
+            .is_some_and(|spec| spec.data_source.is_some() || spec.data_source_ref.is_some()),
         requested: claim
             .spec
             .as_ref()

@@ -6,7 +6,7 @@
 use super::addresses::reported_membership;
 use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, rebootstrap};
 use super::observed::Observed;
-use super::quorum::Ensemble;
+use super::quorum::{Ensemble, majority};
 use crate::objects::{Kind, ZOO_CFG_FILE};
 use crate::valid::{Member, Role, ServerId, ValidCluster};
 use std::collections::{BTreeMap, BTreeSet};
@@ -133,10 +133,15 @@ impl Roster {
     ) -> Self {
         let mut written = stored_membership(observed)
             .map_or_else(|| initial_roles(cluster, observed), |written| written.roles);
-        // The volumes of an earlier cluster need a quorum of its members, whatever the spec says.
-        if observed.cluster_id.is_none() && !may_bootstrap(cluster, observed) {
-            let earlier = reported_membership(observed.reports.values().flatten());
-            for (id, role) in earlier.unwrap_or_default().roles {
+        // The volumes of an earlier cluster need a quorum of its members, whatever the spec says. So
+        // do volumes that are newer than a restored ConfigMap.
+        let reported = reported_membership(observed.reports.values().flatten()).unwrap_or_default();
+        let voters = reported.voters();
+        let answers = |id| observed.reports.get(id).is_some_and(Result::is_ok);
+        let lists_no_quorum = written.keys().all(answers)
+            && written.keys().filter(|id| voters.contains(id)).count() < majority(voters.len());
+        if (observed.cluster_id.is_none() || lists_no_quorum) && !may_bootstrap(cluster, observed) {
+            for (id, role) in reported.roles {
                 written.entry(id).or_insert(role);
             }
         }

@@ -294,12 +294,17 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
         &plan.stale,
         &mut plan.refusals,
     );
-    match next {
+    let is_stopped = plan.unsupported.as_ref().is_some_and(|it| it.stops_rollout);
+    match next.filter(|step| !is_stopped || is_repair(observed, plan, step)) {
         Some(rollout::Step::Restart(restart)) => return Action::Restart(restart),
         Some(rollout::Step::HandOver(asking)) => return Action::HandOver(asking),
         None => {}
     }
-    let rolling = !plan.stale.is_empty();
+    // A member whose claim was deleted can restart only after others have joined.
+    let grows_first =
+        usize::from(cluster.voter_count) > plan.ensemble.voters.len() && { plan.refusals.iter() }
+            .any(|it| it.predicate == rollout::Predicate::VolumeIsSettled);
+    let rolling = !plan.stale.is_empty() && !grows_first;
     let step = scale::next(
         cluster,
         observed,
@@ -341,6 +346,16 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
     } else {
         Action::Nothing
     }
+}
+
+/// Whether the step restarts a member that cannot run, or is part of a recovery of the quorum.
+fn is_repair(observed: &Observed, plan: &Plan, step: &rollout::Step) -> bool {
+    let rollout::Step::Restart(restart) = step else {
+        return false;
+    };
+    let pod = observed.pods.get(&restart.permit.target().pod);
+    pod.is_some_and(|pod| matches!(pod.container, observed::ContainerView::Stuck { .. }))
+        || plan.recovery.iter().any(|it| !it.voting.is_empty())
 }
 
 /// The Certificate for cert-manager, if it has to be written or deleted. This comes last, because

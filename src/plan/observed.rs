@@ -7,7 +7,7 @@ use super::reports::{ArchiveReport, DiskReport};
 use crate::crd::ZooKeeperClusterStatus;
 use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
-use crate::objects::{Kind, Password};
+use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, Password, claim_name};
 use crate::valid::{PeerTls, ServerId, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
@@ -58,6 +58,19 @@ pub struct Observed {
 }
 
 impl Observed {
+    /// A volume claim of this pod that is being deleted.
+    pub fn terminating_claim(&self, pod: &str) -> Option<String> {
+        let names = [DATA_VOLUME, LOG_VOLUME].map(|volume| claim_name(volume, pod));
+        { names.into_iter() }.find(|name| self.claims.get(name).is_some_and(|it| it.terminating))
+    }
+
+    /// A deleted claim that only this pod keeps. Kubernetes keeps claims for pods that have a node.
+    pub fn claim_kept_by(&self, pod: &str) -> Option<String> {
+        let view = self.pods.get(pod)?;
+        self.terminating_claim(pod)
+            .filter(|_| view.node.is_some() && !view.terminating)
+    }
+
     /// An observation of a cluster that has no objects.
     pub fn nothing() -> Self {
         Self {
@@ -302,6 +315,8 @@ pub enum ContainerView {
 pub struct ClaimView {
     /// metadata.creationTimestamp.
     pub created: Option<Timestamp>,
+    /// Whether its volume is a copy of a snapshot or of another volume.
+    pub has_data_source: bool,
     /// The requested size.
     pub requested: Option<String>,
     /// Whether the claim still waits for its volume.
@@ -325,12 +340,10 @@ pub struct ClaimView {
 }
 
 impl ClaimView {
-    /// Whether the claim existed before the ZooKeeperCluster resource.
+    /// Whether the claim, or the data that it copies, existed before the ZooKeeperCluster resource.
     pub fn is_older_than(&self, cluster: &ValidCluster) -> bool {
-        match (self.created, cluster.created) {
-            (Some(claim), Some(cluster)) => claim < cluster,
-            _ => false,
-        }
+        let times = self.created.zip(cluster.created);
+        self.has_data_source || times.is_some_and(|(claim, cluster)| claim < cluster)
     }
 }
 

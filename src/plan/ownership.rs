@@ -15,6 +15,8 @@ pub enum ForeignOwner {
     DeletedCluster,
     /// Another controller, such as `Deployment web`.
     Controller(String),
+    /// None, but the object has the cluster's label: it was orphaned, or restored from a backup.
+    Removed,
     /// No owner that the operator can name.
     Unknown,
 }
@@ -48,7 +50,12 @@ pub fn foreign_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<Foreig
             .annotations
             .as_ref()
             .and_then(|a| a.get(ANNOTATION_ADOPT));
-        return (adopted_by != Some(&cluster.name)).then_some(ForeignOwner::Unknown);
+        let owner = if has_label(cluster, meta) {
+            ForeignOwner::Removed
+        } else {
+            ForeignOwner::Unknown
+        };
+        return (adopted_by != Some(&cluster.name)).then_some(owner);
     };
     if controller.uid == cluster.owner.uid {
         None
@@ -63,18 +70,21 @@ pub fn foreign_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<Foreig
 /// The foreign owner of a volume claim. None if the claim has the cluster's label, which the
 /// StatefulSet controller sets and which stays when the StatefulSet is deleted.
 pub fn foreign_claim_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<ForeignOwner> {
-    let label = meta.labels.as_ref().and_then(|l| l.get(LABEL_CLUSTER));
     let owners = meta.owner_references.as_deref().unwrap_or_default();
     if owners
         .iter()
         .any(|owner| is_deleted_cluster(cluster, owner))
     {
         Some(ForeignOwner::DeletedCluster)
-    } else if label != Some(&cluster.name) {
+    } else if !has_label(cluster, meta) {
         Some(ForeignOwner::Unknown)
     } else {
         None
     }
+}
+
+fn has_label(cluster: &ValidCluster, meta: &ObjectMeta) -> bool {
+    meta.labels.as_ref().and_then(|it| it.get(LABEL_CLUSTER)) == Some(&cluster.name)
 }
 
 /// Only one resource of a name exists at a time, so another UID is that of a deleted one.

@@ -1,5 +1,7 @@
 //! Recovers a quorum whose disks are lost, after a person has consented to exactly this loss.
 
+use super::addresses::reported_membership;
+use super::bootstrap::may_bootstrap;
 use super::observed::{MemberReport, MemberState, Observed};
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
@@ -12,7 +14,8 @@ use k8s_openapi::jiff::Timestamp;
 pub struct Loss {
     /// The voters with an empty or damaged disk.
     pub emptied: Vec<Member>,
-    /// The voters outside the election. Their disks may have acknowledged writes that no other has.
+    /// The voters outside the election, and observers with unknown data. Their disks may have
+    /// acknowledged writes that no other has.
     pub absent: Vec<Member>,
     /// The observers with newer data than the voters, which a leader would replace.
     pub newer_observers: Vec<Member>,
@@ -47,7 +50,13 @@ fn looking<'a>(
 /// What a recovery would lose. None if a quorum serves or may still form by itself. Also None if no
 /// voter has data or too few empty disks could vote: then no recovery is possible.
 pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) -> Option<Loss> {
-    if ensemble.leader.is_some() || observed.cluster_id.is_none() {
+    if ensemble.leader.is_some() || may_bootstrap(cluster, observed) {
+        return None;
+    }
+    // The disks of an earlier cluster may have fewer voters, of which the empty ones are a majority.
+    if observed.cluster_id.is_none()
+        && reported_membership(observed.reports.values().flatten())?.voters() != ensemble.voters
+    {
         return None;
     }
     let since = observed.false_since("QuorumAvailable")?;
@@ -75,6 +84,11 @@ pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) ->
     }
     let zxid = |report: &MemberReport| parse_zxid(&report.last_zxid).filter(|_| report.has_data());
     let newest = survivors.iter().filter_map(|(_, it)| zxid(it)).max();
+    let unknown_observers = { observed.reports.iter() }
+        .filter(|(id, report)| {
+            !ensemble.voters.contains(id) && (report.is_err() || is_starting(id))
+        })
+        .map(|(id, _)| id);
     Some(Loss {
         newer_observers: { observed.reports.iter() }
             .filter(|(id, _)| !ensemble.voters.contains(id))
@@ -86,6 +100,7 @@ pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) ->
             .filter_map(|(id, _)| cluster.member_with_id(*id))
             .collect(),
         absent: others
+            .chain(unknown_observers)
             .filter_map(|id| cluster.member_with_id(*id))
             .collect(),
         since,

@@ -76,6 +76,9 @@ pub(super) fn check(
     else {
         return Err(Vec::new());
     };
+    situation
+        .check_volume_is_settled(candidate.member)
+        .map_err(|refusal| vec![refusal])?;
     let because = if situation.cannot_run(candidate) {
         "its server does not run, so the quorum does not change"
     } else {
@@ -126,6 +129,19 @@ impl RestartContext<'_> {
         self.ensemble.serving.contains(&candidate.member.id)
             || own_report.is_some_and(|report| report.serving)
             || candidate.pod.container == ContainerView::Running { ready: true }
+    }
+
+    fn check_volume_is_settled(self, member: &Member) -> Result<(), Refusal> {
+        match self.observed.claim_kept_by(&member.pod) {
+            Some(claim) if !self.ensemble.has_quorum_without(member.id) => Err(Refusal {
+                predicate: Predicate::VolumeIsSettled,
+                message: format!(
+                    "a restart of {} would complete the deletion of {claim}",
+                    member.pod
+                ),
+            }),
+            _ => Ok(()),
+        }
     }
 
     /// An announced restart of the candidate itself does not block: its operator either died before

@@ -80,7 +80,7 @@ named_enum! {
         LeaderHandsOver,
         /// The synced voters after a change of the membership are a quorum of its voters.
         NewVotersAreQuorum,
-        /// The volume that a new member would reuse is not being deleted.
+        /// No volume that a new member would reuse, or that the quorum needs, is being deleted.
         VolumeIsSettled,
     }
 }

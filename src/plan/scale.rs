@@ -8,7 +8,6 @@ use super::membership::{Membership, Roster};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
 use super::rollout::{HandOver, Predicate, Refusal, required_hand_over};
-use crate::objects::{DATA_VOLUME, LOG_VOLUME, claim_name};
 use crate::valid::{Member, Role, ServerId, ValidCluster};
 use std::fmt;
 
@@ -228,16 +227,7 @@ fn step(
 
 /// A new pod would reuse a volume that is being deleted, and then lose it.
 fn check_volume_is_settled(observed: &Observed, member: &Member) -> Result<(), Refusal> {
-    let leaving = [DATA_VOLUME, LOG_VOLUME]
-        .map(|volume| claim_name(volume, &member.pod))
-        .into_iter()
-        .find(|name| {
-            observed
-                .claims
-                .get(name)
-                .is_some_and(|claim| claim.terminating)
-        });
-    match leaving {
+    match observed.terminating_claim(&member.pod) {
         None => Ok(()),
         Some(name) => Err(Refusal {
             predicate: Predicate::VolumeIsSettled,

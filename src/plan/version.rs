@@ -47,6 +47,9 @@ pub struct UnsupportedVersion {
     pub image: String,
     /// Whether the request comes from the spec, and not from this release of the operator.
     pub by_spec: bool,
+    /// Whether the spec returns to a version that some members still run. A restart would upgrade them,
+    /// too, which cannot be undone.
+    pub stops_rollout: bool,
 }
 
 impl fmt::Display for UnsupportedVersion {
@@ -69,7 +72,11 @@ impl fmt::Display for UnsupportedVersion {
             "{who} version {to} while {from} runs, so {image} stays: {advice}, or set \
              the annotation {}=\"true\" to change the version anyway",
             crate::crd::names::ANNOTATION_ALLOW_VERSION
-        )
+        )?;
+        if self.stops_rollout {
+            formatter.write_str(". The rolling restart has stopped")?;
+        }
+        Ok(())
     }
 }
 
@@ -100,12 +107,14 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
     }
     let to = of_image(&cluster.image)?;
     // The members' reports have the running version. Without them the StatefulSet's image counts.
-    let serving = observed
+    let mut running = observed
         .reports
         .values()
         .filter_map(|report| report.as_ref().ok())
-        .filter_map(|report| parse(report.version.rsplit('-').next()?))
-        // During a rolling restart, both running versions have to allow the change.
+        .filter_map(|report| parse(report.version.rsplit('-').next()?));
+    // During a rolling restart, both running versions have to allow the change.
+    let serving = running
+        .clone()
         .max_by_key(|from| (!is_supported(*from, to), *from));
     let from = serving.or_else(|| of_image(image))?;
     (!is_supported(from, to)).then(|| UnsupportedVersion {
@@ -113,6 +122,9 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
         to,
         image: image.to_owned(),
         by_spec: cluster.spec.image.is_some(),
+        stops_rollout: cluster.spec.image.is_some()
+            && to < from
+            && running.any(|old| is_supported(old, to)),
     })
 }
 

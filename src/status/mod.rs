@@ -360,7 +360,7 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
     if cluster.ephemeral && cluster.members.len() == 1 && cluster.restore_from.is_some() {
         warnings.push(
             "each new pod of a single ephemeral member restores the archive again: keep the archive and \
-             the Secrets of spec.restoreFrom"
+             the Secrets of spec.restoreFrom. With spec.backup, each new pod also needs a new destination"
                 .to_owned(),
         );
     }

@@ -39,6 +39,7 @@ pub(super) fn worst_problem(
     object_not_owned(cluster, observed, plan)
         .or_else(|| quorum_lost(cluster, observed, plan))
         .or_else(|| node_unresponsive(cluster, observed, plan))
+        .or_else(|| volume_being_deleted(observed, plan))
         .or_else(|| restore_failed(cluster, observed))
         .or_else(|| member_cannot_run(cluster, observed, plan))
         .or_else(|| member_fault(cluster, observed))
@@ -60,9 +61,23 @@ pub(super) fn worst_problem(
 /// The most objects that a message names, so that it stays readable.
 pub(super) const NAMED_OBJECTS_MAX: usize = 5;
 
+const OWNED_KINDS: &str =
+    "statefulset,service,configmap,secret,serviceaccount,poddisruptionbudget,networkpolicy";
+
 /// Objects that the cluster does not own have names that it needs, so nothing is written.
 fn object_not_owned(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
     let name = &cluster.name;
+    let mut foreign = plan.foreign.iter();
+    if let Some(orphan) = foreign.find(|it| it.owner == ForeignOwner::Removed) {
+        let message = format!(
+            "the operator changes nothing, because objects such as {orphan} have this cluster's label \
+             and no owner, as after a restore. They may have keys that clients need, so keep them: \
+             kubectl annotate --overwrite --namespace {} {OWNED_KINDS} --selector {LABEL_CLUSTER}={name} \
+             {ANNOTATION_ADOPT}={name}",
+            cluster.namespace
+        );
+        return Some((Reason::NameConflict, message));
+    }
     // Garbage collection takes seconds. If it takes longer, a finalizer blocks it.
     let is_late = cluster
         .created
@@ -83,7 +98,7 @@ fn object_not_owned(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
                 "{other} was not created for this cluster: delete it, or label it with \
                  {LABEL_CLUSTER}={name} to use its data"
             ),
-            ForeignOwner::Unknown => format!(
+            ForeignOwner::Unknown | ForeignOwner::Removed => format!(
                 "{other} was not created by this cluster: delete or rename it, or annotate it with \
                  {ANNOTATION_ADOPT}={name} to let the operator change it, and delete it with the cluster"
             ),
@@ -273,7 +288,8 @@ fn restore_failed(cluster: &ValidCluster, observed: &Observed) -> Option<Problem
 fn restore_skipped(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
     cluster.restore_from.as_ref()?;
     let claims = older_claims(cluster, observed).join(", ");
-    (!claims.is_empty()).then(|| {
+    let is_restored = archive::restored_from(cluster, observed).is_some();
+    (!claims.is_empty() && !is_restored).then(|| {
         (
             Reason::RestoreSkipped,
             format!(
@@ -390,6 +406,21 @@ fn member_fault(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> 
     })
 }
 
+fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Problem> {
+    let claims: Vec<String> = { plan.roster.listed_members() }
+        .filter_map(|member| observed.claim_kept_by(&member.pod))
+        .collect();
+    (!claims.is_empty()).then(|| {
+        let message = format!(
+            "volume claims were deleted ({}), and each disappears with its pod. Download a snapshot, and set \
+             the reclaim policy of their volumes to Retain. With three or more voters, then delete one \
+             of these pods at a time, while all other members serve",
+            claims.join(", ")
+        );
+        (Reason::VolumeBeingDeleted, message)
+    })
+}
+
 fn older_volumes(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
     if plan.ensemble.has_quorum()
         || observed.cluster_id.is_some()
@@ -403,6 +434,9 @@ fn older_volumes(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Op
             .is_some_and(|since| observed.now.duration_since(since) > SCHEDULING_TIMEOUT)
     });
     waited.then(|| {
+        if let Some(loss) = &plan.loss {
+            return (Reason::PreexistingVolumes, format!("volumes of an earlier cluster exist, but {}", describe_loss(cluster, observed, loss)));
+        }
         (
             Reason::PreexistingVolumes,
             format!(

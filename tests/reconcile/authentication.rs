@@ -174,3 +174,10 @@ async fn required_authentication_admits_the_superuser_and_is_refused_without_use
     );
     assert_eq!(cluster.secret("demo-auth", "users"), "");
 }
+
+#[tokio::test]
+async fn a_shared_ensemble_has_a_file_of_users_even_without_any() {
+    let spec = json!({"replicas": 1, "auth": {"userNamespaces": ["team-a"]}});
+    let cluster = TestCluster::ready(spec).await;
+    assert!(cluster.secret("demo-auth", "users").starts_with('#'));
+}

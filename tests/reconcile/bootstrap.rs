@@ -32,6 +32,17 @@ async fn volumes_older_than_the_resource_forbid_empty_disks_to_vote() {
 }
 
 #[tokio::test]
+async fn a_volume_from_a_snapshot_forbids_empty_disks_to_vote_whatever_its_age() {
+    let cluster = with_older_volume();
+    cluster.edit_object(&claim_path(1), |claim| {
+        claim["metadata"]["creationTimestamp"] = json!(CREATED);
+        claim["spec"]["dataSource"] = json!({"kind": "VolumeSnapshot", "name": "nightly"});
+    });
+    cluster.run(3).await;
+    assert_eq!(cluster.empty_disk_voters(), "false");
+}
+
+#[tokio::test]
 async fn resizing_before_the_first_quorum_does_not_abandon_older_volumes() {
     let cluster = with_older_volume();
     cluster.state().failing_pods = [1, 2].into();
@@ -143,9 +154,9 @@ async fn an_ephemeral_member_may_vote_with_an_empty_disk_exactly_while_it_is_alo
     }
 }
 
-#[tokio::test]
-async fn a_cluster_that_is_recreated_with_too_few_members_starts_its_old_ones_and_then_shrinks() {
-    let mut cluster = TestCluster::ready(size(3, 0)).await;
+/// A new resource with the volumes of a deleted cluster of three.
+async fn recreated() -> TestCluster {
+    let cluster = TestCluster::ready(size(3, 0)).await;
     let is_retained = |path: &str| path == CLUSTER || path.contains("/persistentvolumeclaims/");
     cluster.state().objects.retain(|path, _| is_retained(path));
     cluster.edit_object(&claim_path(0), |claim| {
@@ -155,12 +166,51 @@ async fn a_cluster_that_is_recreated_with_too_few_members_starts_its_old_ones_an
         resource["metadata"]["uid"] = json!("another");
         resource["status"] = Value::Null;
     });
-    cluster.set_spec(size(1, 0));
+    cluster
+}
+
+async fn run_without_quorum(cluster: &TestCluster, empty_disks: &[u8]) {
     for _ in 0..6 {
-        cluster.run(1).await;
         // The fake makes each new pod ready, even without a quorum.
-        cluster.state().lose_quorum(&[]);
+        cluster.state().lose_quorum(empty_disks);
+        cluster.run(1).await;
     }
+}
+
+#[tokio::test]
+async fn a_cluster_that_is_recreated_with_too_few_members_starts_its_old_ones_and_then_shrinks() {
+    let mut cluster = recreated().await;
+    cluster.set_spec(size(1, 0));
+    run_without_quorum(&cluster, &[]).await;
     cluster.settle_ready().await;
     assert_eq!(cluster.state().ensemble.roles.len(), 1);
+}
+
+#[tokio::test]
+async fn a_cluster_that_is_recreated_with_a_minority_of_its_disks_recovers_with_consent() {
+    let cluster = recreated().await;
+    run_without_quorum(&cluster, &[2, 3]).await;
+    cluster.assert_degraded("PreexistingVolumes");
+    assert_eq!(cluster.empty_disk_voters(), "false");
+    let consent = cluster.requested_consent().expect("a request for consent");
+    cluster.annotate("recover-quorum", &consent);
+    cluster.run(1).await;
+    assert_eq!(cluster.empty_disk_voters(), "2");
+    cluster.run(5).await;
+    assert!(cluster.is_true("QuorumAvailable"));
+}
+
+#[tokio::test]
+async fn objects_that_are_restored_from_before_a_growth_start_the_members_that_the_disk_needs() {
+    let mut cluster = TestCluster::ready(size(1, 0)).await;
+    let backup = cluster.state().objects.clone();
+    cluster.set_spec(size(3, 0));
+    cluster.settle_ready().await;
+    cluster.state().remove_objects("/pods/");
+    cluster.state().objects.extend(backup);
+    cluster.touch();
+    cluster.state().lose_quorum(&[]);
+    cluster.run(1).await;
+    assert_eq!(cluster.pod_count(), 3);
+    cluster.settle_ready().await;
 }

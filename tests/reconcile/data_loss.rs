@@ -142,4 +142,9 @@ async fn a_consent_names_an_observer_whose_newer_data_would_be_lost() {
     let message = cluster.assert_degraded("QuorumLost");
     assert!(message.contains("observer demo-4 has newer"), "{message}");
     assert!(message.contains(":demo-0,demo-1,demo-4:"), "{message}");
+    cluster.state().unreachable = [5].into();
+    cluster.run(3).await;
+    let message = cluster.assert_degraded("QuorumLost");
+    assert!(message.contains("demo-4 does not answer"), "{message}");
+    assert!(message.contains(":demo-0,demo-1,demo-4:"), "{message}");
 }

@@ -27,8 +27,9 @@ fn opened(cluster: &TestCluster) -> Option<Vec<(String, Vec<i64>)>> {
         let who = match (&from["podSelector"], &from["namespaceSelector"]) {
             _ if rule["from"].is_null() => "everybody",
             (Value::Null, Value::Null) => "listed",
-            (Value::Null, _) => "operator",
-            _ => "members",
+            (Value::Null, _) => "a whole namespace",
+            (_, Value::Null) => "members",
+            _ => "operator",
         };
         let ports = rule["ports"].as_array().expect("ports").iter();
         let ports = ports.filter_map(|port| port["port"].as_i64());

@@ -160,3 +160,27 @@ async fn an_object_without_a_controller_is_adopted_once_its_annotation_names_the
     let owner = &cluster.object(&path)["metadata"]["ownerReferences"][0];
     assert_eq!(owner["name"], "demo");
 }
+
+#[tokio::test]
+async fn objects_that_have_lost_their_owner_are_to_be_adopted_and_not_deleted() {
+    let mut cluster = TestCluster::ready(with_every_object()).await;
+    let mut owned = cluster.state().objects.clone();
+    owned.retain(|_, it| it["metadata"]["ownerReferences"][0]["kind"] == "ZooKeeperCluster");
+    let set_metadata = |key: &str, value: Value| {
+        for path in owned.keys() {
+            cluster.edit_object(path, |object| object["metadata"][key] = value.clone());
+        }
+        cluster.touch();
+    };
+    set_metadata("ownerReferences", json!([]));
+    cluster.run(2).await;
+    let message = cluster.assert_degraded("NameConflict");
+    assert!(message.contains("kubectl annotate"), "{message}");
+    assert!(!message.contains("delete or rename"), "{message}");
+    set_metadata(
+        "annotations",
+        json!({"zookeeper.ensemble.dev/adopt": "demo"}),
+    );
+    cluster.settle_ready().await;
+    cluster.assert_restarts(0);
+}

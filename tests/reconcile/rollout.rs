@@ -123,6 +123,24 @@ async fn an_unsupported_version_change_is_refused_until_an_annotation_allows_it(
 }
 
 #[tokio::test]
+async fn a_refused_return_to_the_old_version_stops_the_upgrade() {
+    let image = |tag: &str| json!(format!("ensemble.dev/zookeeper:{tag}"));
+    let mut cluster = TestCluster::ready(json!({"replicas": 3, "image": image("0.1.0")})).await;
+    cluster.set("image", image("0.2.0"));
+    while cluster.restarts().is_empty() {
+        cluster.run(1).await;
+    }
+    cluster.state().ensemble.upgraded = [2].into();
+    cluster.set("image", image("0.1.0"));
+    cluster.run(15).await;
+    cluster.assert_degraded("UnsupportedVersionChange");
+    cluster.assert_restarts(1);
+    cluster.set("image", image("0.2.0"));
+    cluster.settle_ready().await;
+    cluster.assert_restarts(3);
+}
+
+#[tokio::test]
 async fn an_annotation_restarts_one_pod_or_all_of_them_exactly_once() {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
     cluster.edit_object(&pod_path(1), |pod| {

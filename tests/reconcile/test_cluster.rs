@@ -57,6 +57,7 @@ impl TestCluster {
             default_image: "ensemble.dev/zookeeper:test".to_owned(),
             cluster_domain: "cluster.local".to_owned(),
             operator_namespace: Some("operators".to_owned()),
+            operator_app_name: Some("zookeeper-operator".to_owned()),
             max_concurrent_updates: 1,
             assigns_user_ids: false,
         };

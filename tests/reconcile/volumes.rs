@@ -1,6 +1,6 @@
 //! Volumes: their growth and their retention.
 
-use crate::fake_api::{STATEFUL_SET, claim_path, pod_path};
+use crate::fake_api::{CREATED, STATEFUL_SET, claim_path, pod_path};
 use crate::test_cluster::{CLUSTER, TestCluster};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
@@ -157,4 +157,26 @@ async fn a_change_to_retain_protects_the_volumes_of_a_paused_cluster() {
     cluster.run(3).await;
     let claim = cluster.object(&claim_path(1));
     assert_eq!(claim["metadata"]["ownerReferences"], json!([]));
+}
+
+#[tokio::test]
+async fn a_deleted_claim_is_reported_and_its_pod_restarts_only_if_the_others_are_a_quorum() {
+    for (replicas, restarts) in [(1, 0), (3, 3)] {
+        let cluster = TestCluster::ready(with_retention(replicas, "Retain")).await;
+        cluster.edit_object(&pod_path(0), |pod| {
+            pod["spec"]["nodeName"] = json!("worker")
+        });
+        cluster.edit_object(&claim_path(0), |claim| {
+            claim["metadata"]["deletionTimestamp"] = json!(CREATED);
+        });
+        cluster.annotate("restart", "now");
+        cluster.run(1).await;
+        let message = cluster.assert_degraded("VolumeBeingDeleted");
+        assert!(message.contains("data-demo-0"), "{message}");
+        cluster.run(20).await;
+        cluster.assert_restarts(restarts);
+        cluster.set("replicas", json!(3));
+        cluster.run(30).await;
+        cluster.assert_restarts(restarts.max(1));
+    }
 }

@@ -45,6 +45,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            - name: POD_APP_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['app.kubernetes.io/name']
             - name: DEFAULT_SERVER_IMAGE
               value: {{ include "zookeeper-operator.serverImage" . | quote }}
             - name: CLUSTER_DOMAIN

@@ -157,6 +157,7 @@ fn cluster((replicas, observers): (usize, usize), config: u64) -> ValidCluster {
         default_image: "image".to_owned(),
         cluster_domain: "cluster.local".to_owned(),
         operator_namespace: None,
+        operator_app_name: None,
         max_concurrent_updates: 1,
         assigns_user_ids: false,
     };
