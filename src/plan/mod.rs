@@ -287,15 +287,16 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
     {
         return action;
     }
+    let is_stopped = plan.unsupported.as_ref().is_some_and(|it| it.stops_rollout);
     let next = rollout::next(
         observed,
         &plan.ensemble,
         &plan.roster,
         &plan.stale,
+        |member| !is_stopped || needs_repair(observed, plan.recovery.as_ref(), member),
         &mut plan.refusals,
     );
-    let is_stopped = plan.unsupported.as_ref().is_some_and(|it| it.stops_rollout);
-    match next.filter(|step| !is_stopped || is_repair(observed, plan, step)) {
+    match next {
         Some(rollout::Step::Restart(restart)) => return Action::Restart(restart),
         Some(rollout::Step::HandOver(asking)) => return Action::HandOver(asking),
         None => {}
@@ -348,14 +349,11 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
     }
 }
 
-/// Whether the step restarts a member that cannot run, or is part of a recovery of the quorum.
-fn is_repair(observed: &Observed, plan: &Plan, step: &rollout::Step) -> bool {
-    let rollout::Step::Restart(restart) = step else {
-        return false;
-    };
-    let pod = observed.pods.get(&restart.permit.target().pod);
+/// Whether the member cannot run, or gets a vote in a recovery of the quorum.
+fn needs_repair(observed: &Observed, recovery: Option<&Recovery>, member: &Member) -> bool {
+    let pod = observed.pods.get(&member.pod);
     pod.is_some_and(|pod| matches!(pod.container, observed::ContainerView::Stuck { .. }))
-        || plan.recovery.iter().any(|it| !it.voting.is_empty())
+        || recovery.is_some_and(|it| it.voting.contains(&member.id))
 }
 
 /// The Certificate for cert-manager, if it has to be written or deleted. This comes last, because

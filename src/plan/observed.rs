@@ -8,7 +8,7 @@ use crate::crd::ZooKeeperClusterStatus;
 use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
 use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, Password, claim_name};
-use crate::valid::{PeerTls, ServerId, ValidCluster};
+use crate::valid::{Member, PeerTls, ServerId, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::core::Selector;
@@ -69,6 +69,14 @@ impl Observed {
         let view = self.pods.get(pod)?;
         self.terminating_claim(pod)
             .filter(|_| view.node.is_some() && !view.terminating)
+    }
+
+    /// The deleted claim whose data a restart of the member would destroy. None if the member
+    /// reports an empty disk.
+    pub fn claim_lost_by_restart(&self, member: &Member) -> Option<String> {
+        let mut report = self.reports.get(&member.id).into_iter().flatten();
+        let is_empty = report.any(|report| report.has_no_vote() && report.fault.is_none());
+        self.claim_kept_by(&member.pod).filter(|_| !is_empty)
     }
 
     /// An observation of a cluster that has no objects.

@@ -131,8 +131,8 @@ impl RestartContext<'_> {
             || candidate.pod.container == ContainerView::Running { ready: true }
     }
 
-    fn check_volume_is_settled(self, member: &Member) -> Result<(), Refusal> {
-        match self.observed.claim_kept_by(&member.pod) {
+    pub(super) fn check_volume_is_settled(self, member: &Member) -> Result<(), Refusal> {
+        match self.observed.claim_lost_by_restart(member) {
             Some(claim) if !self.ensemble.has_quorum_without(member.id) => Err(Refusal {
                 predicate: Predicate::VolumeIsSettled,
                 message: format!(

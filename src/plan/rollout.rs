@@ -102,12 +102,14 @@ pub fn stateful_set_is_observed(observed: &Observed) -> bool {
     })
 }
 
-/// The next step of the rollout. Failed predicates are added to `refusals`.
+/// The next step of the rollout, among the members that `may_restart` accepts. Failed predicates
+/// are added to `refusals`.
 pub fn next(
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
     stale: &[(String, RestartReason)],
+    may_restart: impl Fn(&Member) -> bool,
     refusals: &mut Vec<Refusal>,
 ) -> Option<Step> {
     let situation = RestartContext {
@@ -123,11 +125,13 @@ pub fn next(
             reason: *why,
         })
     });
+    let candidates = candidates.filter(|candidate| may_restart(candidate.member));
     let first = candidates.min_by_key(|candidate| {
         let id = candidate.member.id;
         (
             situation.restart_cost(*candidate),
             ensemble.leader == Some(id),
+            situation.check_volume_is_settled(candidate.member).is_err(),
             ensemble.synced_voters.contains(&id),
             candidate.pod.ready,
             std::cmp::Reverse(candidate.member.ordinal),

@@ -3,7 +3,7 @@
 //! Versions are those of this project's releases. They come from the image's tag, or from the part
 //! after the dash in a member's report: `3.9.5-0.1.0` has the protocol's version and ours.
 
-use super::observed::Observed;
+use super::observed::{Observed, ReportError};
 use crate::objects::Kind;
 use crate::valid::ValidCluster;
 use std::fmt;
@@ -47,8 +47,8 @@ pub struct UnsupportedVersion {
     pub image: String,
     /// Whether the request comes from the spec, and not from this release of the operator.
     pub by_spec: bool,
-    /// Whether the spec returns to a version that some members still run. A restart would upgrade them,
-    /// too, which cannot be undone.
+    /// Whether the spec returns to a version that some members may still run. A restart would upgrade
+    /// them, too, which cannot be undone.
     pub stops_rollout: bool,
 }
 
@@ -117,6 +117,9 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
         .clone()
         .max_by_key(|from| (!is_supported(*from, to), *from));
     let from = serving.or_else(|| of_image(image))?;
+    // A member that does not answer may still have the old version.
+    let has_silent_member = { observed.reports.values() }
+        .any(|report| matches!(report, Err(ReportError::Unreachable(_))));
     (!is_supported(from, to)).then(|| UnsupportedVersion {
         from,
         to,
@@ -124,7 +127,7 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
         by_spec: cluster.spec.image.is_some(),
         stops_rollout: cluster.spec.image.is_some()
             && to < from
-            && running.any(|old| is_supported(old, to)),
+            && (has_silent_member || running.any(|old| is_supported(old, to))),
     })
 }
 

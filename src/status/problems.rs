@@ -287,9 +287,18 @@ fn restore_failed(cluster: &ValidCluster, observed: &Observed) -> Option<Problem
 /// The ensemble may serve, but not the data that the spec asks for.
 fn restore_skipped(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
     cluster.restore_from.as_ref()?;
-    let claims = older_claims(cluster, observed).join(", ");
-    let is_restored = archive::restored_from(cluster, observed).is_some();
-    (!claims.is_empty() && !is_restored).then(|| {
+    let mut claims = older_claims(cluster, observed);
+    if archive::restored_from(cluster, observed).is_some() {
+        // A backup tool has copied a restored cluster. Any other volume reports an earlier restore.
+        claims.retain(|name| {
+            !observed
+                .claims
+                .get(name)
+                .is_some_and(|it| it.has_data_source)
+        });
+    }
+    let claims = claims.join(", ");
+    (!claims.is_empty()).then(|| {
         (
             Reason::RestoreSkipped,
             format!(

@@ -121,6 +121,22 @@ async fn the_result_of_a_restore_outlives_its_pod_and_has_to_match_the_spec() {
         ]
     );
 
+    // A backup tool copies the volumes together with the resource, which still has restoreFrom.
+    let mut copied = cluster.fork();
+    copied.edit_object(&claim_path(0), |claim| {
+        claim["spec"]["dataSource"] = json!({"kind": "VolumeSnapshot", "name": "nightly"});
+    });
+    copied.touch();
+    copied.settle_ready().await;
+    assert!(!copied.is_true("Degraded"));
+    // A retained volume reports the restore of an earlier cluster.
+    cluster.edit_object(&claim_path(0), |claim| {
+        claim["metadata"]["creationTimestamp"] = json!("2025-01-01T00:00:00Z");
+    });
+    cluster.touch();
+    cluster.run(2).await;
+    cluster.assert_degraded("RestoreSkipped");
+
     corrected.edit(|resource| resource["spec"]["restoreFrom"]["at"] = json!("0x10"));
     corrected.run(14).await;
     assert!(

@@ -159,16 +159,52 @@ async fn a_change_to_retain_protects_the_volumes_of_a_paused_cluster() {
     assert_eq!(claim["metadata"]["ownerReferences"], json!([]));
 }
 
+fn delete_used_claim(cluster: &TestCluster, ordinal: u64) {
+    cluster.edit_object(&pod_path(ordinal), |pod| {
+        pod["spec"]["nodeName"] = json!("worker")
+    });
+    cluster.edit_object(&claim_path(ordinal), |claim| {
+        claim["metadata"]["deletionTimestamp"] = json!(CREATED);
+    });
+}
+
+#[tokio::test]
+async fn a_deleted_claim_does_not_block_the_repair_of_another_pod() {
+    let cluster = TestCluster::ready(with_retention(3, "Retain")).await;
+    cluster.state().failing_pods = [1, 2].into();
+    for ordinal in [1, 2] {
+        cluster.state().objects.remove(&pod_path(ordinal));
+    }
+    cluster.run(3).await;
+    delete_used_claim(&cluster, 2);
+    cluster.state().failing_pods = [2].into();
+    cluster.set("config", json!({"snapCount": 5000}));
+    cluster.run(6).await;
+    assert!(cluster.is_true("QuorumAvailable"));
+    assert!(cluster.restarts()[0].starts_with("demo-1 "));
+}
+
+#[tokio::test]
+async fn a_recovery_gives_up_a_deleted_claim_only_if_its_disk_is_empty() {
+    for (damaged, restarted) in [(vec![], "demo-0 "), (vec![1, 2], "demo-1 ")] {
+        let cluster = TestCluster::ready(with_retention(3, "Retain")).await;
+        cluster.state().lose_quorum(&[1, 2]);
+        cluster.state().ensemble.damaged_disks = damaged.into_iter().collect();
+        delete_used_claim(&cluster, 0);
+        cluster.run(3).await;
+        let consent = cluster.requested_consent().expect("a request for consent");
+        cluster.annotate("recover-quorum", &consent);
+        cluster.run(3).await;
+        cluster.assert_restarts(1);
+        assert!(cluster.restarts()[0].starts_with(restarted));
+    }
+}
+
 #[tokio::test]
 async fn a_deleted_claim_is_reported_and_its_pod_restarts_only_if_the_others_are_a_quorum() {
     for (replicas, restarts) in [(1, 0), (3, 3)] {
         let cluster = TestCluster::ready(with_retention(replicas, "Retain")).await;
-        cluster.edit_object(&pod_path(0), |pod| {
-            pod["spec"]["nodeName"] = json!("worker")
-        });
-        cluster.edit_object(&claim_path(0), |claim| {
-            claim["metadata"]["deletionTimestamp"] = json!(CREATED);
-        });
+        delete_used_claim(&cluster, 0);
         cluster.annotate("restart", "now");
         cluster.run(1).await;
         let message = cluster.assert_degraded("VolumeBeingDeleted");

@@ -221,6 +221,20 @@ fn a_zxid_above_the_end_of_its_epoch_is_refused() {
 }
 
 #[test]
+fn a_restored_ensemble_starts_far_above_the_last_epoch_of_its_source() {
+    let mut disk = Disk::new();
+    disk.write(2, 1..=2, Fate::Logged);
+    let new = disk.path().join("new/version-2");
+    for from in disk.sources() {
+        let restore = format!("archive restore {from} --at 0x100000002 --data-dir new");
+        succeeds(disk.path(), &restore);
+        let (_, info) = open_snapshot(&list_snapshots(&new).unwrap()[0]).unwrap();
+        assert_eq!(info.zxid.epoch(), Epoch(10_002));
+        fs::remove_dir_all(&new).unwrap();
+    }
+}
+
+#[test]
 fn a_wrong_digest_is_restored_only_on_request() {
     let mut disk = Disk::new();
     disk.write(1, 4..=4, Fate::Stale);
