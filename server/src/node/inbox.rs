@@ -1,8 +1,8 @@
 //! Passes events to the engine.
 //!
-//! While the engine's thread waits, a thread with a small batch of requests or messages runs the
-//! engine itself, which saves waking that thread and moving the data to its CPU. Otherwise the
-//! events are queued.
+//! While the engine's thread waits, a thread with a small batch runs the engine itself, which saves
+//! waking that thread and moving the data to its CPU. That applies to messages of other members,
+//! and to requests that a learner only forwards. All other events are queued.
 
 use super::NodeEvent;
 use super::engine::Engine;

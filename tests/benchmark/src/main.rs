@@ -39,6 +39,11 @@ const WARM_UP: Duration = Duration::from_millis(1_500);
 const NETTY: &str = "Apache, Netty";
 const NETTY_OPTION: &str =
     "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory";
+/// On two cores, Apache's default network layer is faster without worker threads. Netty is not.
+const NO_WORKERS: [&str; 2] = [
+    "-Dzookeeper.nio.numWorkerThreads=0",
+    "-Dzookeeper.commitProcessor.numWorkerThreads=0",
+];
 
 /// Measure the server beside Apache ZooKeeper, and write the results to the documentation
 #[derive(Debug, Parser)]
@@ -160,11 +165,16 @@ fn candidates(options: &Options, server: String) -> Vec<Candidate> {
         is_apache: false,
         jvm_options: Vec::new(),
     };
+    // The last option wins, so `--jvm` can override the others.
+    let jvm_options = |own: &[&str]| {
+        let own = own.iter().map(ToString::to_string);
+        own.chain(options.jvm.clone()).collect()
+    };
     let other = match &options.baseline {
         Some(baseline) => candidate("baseline", Some(Programs::ours(baseline))),
         None => Candidate {
             is_apache: true,
-            jvm_options: options.jvm.clone(),
+            jvm_options: jvm_options(&NO_WORKERS),
             ..candidate(
                 "Apache",
                 Some(Programs {
@@ -181,12 +191,11 @@ fn candidates(options: &Options, server: String) -> Vec<Candidate> {
     ];
     if other.is_apache {
         // Each of Apache's two network layers is the faster one under some loads.
-        let mut netty = Candidate {
+        candidates.push(Candidate {
             name: NETTY,
+            jvm_options: jvm_options(&[NETTY_OPTION]),
             ..other
-        };
-        netty.jvm_options.push(NETTY_OPTION.into());
-        candidates.push(netty);
+        });
     }
     candidates.push(candidate(report::THIS, Some(Programs::ours(server))));
     candidates
