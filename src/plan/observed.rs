@@ -75,7 +75,10 @@ impl Observed {
     /// reports an empty disk.
     pub fn claim_lost_by_restart(&self, member: &Member) -> Option<String> {
         let mut report = self.reports.get(&member.id).into_iter().flatten();
-        let is_empty = report.any(|report| report.has_no_vote() && report.fault.is_none());
+        // A starting member does not report the fault of its disk yet.
+        let is_empty = report.any(|report| {
+            report.state == MemberState::Looking && report.has_no_vote() && report.fault.is_none()
+        });
         self.claim_kept_by(&member.pod).filter(|_| !is_empty)
     }
 

@@ -63,11 +63,11 @@ pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) ->
     let (mut emptied, survivors): (Vec<_>, Vec<_>) =
         looking(observed, ensemble).partition(|(_, report)| report.has_no_vote());
     // Damaged disks vote first: their intact part may be newer than the data of the other voters.
-    // But a member needs a restart to vote, which a deleted claim prevents.
+    // Among them, those with a deleted claim come last, because they cannot restart to vote.
     emptied.sort_by_key(|(id, report)| {
         let member = cluster.member_with_id(*id);
         let claim = member.and_then(|member| observed.claim_lost_by_restart(&member));
-        (claim.is_some(), report.fault.is_none())
+        (report.fault.is_none(), claim.is_some())
     });
     let others = { ensemble.voters.iter() }
         .filter(|id| !looking(observed, ensemble).any(|(other, _)| other == **id));

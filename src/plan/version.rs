@@ -74,7 +74,10 @@ impl fmt::Display for UnsupportedVersion {
             crate::crd::names::ANNOTATION_ALLOW_VERSION
         )?;
         if self.stops_rollout {
-            formatter.write_str(". The rolling restart has stopped")?;
+            write!(
+                formatter,
+                ". The rolling restart has stopped until spec.image is {image} again"
+            )?;
         }
         Ok(())
     }

@@ -186,7 +186,12 @@ async fn a_deleted_claim_does_not_block_the_repair_of_another_pod() {
 
 #[tokio::test]
 async fn a_recovery_gives_up_a_deleted_claim_only_if_its_disk_is_empty() {
-    for (damaged, restarted) in [(vec![], "demo-0 "), (vec![1, 2], "demo-1 ")] {
+    for (damaged, restarted) in [
+        (vec![], Some("demo-0")),
+        (vec![1, 2], Some("demo-1")),
+        // The damaged disk may have the newest data, so the empty one does not vote in its place.
+        (vec![1], None),
+    ] {
         let cluster = TestCluster::ready(with_retention(3, "Retain")).await;
         cluster.state().lose_quorum(&[1, 2]);
         cluster.state().ensemble.damaged_disks = damaged.into_iter().collect();
@@ -195,8 +200,12 @@ async fn a_recovery_gives_up_a_deleted_claim_only_if_its_disk_is_empty() {
         let consent = cluster.requested_consent().expect("a request for consent");
         cluster.annotate("recover-quorum", &consent);
         cluster.run(3).await;
-        cluster.assert_restarts(1);
-        assert!(cluster.restarts()[0].starts_with(restarted));
+        let restarts = cluster.restarts();
+        let pods: Vec<_> = restarts
+            .iter()
+            .filter_map(|it| it.split(' ').next())
+            .collect();
+        assert_eq!(pods, restarted.as_slice());
     }
 }
 
