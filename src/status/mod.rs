@@ -24,6 +24,7 @@ use crate::objects::Kind;
 use crate::plan::archive::CONDITION as ARCHIVING;
 use crate::plan::bootstrap::is_restoring;
 use crate::plan::observed::Observed;
+use crate::plan::ownership::ForeignOwner;
 use crate::plan::storage::stalled_expansion;
 use crate::plan::{
     Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready, runs_newest_template,
@@ -605,6 +606,14 @@ fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
                 ensemble.ready_by_probe.len()
             ),
         );
+    }
+    // The members of an orphaned StatefulSet may still serve.
+    if observed.foreign.get(&Kind::StatefulSet) == Some(&ForeignOwner::Removed) {
+        let message = format!(
+            "the operator does not check the pods of StatefulSet {}, because this cluster does not own it",
+            cluster.name
+        );
+        return condition_state("QuorumAvailable", None, Reason::NameConflict, message);
     }
     let reason = match (ensemble.leader, &observed.cluster_id) {
         (Some(_), _) => Reason::NoSyncedMajority,

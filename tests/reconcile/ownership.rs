@@ -177,6 +177,7 @@ async fn objects_that_have_lost_their_owner_are_to_be_adopted_and_not_deleted() 
     let message = cluster.assert_degraded("NameConflict");
     assert!(message.contains("kubectl annotate"), "{message}");
     assert!(!message.contains("delete or rename"), "{message}");
+    assert_eq!(cluster.condition("QuorumAvailable").status, "Unknown");
     set_metadata(
         "annotations",
         json!({"zookeeper.ensemble.dev/adopt": "demo"}),
