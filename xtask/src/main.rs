@@ -79,14 +79,18 @@ enum Task {
     },
     /// Generate the CustomResourceDefinition from the operator's types
     Crds,
-    /// Generate deploy/operator.yaml from the chart
+    /// Copy the version to the files that contain it, and generate deploy/operator.yaml from the chart
     Manifest {
-        /// Change nothing and fail if the committed file is stale
+        /// Change nothing and fail if a committed file is stale
         #[arg(long)]
         check: bool,
     },
     /// Build a release, and push its images and its chart to a registry
     Release(release::ReleaseOptions),
+    /// Build the archive of the kubectl plugin for this machine, in target/plugin
+    Plugin,
+    /// Write each program's licences and bill of materials to target/licenses
+    Licenses,
     /// Run checks and tests
     Test(test::TestOptions),
     /// Run the fuzz targets
@@ -159,6 +163,8 @@ fn run(Cli { instance, task }: Cli) -> Result<()> {
             release::manifest::generate(&project, &helm, check)
         }
         Task::Release(options) => release::release(&project, &progress, &options),
+        Task::Plugin => release::plugin::build(&project, &progress),
+        Task::Licenses => image::sbom::write_documents(&project),
         Task::Fuzz(options) => fuzz::fuzz(&project, &progress, &options),
         Task::Instructions { check } => instructions::instructions(&project, &progress, check),
         Task::Test(options) => test::test(&project, &progress, &instance, &options),

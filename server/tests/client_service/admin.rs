@@ -7,6 +7,8 @@ use std::sync::Arc;
 use zookeeper_server::admin::{AdminServer, Certificates};
 use zookeeper_server::config::AdminConfig;
 
+const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));
+
 #[test]
 fn four_letter_words_are_answered_as_by_java() {
     with_server(settings(), |server| {
@@ -24,7 +26,7 @@ fn four_letter_words_are_answered_as_by_java() {
         );
         let srvr = ask("srvr");
         let lines: Vec<&str> = srvr.lines().collect();
-        let format = "Zookeeper version: 3.9.5-0.1.0, built on %m/%d/%Y %H:%M GMT";
+        let format = format!("Zookeeper version: {VERSION}, built on %m/%d/%Y %H:%M GMT");
         let built = jiff::civil::DateTime::strptime(format, lines[0]).unwrap();
         assert!(built.year() >= 2020, "{built}");
         let labels: Vec<&str> = lines[1..]
@@ -114,7 +116,7 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         assert_eq!(page["connections"], 1);
         assert_eq!(page["serving"], true);
         assert_eq!(page["lastZxid"], "0x100000001");
-        assert_eq!(page["version"], "3.9.5-0.1.0");
+        assert_eq!(page["version"], VERSION);
         let (code, body) = http_get(address, "/commands/srvr");
         assert_eq!(code, 200);
         assert!(body.contains("\"command\":\"server_stats\""), "{body}");

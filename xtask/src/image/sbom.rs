@@ -9,6 +9,23 @@ use local_cluster::command;
 use local_cluster::project::Project;
 use serde_json::{Value, json};
 
+/// Cargo's name for the target of this machine.
+pub(crate) const HOST: &str = "host-tuple";
+
+/// `cargo xtask licenses`: writes the documents that `deploy/Dockerfile` adds to each program.
+pub(crate) fn write_documents(project: &Project) -> Result<()> {
+    let metadata = metadata(project, HOST)?;
+    for program in ["zookeeper-server", "zookeeper-operator"] {
+        let dir = project.target.join("licenses").join(program);
+        fs::create_dir_all(&dir)?;
+        let texts = licenses(&project.root, &metadata, program)?;
+        fs::write(dir.join("LICENSES"), texts)?;
+        let bill = sbom(&metadata, program)?;
+        fs::write(dir.join(format!("{program}.cdx.json")), bill)?;
+    }
+    Ok(())
+}
+
 /// The output of `cargo metadata` for a target.
 pub(crate) fn metadata(project: &Project, target: &str) -> Result<Value> {
     let mut cargo = command::cargo();

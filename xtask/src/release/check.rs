@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use fs_err as fs;
 use local_cluster::progress::Progress;
 use local_cluster::project::{Project, create_empty_dir};
-use local_cluster::{Cluster, NODES, command};
+use local_cluster::{Cluster, NODES, command, sha256};
 
-use super::debian_package;
+use super::{debian_package, plugin};
 use crate::image::{self, Platform};
 use crate::names::{OPERATOR, OPERATOR_NAMESPACE, VERSION};
 use crate::pages;
@@ -17,6 +17,9 @@ use crate::pages;
 /// Container runtimes use plain HTTP only for registries on the same machine. So every node runs a registry with this
 /// address. All of them use the same directory.
 const REGISTRY: &str = "127.0.0.1:5000";
+
+/// Only written to the plugin's manifest.
+const DOWNLOAD_URL: &str = "https://example.com/files";
 
 /// The registries, which end when this is dropped.
 struct Registries(Vec<Child>);
@@ -90,8 +93,12 @@ pub(crate) fn check(project: &Project, cluster: &Cluster, xtask: &Path, log: &Pa
             "--plain-http",
             platform,
             &output,
+            "--download-url",
+            DOWNLOAD_URL,
         ],
     )?;
+    let files = dir.join(VERSION);
+    check_plugin(&files, &dir)?;
 
     let example = project.root.join("deploy/examples/small.yaml");
     let example = example.to_string_lossy();
@@ -121,7 +128,6 @@ pub(crate) fn check(project: &Project, cluster: &Cluster, xtask: &Path, log: &Pa
     let uninstall = ["uninstall", OPERATOR, &namespace, "--wait"];
     run(&helm, &uninstall)?;
 
-    let files = dir.join(VERSION);
     let manifest = files.join("operator.yaml");
     let apply = ["apply", "--server-side", "--filename"];
     run(
@@ -137,6 +143,29 @@ pub(crate) fn check(project: &Project, cluster: &Cluster, xtask: &Path, log: &Pa
         .arg(files.join(debian_package::file_name(Platform::Amd64)))
         .args(pages::commands(project, pages::DEBIAN)?);
     command::run_logged(&mut debian, log)
+}
+
+/// Installs the plugin from a release's `files` as krew does, and runs it.
+fn check_plugin(files: &Path, to: &Path) -> Result<()> {
+    let name = plugin::file_name(plugin::LINUX, Platform::Amd64);
+    let checksum = sha256::hex(&fs::read(files.join(&name))?);
+    let manifest = fs::read_to_string(files.join(plugin::MANIFEST))?;
+    ensure!(
+        manifest.contains(&format!(
+            "{DOWNLOAD_URL}/{name}\n      sha256: {checksum}\n"
+        )),
+        "the manifest lacks {name} with the checksum {checksum}:\n{manifest}"
+    );
+    let mut tar = Command::new("tar");
+    command::run(tar.arg("-xzf").arg(files.join(&name)).arg("-C").arg(to))?;
+    let licenses = fs::read_to_string(to.join("LICENSES"))?;
+    ensure!(licenses.contains("Tokio"), "{name} lacks licences");
+    let version = command::output(Command::new(to.join(plugin::PROGRAM)).arg("--version"))?;
+    ensure!(
+        version.starts_with("kubectl") && version.contains(VERSION),
+        "{name} does not contain the plugin {VERSION}, but {version}"
+    );
+    Ok(())
 }
 
 /// Builds the server for 64-bit ARM and runs it under emulation with a client.

@@ -8,6 +8,7 @@ use fs_err as fs;
 use local_cluster::command;
 use local_cluster::project::Project;
 
+use super::version;
 use crate::names::{CHART, OPERATOR, OPERATOR_NAMESPACE};
 
 /// The committed manifest.
@@ -42,12 +43,15 @@ fn from_helm(rendered: &str) -> String {
         text.push_str(line);
         text.push('\n');
     }
+    // Helm 4.2 keeps the empty line at the end of a template, and Helm 4.1 removes it.
+    let text = text.replace("\n\n---\n", "\n---\n");
     // The only annotation of the CustomResourceDefinition was for Helm.
     text.replace("  annotations:\n  labels:", "  labels:")
 }
 
-/// Writes the committed manifest. With `check`, only fails if it is stale.
+/// Writes the copies of the version and the committed manifest. With `check`, only fails if one is stale.
 pub(crate) fn generate(project: &Project, helm: &Path, check: bool) -> Result<()> {
+    version::update_copies(&project.root, check)?;
     let path = project.root.join(PATH);
     let rendered = render(helm, &project.root.join(CHART))?;
     if !check {

@@ -5,6 +5,8 @@ pub(crate) mod check;
 mod debian_package;
 pub(crate) mod manifest;
 mod notes;
+pub(crate) mod plugin;
+mod version;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -40,6 +42,18 @@ pub(crate) struct ReleaseOptions {
     /// The directory that gets the files, in a subdirectory for the version [default: target/release-files]
     #[arg(long)]
     output: Option<PathBuf>,
+    /// The release's git tag; fail unless it is `v` and the version, and CHANGELOG.md has a section for the version
+    #[arg(long)]
+    tag: Option<String>,
+    /// The directory with the archives that `cargo xtask plugin` has built on macOS
+    #[arg(long)]
+    macos_plugins: Option<PathBuf>,
+    /// The URL of the directory from which users will download the files; writes the plugin's manifest for krew
+    #[arg(long)]
+    download_url: Option<String>,
+    /// The URL of this version's source, for the links of the release notes
+    #[arg(long)]
+    source_url: Option<String>,
 }
 
 /// A pushed image.
@@ -58,6 +72,20 @@ pub(crate) fn release(
     progress: &Progress,
     options: &ReleaseOptions,
 ) -> Result<()> {
+    if let Some(tag) = &options.tag {
+        ensure!(
+            *tag == format!("v{VERSION}"),
+            "the tag is {tag}, but the version in Cargo.toml needs the tag v{VERSION}"
+        );
+    }
+    version::update_copies(&project.root, true)?;
+    let changelog = fs::read_to_string(project.root.join("CHANGELOG.md"))?;
+    let unreleased = notes::changes(&changelog, "Unreleased").filter(|_| options.tag.is_none());
+    let changes = notes::changes(&changelog, VERSION)
+        .or(unreleased)
+        .with_context(|| format!("CHANGELOG.md has no section for {VERSION}"))?;
+    let changes = notes::resolve_links(changes, options.source_url.as_deref());
+
     ensure_installed(project, progress, &PREREQUISITES)?;
     let helm = Tools::build(project, progress)?.path("helm");
     let registry = options.registry.trim_end_matches('/');
@@ -66,11 +94,9 @@ pub(crate) fn release(
         .unwrap_or_else(|| project.target.join("release-files"))
         .join(VERSION);
     create_empty_dir(&dir)?;
-
-    // These steps fail if a file names another version, so they run before anything is pushed.
-    let changelog = fs::read_to_string(project.root.join("CHANGELOG.md"))?;
-    let changes = notes::changes(&changelog, VERSION)
-        .with_context(|| format!("CHANGELOG.md has no section for {VERSION}"))?;
+    if let Some(archives) = &options.macos_plugins {
+        plugin::copy_macos_archives(archives, &dir, &options.platforms)?;
+    }
     let chart = chart_for(project, registry)?;
     fs::write(dir.join("operator.yaml"), manifest::render(&helm, &chart)?)?;
     let compose = read_and_replace(
@@ -91,6 +117,8 @@ pub(crate) fn release(
         operators.push(operator);
         let metadata = sbom::metadata(project, platform.target())?;
         let licenses = sbom::licenses(&project.root, &metadata, "zookeeper-server")?;
+        let archive = dir.join(plugin::file_name(plugin::LINUX, *platform));
+        plugin::write_archive(&platform.programs(project), &licenses, &archive)?;
         let package = debian_package::build(project, *platform, licenses, &dir)?;
         progress.note(&package.display().to_string());
         for program in ["zookeeper-server", "zookeeper-operator"] {
@@ -98,6 +126,10 @@ pub(crate) fn release(
             fs::write(dir.join(file), sbom::sbom(&metadata, program)?)?;
         }
     }
+    if let Some(url) = &options.download_url {
+        plugin::write_manifest(&dir, url)?;
+    }
+
     let push = |name: &str, variants: &[Archive]| {
         let reference = format!("{registry}/{name}:{VERSION}");
         progress.step(&format!("Push {reference}"), |_| {
@@ -110,7 +142,7 @@ pub(crate) fn release(
         push_chart(&helm, &chart, &dir, registry, options.plain_http)
     })?;
 
-    let notes = notes::notes(registry, options.plain_http, &[server, operator], changes);
+    let notes = notes::notes(registry, options.plain_http, &[server, operator], &changes);
     fs::write(dir.join("RELEASE.md"), notes)?;
     fs::write(dir.join("SHA256SUMS"), checksums(&dir)?)?;
     println!("{}", dir.display());
@@ -162,14 +194,6 @@ fn chart_for(project: &Project, registry: &str) -> Result<PathBuf> {
             .args([&project.root.join(CHART), &copy]),
     )?;
     let chart = copy.join("zookeeper-operator");
-    let description = fs::read_to_string(chart.join("Chart.yaml"))?;
-    for wanted in [
-        format!("version: {VERSION}"),
-        format!("appVersion: \"{VERSION}\""),
-    ] {
-        let is_current = description.lines().any(|line| line == wanted);
-        ensure!(is_current, "{CHART}/Chart.yaml needs the line `{wanted}`");
-    }
     let values = chart.join("values.yaml");
     let text = read_and_replace(
         &values,
