@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Tests two ensembles in Docker Compose: that of deploy/compose/compose.yaml, and that of a tutorial for ZooKeeper 3.4
-with this project's image and otherwise unchanged files.
+with this project's image and otherwise unchanged files. Also compares the images of deploy/Dockerfile with the given ones.
 
     run.py IMAGES.tar SERVER-IMAGE COMMAND...
 
@@ -9,12 +9,16 @@ not change containers, networks or ports of the machine, and ends with this prog
 """
 
 import contextlib
+import hashlib
+import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
 import sys
+import tarfile
 import tempfile
 import time
 
@@ -25,6 +29,8 @@ PROJECT = pathlib.Path(__file__).resolve().parents[2]
 PORTS = [2181, 2182, 2183]
 # Set in the process that runs in the new namespaces.
 INSIDE = "COMPOSE_TEST_INSIDE"
+# Docker adds it to the images that it builds. A container gets the same PATH from an image without one.
+DEFAULT_PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 def run(*command, **options):
@@ -77,7 +83,8 @@ class Ensemble:
         return run("docker-compose", "--file", self.file.name, *arguments, cwd=self.file.parent)
 
     def containers(self):
-        return self.compose("ps", "--quiet").split()
+        # Compose 2 also prints warnings.
+        return re.findall(r"^[0-9a-f]{64}$", self.compose("ps", "--quiet"), re.MULTILINE)
 
     def wait_until_healthy(self, count):
         def healthy():
@@ -181,6 +188,55 @@ def test_tutorial_files(scratch, image):
         assert list(data.glob("log/version-2/log.*")), "the log is not in the mounted directory"
 
 
+def read_image(scratch, image):
+    """Returns an image's settings and file properties by their names, and the contents of its files."""
+    config = json.loads(run("docker", "image", "inspect", "--format", "{{json .Config}}", image))
+    config["Env"] = [variable for variable in config.get("Env") or [] if variable != DEFAULT_PATH]
+    # The builder's own notes, which have no effect on Linux.
+    properties = {key: value for key, value in config.items() if value and key not in ("Image", "ArgsEscaped")}
+    container = run("docker", "create", image)
+    run("docker", "export", "--output", scratch / "files.tar", container)
+    run("docker", "rm", "--volumes", container)
+    with tarfile.open(scratch / "files.tar") as files:
+        contents = {file.name: files.extractfile(file).read() for file in files if file.isfile()}
+        for file in files:
+            digest = hashlib.sha256(contents.get(file.name, b"")).hexdigest()[:12]
+            properties[f"/{file.name}"] = f"owner {file.uid}:{file.gid}, mode {file.mode:o}, content {digest}"
+    return properties, contents
+
+
+def test_dockerfile(scratch, server_image):
+    """deploy/Dockerfile gives the images of `cargo xtask image`. Its stage `build` needs Docker Hub, and is replaced."""
+    context = scratch / "context"
+
+    def add(path, content, mode):
+        (context / path).parent.mkdir(parents=True, exist_ok=True)
+        (context / path).write_bytes(content)
+        (context / path).chmod(mode)
+
+    # The later stages run `install`.
+    install = shutil.which("install")
+    for path in [install, *re.findall(r"/\S+", run("ldd", install))]:
+        add(path[1:], pathlib.Path(path).read_bytes(), 0o755)
+    expected = {}
+    for stage, image in [("server", server_image), ("operator", "-operator:".join(server_image.rsplit(":", 1)))]:
+        expected[stage], contents = read_image(scratch, image)
+        program = f"zookeeper-{stage}"
+        add(f"src/target/release/{program}", contents[program], 0o755)
+        for name in ["LICENSES", f"{program}.cdx.json"]:
+            add(f"src/target/licenses/{program}/{name}", contents[name], 0o644)
+    _, build, *later = re.split(r"^(?=FROM )", (PROJECT / "deploy/Dockerfile").read_text(), flags=re.MULTILINE)
+    assert " AS build\n" in build, "the first stage is not `build`"
+    (context / "Dockerfile").write_text("".join(["FROM scratch AS build\nCOPY . /\n", *later]))
+    differences = []
+    for stage, wanted in expected.items():
+        run("docker", "build", "--network", "none", "--target", stage, "--tag", stage, context)
+        built, _ = read_image(scratch, stage)
+        differences += [f"{stage}: {key} is {built.get(key)} from the Dockerfile, but {wanted.get(key)} from xtask"
+                        for key in sorted(built | wanted) if built.get(key) != wanted.get(key)]
+    assert not differences, "\n".join(differences)
+
+
 def main():
     images, image, *commands = sys.argv[1:]
     if INSIDE not in os.environ:
@@ -191,7 +247,8 @@ def main():
     try:
         with engine(scratch, images):
             for name, test in [("deploy/compose/compose.yaml", lambda: test_project_file(scratch, commands)),
-                               ("the tutorial's files", lambda: test_tutorial_files(scratch, image))]:
+                               ("the tutorial's files", lambda: test_tutorial_files(scratch, image)),
+                               ("deploy/Dockerfile", lambda: test_dockerfile(scratch, image))]:
                 began = time.monotonic()
                 test()
                 print(f"{name}: passed in {time.monotonic() - began:.1f} s", flush=True)
