@@ -1,0 +1,78 @@
+name: cargo xtask
+description: Prepares a runner, runs a task, and uploads the logs if the task fails.
+
+inputs:
+  task:
+    description: The arguments of `cargo xtask`, separated by blanks.
+    required: true
+  root:
+    description: Whether the task runs as root, on Ubuntu.
+    default: "false"
+  cache:
+    description: Whether the job keeps its dependencies and tools between runs.
+    default: "false"
+
+runs:
+  using: composite
+  steps:
+    - name: Install the Rust version of Cargo.toml
+      shell: bash
+      run: |
+        version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+        rustup toolchain install "$version" --profile minimal --component clippy,rustfmt --no-self-update
+        rustup default "$version"
+        # Incremental builds only take disk space here.
+        echo CARGO_INCREMENTAL=0 >>"$GITHUB_ENV"
+
+    - if: inputs.root == 'true'
+      uses: actions/setup-go@v6
+      with:
+        go-version: stable
+        cache: false
+
+    # Docker stays installed: the tasks use its containerd and runc, whose package conflicts with Ubuntu's.
+    - name: Prepare Ubuntu
+      if: inputs.root == 'true'
+      shell: bash
+      run: |
+        # A runner promises only 14 GB of free disk space.
+        sudo rm -rf /usr/local/lib/android /usr/local/.ghcup /usr/share/dotnet /usr/share/swift /opt/hostedtoolcache/CodeQL
+        # Ubuntu's package is Compose 1, which cannot recreate containers on a current Docker engine.
+        sudo ln -sf /usr/libexec/docker/cli-plugins/docker-compose /usr/local/bin/docker-compose
+        echo "$CONDA/condabin" >>"$GITHUB_PATH"
+
+    - if: inputs.cache == 'true'
+      uses: Swatinem/rust-cache@v2
+      with:
+        cache-directories: ~/.cache/zookeeper-ensemble
+        # These files name the versions of the tools. A cache is saved only under a new key.
+        key: ${{ hashFiles('deploy/local/**', 'xtask/**', 'tests/**/go.sum') }}
+        save-if: ${{ github.ref_name == github.event.repository.default_branch }}
+
+    - name: cargo xtask ${{ inputs.task }}
+      shell: bash
+      env:
+        TASK: ${{ inputs.task }}
+        ROOT: ${{ inputs.root }}
+      run: |
+        read -ra arguments <<<"$TASK"
+        if [[ $ROOT == true ]]; then
+          # sudo replaces PATH and HOME, which lead to the toolchains, the caches and the registry's login.
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo xtask "${arguments[@]}"
+        else
+          cargo xtask "${arguments[@]}"
+        fi
+
+    - name: Let the cache and the uploads read root's files
+      if: always() && inputs.root == 'true'
+      shell: bash
+      run: sudo chown --recursive --quiet "$USER" target ~/.cargo ~/.cache || true
+
+    # A job that reaches its timeout is cancelled.
+    - if: failure() || cancelled()
+      uses: actions/upload-artifact@v7
+      with:
+        name: logs-${{ github.job }}-${{ strategy.job-index }}-${{ github.run_attempt }}
+        path: target/xtask-logs
+        if-no-files-found: ignore
+        retention-days: 14

@@ -1,0 +1,33 @@
+# At most one pull request a month for each entry. Security updates do not wait for the schedule.
+version: 2
+updates:
+  - package-ecosystem: cargo
+    directories: [/, /server/fuzz]
+    schedule: {interval: monthly}
+    groups:
+      crates: {patterns: ["*"]}
+
+  - package-ecosystem: github-actions
+    directories: [/, /.github/actions/*]
+    schedule: {interval: monthly}
+    groups:
+      actions: {patterns: ["*"]}
+
+  - package-ecosystem: docker
+    directory: /deploy
+    schedule: {interval: monthly}
+
+  # The tests choose these versions to fit Kubernetes and the clients' own suites. The limit leaves only security updates.
+  - package-ecosystem: gomod
+    directories: [/deploy/local/tools, /tests/e2e/cert-manager, /tests/histories/checker]
+    schedule: {interval: monthly}
+    open-pull-requests-limit: 0
+    groups:
+      go: {applies-to: security-updates, patterns: ["*"]}
+
+  - package-ecosystem: pip
+    directories: [/examples/python, /tests/suites, /xtask]
+    schedule: {interval: monthly}
+    open-pull-requests-limit: 0
+    groups:
+      python: {applies-to: security-updates, patterns: ["*"]}
