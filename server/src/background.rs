@@ -20,8 +20,7 @@ pub(crate) fn spawn<T: Send + 'static>(
 
 /// Permanently lowers the priority of the calling thread.
 pub(crate) fn lower_priority() {
-    // On Linux, this changes the calling thread only.
-    if let Err(error) = rustix::process::setpriority_process(None, NICE) {
+    if let Err(error) = crate::os::set_thread_priority(NICE) {
         tracing::debug!(%error, "could not lower the priority of a background thread");
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Reading order: `ids` (numeric types), `jute` (encoding), `proto` and `quorum_proto` (records),
 //! `auth`; the state machines without I/O, `tree`, `usage`, `txn`, `zab`, `sessions` and the one that grants
-//! shutdown permissions; the modules with I/O, `config`, `metrics`, `audit`, `storage`, `service`,
+//! shutdown permissions; the modules with I/O, `os`, `config`, `metrics`, `audit`, `storage`, `service`,
 //! `net` and `admin`; last `node`, which owns and runs everything, and `cli`.
 
 // No I/O, clock or randomness, except in the modules that allow it below.
@@ -31,6 +31,8 @@ mod metrics;
 pub mod net;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod node;
+#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
+mod os;
 pub mod properties;
 pub mod proto;
 pub mod quorum_proto;

@@ -1,4 +1,4 @@
-//! Creates the Python environment of the tests, which contains a ZooKeeper client.
+//! Creates Python environments. The one of the tests contains a ZooKeeper client.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -10,12 +10,21 @@ use local_cluster::prerequisites::{self, debian};
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
-/// The packages with exact versions and hashes.
-const REQUIREMENTS: &str = "xtask/requirements.txt";
-
-/// Creates the environment unless it is in the cache, and returns the path of its Python.
+/// Creates the environment of the tests, and returns the path of its Python.
 pub(crate) fn create_environment(project: &Project, progress: &Progress) -> Result<PathBuf> {
-    let requirements = project.root.join(REQUIREMENTS);
+    let name = "the Python packages of the tests";
+    install(project, progress, "xtask/requirements.txt", name)
+}
+
+/// Creates an environment unless it is in the cache, and returns the path of its Python. The file
+/// `requirements` lists the packages with exact versions and hashes.
+pub(crate) fn install(
+    project: &Project,
+    progress: &Progress,
+    requirements: &str,
+    name: &str,
+) -> Result<PathBuf> {
+    let requirements = project.root.join(requirements);
     let environment = project.cache_for("python", &fs::read(&requirements)?);
     let (python, complete) = (environment.join("bin/python"), environment.join("complete"));
     // An upgrade of the system's Python can break the link to it.
@@ -35,7 +44,7 @@ pub(crate) fn create_environment(project: &Project, progress: &Progress) -> Resu
         prerequisites::install_packages(project, progress, &["python3-venv"])?;
         create()?;
     }
-    progress.step("Install the Python packages of the tests", |_| {
+    progress.step(&format!("Install {name}"), |_| {
         command::run(
             Command::new(&python)
                 .args(["-m", "pip", "install", "--quiet"])

@@ -3,24 +3,23 @@
 //! Each machine has a *holder*: the first process of its PID namespace, with its own mounts. When the holder
 //! ends, the kernel kills all other processes of the machine, including containers, and removes the mounts.
 
-use std::ffi::{CStr, CString};
-use std::io;
-use std::os::fd::AsFd;
+#[cfg_attr(not(target_os = "linux"), path = "process/unsupported.rs")]
+mod namespaces;
+
 use std::os::unix::fs::MetadataExt;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, bail};
-use fs_err::{self as fs, File};
-use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, setns, unshare};
+use anyhow::{Context, Result, bail};
+use fs_err as fs;
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, setsid};
+use nix::unistd::Pid;
 
 use crate::command;
+
+pub(crate) use namespaces::run_in_netns;
 
 /// The time after SIGKILL within which a process must end. A slow disk can delay it.
 const KILL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -163,41 +162,6 @@ pub(crate) fn in_netns(path: &Path) -> Result<Vec<Process>> {
     Ok(found)
 }
 
-/// The arguments of mount(2).
-#[derive(Debug)]
-struct Mount {
-    source: Option<CString>,
-    target: CString,
-    kind: Option<CString>,
-    flags: MsFlags,
-}
-
-impl Mount {
-    /// An empty `source` or `kind` stands for none.
-    fn new(source: &str, target: &str, kind: &str, flags: MsFlags) -> Result<Mount> {
-        let optional = |value: &str| match value {
-            "" => Ok(None),
-            value => CString::new(value).map(Some),
-        };
-        Ok(Mount {
-            source: optional(source)?,
-            target: CString::new(target)?,
-            kind: optional(kind)?,
-            flags,
-        })
-    }
-
-    fn mount(&self) -> nix::Result<()> {
-        mount(
-            self.source.as_deref(),
-            self.target.as_c_str(),
-            self.kind.as_deref(),
-            self.flags,
-            None::<&CStr>,
-        )
-    }
-}
-
 /// Starts the holder of a machine in the network namespace at `netns`, with new PID and mount namespaces, an
 /// empty `/run`, and the bind mounts `binds` (source, target).
 pub(crate) fn start_holder(
@@ -207,40 +171,7 @@ pub(crate) fn start_holder(
     netns: &Path,
     binds: &[(PathBuf, PathBuf)],
 ) -> Result<Process> {
-    let mut mounts = vec![
-        // Private, so that the machine's mounts do not appear on the host.
-        Mount::new("", "/", "", MsFlags::MS_REC | MsFlags::MS_PRIVATE)?,
-        Mount::new("proc", "/proc", "proc", MsFlags::empty())?,
-        Mount::new("tmpfs", "/run", "tmpfs", MsFlags::empty())?,
-    ];
-    for (source, target) in binds {
-        mounts.push(Mount::new(
-            &source.to_string_lossy(),
-            &target.to_string_lossy(),
-            "",
-            MsFlags::MS_BIND,
-        )?);
-    }
-    let net = File::open(netns)?;
-    let mut command = Command::new(pause);
-    command
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .current_dir("/");
-    // SAFETY: between fork and exec, the closure only makes system calls and does not allocate.
-    unsafe {
-        command.pre_exec(move || {
-            setsid()?;
-            setns(net.as_fd(), CloneFlags::CLONE_NEWNET)?;
-            unshare(CloneFlags::CLONE_NEWNS)?;
-            mounts
-                .iter()
-                .try_for_each(Mount::mount)
-                .map_err(io::Error::from)
-        });
-    }
-    let pid = spawn_in_thread(command, || unshare(CloneFlags::CLONE_NEWPID))?;
+    let pid = namespaces::spawn_holder(pause, netns, binds)?;
     records.add(name, pid)
 }
 
@@ -257,7 +188,7 @@ pub(crate) fn start(
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log);
-    let pid = spawn_on(holder, command).with_context(|| format!("start {name}"))?;
+    let pid = namespaces::spawn_on(holder, command).with_context(|| format!("start {name}"))?;
     records.add(name, pid)
 }
 
@@ -270,57 +201,6 @@ pub(crate) fn run_on(holder: &Process, command: &Command) -> Result<()> {
             .arg(command.get_program())
             .args(command.get_args()),
     )
-}
-
-fn spawn_on(holder: &Process, mut command: Command) -> Result<u32> {
-    let namespace = |kind: &str| File::open(format!("/proc/{}/ns/{kind}", holder.pid()));
-    let (net, mnt, pid) = (namespace("net")?, namespace("mnt")?, namespace("pid")?);
-    command.current_dir("/").env_clear().env(
-        "PATH",
-        "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-    );
-    // SAFETY: between fork and exec, the closure only makes a system call.
-    unsafe {
-        command.pre_exec(move || {
-            setsid()?;
-            Ok(())
-        });
-    }
-    spawn_in_thread(command, move || {
-        // A thread can change its mount namespace only if it does not share its root and working directory.
-        unshare(CloneFlags::CLONE_FS)?;
-        setns(net.as_fd(), CloneFlags::CLONE_NEWNET)?;
-        setns(pid.as_fd(), CloneFlags::CLONE_NEWPID)?;
-        setns(mnt.as_fd(), CloneFlags::CLONE_NEWNS)
-    })
-}
-
-/// Spawns the command from a new thread, because `enter` changes the namespaces of its thread.
-fn spawn_in_thread(
-    mut command: Command,
-    enter: impl FnOnce() -> nix::Result<()> + Send,
-) -> Result<u32> {
-    run_in_thread(move || {
-        enter().context("enter the machine's namespaces")?;
-        let child = command
-            .spawn()
-            .with_context(|| format!("start {}", command::display(&command)))?;
-        Ok(child.id())
-    })
-}
-
-/// Runs `work` in the network namespace at `netns`, for example to write to `/proc/sys/net`.
-pub(crate) fn run_in_netns(netns: &Path, work: impl FnOnce() -> Result<()> + Send) -> Result<()> {
-    let net = File::open(netns)?;
-    run_in_thread(move || {
-        setns(net.as_fd(), CloneFlags::CLONE_NEWNET).context("enter a network namespace")?;
-        work()
-    })
-}
-
-fn run_in_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
-    thread::scope(|scope| scope.spawn(work).join())
-        .map_err(|_| anyhow!("a thread in another namespace panicked"))?
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use axum::{Extension, Router};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use socket2::SockRef;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -51,7 +50,7 @@ async fn serve_connection(
     app: Router,
     security: &AdminSecurity,
 ) -> io::Result<()> {
-    SockRef::from(&stream).set_tcp_user_timeout(Some(CLIENT_TIMEOUT))?;
+    crate::os::set_tcp_user_timeout(&stream, CLIENT_TIMEOUT)?;
     let accepted = timeout(CLIENT_TIMEOUT, security.accept(stream)).await?;
     if let Err(error) = &accepted
         && error.is_about_certificate()

@@ -9,10 +9,10 @@ use tracing::{info, warn};
 const RESERVE_MIN: u32 = 512;
 const RESERVE_MAX: u32 = 1_024;
 
-/// Raises the soft limit to the hard limit, as the JVM does, and lowers `maxCnxns` to fit.
+/// Raises the soft limit as far as possible, as the JVM does, and lowers `maxCnxns` to fit.
 pub(super) fn adjust_limits(config: &mut ClientConfig) {
     let mut raised = getrlimit(Resource::Nofile);
-    raised.current = raised.maximum;
+    raised.current = crate::os::open_files_max();
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
         warn!(%error, "can't raise the limit of open files");
     }

@@ -5,8 +5,7 @@ use std::path::Path;
 
 /// Bytes that the process may use: the limit of its cgroup, or what the machine has.
 pub(crate) fn usable_bytes() -> u64 {
-    let machine = rustix::system::sysinfo();
-    let machine = machine.totalram.saturating_mul(machine.mem_unit.into());
+    let machine = crate::os::memory_bytes();
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let limit = smallest_limit(Path::new("/sys/fs/cgroup"), &groups);
     limit.map_or(machine, |limit| limit.min(machine))

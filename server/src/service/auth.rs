@@ -311,19 +311,15 @@ impl ConnState {
 }
 
 /// Returns an unpredictable nonce for SASL.
-pub(crate) fn random_nonce() -> rustix::io::Result<String> {
+pub(crate) fn random_nonce() -> std::io::Result<String> {
     let bytes: [u8; NONCE_BYTES] = random_bytes()?;
     Ok(base64::engine::general_purpose::STANDARD.encode(bytes))
 }
 
 /// Returns unpredictable bytes.
-pub(crate) fn random_bytes<const N: usize>() -> rustix::io::Result<[u8; N]> {
+pub(crate) fn random_bytes<const N: usize>() -> std::io::Result<[u8; N]> {
     let mut bytes = [0; N];
-    let mut filled = 0;
-    while filled < bytes.len() {
-        filled +=
-            rustix::rand::getrandom(&mut bytes[filled..], rustix::rand::GetRandomFlags::empty())?;
-    }
+    getrandom::fill(&mut bytes)?;
     Ok(bytes)
 }
 

@@ -2,8 +2,8 @@
 //! reserved blocks.
 
 use super::error::{StorageError, is_full};
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
-use rustix::io::Errno;
+use crate::os;
+use rustix::fs::statvfs;
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::path::Path;
@@ -41,12 +41,8 @@ pub(crate) fn can_allocate(dir: &Path, bytes: u64) -> Result<bool, StorageError>
         .truncate(true)
         .open(&path)
         .and_then(|file| {
-            match fallocate(&file, FallocateFlags::empty(), 0, bytes.max(1)) {
-                // Without `fallocate`, use the reported free space.
-                Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(available_bytes(dir)? >= bytes),
-                Err(error) => Err(error.into()),
-                Ok(()) => Ok(true),
-            }
+            // If the file system can't allocate, use the reported free space.
+            Ok(os::allocate(&file, 0, bytes.max(1))? || available_bytes(dir)? >= bytes)
         });
     let removed = fs::remove_file(&path);
     match taken {
@@ -75,7 +71,10 @@ mod tests {
 
     #[test]
     fn a_file_system_without_a_size_is_never_full() {
-        assert_eq!(available_bytes(Path::new("/proc")).unwrap(), u64::MAX);
+        let dir = Path::new("/proc");
+        if dir.exists() {
+            assert_eq!(available_bytes(dir).unwrap(), u64::MAX);
+        }
     }
 
     #[test]

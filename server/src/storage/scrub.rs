@@ -71,8 +71,7 @@ impl Finding {
 /// Drops a file from the page cache, so that the next read returns what the disk has.
 pub(crate) fn evict(path: &Path) {
     if let Ok(file) = File::open(path) {
-        // Only advice: file systems in memory ignore it.
-        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+        crate::os::evict(&file);
     }
 }
 

@@ -2,14 +2,13 @@
 
 use crate::configure;
 use harness::{Client, Connect, Server};
-use rustix::fs::{CWD, FileType, Mode, mknodat};
 use std::fs::File;
 use std::{io, thread};
 
 /// Starts the server. Returns the unread pipe.
 fn start_and_fill_pipe(server: &mut Server) -> File {
     let path = server.dir.join("pipe");
-    mknodat(CWD, &path, FileType::Fifo, Mode::RWXU, 0).unwrap();
+    harness::create_fifo(&path).unwrap();
     server.wrapper = Vec::from(["sh", "-c", "exec \"$@\" 2>pipe", "sh"].map(Into::into));
     server.options = vec!["--log-level=debug".into()];
     server.start().unwrap();

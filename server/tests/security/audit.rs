@@ -7,7 +7,6 @@ use crate::tls::{open, start_secure};
 use harness::pki::Authority;
 use harness::wire::{ALL, code, op};
 use harness::{Client, Connect, Encoder, Ensemble, PATIENCE, Programs, wait_until};
-use rustix::fs::{CWD, FileType, Mode, mknodat};
 use serde_json::{Value, json};
 
 const USER: &str = "sasl.user.alice=her secret\n";
@@ -245,7 +244,7 @@ fn writes_continue_while_the_audit_log_is_blocked_and_dropped_lines_are_counted(
     let member = &server.members[0];
     // Opening a pipe blocks until it has a reader.
     let pipe = member.dir.join("pipe");
-    mknodat(CWD, &pipe, FileType::Fifo, Mode::RWXU, 0).unwrap();
+    harness::create_fifo(&pipe).unwrap();
     std::fs::rename(pipe, member.dir.join("audit")).unwrap();
     let mut client = connect(&server);
     let path = format!("/{}", "x".repeat(1_000));

@@ -1,7 +1,8 @@
 //! A program in a pseudo-terminal, its screen, and pictures of the screen for the book.
 
 use harness::{PATIENCE, wait_for};
-use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
+use rustix::fs::{Mode, OFlags, open};
+use rustix::pty::{grantpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -30,20 +31,22 @@ pub(crate) struct Terminal {
 
 impl Terminal {
     pub(crate) fn start(mut command: Command, columns: u16, rows: u16) -> Self {
-        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-        let keyboard = File::from(openpt(flags).unwrap());
+        let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+        let keyboard = File::from(open("/dev/ptmx", flags, Mode::empty()).unwrap());
+        grantpt(&keyboard).unwrap();
         unlockpt(&keyboard).unwrap();
+        let name = ptsname(&keyboard, Vec::new()).unwrap();
         let size = Winsize {
             ws_row: rows,
             ws_col: columns,
             ws_xpixel: 0,
             ws_ypixel: 0,
         };
-        tcsetwinsize(&keyboard, size).unwrap();
-        let device = || ioctl_tiocgptpeer(&keyboard, flags).unwrap();
+        let device = || open(&name, flags, Mode::empty()).unwrap();
         command.stdin(device()).stdout(device()).stderr(device());
         command.env("TERM", "xterm-256color").env_remove("NO_COLOR");
         let device = device();
+        tcsetwinsize(&device, size).unwrap();
         let control_terminal = move || {
             rustix::process::setsid()?;
             Ok(rustix::process::ioctl_tiocsctty(&device)?)

@@ -3,12 +3,10 @@
 use crate::Outcome;
 use crate::environment::Environment;
 use crate::processes::server_pid;
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use serde_json::Value;
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
-use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
@@ -50,13 +48,25 @@ fn in_network<T: Send + 'static>(
     let thread = thread::spawn(move || {
         let namespace =
             File::open(&path).map_err(|error| format!("open {}: {error}", path.display()))?;
-        move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))
-            .map_err(|error| format!("enter {}: {error}", path.display()))?;
+        enter_network(&namespace).map_err(|error| format!("enter {}: {error}", path.display()))?;
         work()
     });
     thread
         .join()
         .unwrap_or_else(|_| Err("the thread in another network panicked".to_owned()))
+}
+
+#[cfg(target_os = "linux")]
+fn enter_network(namespace: &File) -> std::io::Result<()> {
+    use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+    use std::os::fd::AsFd;
+    let kind = Some(LinkNameSpaceType::Network);
+    Ok(move_into_link_name_space(namespace.as_fd(), kind)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn enter_network(_: &File) -> std::io::Result<()> {
+    Err(std::io::ErrorKind::Unsupported.into())
 }
 
 /// Connects from the network of the current thread.

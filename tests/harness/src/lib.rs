@@ -50,6 +50,14 @@ pub fn scratch() -> std::io::Result<TempDir> {
     }
 }
 
+/// Creates a named pipe.
+///
+/// # Errors
+/// The system can't create it.
+pub fn create_fifo(path: &Path) -> std::io::Result<()> {
+    Ok(nix::unistd::mkfifo(path, nix::sys::stat::Mode::S_IRWXU)?)
+}
+
 /// Puts a description in front of an error.
 pub trait Context<T> {
     /// Turns an error into the text `what: error`.

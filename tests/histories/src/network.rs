@@ -4,7 +4,6 @@
 //! The namespaces have no names, so the kernel deletes them however this process ends.
 
 use harness::Outcome;
-use nix::sched::{CloneFlags, unshare};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write;
@@ -18,8 +17,7 @@ static NEXT: AtomicU8 = AtomicU8::new(1);
 
 /// Moves this process to a new network namespace. Call it before the process starts threads.
 pub fn enter_new_namespace() -> Outcome {
-    unshare(CloneFlags::CLONE_NEWNET)
-        .map_err(|error| format!("can't create a network namespace: {error}"))?;
+    unshare_network().map_err(|error| format!("can't create a network namespace: {error}"))?;
     run(Command::new("ip").args(["link", "set", "lo", "up"]), "")
 }
 
@@ -231,10 +229,17 @@ impl Drop for Network {
     }
 }
 
+fn unshare_network() -> std::io::Result<()> {
+    cfg_select! {
+        target_os = "linux" => Ok(nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET)?),
+        _ => Err(std::io::ErrorKind::Unsupported.into()),
+    }
+}
+
 /// Creates a network namespace that exists for as long as the file is open.
 fn new_namespace() -> Outcome<File> {
     let create = || -> std::io::Result<File> {
-        unshare(CloneFlags::CLONE_NEWNET)?;
+        unshare_network()?;
         File::open("/proc/thread-self/ns/net")
     };
     // Only the thread moves to the new namespace.

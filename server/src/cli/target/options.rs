@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{env, fs};
 
-const SYSTEM_AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 const SECURE_CLIENT_PORT: u16 = 2281;
 
 #[derive(Args)]
@@ -121,7 +120,7 @@ impl AddressOptions {
             let trusted = self
                 .cacert
                 .as_deref()
-                .unwrap_or(Path::new(SYSTEM_AUTHORITIES));
+                .unwrap_or(Path::new(crate::os::SYSTEM_AUTHORITIES));
             let password = env::var("ZOOKEEPER_STORE_PASSWORD").unwrap_or_default();
             TlsClient::new(
                 trusted,

@@ -545,7 +545,7 @@ fn enable_keepalive(stream: &TcpStream) {
         .with_time(KEEPALIVE_INTERVAL)
         .with_interval(KEEPALIVE_INTERVAL);
     let enabled = { socket.set_tcp_keepalive(&probes) }
-        .and_then(|()| socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_TIMEOUT)));
+        .and_then(|()| crate::os::set_tcp_user_timeout(stream, UNACKNOWLEDGED_TIMEOUT));
     if let Err(error) = enabled {
         warn!(%error, "can't enable TCP keepalive on an election connection");
     }

@@ -92,7 +92,7 @@ impl Logins {
                 Ok(())
             };
         }
-        let mut exchange = Exchange::new(MEMBER_REALM, random_nonce().map_err(io::Error::from)?);
+        let mut exchange = Exchange::new(MEMBER_REALM, random_nonce()?);
         loop {
             let (_, token) = receive(read).await?;
             match exchange.respond(&self.users, &token)? {

@@ -1,6 +1,7 @@
 //! The file operations of the log, as traits so that tests can make each of them fail.
 
 use super::uncached::UncachedWriter;
+use crate::os;
 use crate::storage::error::is_full;
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -82,13 +83,11 @@ impl LogFile for RealFile {
     }
 
     fn grow(&mut self, from: u64, to: u64) -> io::Result<()> {
-        let flags = rustix::fs::FallocateFlags::empty();
-        match rustix::fs::fallocate(&self.file, flags, from, to - from) {
-            Ok(()) => Ok(()),
-            // Without `fallocate` the file is sparse, as Java's always are.
-            Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => self.file.set_len(to),
-            Err(error) => Err(error.into()),
+        if os::allocate(&self.file, from, to - from)? {
+            return Ok(());
         }
+        // The file is sparse then, as Java's always are.
+        self.file.set_len(to)
     }
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
@@ -96,8 +95,6 @@ impl LogFile for RealFile {
     }
 
     fn release(&mut self, from: u64, to: u64) {
-        use rustix::fs::FallocateFlags;
-        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        let _only_costs_space = rustix::fs::fallocate(&self.file, flags, from, to - from);
+        os::deallocate(&self.file, from, to - from);
     }
 }

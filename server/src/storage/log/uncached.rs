@@ -24,33 +24,9 @@ pub(super) struct UncachedWriter {
 impl UncachedWriter {
     /// Switches a readable file to direct I/O. All further writes must use the result. `None` if
     /// the file system is unsuitable; the file is unchanged then.
-    #[cfg(target_os = "linux")]
     pub(super) fn enable(file: &File) -> Option<Self> {
-        use rustix::fs::{AtFlags, OFlags, StatxFlags, fcntl_setfl, fstatfs, statx};
-        // Other threads read the growing log through the page cache. These file systems invalidate
-        // it after each uncached write. Source of the numbers: statfs(2).
-        let is_ext4_or_xfs = matches!(fstatfs(file).ok()?.f_type, 0xef53 | 0x5846_5342);
-        // Both alignments are 0 without direct I/O, and before Linux 6.1. Source: statx(2).
-        let status = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN).ok()?;
-        let fits = |alignment: u32| BLOCK_BYTES.is_multiple_of(alignment as usize);
-        if !(is_ext4_or_xfs && fits(status.stx_dio_mem_align) && fits(status.stx_dio_offset_align))
-        {
-            return None;
-        }
-        let writer = Self::new().ok()?;
-        let _only_costs_time = writer.buffer.advise(memmap2::Advice::HugePage);
-        fcntl_setfl(file, OFlags::DIRECT).ok()?;
-        Some(writer)
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    pub(super) fn enable(_: &File) -> Option<Self> {
-        None
-    }
-
-    fn new() -> io::Result<Self> {
-        let buffer = MmapMut::map_anon(BUFFER_BYTES)?;
-        Ok(UncachedWriter { buffer, end: None })
+        let buffer = crate::os::enable_direct_io(file, BLOCK_BYTES, BUFFER_BYTES)?;
+        Some(UncachedWriter { buffer, end: None })
     }
 
     /// Writes `bytes` at an offset within the file or at its end. About `zeros` zeros follow them,
@@ -95,7 +71,10 @@ mod tests {
 
     /// On other file systems than ext4 and XFS, the tests check only the content of the blocks.
     fn writer_of(file: &File) -> UncachedWriter {
-        UncachedWriter::enable(file).unwrap_or_else(|| UncachedWriter::new().unwrap())
+        UncachedWriter::enable(file).unwrap_or_else(|| UncachedWriter {
+            buffer: MmapMut::map_anon(BUFFER_BYTES).unwrap(),
+            end: None,
+        })
     }
 
     fn lengths() -> impl Strategy<Value = usize> {

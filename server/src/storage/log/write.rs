@@ -568,8 +568,7 @@ pub fn sync_and_evict_log(dir: &Path) -> Result<(), StorageError> {
     let forget = || -> io::Result<()> {
         let file = std::fs::File::open(newest)?;
         file.sync_all()?;
-        // Only advice: file systems in memory ignore it.
-        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+        crate::os::evict(&file);
         Ok(())
     };
     forget().map_err(StorageError::io("sync", newest))?;
