@@ -1,6 +1,6 @@
 //! Apache's client connects with the files that the operator issues. Needs Java, Apache ZooKeeper
 //! 3.9.5 with its dependencies in `ZOOKEEPER_CLASSPATH`, and this project's server in
-//! `ZOOKEEPER_SERVER`; run with `--ignored`.
+//! `ZOOKEEPER_SERVER`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -101,7 +101,7 @@ fn write_users(cluster: &ValidCluster, files: &CertificateFiles, dir: &Path, now
 }
 
 #[test]
-#[ignore = "needs Java, ZOOKEEPER_CLASSPATH and ZOOKEEPER_SERVER"]
+#[ignore = "needs Java: cargo xtask test"]
 fn apaches_client_logs_in_with_the_certificate_or_the_password_that_the_operator_issues() {
     let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set"));
     let (cluster, now) = (cluster(), Timestamp::now());

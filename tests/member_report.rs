@@ -1,5 +1,5 @@
 //! The operator understands what a real server reports about its archive and its disk. Needs this
-//! project's server in `ZOOKEEPER_SERVER`; run with `--ignored`.
+//! project's server in `ZOOKEEPER_SERVER`.
 
 use harness::{Ensemble, Programs, wait_for};
 use std::io::{Read, Write};
@@ -23,7 +23,7 @@ fn send(port: u16, request: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs ZOOKEEPER_SERVER"]
+#[ignore = "needs the server's program: cargo xtask test"]
 fn the_reports_of_a_standby_a_failing_archiver_and_a_completed_backup_are_understood() {
     let server = std::env::var("ZOOKEEPER_SERVER").unwrap();
     let (archive, secret) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

@@ -1,5 +1,5 @@
 //! The nodes of ZooKeeperUsers in a real ensemble. Needs this project's server in
-//! `ZOOKEEPER_SERVER`; run with `--ignored`.
+//! `ZOOKEEPER_SERVER`.
 
 use harness::{Ensemble, Programs};
 use zookeeper_client::{Acls, Client, CreateMode, Error};
@@ -31,7 +31,7 @@ async fn create(client: &Client, path: &str) -> Result<i64, Error> {
 }
 
 #[tokio::test]
-#[ignore = "needs ZOOKEEPER_SERVER"]
+#[ignore = "needs the server's program: cargo xtask test"]
 async fn a_users_nodes_are_closed_to_others_and_limited_and_unchanged_ones_are_not_written() {
     let server = std::env::var("ZOOKEEPER_SERVER").expect("ZOOKEEPER_SERVER is set");
     let ensemble = Ensemble::start(&Programs::ours(server), "S", CONFIG).expect("a server");

@@ -1,8 +1,5 @@
 //! The commands of `zookeeper-server`, run as processes.
 
-// A test fails where it unwraps an error.
-#![allow(clippy::unwrap_used)]
-
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpListener;

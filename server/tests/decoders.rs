@@ -2,7 +2,7 @@
 //! changes. They panic if a decoder panics or if a decoded value changes when it is encoded again.
 
 #[path = "../fuzz/decoders/mod.rs"]
-mod decoders;
+mod targets;
 
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, any, prop_assume};
@@ -13,13 +13,13 @@ use std::path::Path;
 type Decoder = fn(&[u8]);
 
 const TARGETS: [(&str, Decoder); 7] = [
-    ("requests", decoders::requests),
-    ("transactions", decoders::transactions),
-    ("quorum", decoders::quorum),
-    ("snapshots", decoders::snapshots),
-    ("logs", decoders::logs),
-    ("credentials", decoders::credentials),
-    ("configuration", decoders::configuration),
+    ("requests", targets::requests),
+    ("transactions", targets::transactions),
+    ("quorum", targets::quorum),
+    ("snapshots", targets::snapshots),
+    ("logs", targets::logs),
+    ("credentials", targets::credentials),
+    ("configuration", targets::configuration),
 ];
 
 fn corpus(target: &str) -> Vec<Vec<u8>> {

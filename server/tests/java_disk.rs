@@ -4,9 +4,6 @@
 //! node, a refused create, two multis, two sessions), the last snapshot in all three compressions,
 //! and `nodes.txt`, the nodes as the Java client read them.
 
-// A test fails where it unwraps an error.
-#![allow(clippy::unwrap_used)]
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,5 @@
 //! Apache's tools and server read files that ours has written. Needs Java, and Apache ZooKeeper
-//! 3.9.5 with its dependencies in `ZOOKEEPER_CLASSPATH`; run with `--ignored`.
-
-// A helper that fails has to fail the test.
-#![allow(clippy::unwrap_used)]
+//! 3.9.5 with its dependencies in `ZOOKEEPER_CLASSPATH`.
 
 use harness::{Ensemble, PATIENCE, Programs, wait_until};
 use std::fs;
@@ -57,7 +54,7 @@ fn sorted(text: &str) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs Java and ZOOKEEPER_CLASSPATH"]
+#[ignore = "needs Java: cargo xtask test"]
 fn java_reads_our_snapshots_as_its_own() {
     const FORMATTER: &str = "org.apache.zookeeper.server.SnapshotFormatter";
     let theirs = sorted(&run_java(FORMATTER, &golden("snapshot.17")));
@@ -81,7 +78,7 @@ fn java_reads_our_snapshots_as_its_own() {
 
 /// Java applies our log to our first snapshot, and writes a snapshot of its own at once.
 #[test]
-#[ignore = "needs Java and ZOOKEEPER_CLASSPATH"]
+#[ignore = "needs Java: cargo xtask test"]
 fn a_java_server_starts_on_our_disk_and_builds_the_same_tree() {
     let programs = Programs {
         server: PathBuf::new(),

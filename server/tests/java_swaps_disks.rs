@@ -1,11 +1,7 @@
 //! A standalone server is killed, and the other implementation continues on its disk: Apache's
 //! server after ours and the reverse. Covers all three kinds of snapshot compression, several small
 //! log files, every kind of node, an open session, several ACLs, and a log that ends in a multi.
-//! Needs Java, and Apache ZooKeeper 3.9.5 with its dependencies in `ZOOKEEPER_CLASSPATH`; run with
-//! `--ignored`.
-
-// A helper that fails has to fail the test.
-#![allow(clippy::unwrap_used)]
+//! Needs Java, and Apache ZooKeeper 3.9.5 with its dependencies in `ZOOKEEPER_CLASSPATH`.
 
 use harness::{Ensemble, PATIENCE, Programs, Server, wait_until};
 use std::collections::BTreeMap;
@@ -199,7 +195,7 @@ macro_rules! disks {
     ($($name:ident: $writer:literal to $reader:literal, $compression:ident;)*) => {
         $(
             #[tokio::test(flavor = "multi_thread")]
-            #[ignore = "needs Java and ZOOKEEPER_CLASSPATH"]
+            #[ignore = "needs Java: cargo xtask test"]
             async fn $name() {
                 let swap = swap($writer, $reader, Compression::$compression);
                 tokio::time::timeout(3 * PATIENCE, swap).await.expect("the servers respond");

@@ -3,7 +3,7 @@
 
        mvn -q -f tests/interop/pom.xml dependency:copy-dependencies -DoutputDirectory=DIRECTORY
 
-     INTEROP_JAVA_CLASSPATH is then 'DIRECTORY/*'. -->
+     ZOOKEEPER_CLASSPATH is then 'DIRECTORY/*'. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.ensemble</groupId>

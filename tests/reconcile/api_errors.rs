@@ -1,7 +1,7 @@
 //! Requests that the API server refuses.
 
-use crate::fake_api::pod_path;
-use crate::test_cluster::{CLUSTER, TestCluster, new_operator, size};
+use crate::reconcile::fake_api::pod_path;
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster, new_operator, size};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use zookeeper_operator::metrics::Metrics;

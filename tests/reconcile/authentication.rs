@@ -1,7 +1,7 @@
 //! Passwords of the superuser and of users, which Secrets contain.
 
-use crate::fake_api::path;
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::fake_api::path;
+use crate::reconcile::test_cluster::{TestCluster, size};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! `spec.backup` and ZooKeeperBackups. In an ensemble of three, server 3 leads.
 
-use crate::fake_api::STATEFUL_SET;
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::fake_api::STATEFUL_SET;
+use crate::reconcile::test_cluster::{TestCluster, size};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Members with empty disks may vote until the first quorum and never after.
 
-use crate::fake_api::{CREATED, claim_path};
-use crate::test_cluster::{CLUSTER, TestCluster, size};
+use crate::reconcile::fake_api::{CREATED, claim_path};
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 

@@ -2,8 +2,8 @@
 //!
 //! After each step, the simulation checks that every two running members can connect.
 
-use crate::fake_api::{CONFIG_MAP, STATEFUL_SET, path, pod_path};
-use crate::test_cluster::{CLUSTER, TestCluster, size};
+use crate::reconcile::fake_api::{CONFIG_MAP, STATEFUL_SET, path, pod_path};
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 use zookeeper_operator::certificates::{

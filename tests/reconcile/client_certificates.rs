@@ -1,7 +1,7 @@
 //! Certificates for connections of clients that the operator has not issued.
 
-use crate::fake_api::path;
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::fake_api::path;
+use crate::reconcile::test_cluster::{TestCluster, size};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};

@@ -3,8 +3,8 @@
 //! A write is a request that changes an object (also an Event or a status) or the ensemble. After a
 //! crash, an operator without any state in memory continues.
 
-use crate::fake_api::{STATEFUL_SET, claim_path, pod_path};
-use crate::test_cluster::TestCluster;
+use crate::reconcile::fake_api::{STATEFUL_SET, claim_path, pod_path};
+use crate::reconcile::test_cluster::TestCluster;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Lost disks: too few are left for a quorum, and only a person may give up their data.
 
-use crate::fake_api::{CREATED, pod_path};
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::fake_api::{CREATED, pod_path};
+use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::json;
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! What the status says about the members' disks.
 
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::test_cluster::{TestCluster, size};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::json;
 

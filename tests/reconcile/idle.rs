@@ -1,6 +1,6 @@
 //! The cost of a cluster that needs no change.
 
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::test_cluster::{TestCluster, size};
 
 #[tokio::test]
 async fn an_idle_cluster_is_neither_read_nor_written_until_something_changes() {

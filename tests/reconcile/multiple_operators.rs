@@ -1,7 +1,7 @@
 //! Several operators that watch the same cluster.
 
-use crate::fake_api::STATEFUL_SET;
-use crate::test_cluster::{CLUSTER, TestCluster, new_operator, size};
+use crate::reconcile::fake_api::STATEFUL_SET;
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster, new_operator, size};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use zookeeper_operator::controller::Operator;

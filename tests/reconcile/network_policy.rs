@@ -1,8 +1,8 @@
 //! The NetworkPolicy: it opens nothing that the namespace has closed, and closes nothing that is open.
 
-use crate::certificates::remove_tls;
-use crate::fake_api::STATEFUL_SET;
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::certificates::remove_tls;
+use crate::reconcile::fake_api::STATEFUL_SET;
+use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::{Value, json};
 
 fn path(name: &str) -> String {

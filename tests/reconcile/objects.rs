@@ -1,7 +1,7 @@
 //! The objects that the operator creates, and the status that it reports.
 
-use crate::fake_api::{STATEFUL_SET, path};
-use crate::test_cluster::{CLUSTER, TestCluster, size};
+use crate::reconcile::fake_api::{STATEFUL_SET, path};
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use serde_json::{Value, json};
 use zookeeper_operator::certificates::{CertificateFacts, CertificateUse};
 use zookeeper_operator::objects::certificate_files;

@@ -1,7 +1,7 @@
 //! Objects that the cluster does not own but whose names it needs.
 
-use crate::fake_api::{CONFIG_MAP, CREATED, STATEFUL_SET, claim_path, path};
-use crate::test_cluster::{CLUSTER, TestCluster, size};
+use crate::reconcile::fake_api::{CONFIG_MAP, CREATED, STATEFUL_SET, claim_path, path};
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use serde_json::{Value, json};
 
 /// The paths of the objects that a cluster with services for its members needs: one of each kind.

@@ -1,7 +1,7 @@
 //! `spec.restoreFrom`.
 
-use crate::fake_api::{claim_path, pod_path};
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::fake_api::{claim_path, pod_path};
+use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::{Value, json};
 
 fn source(url: &str) -> Value {

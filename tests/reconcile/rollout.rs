@@ -1,7 +1,7 @@
 //! Restarts of members: changed pod templates, requested restarts, and pauses.
 
-use crate::fake_api::{CREATED, STATEFUL_SET, pod_path};
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::fake_api::{CREATED, STATEFUL_SET, pod_path};
+use crate::reconcile::test_cluster::{TestCluster, size};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 

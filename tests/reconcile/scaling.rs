@@ -1,7 +1,7 @@
 //! Membership changes: more and fewer members, and new addresses.
 
-use crate::fake_api::{CREATED, claim_path, path, pod_path};
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::fake_api::{CREATED, claim_path, path, pod_path};
+use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::json;
 
 #[tokio::test]

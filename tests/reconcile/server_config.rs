@@ -1,7 +1,7 @@
 //! The server's own parser accepts and understands the files that the operator writes.
 
-use crate::fake_api::path;
-use crate::test_cluster::TestCluster;
+use crate::reconcile::fake_api::path;
+use crate::reconcile::test_cluster::TestCluster;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;

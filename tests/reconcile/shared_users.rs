@@ -1,6 +1,6 @@
 //! ZooKeeperUsers: logins for other namespaces.
 
-use crate::test_cluster::TestCluster;
+use crate::reconcile::test_cluster::TestCluster;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::SignedDuration;

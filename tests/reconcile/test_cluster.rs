@@ -1,6 +1,6 @@
 //! The ZooKeeperCluster `demo` and its operator.
 
-use crate::fake_api::{CONFIG_MAP, CREATED, FakeApi, STATEFUL_SET, State, path};
+use crate::reconcile::fake_api::{CONFIG_MAP, CREATED, FakeApi, STATEFUL_SET, State, path};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

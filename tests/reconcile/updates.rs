@@ -1,7 +1,7 @@
 //! Updates of the members' pods after an upgrade of the operator.
 
-use crate::fake_api::{CONFIG_MAP, STATEFUL_SET, pod_path};
-use crate::test_cluster::{CLUSTER, TestCluster, size};
+use crate::reconcile::fake_api::{CONFIG_MAP, STATEFUL_SET, pod_path};
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::watcher::Event;
 use serde_json::{Value, json};

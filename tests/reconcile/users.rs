@@ -1,7 +1,7 @@
 //! Users whose password and certificate the operator issues.
 
-use crate::fake_api::path;
-use crate::test_cluster::TestCluster;
+use crate::reconcile::fake_api::path;
+use crate::reconcile::test_cluster::TestCluster;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::SignedDuration;

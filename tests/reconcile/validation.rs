@@ -1,6 +1,6 @@
 //! Invalid specs that the API server did not reject: the operator reports them in a condition.
 
-use crate::test_cluster::{TestCluster, size};
+use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::{Value, json};
 
 /// Reconciles a cluster of three whose spec has this field. Returns why the spec is invalid.

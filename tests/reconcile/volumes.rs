@@ -1,7 +1,7 @@
 //! Volumes: their growth and their retention.
 
-use crate::fake_api::{CREATED, STATEFUL_SET, claim_path, pod_path};
-use crate::test_cluster::{CLUSTER, TestCluster};
+use crate::reconcile::fake_api::{CREATED, STATEFUL_SET, claim_path, pod_path};
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 

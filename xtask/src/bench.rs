@@ -4,13 +4,12 @@ use std::ffi::OsString;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
-use local_cluster::command;
 use local_cluster::prerequisites::{debian, ensure_installed};
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
-use crate::java;
 use crate::programs::S3_SERVER;
+use crate::{cargo, java};
 
 /// Arguments with which nothing is measured.
 const WITHOUT_MEASURING: [&str; 3] = ["--report", "--help", "-h"];
@@ -18,10 +17,10 @@ const WITHOUT_MEASURING: [&str; 3] = ["--report", "--help", "-h"];
 /// Runs the benchmark with its own arguments.
 pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsString]) -> Result<()> {
     let log = project.logs().join("bench.log");
-    let mut build = cargo(project, &["build", "--release", "--locked"]);
+    let mut build = cargo::command(project, &["build", "--release", "--locked"]);
     build.args(["--package", "benchmark", "--package", "zookeeper-server"]);
-    progress.step("Build the server and the benchmark", |_| {
-        command::run_logged(&mut build, &log)
+    progress.step("Build the server and the benchmark", |step| {
+        cargo::build(&mut build, &log, step)
     })?;
     let programs = project.target.join("release");
     let mut benchmark = Command::new(programs.join("benchmark"));
@@ -53,8 +52,7 @@ pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsStrin
         ensure_installed(project, progress, &[debian("jcmd", "default-jdk-headless")])?;
     }
     if has("backup") {
-        let server = progress.step("Build the S3 server", |_| S3_SERVER.install(project, &log))?;
-        benchmark.env("S3_SERVER", server);
+        benchmark.env("S3_SERVER", S3_SERVER.install(project, progress)?);
     }
     run(&mut benchmark)
 }
@@ -65,14 +63,4 @@ fn run(benchmark: &mut Command) -> Result<()> {
         bail!("the benchmark failed with {status}");
     }
     Ok(())
-}
-
-/// Cargo in this repository.
-pub(crate) fn cargo(project: &Project, arguments: &[&str]) -> Command {
-    let mut cargo = command::cargo();
-    cargo
-        .args(arguments)
-        .current_dir(&project.root)
-        .env("CARGO_TARGET_DIR", &project.target);
-    cargo
 }

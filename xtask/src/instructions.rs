@@ -14,6 +14,7 @@ use local_cluster::prerequisites::{debian, ensure_installed};
 use local_cluster::progress::Progress;
 use local_cluster::project::{Project, create_empty_dir};
 
+use crate::cargo;
 use crate::image::Platform;
 
 /// The package and program that runs the steps.
@@ -36,10 +37,10 @@ pub(crate) fn instructions(project: &Project, progress: &Progress, check: bool) 
     }
     ensure_installed(project, progress, &[debian("valgrind", "valgrind")])?;
     Platform::Amd64.install_prerequisites(project, progress)?;
-    progress.step("Build the server", |_| {
+    progress.step("Build the server", |step| {
         let mut build = Platform::Amd64.cargo(project);
         let log = project.logs().join("instructions.log");
-        command::run_logged(build.args(["-p", PROGRAM]), &log)
+        cargo::build(build.args(["-p", PROGRAM]), &log, step)
     })?;
     let program = Platform::Amd64.programs(project).join(PROGRAM);
     let dir = project.target.join("instructions");

@@ -31,14 +31,10 @@ pub(crate) fn curator_jars(project: &Project, progress: &Progress) -> Result<Pat
 fn jars(project: &Project, progress: &Progress, pom: &str, name: &str) -> Result<PathBuf> {
     ensure_installed(project, progress, &[debian("java", "default-jre-headless")])?;
     let pom = project.root.join(pom);
-    let jars = project.cache_for("java", &fs::read(&pom)?);
-    let complete = jars.join("complete");
-    if complete.exists() {
-        return Ok(jars);
-    }
-    let _lock = project.lock("java.fetch")?;
-    if !complete.exists() {
+    project.cached("java", &fs::read(&pom)?, |jars| {
         ensure_installed(project, progress, &[debian("mvn", "maven")])?;
+        // Maven's repository is not safe for several processes.
+        let _lock = project.lock("java.fetch")?;
         progress.step(&format!("Download {name}"), |_| {
             command::run_logged(
                 Command::new("mvn")
@@ -48,8 +44,6 @@ fn jars(project: &Project, progress: &Progress, pom: &str, name: &str) -> Result
                     .arg(format!("-DoutputDirectory={}", jars.display())),
                 &project.logs().join("mvn.log"),
             )
-        })?;
-        fs::write(&complete, "")?;
-    }
-    Ok(jars)
+        })
+    })
 }

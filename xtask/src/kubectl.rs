@@ -52,16 +52,16 @@ impl Target {
 
     /// The cluster of a context of the user's kubeconfig. Uses the installed kubectl and Helm if there are any.
     pub(crate) fn context(project: &Project, progress: &Progress, name: &str) -> Result<Target> {
-        let find_or_build = |program: &str| match command::find(program) {
+        let find_or_install = |program: &str| match command::find(program) {
             Some(path) => Ok(path),
-            None => Tools::build(project, progress)
+            None => Tools::install(project, progress)
                 .map(|tools| tools.path(program))
-                .with_context(|| format!("install {program}, or Go to build it")),
+                .with_context(|| format!("install {program}")),
         };
         Ok(Target {
             access: Access::Context(name.to_owned()),
-            kubectl: find_or_build("kubectl")?,
-            helm: find_or_build("helm")?,
+            kubectl: find_or_install("kubectl")?,
+            helm: find_or_install("helm")?,
         })
     }
 

@@ -8,19 +8,20 @@ use local_cluster::command;
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
-use crate::python;
+use crate::{cargo, python};
 
 const TARGET: &str = "aarch64-apple-darwin";
 
 /// Runs clippy for macOS. On other systems, zig compiles the C code of the dependencies.
 pub(crate) fn check(project: &Project, progress: &Progress, log: &Path) -> Result<()> {
-    let mut cargo = command::cargo();
-    cargo
-        .args(["clippy", "--workspace", "--all-targets", "--locked"])
-        // These packages work only on Linux.
-        .args(["--exclude=benchmark", "--exclude=slow-disk"])
-        .current_dir(&project.root)
-        .env("CARGO_TARGET_DIR", &project.target);
+    let mut cargo = cargo::command(
+        project,
+        &["clippy", "--workspace", "--all-targets", "--locked"],
+    );
+    // These packages work only on Linux.
+    cargo.args(["--exclude=benchmark", "--exclude=slow-disk"]);
+    // In the common directory, it would block the builds of other stages.
+    cargo.env("CARGO_TARGET_DIR", project.target.join("macos"));
     if !cfg!(target_os = "macos") {
         command::run_logged(Command::new("rustup").args(["target", "add", TARGET]), log)?;
         let python = python::install(project, progress, "xtask/requirements-zig.txt", "zig")?;

@@ -1,6 +1,7 @@
 //! `cargo xtask`: the tasks of the project's developers.
 
 mod bench;
+mod cargo;
 mod cert_manager;
 mod chart;
 mod crds;
@@ -9,6 +10,7 @@ mod image;
 mod instructions;
 mod java;
 mod kubectl;
+mod macos;
 mod names;
 mod pages;
 mod programs;
@@ -62,7 +64,7 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, num_args = 0..)]
         arguments: Vec<OsString>,
     },
-    /// Build the images of the server and the operator without a container engine
+    /// Build the optimised images of the server and the operator without a container engine
     Image,
     /// Import images into the local cluster
     Load {
@@ -159,7 +161,7 @@ fn run(Cli { instance, task }: Cli) -> Result<()> {
         }
         Task::Crds => crds::generate(&project),
         Task::Manifest { check } => {
-            let helm = Tools::build(&project, &progress)?.path("helm");
+            let helm = Tools::install(&project, &progress)?.path("helm");
             release::manifest::generate(&project, &helm, check)
         }
         Task::Release(options) => release::release(&project, &progress, &options),

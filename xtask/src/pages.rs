@@ -41,7 +41,7 @@ pub(crate) const EXAMPLES: &[&str] = &[
     "use/lock.md",
 ];
 
-/// Where the pages' commands build the examples. In the common directory, they would wait for other stages' builds.
+/// Where the pages' commands build. In the common directory, they would replace the programs of other stages.
 pub(crate) fn build_directory(project: &Project) -> PathBuf {
     project.target.join("pages")
 }
@@ -57,17 +57,11 @@ pub(crate) fn run_on_kubernetes(project: &Project, cluster: &Cluster, log: &Path
     for page in KUBERNETES {
         let create_demo = std::iter::once(CREATE_DEMO.to_owned());
         for block in create_demo.chain(commands(project, &[page])?) {
-            // The other blocks look for what `cargo xtask up` has built.
-            let target = if block.contains("cargo run") {
-                build_directory(project)
-            } else {
-                project.target.clone()
-            };
             let mut shell = Command::new("bash");
             shell
                 .args(["-euo", "pipefail", "-c", &block])
                 .current_dir(&project.root)
-                .env("CARGO_TARGET_DIR", target)
+                .env("CARGO_TARGET_DIR", build_directory(project))
                 .env("XDG_BIN_HOME", &plugins)
                 .env("KUBECONFIG", cluster.kubeconfig())
                 .env("PATH", format!("{}:{path}", tools.display()));

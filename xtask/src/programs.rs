@@ -1,53 +1,112 @@
-//! Rust programs that tests need. Each is built once, into the cache.
+//! Programs that tests need: prebuilt from conda-forge, or else built once, into the cache.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Result;
-use local_cluster::command;
+use local_cluster::prerequisites::{GO, ensure_installed};
+use local_cluster::progress::Progress;
 use local_cluster::project::Project;
+use local_cluster::{command, conda};
 
-/// A crate with a program of the same name.
+use crate::cargo;
+
+/// A program. Its crate and its package in conda-forge have the same name.
 pub(crate) struct Program {
     name: &'static str,
     version: &'static str,
-    /// Options of `cargo install`.
-    options: &'static [&'static str],
+    source: Source,
+    /// The duration of the build on two cores, if conda-forge has the program.
+    avoidable_minutes: Option<u32>,
 }
 
-/// For a program that runs for a few seconds, an optimised build would only cost time.
-const SHORT_BUILD: &[&str] = &[
+enum Source {
+    /// A crate, with options of `cargo install`.
+    Crate(&'static [&'static str]),
+    /// The path of a Go package.
+    Go(&'static str),
+}
+
+/// For a program that uses the CPU for a few seconds, an optimised build would only cost time.
+const SHORT_BUILD: Source = Source::Crate(&[
     "--no-default-features",
     "--debug",
     "--config=profile.dev.debug=false",
-];
+]);
+
+pub(crate) const NEXTEST: Program = Program {
+    name: "cargo-nextest",
+    version: "0.9.132",
+    source: SHORT_BUILD,
+    avoidable_minutes: Some(4),
+};
 
 pub(crate) const MDBOOK: Program = Program {
     name: "mdbook",
-    version: "0.5.4",
-    options: SHORT_BUILD,
+    version: "0.5.2",
+    source: SHORT_BUILD,
+    avoidable_minutes: Some(2),
 };
 
 pub(crate) const CARGO_DENY: Program = Program {
     name: "cargo-deny",
-    version: "0.22.3",
-    options: SHORT_BUILD,
+    version: "0.19.0",
+    source: SHORT_BUILD,
+    avoidable_minutes: Some(3),
 };
 
+pub(crate) const ACTIONLINT: Program = Program {
+    name: "actionlint",
+    version: "1.7.12",
+    source: Source::Go("github.com/rhysd/actionlint/cmd/actionlint"),
+    avoidable_minutes: Some(1),
+};
+
+/// It stores each object as a file, which tests read and damage. MinIO and SeaweedFS have formats of their own.
 pub(crate) const S3_SERVER: Program = Program {
     name: "s3s-fs",
     version: "0.14.1",
-    options: &["--features=binary"],
+    source: Source::Crate(&["--features=binary"]),
+    avoidable_minutes: None,
 };
 
 impl Program {
     /// Installs the program unless the cache has it, and returns its path.
-    pub(crate) fn install(&self, project: &Project, log: &Path) -> Result<PathBuf> {
-        let root = project.cache.join(self.name);
-        let mut install = command::cargo();
-        // In the project's build directory, it would block the builds of other stages.
-        install.env_remove("CARGO_TARGET_DIR");
-        install.args(["install", "--locked", self.name, "--version", self.version]);
-        command::run_logged(install.args(self.options).arg("--root").arg(&root), log)?;
-        Ok(root.join("bin").join(self.name))
+    pub(crate) fn install(&self, project: &Project, progress: &Progress) -> Result<PathBuf> {
+        let package = format!("{}={}", self.name, self.version);
+        let built = project.find_cached(self.name, package.as_bytes());
+        let download = || {
+            let minutes = self.avoidable_minutes?;
+            conda::install(project, progress, self.name, &[&package], minutes)
+        };
+        let cached = conda::in_cache(project, &[&package]).or(built.map(|root| root.join("bin")));
+        let bin = match cached.or_else(download) {
+            Some(bin) => bin,
+            None => self.build(project, progress, &package)?.join("bin"),
+        };
+        Ok(bin.join(self.name))
+    }
+
+    fn build(&self, project: &Project, progress: &Progress, package: &str) -> Result<PathBuf> {
+        let Program { name, version, .. } = self;
+        let (title, log) = (
+            format!("Build {name}"),
+            project.logs().join(format!("{name}.log")),
+        );
+        project.cached(name, package.as_bytes(), |root| match self.source {
+            Source::Crate(options) => {
+                let mut install = command::cargo();
+                // In the project's build directory, it would block other builds.
+                install.env_remove("CARGO_TARGET_DIR");
+                install.args(["install", "--locked", name, "--version", version]);
+                install.args(options).arg("--root").arg(root);
+                progress.step(&title, |step| cargo::build(&mut install, &log, step))
+            }
+            Source::Go(path) => {
+                ensure_installed(project, progress, &[GO])?;
+                let mut install = command::go(root, &["install", &format!("{path}@v{version}")]);
+                install.env("GOBIN", root.join("bin"));
+                progress.step(&title, |_| command::run_logged(&mut install, &log))
+            }
+        })
     }
 }

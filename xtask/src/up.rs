@@ -1,11 +1,11 @@
 //! `cargo xtask up` and `down`: a Kubernetes cluster with the operator and an example ensemble.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use fs_err as fs;
 use local_cluster::progress::{Progress, Step};
@@ -19,7 +19,7 @@ use crate::kubectl::Target;
 use crate::names::{CHART, OPERATOR, OPERATOR_NAMESPACE};
 
 /// The example that `up` applies.
-const EXAMPLE: &str = "deploy/examples/small.yaml";
+pub(crate) const EXAMPLE: &str = "deploy/examples/small.yaml";
 
 /// The name of the ensemble in the example. Its namespace is `default`.
 const EXAMPLE_NAME: &str = "demo";
@@ -36,15 +36,18 @@ pub(crate) struct UpOptions {
     /// With --context: push the images to this registry; needed unless the cluster is one of kind, k3d or minikube
     #[arg(long, requires = "context")]
     registry: Option<String>,
+    /// Use optimised programs for amd64, as in a release; the build takes three times as long
+    #[arg(long)]
+    release: bool,
+    /// Use zookeeper-server and zookeeper-operator from this directory instead of building them
+    #[arg(long, value_name = "DIR", conflicts_with = "release")]
+    programs: Option<PathBuf>,
     /// Do not install the operator
     #[arg(long)]
     cluster_only: bool,
     /// With --cluster-only: do not build the images
     #[arg(long, requires = "cluster_only", conflicts_with = "context")]
     no_image: bool,
-    /// Do not create the example ensemble
-    #[arg(long)]
-    no_example: bool,
     /// Keep the local cluster's data in memory, which is faster
     #[arg(long, conflicts_with = "context")]
     memory: bool,
@@ -57,24 +60,47 @@ pub(crate) fn up(
     instance: &str,
     options: &UpOptions,
 ) -> Result<()> {
+    ensure!(
+        cfg!(target_os = "linux"),
+        "`up` builds programs for Linux, so it needs Linux. To run members without Kubernetes: cargo run -p zookeeper-server -- dev"
+    );
+    let build_images = || match (&options.programs, options.release) {
+        (_, true) => image::build(project, progress),
+        (Some(programs), _) => image::debug::build(project, progress, programs),
+        (None, _) => {
+            let programs = image::debug::build_programs(project, progress)?;
+            image::debug::build(project, progress, &programs)
+        }
+    };
     let (target, image) = match &options.context {
         Some(name) => {
             let target = Target::context(project, progress, name)?;
-            let images = image::build(project, progress)?;
-            let server = load_images(progress, name, options.registry.as_deref(), &images)?;
+            let server = load_images(
+                progress,
+                name,
+                options.registry.as_deref(),
+                &build_images()?,
+            )?;
             Target::save_context(project, instance, name)?;
             (target, server)
         }
         None => {
             suggest_existing_clusters(project, progress)?;
-            let start = || Cluster::start(project, progress, instance, options.memory);
-            if options.no_image {
-                start()?;
-                return Target::delete_saved_context(project, instance);
-            }
-            let (cluster, images) = run_in_parallel(start, || image::build(project, progress));
-            let (cluster, images) = (cluster?, images?);
+            Cluster::check_platform()?;
+            // The cluster starts after the build, because it uses the CPU even while it is idle.
+            let images = thread::scope(|scope| {
+                let images = scope.spawn(|| (!options.no_image).then(build_images).transpose());
+                if let Err(error) = Cluster::install(project, progress) {
+                    // `Cluster::start` tries again after the build.
+                    progress.note(&format!("{error:#}"));
+                }
+                images.join().expect("the build does not panic")
+            })?;
+            let cluster = Cluster::start(project, progress, instance, options.memory)?;
             Target::delete_saved_context(project, instance)?;
+            let Some(images) = images else {
+                return Ok(());
+            };
             import_images(progress, &cluster, &images)?;
             let [server, _] = images.references();
             (Target::local(&cluster), server)
@@ -84,30 +110,13 @@ pub(crate) fn up(
         return Ok(());
     }
     install_operator(project, progress, &target, &image)?;
-    if options.no_example {
-        return Ok(());
-    }
     apply_example(project, progress, &target, &image)?;
     print_usage(&target, instance)
 }
 
-/// Runs both functions in parallel if there are more than two processors.
-fn run_in_parallel<A, B: Send>(
-    first: impl FnOnce() -> A,
-    second: impl FnOnce() -> B + Send,
-) -> (A, B) {
-    if thread::available_parallelism().map_or(1, usize::from) <= 2 {
-        return (first(), second());
-    }
-    thread::scope(|scope| {
-        let second = scope.spawn(second);
-        (first(), second.join().expect("tasks do not panic"))
-    })
-}
-
 /// Before the first build of a local cluster, prints the commands to use existing clusters instead.
 fn suggest_existing_clusters(project: &Project, progress: &Progress) -> Result<()> {
-    if command::find("kubectl").is_none() || Tools::in_cache(project)?.are_built() {
+    if command::find("kubectl").is_none() || Tools::in_cache(project)?.is_some() {
         return Ok(());
     }
     let contexts =

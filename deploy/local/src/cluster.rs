@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use fs_err as fs;
 
 use crate::addresses::{Addresses, INSTANCES_MAX, NODES};
@@ -15,9 +15,10 @@ use crate::process::{self, Process, Records};
 use crate::progress::Progress;
 use crate::project::Project;
 use crate::tools::Tools;
-use crate::{cgroups, command};
+use crate::{cgroups, command, pause_image};
 
-const PREREQUISITES: [Prerequisite; 10] = [
+const PREREQUISITES: [Prerequisite; 11] = [
+    debian(pause_image::PROGRAM, "catatonit"),
     debian("containerd", "containerd"),
     debian("ctr", "containerd"),
     debian("runc", "runc"),
@@ -59,6 +60,25 @@ pub fn parse_instance_name(name: &str) -> Result<String, String> {
 }
 
 impl Cluster {
+    /// Installs the programs of a cluster, unless they are installed.
+    pub fn install(project: &Project, progress: &Progress) -> Result<Tools> {
+        Cluster::check_platform()?;
+        prerequisites::ensure_installed(project, progress, &PREREQUISITES)?;
+        Tools::install(project, progress)
+    }
+
+    /// Fails unless this user can run a cluster on this machine.
+    pub fn check_platform() -> Result<()> {
+        if !cfg!(target_os = "linux") || !nix::unistd::geteuid().is_root() {
+            bail!(
+                "a local cluster needs Linux and root. Without root:\n  \
+                 use an existing cluster:         cargo xtask up --context NAME\n  \
+                 run members without Kubernetes:  cargo run -p zookeeper-server -- dev"
+            );
+        }
+        Ok(())
+    }
+
     /// Starts everything of the cluster that does not run, and waits until all nodes are Ready.
     pub fn start(
         project: &Project,
@@ -66,13 +86,7 @@ impl Cluster {
         instance: &str,
         in_memory: bool,
     ) -> Result<Cluster> {
-        if !nix::unistd::geteuid().is_root() {
-            bail!(
-                "a local cluster needs root: run this command as root, or use an existing cluster with --context"
-            );
-        }
-        prerequisites::ensure_installed(project, progress, &PREREQUISITES)?;
-        let tools = Tools::build(project, progress)?;
+        let tools = Cluster::install(project, progress)?;
         let _lock = project.lock(instance)?;
         let link = project.state.join(instance);
         // After a reboot, the link of an instance in memory is broken.
@@ -102,10 +116,11 @@ impl Cluster {
         let (Ok(dir), Some(index)) = (link.canonicalize(), read_index(&link)) else {
             bail!("there is no local cluster {instance}: create it with `cargo xtask up`");
         };
-        let cluster = Cluster::new(dir, instance, Tools::in_cache(project)?, index)?;
-        if !cluster.kubeconfig().exists() {
-            bail!("the local cluster {instance} is incomplete: run `cargo xtask up` again");
-        }
+        let incomplete =
+            || format!("the local cluster {instance} is incomplete: run `cargo xtask up` again");
+        let tools = Tools::in_cache(project)?.with_context(incomplete)?;
+        let cluster = Cluster::new(dir, instance, tools, index)?;
+        ensure!(cluster.kubeconfig().exists(), incomplete());
         Ok(cluster)
     }
 

@@ -1,6 +1,6 @@
 //! Runs programs. The error of a failed program contains the end of its output.
 
-use std::io::Write;
+use std::io::{BufReader, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
@@ -14,14 +14,18 @@ const TAIL_LINES: usize = 30;
 /// The cargo that runs this program.
 pub fn cargo() -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    // Some build scripts run again when these variables change. Cargo has set them for xtask.
+    remove_package_variables(&mut cargo);
+    cargo
+}
+
+/// Removes the variables that Cargo has set for xtask. Some build scripts run again when they change.
+pub fn remove_package_variables(command: &mut Command) {
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
-            cargo.env_remove(&name);
+            command.env_remove(&name);
         }
     }
-    cargo
 }
 
 /// Go in this module, without the user's flags and workspace.
@@ -105,6 +109,42 @@ pub fn run_logged(command: &mut Command, log: &Path) -> Result<()> {
         .stderr(file)
         .status()
         .with_context(|| format!("start {}", display(command)))?;
+    check_logged_status(command, status, log)
+}
+
+/// Like [`run_logged`], and passes each line of standard error to `observe`. A line that ends with a carriage return
+/// shows progress, and is not logged.
+pub fn run_observed(
+    command: &mut Command,
+    log: &Path,
+    mut observe: impl FnMut(&str),
+) -> Result<()> {
+    let mut file = open_log(log)?;
+    writeln!(file, "$ {}", display(command))?;
+    let mut child = command
+        .stdin(Stdio::null())
+        .stdout(file.try_clone()?)
+        .stderr(Stdio::piped())
+        .spawn()
+        .with_context(|| format!("start {}", display(command)))?;
+    let stderr = child.stderr.take().expect("standard error is a pipe");
+    let mut line = Vec::new();
+    for byte in BufReader::new(stderr).bytes() {
+        let byte = byte?;
+        line.push(byte);
+        if byte == b'\n' {
+            file.write_all(&line)?;
+        }
+        if byte == b'\n' || byte == b'\r' {
+            observe(&String::from_utf8_lossy(&line));
+            line.clear();
+        }
+    }
+    file.write_all(&line)?;
+    check_logged_status(command, child.wait()?, log)
+}
+
+fn check_logged_status(command: &Command, status: ExitStatus, log: &Path) -> Result<()> {
     if !status.success() {
         let text = tail(&String::from_utf8_lossy(&fs::read(log)?), TAIL_LINES * 2);
         bail!(
@@ -167,6 +207,18 @@ mod tests {
             text.contains("the cause") && text.contains("exit status: 3"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn progress_is_observed_but_not_logged() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (log, mut lines) = (dir.path().join("log"), Vec::new());
+        let mut program = Command::new("sh");
+        program.args(["-c", r"printf '1/2\rdone\n' >&2"]);
+        run_observed(&mut program, &log, |line| lines.push(line.to_owned())).expect("success");
+        assert_eq!(lines, ["1/2\r", "done\n"]);
+        let logged = fs::read_to_string(log).expect("a log");
+        assert!(logged.ends_with(">&2\ndone\n"), "{logged}");
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod addresses;
 mod cgroups;
 mod cluster;
 pub mod command;
+pub mod conda;
 mod config;
 mod machines;
 mod network;

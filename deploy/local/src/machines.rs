@@ -102,7 +102,7 @@ impl Cluster {
         if !imported.exists() {
             let image = self.dir.join("pause.tar");
             if !image.exists() {
-                pause_image::write(&self.tool("pause"), &image)?;
+                pause_image::write(&image)?;
             }
             self.import_images_on(node, &image)?;
             fs::write(&imported, "")?;
@@ -188,7 +188,7 @@ impl Cluster {
         }
         fs::create_dir_all(VOLUMES)?;
         binds.push((self.dir.join("volumes"), PathBuf::from(VOLUMES)));
-        process::start_holder(&self.records, &name, &self.tool("pause"), netns, &binds)
+        process::start_holder(&self.records, &name, netns, &binds)
             .with_context(|| format!("start {machine}"))
     }
 

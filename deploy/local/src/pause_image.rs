@@ -12,13 +12,18 @@ use crate::sha256;
 /// The image's name.
 pub(crate) const NAME: &str = "zookeeper.ensemble.dev/pause:1";
 
-/// Writes a docker-archive of an image that contains only the program `pause`.
-pub(crate) fn write(program: &Path, archive: &Path) -> Result<()> {
-    let layer = tar(&[("pause", &fs::read(program)?)])?;
+/// The first process of pods and machines. It is statically linked.
+pub(crate) const PROGRAM: &str = "/usr/bin/catatonit";
+/// With this argument, the program only reaps orphans until it receives SIGINT or SIGTERM.
+pub(crate) const ARGUMENT: &str = "-P";
+
+/// Writes a docker-archive of an image that contains only the program.
+pub(crate) fn write(archive: &Path) -> Result<()> {
+    let layer = tar(&[("pause", &fs::read(PROGRAM)?)])?;
     let config = json!({
-        "architecture": "amd64",
+        "architecture": if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" },
         "os": "linux",
-        "config": {"Entrypoint": ["/pause"]},
+        "config": {"Entrypoint": ["/pause", ARGUMENT]},
         "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{}", sha256::hex(&layer))]},
     });
     let manifest = json!([{"Config": "config.json", "RepoTags": [NAME], "Layers": ["layer.tar"]}]);

@@ -167,11 +167,10 @@ pub(crate) fn in_netns(path: &Path) -> Result<Vec<Process>> {
 pub(crate) fn start_holder(
     records: &Records,
     name: &str,
-    pause: &Path,
     netns: &Path,
     binds: &[(PathBuf, PathBuf)],
 ) -> Result<Process> {
-    let pid = namespaces::spawn_holder(pause, netns, binds)?;
+    let pid = namespaces::spawn_holder(netns, binds)?;
     records.add(name, pid)
 }
 

@@ -97,8 +97,13 @@ impl Step {
     /// Shows how many of `total` items are done, and the estimated remaining time. Outside a terminal, prints a
     /// line every 30 s.
     pub fn count(&self, done: usize, total: usize, items: &str) {
+        self.estimate(&format!("{done} of {total} {items}"), done, total);
+    }
+
+    /// Like [`Step::count`], for items of different sizes: `done` and `total` are amounts of work.
+    pub fn estimate(&self, text: &str, done: usize, total: usize) {
         let remaining = remaining_time(self.started.elapsed(), done, total);
-        let text = format!("{done} of {total} {items}{remaining}");
+        let text = format!("{text}{remaining}");
         if self.bar.is_some() {
             return self.detail(&text);
         }

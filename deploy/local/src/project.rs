@@ -8,6 +8,9 @@ use fs_err::{self as fs, File};
 
 use crate::sha256;
 
+/// The file that marks a directory of the cache as complete.
+const COMPLETE: &str = "complete";
+
 /// The directories that tasks read and write.
 #[derive(Debug, Clone)]
 pub struct Project {
@@ -43,6 +46,38 @@ impl Project {
     /// The cache directory for files that are created from `inputs`.
     pub fn cache_for(&self, kind: &str, inputs: &[u8]) -> PathBuf {
         self.cache.join(kind).join(&sha256::hex(inputs)[..16])
+    }
+
+    /// The directory that [`Project::cached`] has filled for these inputs, if any.
+    pub fn find_cached(&self, kind: &str, inputs: &[u8]) -> Option<PathBuf> {
+        Some(self.cache_for(kind, inputs)).filter(|dir| dir.join(COMPLETE).exists())
+    }
+
+    /// The cache directory for `inputs`. Calls `create` with the empty directory, unless an earlier call succeeded.
+    pub fn cached(
+        &self,
+        kind: &str,
+        inputs: &[u8],
+        create: impl FnOnce(&Path) -> Result<()>,
+    ) -> Result<PathBuf> {
+        let dir = self.cache_for(kind, inputs);
+        let _lock = self.lock(&format!("{kind}.{}", &sha256::hex(inputs)[..16]))?;
+        if !dir.join(COMPLETE).exists() {
+            create_empty_dir(&dir)?;
+            create(&dir)?;
+            fs::write(dir.join(COMPLETE), "")?;
+        }
+        Ok(dir)
+    }
+
+    /// The content of files of the repository, one after the other, as inputs of [`Project::cached`].
+    pub fn read_all(&self, dir: &str, files: &[&str]) -> Result<Vec<u8>> {
+        let read = |file| fs::read(self.root.join(dir).join(file));
+        Ok(files
+            .iter()
+            .map(read)
+            .collect::<Result<Vec<_>, _>>()?
+            .concat())
     }
 
     /// Waits for an exclusive lock, which is held until the returned file is dropped.

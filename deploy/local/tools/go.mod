@@ -45,7 +45,6 @@ tool (
 	k8s.io/kubernetes/cmd/kube-scheduler
 	k8s.io/kubernetes/cmd/kubectl
 	k8s.io/kubernetes/cmd/kubelet
-	zookeeper.ensemble.dev/local-cluster-tools/pause
 )
 
 require (

@@ -180,6 +180,7 @@ impl Container {
             Ok(config) => Run {
                 config: Some(config),
                 define,
+                exit_with_stdin: false,
                 logging: self.logging,
             }
             .execute(),

@@ -5,6 +5,7 @@ mod archive;
 mod compare;
 mod compare_logs;
 mod container;
+mod dev;
 mod disk;
 mod doctor;
 mod init;
@@ -31,7 +32,9 @@ use crate::net::tls::{PeerTls, TlsError};
 use crate::stderr;
 use clap::{Parser, Subcommand};
 use std::fmt::Display;
+use std::fs::{self, File};
 use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -108,6 +111,11 @@ impl Tool {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Run three members on this machine, to develop an application or to try the tools.
+    ///
+    /// The members listen only on 127.0.0.1, and stop with this command. While they run, shell, top,
+    /// history, restore and doctor use them by default, as the superuser.
+    Dev(dev::Dev),
     /// Run a server in the foreground.
     Run(run::Run),
     /// Run a server as the main process of a container.
@@ -155,6 +163,7 @@ pub fn main() -> ExitCode {
     }
     let Cli { command } = Cli::parse_from(arguments);
     match command {
+        Command::Dev(dev) => dev.execute(),
         Command::Run(run) => run.execute(),
         Command::Container(container) => container.execute(),
         Command::Ready(ready) => ready.execute(),
@@ -201,6 +210,27 @@ fn fail(code: u8, error: impl Display) -> ExitCode {
 fn block_on<T>(future: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().build()?.block_on(future)
+}
+
+/// The directory for this user's state.
+fn state_dir() -> io::Result<PathBuf> {
+    let state = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from);
+    let state = state.filter(|dir| dir.is_absolute());
+    let state = state.or_else(|| Some(std::env::home_dir()?.join(".local/state")));
+    let state = state.ok_or_else(|| io::Error::other("HOME is not set"))?;
+    Ok(state.join("zookeeper-server"))
+}
+
+fn create_state_dir() -> io::Result<PathBuf> {
+    let dir = state_dir()?;
+    fs::create_dir_all(&dir).map(|()| dir)
+}
+
+/// Opens a file to read and write. Only this user can read a new file.
+fn open_private(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options.read(true).write(true).create(true).truncate(false);
+    options.mode(0o600).open(path)
 }
 
 /// The address of this host's own AdminServer, and how to connect to it.

@@ -20,6 +20,9 @@ pub(super) struct Run {
     /// zoo.cfg takes precedence. Can be repeated.
     #[arg(short = 'D', value_name = "KEY=VALUE", value_parser = key_value)]
     pub(super) define: Vec<(String, String)>,
+    /// Exit when standard input closes, so that a member of `dev` never outlives it.
+    #[arg(long, hide = true)]
+    pub(super) exit_with_stdin: bool,
     #[command(flatten)]
     pub(super) logging: Logging,
 }
@@ -34,10 +37,25 @@ fn build_runtimes() -> io::Result<(Runtime, Runtime)> {
     Ok((clients, peers))
 }
 
+fn exit_when_stdin_closes() -> io::Result<()> {
+    let wait = || {
+        let _closed = io::copy(&mut io::stdin(), &mut io::sink());
+        // The disk survives an end at any moment.
+        std::process::exit(0)
+    };
+    let thread = std::thread::Builder::new().name("stdin".into());
+    thread.spawn(wait).map(drop)
+}
+
 impl Run {
     pub(super) fn execute(self) -> ExitCode {
         self.logging.start();
         let _flush = FlushOnDrop;
+        if self.exit_with_stdin
+            && let Err(error) = exit_when_stdin_closes()
+        {
+            return fail(FAILED, format!("can't start threads: {error}"));
+        }
         let config = match &self.config {
             Some(file) => read_config(file, &self.define, IdNeed::Required),
             None => ServerConfig::without_file(&self.define),

@@ -1,5 +1,16 @@
 //! Text for terminals.
 
+/// The text as one word of a POSIX shell, for a person to copy.
+pub(super) fn shell_quoted(text: &str) -> String {
+    if text
+        .chars()
+        .all(|c| c.is_alphanumeric() || "/-_.".contains(c))
+    {
+        return text.to_owned();
+    }
+    format!("'{}'", printable(text).replace('\'', r"'\''"))
+}
+
 /// Escapes the characters by which a client's text could control a terminal or reorder a line.
 pub(super) fn printable(text: &str) -> String {
     let mut safe = String::with_capacity(text.len());

@@ -149,6 +149,7 @@ fn assert_doctor_finds(member: &Server, text: &str) {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn a_standby_continues_for_a_killed_archiver_in_a_new_epoch_without_a_gap() {
     let s3 = S3::start().unwrap();
     let mut ensemble = start(&s3, "SSS", STANDBY);
@@ -178,6 +179,7 @@ fn a_standby_continues_for_a_killed_archiver_in_a_new_epoch_without_a_gap() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn an_outage_of_the_storage_and_new_credentials_leave_no_gap() {
     let mut s3 = S3::start().unwrap();
     let ensemble = start(&s3, "S", "snapCount=20\n");
@@ -208,6 +210,7 @@ fn an_outage_of_the_storage_and_new_credentials_leave_no_gap() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn two_archivers_write_one_history_that_the_documented_script_restores_into_java() {
     let s3 = S3::start().unwrap();
     let ensemble = start(&s3, "SS", "");
@@ -253,6 +256,7 @@ fn two_archivers_write_one_history_that_the_documented_script_restores_into_java
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn logs_that_were_purged_before_their_upload_are_a_gap_in_the_status() {
     let mut s3 = S3::start().unwrap();
     let mut ensemble = start(&s3, "S", "");
@@ -278,6 +282,7 @@ fn logs_that_were_purged_before_their_upload_are_a_gap_in_the_status() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn the_next_archiver_fills_the_gap_of_one_that_was_synced_with_a_snapshot() {
     let s3 = S3::start().unwrap();
     let config = "standaloneEnabled=false\ncommitLogCount=0\nsnapshotSizeFactor=-1\n";
@@ -298,6 +303,7 @@ fn the_next_archiver_fills_the_gap_of_one_that_was_synced_with_a_snapshot() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn another_ensemble_neither_writes_to_an_archive_nor_expires_it() {
     let s3 = S3::start().unwrap();
     let owner = start(&s3, "S", "");
@@ -328,6 +334,7 @@ fn another_ensemble_neither_writes_to_an_archive_nor_expires_it() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn a_member_that_returns_after_a_recovery_does_not_continue_the_archive() {
     let s3 = S3::start().unwrap();
     let config = format!("{STANDBY}commitLogCount=0\nsnapshotSizeFactor=-1\n");
@@ -353,6 +360,7 @@ fn a_member_that_returns_after_a_recovery_does_not_continue_the_archive() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn the_verification_finds_a_deleted_snapshot_and_the_transactions_of_a_copy() {
     let s3 = S3::start().unwrap();
     let owner = start(&s3, "S", "");
@@ -385,6 +393,7 @@ fn the_verification_finds_a_deleted_snapshot_and_the_transactions_of_a_copy() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn a_damaged_segment_is_found_named_as_a_gap_and_followed_by_a_snapshot() {
     let s3 = S3::start().unwrap();
     let mut ensemble = start(&s3, "S", "");
@@ -404,6 +413,7 @@ fn a_damaged_segment_is_found_named_as_a_gap_and_followed_by_a_snapshot() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
     let s3 = S3::start().unwrap();
     let ensemble = start(
@@ -441,6 +451,7 @@ fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn of_two_new_ensembles_with_equal_trees_only_the_owners_members_can_continue() {
     let s3 = S3::start().unwrap();
     let config = format!("{STANDBY}standaloneEnabled=false\n");
@@ -460,6 +471,7 @@ fn of_two_new_ensembles_with_equal_trees_only_the_owners_members_can_continue() 
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn an_empty_tree_without_a_key_proves_nothing() {
     let s3 = S3::start().unwrap();
     let config = "standaloneEnabled=false\nkeyedPasswordsDelayMs=-1\n";
@@ -474,6 +486,7 @@ fn an_empty_tree_without_a_key_proves_nothing() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn a_deleted_manifest_is_written_again_for_the_same_history() {
     let s3 = S3::start().unwrap();
     let ensemble = start(&s3, "S", "");
@@ -487,6 +500,7 @@ fn a_deleted_manifest_is_written_again_for_the_same_history() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn a_backup_waits_for_a_sync_with_the_leader_which_may_be_apaches() {
     let s3 = S3::start().unwrap();
     let ensemble = start(&s3, "SJ", "initLimit=240\n");
@@ -516,6 +530,7 @@ fn stop_after_three_snapshots(s3: &S3) -> Ensemble {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn an_unreadable_base_stops_the_expiry_but_not_the_verification() {
     let s3 = S3::start().unwrap();
     let mut ensemble = stop_after_three_snapshots(&s3);
@@ -543,6 +558,7 @@ fn an_unreadable_base_stops_the_expiry_but_not_the_verification() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn the_log_before_a_new_snapshot_and_the_base_of_an_expiry_are_verified() {
     for (dir, expiry) in [
         ("logs", ""),

@@ -1,6 +1,6 @@
 //! Restores from data directories that are written here, with gaps and damage at known places.
 
-use crate::restore::{PROGRAM, fails, succeeds};
+use crate::backup::restore::{PROGRAM, fails, succeeds};
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};

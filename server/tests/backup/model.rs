@@ -1,6 +1,6 @@
 //! A client that makes random changes, and computes what the tree must be after each of them.
 
-use crate::random::Random;
+use crate::backup::random::Random;
 use harness::wire::{ALL, code, op};
 use harness::{Client, Connect, Decoder, Encoder, PATIENCE, Server, wait_for};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Restores of what real servers have archived, compared with a model.
 
+use crate::backup::model::{ROOT, Tree, Workload, connect, read_tree};
 use crate::http::{SUPER_DIGEST, SUPERUSER, request};
-use crate::model::{ROOT, Tree, Workload, connect, read_tree};
 use harness::wire::{code, op};
 use harness::{Connect, Decoder, Encoder, Ensemble, PATIENCE, Programs, S3, Server, wait_until};
 use std::fs;
@@ -142,6 +142,7 @@ fn read_members(server: &Server) -> String {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
     let s3 = S3::start().unwrap();
     let (mut old, archive, mut workload) = start_archived("SSS", &s3);
@@ -219,6 +220,7 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn a_restored_member_has_no_old_sessions_and_grows_to_three_new_members() {
     let s3 = S3::start().unwrap();
     let (old, archive, mut workload) = start_archived("SS", &s3);
@@ -271,6 +273,7 @@ fn a_restored_member_has_no_old_sessions_and_grows_to_three_new_members() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn apaches_server_starts_from_a_restored_archive() {
     let s3 = S3::start().unwrap();
     let (_old, archive, mut workload) = start_archived("S", &s3);
@@ -285,6 +288,7 @@ fn apaches_server_starts_from_a_restored_archive() {
 }
 
 #[test]
+#[ignore = "needs an S3 server: cargo xtask test full"]
 fn a_data_directory_of_apaches_server_is_archived_and_restored() {
     let s3 = S3::start().unwrap();
     let mut old = configure("J", "dataLogDir=DIR/logs\nsnapshot.compression.method=gz\n");

@@ -1,8 +1,8 @@
 //! Snapshots taken and restored over HTTP.
 
-use crate::clients::{PERSISTENT, connect, create};
+use crate::ensemble::clients::{PERSISTENT, connect, create};
+use crate::ensemble::{ENSEMBLE_OF_ONE, configure, start};
 use crate::http::{Response, SUPER_DIGEST, SUPERUSER, request};
-use crate::{ENSEMBLE_OF_ONE, configure, start};
 use harness::{Ensemble, PATIENCE, Server, wait_for};
 use std::fs;
 use zookeeper_client::Error;

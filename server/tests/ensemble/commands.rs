@@ -1,7 +1,7 @@
 //! Commands and four-letter words whose values come from the disk, the engine or other members.
 
+use crate::ensemble::{configure, start};
 use crate::http::{self, SUPER_DIGEST, SUPERUSER};
-use crate::{configure, start};
 use harness::pki::Authority;
 use harness::{Client, Connect, PATIENCE, Server, connect_tcp, free_ports, wait_for, wait_until};
 use serde_json::{Value, json};

@@ -1,7 +1,8 @@
 //! Logs with flipped bits, and logs that a power failure left half-written.
 
-use crate::clients::{connect, create_with_retries, has_node};
-use crate::{configure, delete_data, http, start, wait_until_logged};
+use crate::ensemble::clients::{connect, create_with_retries, has_node};
+use crate::ensemble::{configure, delete_data, start, wait_until_logged};
+use crate::http;
 use harness::{PATIENCE, Server, wait_for};
 use std::fs;
 use std::process::Command;

@@ -1,8 +1,9 @@
 //! Members whose disk is full: small file systems in memory, in mount namespaces of their own.
 
-use crate::clients::{PARENT, PERSISTENT, assert_has_writes, connect, create};
-use crate::old_files::{doctor, wait_for_disk};
-use crate::{configure, http};
+use crate::ensemble::clients::{PARENT, PERSISTENT, assert_has_writes, connect, create};
+use crate::ensemble::configure;
+use crate::ensemble::old_files::{doctor, wait_for_disk};
+use crate::http;
 use harness::{Ensemble, PATIENCE, Server, wait_until};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -173,6 +174,7 @@ impl Load {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn a_member_waits_for_free_space_on_the_disk_of_its_configuration() {
     let mut ensemble = configure("SSS", "reconfigEnabled=true\n");
     let member = &mut ensemble.members[0];
@@ -206,6 +208,7 @@ fn a_member_waits_for_free_space_on_the_disk_of_its_configuration() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root: cargo xtask test"]
 async fn a_standalone_server_on_a_full_disk_refuses_writes_and_resumes_when_space_is_free() {
     let (mut ensemble, disks) = start_on_small_disks("S", "diskReserveMaxBytes=0\n");
     let mut load = Load::start(&ensemble).await;
@@ -236,6 +239,7 @@ async fn a_standalone_server_on_a_full_disk_refuses_writes_and_resumes_when_spac
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root: cargo xtask test"]
 async fn a_follower_on_a_full_disk_leaves_the_others_serving_and_resumes_when_space_is_free() {
     let (mut ensemble, disks) = start_on_small_disks("SSS", "");
     let leader = ensemble.leader().unwrap();
@@ -254,6 +258,7 @@ async fn a_follower_on_a_full_disk_leaves_the_others_serving_and_resumes_when_sp
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root: cargo xtask test"]
 async fn a_leader_on_a_full_disk_hands_over_leadership_and_follows_when_space_is_free() {
     let (mut ensemble, disks) = start_on_small_disks("SSS", "");
     let leader = ensemble.leader().unwrap();
@@ -273,6 +278,7 @@ async fn a_leader_on_a_full_disk_hands_over_leadership_and_follows_when_space_is
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn doctor_reports_a_disk_that_is_nearly_full() {
     let (ensemble, disks) = start_on_small_disks("S", "");
     let subjects = [
@@ -293,6 +299,7 @@ fn doctor_reports_a_disk_that_is_nearly_full() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root: cargo xtask test"]
 async fn writes_that_add_data_are_refused_only_while_the_quorum_needs_a_low_disk() {
     let (ensemble, disks) = start_on_small_disks("SSS", "");
     let index = ensemble.leader().unwrap();
@@ -327,6 +334,7 @@ async fn writes_that_add_data_are_refused_only_while_the_quorum_needs_a_low_disk
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root: cargo xtask test"]
 async fn a_server_with_autopurge_logs_more_than_its_disk_holds() {
     // The default preAllocSize is larger than this disk.
     let mut ensemble = configure("S", "preAllocSize=65536\nautopurge.purgeInterval=24\n");
@@ -363,6 +371,7 @@ async fn a_server_with_autopurge_logs_more_than_its_disk_holds() {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn an_unfinished_snapshot_that_exceeds_its_estimate_makes_the_disk_low() {
     let (ensemble, disks) = start_on_small_disks("S", "");
     let path = disks[0].path().join("version-2/tmp.snapshot.1");
@@ -371,6 +380,7 @@ fn an_unfinished_snapshot_that_exceeds_its_estimate_makes_the_disk_low() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root: cargo xtask test"]
 async fn a_server_deletes_no_more_history_while_its_file_system_has_not_freed_the_space() {
     let (ensemble, disks) = start_on_small_disks("S", "autopurge.purgeInterval=24\nsnapCount=4\n");
     let server = &ensemble.members[0];
@@ -399,6 +409,7 @@ async fn a_server_deletes_no_more_history_while_its_file_system_has_not_freed_th
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask test"]
 fn a_server_handles_signals_while_it_waits_to_start() {
     let mut ensemble = configure("S", SMALL_LOGS);
     let server = &mut ensemble.members[0];
@@ -412,6 +423,7 @@ fn a_server_handles_signals_while_it_waits_to_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root: cargo xtask test"]
 async fn autopurge_frees_a_disk_that_is_too_full_for_a_start() {
     let config = "autopurge.purgeInterval=24\nsnapCount=4\n";
     let (mut ensemble, disks) = start_on_small_disks("S", config);

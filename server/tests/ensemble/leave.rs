@@ -1,8 +1,8 @@
 //! `zookeeper-server leave`: members that stop only when their ensemble does not need them.
 
-use crate::clients::Writer;
-use crate::tls::{STORES, write_stores};
-use crate::{configure, use_own_addresses};
+use crate::ensemble::clients::Writer;
+use crate::ensemble::tls::{STORES, write_stores};
+use crate::ensemble::{configure, use_own_addresses};
 use harness::pki::Authority;
 use harness::{Ensemble, PATIENCE, Server, free_ports, wait_until};
 use std::fs;

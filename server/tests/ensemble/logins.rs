@@ -1,7 +1,7 @@
 //! Logins between members.
 
-use crate::clients::Writer;
-use crate::configure;
+use crate::ensemble::clients::Writer;
+use crate::ensemble::configure;
 use harness::pki::Authority;
 
 const JAAS_FILE: &str = "java.security.auth.login.config=DIR/jaas.conf\n";

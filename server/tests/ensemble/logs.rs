@@ -1,6 +1,6 @@
 //! A server whose standard error is a pipe, as in a container.
 
-use crate::configure;
+use crate::ensemble::configure;
 use harness::{Client, Connect, Server};
 use std::fs::File;
 use std::{io, thread};

@@ -1,8 +1,8 @@
 //! The metrics that Apache's server lacks, and those of faults. `tests/interop` compares the others.
 
-use crate::configure;
+use crate::ensemble::configure;
+use crate::ensemble::tls::{STORES, write_stores};
 use crate::http::get;
-use crate::tls::{STORES, write_stores};
 use harness::pki::Authority;
 use harness::wire::{ALL, create_mode::PERSISTENT, op};
 use harness::{Client, Connect, Encoder, Ensemble, MetricsPort, PATIENCE, Server, wait_until};
@@ -150,7 +150,7 @@ fn names_of_nodes_appear_only_if_everybody_may_list_the_root_or_a_setting_says_s
         ("metricsProvider.showNamespaces=true\n", [true, true]),
         ("metricsProvider.showNamespaces=false\n", [false, false]),
     ] {
-        let ensemble = crate::start("S", &format!("{PATIENT}{config}"));
+        let ensemble = crate::ensemble::start("S", &format!("{PATIENT}{config}"));
         let server = &ensemble.members[0];
         let is_shown = || {
             get(server, "/commands/monitor")

@@ -1,8 +1,8 @@
 //! Observers that learn from followers. The interoperability tests cover observers beside Java's
 //! servers.
 
-use crate::clients::{connect, create, has_node};
-use crate::{ENSEMBLE_OF_ONE, configure, use_own_addresses};
+use crate::ensemble::clients::{connect, create, has_node};
+use crate::ensemble::{ENSEMBLE_OF_ONE, configure, use_own_addresses};
 use harness::{Ensemble, PATIENCE, free_ports, wait_until};
 
 /// Starts members that all have the same `observerMasterPort`, at addresses of their own.

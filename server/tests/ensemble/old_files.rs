@@ -1,7 +1,8 @@
 //! Old snapshots and logs: how long they are kept, and what happens if they are damaged.
 
-use crate::clients::{connect, create_with_retries, has_node};
-use crate::{http, start};
+use crate::ensemble::clients::{connect, create_with_retries, has_node};
+use crate::ensemble::start;
+use crate::http;
 use harness::{PATIENCE, Server, wait_for, wait_until};
 use serde_json::Value;
 use std::fs::{self, File};

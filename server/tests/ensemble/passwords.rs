@@ -1,7 +1,7 @@
 //! Session passwords: another client cannot compute them, and they stay valid whatever happens to the
 //! ensemble.
 
-use crate::{configure, delete_data, start, wait_until_logged};
+use crate::ensemble::{configure, delete_data, start, wait_until_logged};
 use harness::wire::{code, create_mode::EPHEMERAL, password};
 use harness::{Client, Connect, Ensemble, PATIENCE, Server, Session, wait_for, wait_until};
 

@@ -1,7 +1,7 @@
 //! A member without a quorum in read-only mode.
 
-use crate::clients::{PERSISTENT, connect, create};
-use crate::start;
+use crate::ensemble::clients::{PERSISTENT, connect, create};
+use crate::ensemble::start;
 use harness::{PATIENCE, wait_until};
 use std::time::Duration;
 use zookeeper_client::{Client, Error};

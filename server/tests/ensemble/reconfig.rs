@@ -1,8 +1,8 @@
 //! Reconfigurations and changes of the leader while a client writes.
 
-use crate::clients::{Writer, assert_has_writes, connect, create, has_node};
+use crate::ensemble::clients::{Writer, assert_has_writes, connect, create, has_node};
+use crate::ensemble::{configure, start};
 use crate::http::{SUPER_DIGEST, SUPERUSER, request};
-use crate::{configure, start};
 use harness::{Ensemble, Outcome, PATIENCE, Server, free_ports, wait_for, wait_until};
 use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream};

@@ -1,7 +1,7 @@
 //! Sessions that continue on a new connection while requests of the old one are outstanding.
 
-use crate::clients::{connect, create};
-use crate::start;
+use crate::ensemble::clients::{connect, create};
+use crate::ensemble::start;
 use harness::wire::{code, op};
 use harness::{Client, Connect, Encoder, PATIENCE, Server, wait_until};
 

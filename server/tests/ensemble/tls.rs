@@ -1,8 +1,8 @@
 //! TLS between members.
 
-use crate::clients::{Writer, has_node};
+use crate::ensemble::clients::{Writer, has_node};
+use crate::ensemble::{configure, start};
 use crate::http::get;
-use crate::{configure, start};
 use harness::pki::Authority;
 use harness::wire::{code, create_mode};
 use harness::{Client, Connect, Ensemble, PATIENCE, Server, wait_until};

@@ -1,6 +1,6 @@
 //! Values that differ between the recorded run and ours, such as zxids, and which of them correspond.
 
-use crate::transcript::Ports;
+use crate::golden_client::transcript::Ports;
 use harness::wire::password;
 use harness::{Outcome, Server};
 use std::collections::{BTreeMap, HashMap};

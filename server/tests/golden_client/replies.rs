@@ -1,6 +1,6 @@
 //! Compares replies field by field, as far as they have values that differ between runs.
 
-use crate::mapping::{Mapping, same};
+use crate::golden_client::mapping::{Mapping, same};
 use harness::wire::{code, op, xid};
 use harness::{Decoder, Outcome, Stat};
 use std::fmt::Debug;

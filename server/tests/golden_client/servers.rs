@@ -1,6 +1,6 @@
 //! Our servers, with the configuration that the recorded ones had.
 
-use crate::transcript::Setup;
+use crate::golden_client::transcript::Setup;
 use harness::{Ensemble, PATIENCE, Programs, REQUEST_HEADER_BYTES, four_letter_word, wait_until};
 use std::net::{SocketAddr, TcpStream};
 

@@ -1,7 +1,7 @@
 //! The clients of one worker: a task and a connection for each session.
 
-use crate::workers::{COUNTERS, Counter};
-use crate::{EXPIRING_TIMEOUT, SURVIVING_TIMEOUT};
+use crate::many_sessions::workers::{COUNTERS, Counter};
+use crate::many_sessions::{EXPIRING_TIMEOUT, SURVIVING_TIMEOUT};
 use harness::wire::{code, create_mode, op, xid};
 use harness::{Client, Connect, Decoder, Encoder, Reply, frame};
 use std::io;

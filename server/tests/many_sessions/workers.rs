@@ -9,7 +9,8 @@ use std::process::{Child, Command, Stdio};
 /// `CONTROL_ADDRESS WORKER_NUMBER WORKERS SESSIONS MEMBER_ADDRESS,…`.
 pub(crate) const WORKER: &str = "MANY_SESSIONS_WORKER";
 const WORKERS: usize = 2;
-const TEST: &str = "half_of_twenty_thousand_sessions_expire_at_once_and_the_others_stay_responsive";
+const TEST: &str =
+    "many_sessions::half_of_twenty_thousand_sessions_expire_at_once_and_the_others_stay_responsive";
 
 /// What the workers count.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +50,7 @@ impl Workers {
             let control = listener.local_addr().unwrap();
             let task = format!("{control} {number} {WORKERS} {sessions} {members}");
             let child = Command::new(std::env::current_exe().unwrap())
-                .args(["--exact", TEST, "--nocapture", "--test-threads=1"])
+                .args(["--exact", TEST, "--ignored", "--nocapture"])
                 .env(WORKER, task)
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())

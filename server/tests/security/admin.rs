@@ -1,7 +1,7 @@
 //! The AdminServer with TLS.
 
-use crate::server::{java, start_with_files};
-use crate::tls_client;
+use crate::security::server::{java, start_with_files};
+use crate::security::tls_client;
 use harness::connect_tcp;
 use harness::pki::{Authority, Holder};
 use std::io::{Read, Write};

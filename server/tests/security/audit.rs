@@ -1,9 +1,9 @@
 //! The audit log of a real server.
 
-use crate::access::{Access, OPEN};
-use crate::sasl::log_in;
-use crate::server::{connect, java, start};
-use crate::tls::{open, start_secure};
+use crate::security::access::{Access, OPEN};
+use crate::security::sasl::log_in;
+use crate::security::server::{connect, java, start};
+use crate::security::tls::{open, start_secure};
 use harness::pki::Authority;
 use harness::wire::{ALL, code, op};
 use harness::{Client, Connect, Encoder, Ensemble, PATIENCE, Programs, wait_until};

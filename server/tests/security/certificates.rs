@@ -1,7 +1,7 @@
 //! What a server reports about certificates that it refuses.
 
-use crate::server::{java, start_with_files};
-use crate::tls_client;
+use crate::security::server::{java, start_with_files};
+use crate::security::tls_client;
 use harness::pki::Authority;
 use harness::{Ensemble, PATIENCE, free_ports, wait_until};
 use std::fs;
@@ -80,7 +80,7 @@ fn a_broken_or_expired_replacement_is_reported_and_the_valid_certificate_stays()
         member.wait_for_line(&line).unwrap();
         expect_metric(1);
         let address = ([127, 0, 0, 1], port).into();
-        crate::tls::open(&ours, address, Some(&ours.issue("alice"))).unwrap();
+        crate::security::tls::open(&ours, address, Some(&ours.issue("alice"))).unwrap();
     };
     fs::write(&file, "nothing").unwrap();
     expect_warning("key.pem");

@@ -1,8 +1,8 @@
 //! SASL DIGEST-MD5, seen from the client.
 
-use crate::access::{Access, OPEN};
 use crate::digest_md5::{Login, directive};
-use crate::server::{connect, java, refusal, start, start_with_files};
+use crate::security::access::{Access, OPEN};
+use crate::security::server::{connect, java, refusal, start, start_with_files};
 use harness::wire::{ALL, code, op};
 use harness::{
     Client, Decoder, Encoder, Ensemble, PATIENCE, Reply, is_closed, scratch, wait_until,

@@ -1,7 +1,7 @@
 //! The schemes `digest`, `ip` and `ensemble`, and schemes that every client must use.
 
-use crate::access::Access;
-use crate::server::{connect, start};
+use crate::security::access::Access;
+use crate::security::server::{connect, start};
 use harness::wire::{ALL, code, op};
 use harness::{Encoder, is_closed};
 

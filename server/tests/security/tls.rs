@@ -1,8 +1,8 @@
 //! Client ports with TLS.
 
-use crate::access::{Access, OPEN};
-use crate::server::{connect, refusal, start_with_files};
-use crate::tls_client::{self, Tls};
+use crate::security::access::{Access, OPEN};
+use crate::security::server::{connect, refusal, start_with_files};
+use crate::security::tls_client::{self, Tls};
 use harness::pki::{Authority, Holder};
 use harness::wire::{ALL, code, op};
 use harness::{

@@ -1,8 +1,8 @@
 //! `doctor` with real problems. The test with a small disk needs root, and is in
 //! `ensemble/full_disk.rs`.
 
-use crate::terminal::Terminal;
-use crate::{PROGRAM, SUPERUSER_CONFIG, run, tool};
+use crate::tools::terminal::Terminal;
+use crate::tools::{PROGRAM, SUPERUSER_CONFIG, run, tool};
 use harness::pki::Authority;
 use harness::wire::op;
 use harness::{

@@ -1,9 +1,9 @@
 //! `kubectl zk` with real servers and a script in place of kubectl. The commands in
 //! `docs/operate/tools.md` test it on Kubernetes.
 
-use crate::shell::{assert_fails, enter};
-use crate::terminal::Terminal;
-use crate::{PROGRAM, SUPERUSER_CONFIG, run, start};
+use crate::tools::shell::{assert_fails, enter};
+use crate::tools::terminal::Terminal;
+use crate::tools::{PROGRAM, SUPERUSER_CONFIG, run, start};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use harness::{Ensemble, PATIENCE, scratch, wait_until};
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! Limits for users and subtrees. At one byte per second, a first request of a kilobyte exhausts a
 //! limit for the rest of a test.
 
-use crate::{SUPERUSER_CONFIG, start};
+use crate::tools::{SUPERUSER_CONFIG, start};
 use harness::wire::{code, create_mode::PERSISTENT, op, xid};
 use harness::{Client, Connect, Encoder, Server, request};
 use std::io::Write as _;

@@ -1,6 +1,6 @@
 //! Completions and man pages.
 
-use crate::{PROGRAM, run};
+use crate::tools::{PROGRAM, run};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 

@@ -1,7 +1,7 @@
 //! `shell` as one command, as a script and in a terminal.
 
-use crate::terminal::Terminal;
-use crate::{PROGRAM, SUPERUSER_CONFIG, run, start, tool};
+use crate::tools::terminal::Terminal;
+use crate::tools::{PROGRAM, SUPERUSER_CONFIG, run, start, tool};
 use harness::pki::Authority;
 use harness::{Ensemble, PATIENCE, free_ports, scratch, wait_until};
 use rustix::process::{Pid, Signal, kill_process};

@@ -1,8 +1,8 @@
 //! `top`, and the way from a misbehaving client to its name.
 
-use crate::limits::{ask, create_all, log_in, read, write};
-use crate::terminal::Terminal;
-use crate::{run, start, tool};
+use crate::tools::limits::{ask, create_all, log_in, read, write};
+use crate::tools::terminal::Terminal;
+use crate::tools::{run, start, tool};
 use harness::wire::{code, op};
 use harness::{Client, Ensemble, PATIENCE, request, wait_until};
 use serde_json::Value;

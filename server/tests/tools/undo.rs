@@ -1,8 +1,8 @@
 //! `history` and `restore`.
 
-use crate::shell::assert_fails;
-use crate::terminal::Terminal;
-use crate::{SUPERUSER_CONFIG, run, start, tool};
+use crate::tools::shell::assert_fails;
+use crate::tools::terminal::Terminal;
+use crate::tools::{SUPERUSER_CONFIG, run, start, tool};
 use harness::wire::{code, create_mode, op};
 use harness::{
     Client, Connect, Encoder, Ensemble, PATIENCE, Server, connect_tcp, wait_for, wait_until,

@@ -1,7 +1,7 @@
 //! Conformance tests: the same random requests to Apache ZooKeeper's server and to this project's,
 //! compared reply by reply.
 //!
-//! `CONFORMANCE_SERVER` names this project's binary, `CONFORMANCE_JAVA_CLASSPATH` Apache's jars. A
+//! `ZOOKEEPER_SERVER` names this project's binary, `ZOOKEEPER_CLASSPATH` Apache's jars. A
 //! difference is printed with its seed and the shortest sequence that still shows it.
 
 mod compare;
@@ -53,17 +53,11 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // Each case uses the whole machine.
     arguments.test_threads = Some(1);
-    let options = Options::read();
-    if let (Err(error), false) = (&options, arguments.list) {
-        eprintln!("error: {error}");
-        return ExitCode::FAILURE;
-    }
     let trials = PLANS.map(|(name, plan)| {
-        let options = options.clone();
         Trial::test(name, move || {
-            println!("{name}: {}", run_plan(&options?, plan)?);
+            println!("{name}: {}", run_plan(&Options::read()?, plan)?);
             Ok(())
         })
     });
-    libtest_mimic::run(&arguments, trials.into()).exit_code()
+    harness::suite::run(&arguments, "Java", trials.into())
 }

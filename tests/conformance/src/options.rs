@@ -22,7 +22,7 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn read() -> Outcome<Self> {
         Ok(Options {
-            programs: Programs::from_env("CONFORMANCE")?,
+            programs: Programs::from_env()?,
             seed: number("CONFORMANCE_SEED")?.unwrap_or(1),
             duration: number("CONFORMANCE_SECONDS")?.map(Duration::from_secs),
             failures: number("CONFORMANCE_FAILURES")?.map_or(1, |count| count as usize),

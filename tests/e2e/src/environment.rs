@@ -9,7 +9,7 @@ use std::process::Command;
 /// The number of nodes of the local cluster: `node1`, `node2` and so on.
 pub(crate) const NODES: u8 = 3;
 
-/// The values of the variables. All of them have to be set.
+/// The values of the variables. The main cases need neither cert-manager nor the S3 server.
 #[derive(Clone, Debug)]
 pub(crate) struct Environment {
     /// A kubeconfig with an administrator's rights.
@@ -21,9 +21,9 @@ pub(crate) struct Environment {
     /// Python with kazoo.
     pub(crate) python: PathBuf,
     /// The directory with cert-manager's program and its resource definitions.
-    pub(crate) cert_manager: PathBuf,
+    pub(crate) cert_manager: Outcome<PathBuf>,
     /// The program `s3s-fs`.
-    pub(crate) s3_server: PathBuf,
+    pub(crate) s3_server: Outcome<PathBuf>,
     /// The server's program, which is also `kubectl zk`.
     pub(crate) server: PathBuf,
     /// The server's image. The operator's has the same name with `-operator`. Every node has both.
@@ -54,9 +54,9 @@ impl Environment {
             helm: variable("E2E_HELM")?.into(),
             netns: variable("E2E_NETNS")?.into(),
             python: variable("E2E_PYTHON")?.into(),
-            cert_manager: variable("E2E_CERT_MANAGER")?.into(),
-            s3_server: variable("E2E_S3_SERVER")?.into(),
-            server: variable("E2E_SERVER")?.into(),
+            cert_manager: variable("E2E_CERT_MANAGER").map(PathBuf::from),
+            s3_server: variable("S3_SERVER").map(PathBuf::from),
+            server: variable("ZOOKEEPER_SERVER")?.into(),
             image: variable("E2E_IMAGE")?,
             xtask: variable("E2E_XTASK")?.into(),
             instance: variable("E2E_INSTANCE")?,

@@ -1,6 +1,6 @@
 //! End-to-end tests of the chart, the operator and the server on a real Kubernetes.
 //!
-//! The cases share two ensembles and run in the order of `cases::ALL`, some of them two at a time.
+//! The cases share two ensembles and run in the order of `cases`, some of them two at a time.
 //! Each can also run alone, by a part of its name. The data is verified with kazoo, an independent
 //! client.
 
@@ -25,7 +25,7 @@ mod wait;
 mod writer;
 
 use environment::Environment;
-use libtest_mimic::{Arguments, Conclusion};
+use libtest_mimic::Arguments;
 use std::process::ExitCode;
 use std::thread;
 use suite::Suite;
@@ -37,14 +37,22 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // The schedule decides which cases run at the same time. A trial only waits for its case.
     arguments.test_threads = Some(1);
-    let mut cases = match Environment::includes_long_cases() {
-        true => [cases::ALL, cases::LONG].concat(),
-        false => cases::ALL.to_vec(),
-    };
+    let mut cases = cases::MAIN.to_vec();
+    if std::env::var_os("E2E_SHORT").is_none() {
+        cases.extend(cases::OTHERS);
+    }
+    if Environment::includes_long_cases() {
+        cases.extend(cases::LONG);
+    }
     cases.extend(std::env::var_os("E2E_PREVIOUS").map(|_| cases::UPGRADE));
     let (schedule, trials) = schedule::schedule(&cases, &arguments);
-    if arguments.list {
-        return libtest_mimic::run(&arguments, trials).exit_code();
+    let run = |trials| harness::suite::run(&arguments, "root and Kubernetes", trials);
+    if !harness::suite::is_requested(&arguments) {
+        return run(trials);
+    }
+    if schedule.is_empty() {
+        eprintln!("error: no case has this name; only `cargo xtask test full` has all cases");
+        return ExitCode::FAILURE;
     }
     let suites = Environment::read().and_then(|environment| {
         let first = Suite::new(&environment, "")?;
@@ -57,11 +65,11 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let conclusion: Conclusion = thread::scope(|scope| {
+    let exit_code = thread::scope(|scope| {
         scope.spawn(|| schedule.run(&mut first, &mut second));
-        libtest_mimic::run(&arguments, trials)
+        run(trials)
     });
     first.delete_namespace();
     second.delete_namespace();
-    conclusion.exit_code()
+    exit_code
 }

@@ -59,7 +59,7 @@ fn trial(name: &'static str, reports: Receiver<Report>) -> Trial {
         let report = reports
             .recv()
             .map_err(|_| Failed::from("the case did not run"))?;
-        print!("{}", report.notes);
+        print!("\n{}", report.notes);
         report.outcome.map_err(Failed::from)
     })
 }
@@ -80,7 +80,9 @@ impl Planned {
         let outcome = catch_unwind(AssertUnwindSafe(case))
             .unwrap_or_else(|_| Err("the case panicked".to_owned()));
         let duration = started.elapsed().as_secs_f32();
-        notes::add(&format!("{}: {duration:.1} s", self.name));
+        // In the format of nextest, from which xtask finds the slowest tests.
+        let result = if outcome.is_ok() { "PASS" } else { "FAIL" };
+        notes::add(&format!("{result} [{duration:.1}s] e2e {}", self.name));
         if let Err(error) = &outcome {
             eprintln!("\n{} failed: {error}\n", self.name);
         }
@@ -100,6 +102,10 @@ impl Planned {
 }
 
 impl Schedule {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Runs the cases.
     pub(crate) fn run(self, first: &mut Suite, second: &mut Suite) {
         let mut cases = self.0.into_iter().peekable();

@@ -12,6 +12,7 @@ pub mod pki;
 mod ports;
 mod s3;
 mod server;
+pub mod suite;
 pub mod wire;
 
 pub use client::{

@@ -52,14 +52,13 @@ impl Programs {
         }
     }
 
-    /// Both programs, from the environment variables `PREFIX_SERVER` and `PREFIX_JAVA_CLASSPATH`.
+    /// Both programs, from the environment variables `ZOOKEEPER_SERVER` and `ZOOKEEPER_CLASSPATH`.
     ///
     /// # Errors
     /// A variable is not set, or names a file that does not exist.
-    pub fn from_env(prefix: &str) -> Outcome<Self> {
-        let read = |suffix: &str| {
-            let name = format!("{prefix}_{suffix}");
-            let value = std::env::var(&name).unwrap_or_default();
+    pub fn from_env() -> Outcome<Self> {
+        let read = |name: &str| {
+            let value = std::env::var(name).unwrap_or_default();
             let exists = |path: &&str| Path::new(path.trim_end_matches('*')).exists();
             match value.split(':').find(|path| !exists(path)) {
                 None => Ok(value),
@@ -68,8 +67,8 @@ impl Programs {
             }
         };
         Ok(Programs {
-            server: read("SERVER")?.into(),
-            classpath: Some(read("JAVA_CLASSPATH")?),
+            server: read("ZOOKEEPER_SERVER")?.into(),
+            classpath: Some(read("ZOOKEEPER_CLASSPATH")?),
         })
     }
 
@@ -422,7 +421,7 @@ mod tests {
         let status = terminate(sleeper, Duration::from_secs(60)).expect("it ends");
         assert!(!status.success());
         let mut stubborn = Command::new("sh")
-            .args(["-c", "trap '' TERM; echo; while :; do sleep 1; done"])
+            .args(["-c", "trap '' TERM; echo; exec sleep 60"])
             .stdout(Stdio::piped())
             .spawn()
             .expect("sh");

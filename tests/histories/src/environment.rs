@@ -52,8 +52,8 @@ impl Environment {
         }
         Ok(Environment {
             programs: Programs {
-                server: file("HISTORIES_SERVER", "the zookeeper-server binary")?,
-                classpath: variable("HISTORIES_JAVA_CLASSPATH"),
+                server: file("ZOOKEEPER_SERVER", "the zookeeper-server binary")?,
+                classpath: variable("ZOOKEEPER_CLASSPATH"),
             },
             checker: file("HISTORIES_CHECKER", "the built tests/histories/checker")?,
             slow_disk: file("HISTORIES_SLOW_DISK", "the library of package slow-disk")?,

@@ -1,17 +1,18 @@
 //! Histories of real ensembles under faults.
 //!
-//! `HISTORIES_SERVER` is the server's program, `HISTORIES_CHECKER` the built `checker`, and
+//! `ZOOKEEPER_SERVER` is the server's program, `HISTORIES_CHECKER` the built `checker`, and
 //! `HISTORIES_SLOW_DISK` the library of `slow-disk`. Optional variables:
 //!
 //! - `HISTORIES_SECONDS`: the length of each random run;
 //! - `HISTORIES_SEED`: the seed of its faults and requests;
 //! - `HISTORIES_KEEP`: a directory for the files of failed runs;
 //! - `HISTORIES_LOG_LEVEL`: the `--log-level` of the members;
-//! - `HISTORIES_JAVA_CLASSPATH`: Apache ZooKeeper's jars, which adds ensembles of both servers.
+//! - `ZOOKEEPER_CLASSPATH`: Apache ZooKeeper's jars, which adds ensembles of both servers.
 
 mod cases;
 
 use cases::Case;
+use harness::suite;
 use histories::environment::Environment;
 use histories::network;
 use libtest_mimic::{Arguments, Failed, Trial};
@@ -22,7 +23,7 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     // The ensembles wait most of the time, so two of them can share a small machine.
     arguments.test_threads.get_or_insert(2);
-    let environment = if arguments.list {
+    let environment = if !suite::is_requested(&arguments) {
         None
     } else {
         let environment = Environment::read();
@@ -34,21 +35,19 @@ fn main() -> ExitCode {
             }
         }
     };
-    let has_java = environment
-        .as_ref()
-        .is_some_and(|environment| environment.programs.classpath.is_some());
+    let has_java = std::env::var_os("ZOOKEEPER_CLASSPATH").is_some();
     let mixed = if has_java { cases::MIXED } else { &[] };
     let trials = cases::ALL
         .iter()
         .chain(mixed)
         .map(|case| trial(case, environment.clone()))
         .collect();
-    libtest_mimic::run(&arguments, trials).exit_code()
+    suite::run(&arguments, "root and Go", trials)
 }
 
 fn trial(case: &'static Case, environment: Option<Environment>) -> Trial {
     Trial::test(case.name, move || {
-        let environment = environment.ok_or("--list runs no tests")?;
+        let environment = environment.ok_or("the test is ignored")?;
         let started = Instant::now();
         let report = (case.run)(&environment).map_err(Failed::from)?;
         println!("{}: {report}; {:.1?}", case.name, started.elapsed());

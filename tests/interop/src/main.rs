@@ -1,9 +1,8 @@
 //! Interoperation tests: this project's server and Apache ZooKeeper's in one ensemble, and on each
 //! other's disks.
 //!
-//! `INTEROP_SERVER` names this project's binary, `INTEROP_JAVA_CLASSPATH` Apache's jars. Only
-//! `INTEROP_FORM=long` runs all cases. `INTEROP_KEEP` names a directory that receives the files of
-//! an ensemble whose case fails.
+//! `ZOOKEEPER_SERVER` names this project's binary, `ZOOKEEPER_CLASSPATH` Apache's jars. `INTEROP_KEEP`
+//! names a directory that receives the files of an ensemble whose case fails.
 
 mod cases;
 mod client;
@@ -14,8 +13,8 @@ mod tree;
 mod workload;
 
 use cases::Case;
-use harness::{Context, Ensemble, Outcome, Programs, Server};
-use libtest_mimic::{Arguments, Conclusion, Trial};
+use harness::{Context, Ensemble, Outcome, Programs, Server, suite};
+use libtest_mimic::{Arguments, Trial};
 use std::env;
 use std::path::Path;
 use std::process::ExitCode;
@@ -38,40 +37,20 @@ const OPTIONS: [&str; 3] = [
 ];
 
 fn main() -> ExitCode {
-    match run() {
-        Ok(conclusion) => conclusion.exit_code(),
-        Err(error) => {
-            eprintln!("error: {error}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn run() -> Outcome<Conclusion> {
     let mut arguments = Arguments::from_args();
     // Two ensembles at a time would disturb each other's timing.
     arguments.test_threads = Some(1);
-    let runs_all = match env::var("INTEROP_FORM").as_deref() {
-        Err(_) | Ok("" | "short") => arguments.list,
-        Ok("long") => true,
-        Ok(other) => return Err(format!("INTEROP_FORM is '{other}', not short or long")),
-    };
-    if !arguments.list {
-        programs()?;
-    }
     let trials = cases::all()
         .into_iter()
-        .filter(|case| case.is_short || runs_all)
-        .map(|case| Trial::test(case.name.clone(), move || Ok(run_case(&case)?)))
-        .collect();
-    Ok(libtest_mimic::run(&arguments, trials))
+        .map(|case| Trial::test(case.name.clone(), move || Ok(run_case(&case)?)));
+    suite::run(&arguments, "Java", trials.collect())
 }
 
 fn run_case(case: &Case) -> Outcome {
     let begun = Instant::now();
     let runtime = Runtime::new().context("can't start tokio")?;
     let config = format!("{CONFIG}{}", case.config);
-    let mut ensemble = Ensemble::configure(&programs()?, case.layout, &config)?;
+    let mut ensemble = Ensemble::configure(&Programs::from_env()?, case.layout, &config)?;
     for server in &mut ensemble.members {
         server.options = OPTIONS.map(String::from).into();
     }
@@ -93,13 +72,9 @@ fn run_case(case: &Case) -> Outcome {
     result.map(drop)
 }
 
-fn programs() -> Outcome<Programs> {
-    Programs::from_env("INTEROP")
-}
-
 /// Makes a stopped server continue with the other program on the same files.
 fn swap_program(server: &mut Server) -> Outcome {
     let letter = if server.is_java() { 'S' } else { 'J' };
-    server.program = programs()?.by_letter(letter)?;
+    server.program = Programs::from_env()?.by_letter(letter)?;
     Ok(())
 }

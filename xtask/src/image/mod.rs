@@ -1,6 +1,7 @@
 //! `cargo xtask image`: the images of the server and the operator, built without a container engine.
 
 mod archive;
+pub(crate) mod debug;
 pub(crate) mod layout;
 mod platform;
 pub(crate) mod sbom;
@@ -11,12 +12,13 @@ use anyhow::{Result, bail};
 use fs_err as fs;
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
-use local_cluster::{command, sha256};
+use local_cluster::sha256;
 
 pub(crate) use archive::Archive;
 use archive::{Entry, Settings};
 pub(crate) use platform::Platform;
 
+use crate::cargo;
 use crate::names::{OPERATOR_IMAGE, SERVER_IMAGE, VERSION};
 
 /// The maximum size of the server's program, which also contains the tools and the clients of object storage.
@@ -73,7 +75,10 @@ pub(crate) struct Pair {
 fn build_programs(project: &Project, progress: &Progress, platform: Platform) -> Result<PathBuf> {
     platform.install_prerequisites(project, progress)?;
     let step = format!("Build the server and the operator for {}", platform.name());
-    progress.step(&step, |_| command::run(&mut platform.cargo(project)))?;
+    let log = project.logs().join("image.log");
+    progress.step(&step, |step| {
+        cargo::build(&mut platform.cargo(project), &log, step)
+    })?;
     Ok(platform.programs(project))
 }
 
@@ -116,9 +121,15 @@ pub(crate) fn build_pair(
     })
 }
 
-/// Builds the images for local clusters.
+/// Builds the optimised images for amd64.
 pub(crate) fn build(project: &Project, progress: &Progress) -> Result<Images> {
-    let Pair { server, operator } = build_pair(project, progress, Platform::Amd64)?;
+    let pair = build_pair(project, progress, Platform::Amd64)?;
+    write(project, progress, &pair, "zookeeper")
+}
+
+/// Writes both images to a docker-archive whose name starts with `name`.
+fn write(project: &Project, progress: &Progress, pair: &Pair, name: &str) -> Result<Images> {
+    let Pair { server, operator } = pair;
     let id = sha256::hex(format!("{}{}", server.id(), operator.id()).as_bytes());
     let unique_tag = format!("{VERSION}-{}", &id[..12]);
     let names = |image: &str| {
@@ -128,10 +139,10 @@ pub(crate) fn build(project: &Project, progress: &Progress) -> Result<Images> {
     };
     let dir = project.target.join("image");
     fs::create_dir_all(&dir)?;
-    let tar = dir.join(format!("zookeeper-{VERSION}.tar"));
+    let tar = dir.join(format!("{name}-{VERSION}.tar"));
     let bytes = archive::to_tar(&[
-        (&server, names(SERVER_IMAGE)),
-        (&operator, names(OPERATOR_IMAGE)),
+        (server, names(SERVER_IMAGE)),
+        (operator, names(OPERATOR_IMAGE)),
     ])?;
     write_if_changed(&tar, &bytes)?;
     progress.note(&format!(

@@ -51,7 +51,7 @@ impl Platform {
 
     /// The directory of the built programs.
     pub(crate) fn programs(self, project: &Project) -> PathBuf {
-        project.target.join(self.target()).join("release")
+        build_directory(project).join(self.target()).join("release")
     }
 
     /// Installs the C compiler and the Rust target of the build.
@@ -91,7 +91,7 @@ impl Platform {
             .args(["build", "--release", "--locked", "--target", self.target()])
             .args(["-p", "zookeeper-server", "-p", "zookeeper-operator"])
             .current_dir(&project.root)
-            .env("CARGO_TARGET_DIR", &project.target)
+            .env("CARGO_TARGET_DIR", build_directory(project))
             .env("SOURCE_DATE_EPOCH", SOURCE_DATE_EPOCH);
         match self {
             // For dependencies that contain C code.
@@ -102,6 +102,11 @@ impl Platform {
         };
         cargo
     }
+}
+
+/// In the common directory, this build and `cargo build --release` would replace each other's procedural macros.
+fn build_directory(project: &Project) -> PathBuf {
+    project.target.join("dist")
 }
 
 fn cargo_home() -> Option<PathBuf> {

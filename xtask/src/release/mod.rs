@@ -87,7 +87,7 @@ pub(crate) fn release(
     let changes = notes::resolve_links(changes, options.source_url.as_deref());
 
     ensure_installed(project, progress, &PREREQUISITES)?;
-    let helm = Tools::build(project, progress)?.path("helm");
+    let helm = Tools::install(project, progress)?.path("helm");
     let registry = options.registry.trim_end_matches('/');
     let output = options.output.clone();
     let dir = output

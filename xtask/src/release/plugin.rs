@@ -9,9 +9,10 @@ use flate2::write::GzEncoder;
 use fs_err as fs;
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
-use local_cluster::{command, sha256};
+use local_cluster::sha256;
 use tar::{Builder, Header};
 
+use crate::cargo;
 use crate::image::{Platform, sbom};
 use crate::names::{SOURCE_DATE_EPOCH, VERSION};
 
@@ -38,12 +39,11 @@ pub(crate) fn build(project: &Project, progress: &Progress) -> Result<()> {
         "aarch64" => Platform::Arm64,
         _ => bail!("the plugin has no archive for {ARCH}"),
     };
-    let mut cargo = command::cargo();
-    cargo
-        .args(["build", "--release", "--locked", "-p", "zookeeper-server"])
-        .current_dir(&project.root)
-        .env("CARGO_TARGET_DIR", &project.target);
-    progress.step("Build the plugin", |_| command::run(&mut cargo))?;
+    let build = ["build", "--release", "--locked", "-p", "zookeeper-server"];
+    let log = project.logs().join("plugin.log");
+    progress.step("Build the plugin", |step| {
+        cargo::build(&mut cargo::command(project, &build), &log, step)
+    })?;
     let metadata = sbom::metadata(project, sbom::HOST)?;
     let licenses = sbom::licenses(&project.root, &metadata, "zookeeper-server")?;
     let dir = project.target.join("plugin");

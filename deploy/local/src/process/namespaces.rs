@@ -15,7 +15,7 @@ use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::setsid;
 
 use super::Process;
-use crate::command;
+use crate::{command, pause_image};
 
 /// The arguments of mount(2).
 #[derive(Debug)]
@@ -52,11 +52,7 @@ impl Mount {
     }
 }
 
-pub(super) fn spawn_holder(
-    pause: &Path,
-    netns: &Path,
-    binds: &[(PathBuf, PathBuf)],
-) -> Result<u32> {
+pub(super) fn spawn_holder(netns: &Path, binds: &[(PathBuf, PathBuf)]) -> Result<u32> {
     let mut mounts = vec![
         // Private, so that the machine's mounts do not appear on the host.
         Mount::new("", "/", "", MsFlags::MS_REC | MsFlags::MS_PRIVATE)?,
@@ -72,8 +68,9 @@ pub(super) fn spawn_holder(
         )?);
     }
     let net = File::open(netns)?;
-    let mut command = Command::new(pause);
+    let mut command = Command::new(pause_image::PROGRAM);
     command
+        .arg(pause_image::ARGUMENT)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())

@@ -7,9 +7,9 @@ use anyhow::{Result, bail};
 
 use super::Process;
 
-const NEEDS_LINUX: &str = "a local cluster needs Linux: use an existing cluster with --context";
+const NEEDS_LINUX: &str = "a local cluster needs Linux";
 
-pub(super) fn spawn_holder(_: &Path, _: &Path, _: &[(PathBuf, PathBuf)]) -> Result<u32> {
+pub(super) fn spawn_holder(_: &Path, _: &[(PathBuf, PathBuf)]) -> Result<u32> {
     bail!(NEEDS_LINUX)
 }
 

@@ -1,13 +1,13 @@
 //! The line editor: completion and the history file.
 
 use super::syntax::{Line, OpenQuote, split};
+use crate::cli::create_state_dir;
 use crate::cli::target::Session;
 use crate::cli::text::printable;
 use clap::CommandFactory;
 use rustyline::completion::{Completer, Pair};
 use rustyline::history::FileHistory;
 use rustyline::{CompletionType, Config, Context};
-use std::env;
 use std::path::PathBuf;
 use std::rc::Weak;
 use tokio::runtime::Handle;
@@ -34,13 +34,7 @@ pub(super) fn add_to_history(editor: &mut Editor, line: &str) {
 }
 
 fn history_file() -> Option<PathBuf> {
-    let state = env::var_os("XDG_STATE_HOME")
-        .filter(|dir| !dir.is_empty())
-        .map(PathBuf::from);
-    let state = state.or_else(|| Some(env::home_dir()?.join(".local/state")))?;
-    let dir = state.join("zookeeper-server");
-    std::fs::create_dir_all(&dir).ok()?;
-    Some(dir.join("history"))
+    Some(create_state_dir().ok()?.join("history"))
 }
 
 pub(super) struct Completion {

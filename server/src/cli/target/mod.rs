@@ -1,11 +1,13 @@
 //! The ensemble that a tool works on: its members, their AdminServers' pages, and client sessions.
 //! The members are reached by their addresses, or through `kubectl port-forward`.
 
+mod dev;
 mod items;
 mod kubernetes;
 mod options;
 pub(super) mod session;
 
+pub(super) use dev::{DevEnsemble, DevMember};
 pub(super) use kubernetes::Kubernetes;
 pub(super) use options::{ConnectString, TargetOptions};
 pub(super) use session::{RequestError, Session, SessionOptions};
@@ -137,6 +139,8 @@ struct KnownMembers {
 pub(super) struct Target {
     route: Route,
     login: Option<Login>,
+    /// Set if `login` has the password of this ensemble, which no other server may receive.
+    dev: Option<DevEnsemble>,
     timeout: Duration,
     known_members: Arc<Mutex<Option<KnownMembers>>>,
 }
@@ -165,13 +169,16 @@ impl Target {
     }
 
     /// The same login and certificates for other servers. `None` for a Kubernetes cluster, whose
-    /// credentials must not reach other servers.
+    /// credentials must not reach other servers. The login of `dev` is dropped for the same reason.
     pub(super) fn with_servers(&self, others: ConnectString) -> Option<Target> {
         let mut target = self.clone();
         let Route::Direct { servers, .. } = &mut target.route else {
             return None;
         };
         *servers = others;
+        if target.dev.take().is_some() {
+            target.login = None;
+        }
         Some(target)
     }
 
@@ -311,6 +318,10 @@ impl Target {
             Some(cluster) => cluster.connect(&to.address).await?,
             None => TcpStream::connect((host.as_str(), *port)).await?,
         };
+        // After the connect, so that the port can't change its owner between the check and its use.
+        if let Some(dev) = &self.dev {
+            dev.ensure_running()?;
+        }
         stream.set_nodelay(true)?;
         match &self.route {
             Route::Direct { tls: Some(tls), .. } if to.uses_tls => {

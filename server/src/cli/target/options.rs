@@ -1,13 +1,17 @@
 //! The options that select an ensemble and a login.
 
 use super::kubernetes::ClusterOptions;
-use super::{ADMIN_PORT, CLIENT_PORT, Endpoint, Login, Member, Route, Target, TargetError};
+use super::{
+    ADMIN_PORT, CLIENT_PORT, DevEnsemble, Endpoint, Login, Member, Route, SUPERUSER, Target,
+    TargetError,
+};
 use crate::auth::Credentials;
 use crate::cli::is_plugin;
 use crate::ensemble::HostPort;
 use crate::net::tls::TlsClient;
 use crate::tree::paths;
 use clap::{ArgMatches, Args, Command, FromArgMatches, value_parser};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,17 +32,24 @@ impl TargetOptions {
     /// Reads files and Secrets, but contacts no member.
     pub(in crate::cli) async fn resolve(self) -> Result<Target, TargetError> {
         let timeout = Duration::from_secs(self.timeout.into());
-        let (route, login) = match self.location {
-            Location::Addresses(options) => (options.route()?, options.login()?),
+        let (route, login, dev) = match self.location {
+            Location::Addresses(mut options) => {
+                let dev = options.default_to_dev().filter(|_| options.user.is_none());
+                let login = dev
+                    .as_ref()
+                    .map(|dev| Login::Digest(format!("{SUPERUSER}:{}", dev.password)));
+                (options.route()?, options.login()?.or(login), dev)
+            }
             Location::Cluster(options) => {
                 let cluster = options.find(timeout).await?;
                 let login = options.login(&cluster).await?;
-                (Route::Kubernetes(Arc::new(cluster)), login)
+                (Route::Kubernetes(Arc::new(cluster)), login, None)
             }
         };
         Ok(Target {
             route,
             login,
+            dev,
             timeout,
             known_members: Arc::default(),
         })
@@ -81,12 +92,12 @@ impl FromArgMatches for Location {
 
 #[derive(Args)]
 struct AddressOptions {
-    /// The connect string, which may end with a path. Default: the hosts of --admin or localhost,
-    /// at port 2181, or 2281 with TLS.
+    /// The connect string, which may end with a path. Default: the members of a running `dev`;
+    /// otherwise the hosts of --admin or localhost, at port 2181, or 2281 with TLS.
     #[arg(short, long, value_name = "HOST:PORT,...", value_parser = ConnectString::parse)]
     server: Option<ConnectString>,
-    /// The AdminServers, with https:// for TLS. One is enough if all use the same port. Default: the
-    /// hosts of --server, at port 8080.
+    /// The AdminServers, with https:// for TLS. One is enough if all use the same port. Default:
+    /// those of a running `dev`; otherwise the hosts of --server, at port 8080.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = admin_server)]
     admin: Vec<Member>,
     /// Connect to --server with TLS. --cacert and --cert imply this, unless --admin has https://.
@@ -113,6 +124,25 @@ struct AddressOptions {
 }
 
 impl AddressOptions {
+    /// Takes the addresses of a running `dev`, unless an option describes other servers.
+    fn default_to_dev(&mut self) -> Option<DevEnsemble> {
+        let has_tls = self.tls || self.cacert.is_some() || self.cert.is_some();
+        if self.server.is_some() || !self.admin.is_empty() || has_tls {
+            return None;
+        }
+        let dev = DevEnsemble::find()?;
+        let servers = dev.addresses(|member| member.client_port);
+        // Without `dev`, the same command goes to localhost:2181, which may be another ensemble.
+        if io::stderr().is_terminal() {
+            let _closed = writeln!(io::stderr(), "Using the ensemble of `dev` at {servers}.");
+        }
+        self.server = ConnectString::parse(&servers).ok();
+        let admin_ports = dev.members.iter().map(|member| member.admin_port);
+        self.admin
+            .extend(admin_ports.map(|port| Member::at(DevEnsemble::HOST, port, false)));
+        Some(dev)
+    }
+
     fn route(&self) -> Result<Route, TargetError> {
         let has_https = self.admin.iter().any(|admin| admin.endpoint.uses_tls);
         let uses_tls = self.tls || (!has_https && (self.cacert.is_some() || self.cert.is_some()));

@@ -12,7 +12,7 @@ pub(super) use restore::Restore;
 
 use super::disk::zxid;
 use super::target::{Member, RequestError, Target, TargetError, TargetOptions};
-use super::text::printable;
+use super::text::{printable, shell_quoted};
 use super::{FAILED, fail};
 use crate::history::Progress;
 use crate::history::items::Item;
@@ -94,13 +94,7 @@ fn parse_path(text: &str) -> Result<String, String> {
 
 /// `--path` with its value, for a person to copy into a shell.
 fn path_option(path: &str) -> String {
-    if path
-        .chars()
-        .all(|c| c.is_alphanumeric() || "/-_.".contains(c))
-    {
-        return format!("--path {path}");
-    }
-    format!("--path '{}'", printable(path).replace('\'', r"'\''"))
+    format!("--path {}", shell_quoted(path))
 }
 
 fn count_nodes(count: usize) -> String {

@@ -97,7 +97,9 @@ fn cluster(name: &str, field: &str, value: Value) -> Value {
 fn start_s3(suite: &Suite, secret: &str) -> Outcome<Background> {
     let root = suite.directory().join("s3");
     fs::create_dir_all(root.join("backups")).map_err(|error| error.to_string())?;
-    let mut command = suite.environment.command(&suite.environment.s3_server);
+    let mut command = suite
+        .environment
+        .command(suite.environment.s3_server.as_ref()?);
     command
         .args(["--host", "0.0.0.0", "--port", S3_PORT])
         .args(["--access-key", "zookeeper", "--secret-key", secret]);

@@ -26,7 +26,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     kube.apply(&manifest(NAME, &spec))?;
     let outcome = check(suite);
     kube.run(&["delete", "zk", NAME, "--timeout=60s"])?;
-    let definitions = definitions(suite);
+    let definitions = definitions(suite)?;
     kube.run(&[
         "delete",
         "--wait=false",
@@ -38,9 +38,9 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
 }
 
 /// The directory of cert-manager's resource definitions.
-fn definitions(suite: &Suite) -> String {
-    let directory = suite.environment.cert_manager.join("crds");
-    directory.to_string_lossy().into_owned()
+fn definitions(suite: &Suite) -> Outcome<String> {
+    let directory = suite.environment.cert_manager.as_ref()?.join("crds");
+    Ok(directory.to_string_lossy().into_owned())
 }
 
 fn check(suite: &Suite) -> Outcome {
@@ -49,7 +49,7 @@ fn check(suite: &Suite) -> Outcome {
         let resource = kube.get(&["zk", NAME])?;
         degraded(&resource, "CertificateUnavailable", &["install it"])
     })?;
-    let definitions = definitions(suite);
+    let definitions = definitions(suite)?;
     kube.run(&["apply", "--server-side", "--filename", &definitions])?;
     kube.run(&[
         "wait",
@@ -57,7 +57,11 @@ fn check(suite: &Suite) -> Outcome {
         "--filename",
         &definitions,
     ])?;
-    let program = suite.environment.cert_manager.join("cert-manager");
+    let program = suite
+        .environment
+        .cert_manager
+        .as_ref()?
+        .join("cert-manager");
     let mut program = suite.environment.command(program);
     let controller = Background::start(program.env("KUBECONFIG", &suite.environment.kubeconfig))?;
     for object in issuers() {

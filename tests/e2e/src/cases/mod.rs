@@ -46,8 +46,8 @@ pub(crate) enum Case {
     WithBoth(fn(&mut Suite, &mut Suite) -> Outcome),
 }
 
-/// The cases by name.
-pub(crate) const ALL: &[(&str, Case)] = &[
+/// The main cases by name. With `E2E_SHORT`, no others run.
+pub(crate) const MAIN: &[(&str, Case)] = &[
     (
         "helm_install_and_the_small_example_create_a_ready_ensemble",
         Alone(install::run),
@@ -56,6 +56,26 @@ pub(crate) const ALL: &[(&str, Case)] = &[
         "kazoo_writes_through_the_service_and_reads_the_same_from_every_member",
         InLane(First, data::run),
     ),
+    (
+        "every_invalid_manifest_is_rejected_with_a_message_that_says_what_to_change",
+        InLane(First, invalid_specs::run),
+    ),
+    (
+        "deleting_the_leader_the_followers_and_the_operator_loses_no_write",
+        InLane(First, deletion::run),
+    ),
+    (
+        "scaling_to_five_to_one_and_back_loses_no_write_although_the_operator_is_killed",
+        InLane(Second, scale::run),
+    ),
+    (
+        "a_changed_config_restarts_every_member_the_leader_last_while_writes_continue",
+        Alone(rolling_restart::run),
+    ),
+];
+
+/// The cases that follow the main ones.
+pub(crate) const OTHERS: &[(&str, Case)] = &[
     (
         "a_written_value_is_encrypted_on_its_way_and_members_refuse_plaintext",
         InLane(First, encryption::run),
@@ -68,10 +88,6 @@ pub(crate) const ALL: &[(&str, Case)] = &[
     (
         "kubectl_shows_the_members_the_leader_and_a_description_of_every_field",
         InLane(First, kubectl_output::run),
-    ),
-    (
-        "every_invalid_manifest_is_rejected_with_a_message_that_says_what_to_change",
-        InLane(First, invalid_specs::run),
     ),
     (
         "only_users_with_a_valid_password_are_served",
@@ -99,10 +115,6 @@ pub(crate) const ALL: &[(&str, Case)] = &[
         InLane(First, garbage::run),
     ),
     (
-        "deleting_the_leader_the_followers_and_the_operator_loses_no_write",
-        InLane(First, deletion::run),
-    ),
-    (
         "a_quorum_lost_with_two_of_three_disks_is_recovered_only_with_consent_and_keeps_the_survivors_data",
         InLane(First, quorum_recovery::run),
     ),
@@ -110,7 +122,7 @@ pub(crate) const ALL: &[(&str, Case)] = &[
         "after_faults_of_the_archive_and_an_accident_an_ensemble_and_a_subtree_are_restored",
         InLane(First, backup::run),
     ),
-    // These run at the same time as the cases above, from the second one on.
+    // These run at the same time as the cases above.
     (
         "cert_manager_issues_and_renews_the_certificate_for_clients_under_their_connections",
         InLane(Second, cert_manager::run),
@@ -126,14 +138,6 @@ pub(crate) const ALL: &[(&str, Case)] = &[
     (
         "all_servers_killed_at_once_ten_times_under_load_lose_nothing",
         InLane(Second, server_crashes::run),
-    ),
-    (
-        "scaling_to_five_to_one_and_back_loses_no_write_although_the_operator_is_killed",
-        InLane(Second, scale::run),
-    ),
-    (
-        "a_changed_config_restarts_every_member_the_leader_last_while_writes_continue",
-        Alone(rolling_restart::run),
     ),
     (
         "an_operator_killed_at_every_write_is_replaced_by_one_that_completes_its_work",

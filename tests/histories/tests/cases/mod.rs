@@ -95,8 +95,8 @@ pub(crate) const ALL: &[Case] = &[
     },
 ];
 
-/// Tests with Apache's servers, if `HISTORIES_JAVA_CLASSPATH` is set. They are not in the short
-/// form: some faults show how Java's server behaves, not ours.
+/// Tests with Apache's servers, if `ZOOKEEPER_CLASSPATH` is set. They run only on
+/// request: some faults show how Java's server behaves, not ours.
 pub(crate) const MIXED: &[Case] = &[
     Case {
         name: "two_java_servers_and_one_of_ours_under_all_faults",

@@ -19,7 +19,7 @@ use std::time::Instant;
 
 /// The objects that the operator creates, as its own test records them.
 const OBJECTS: &str = include_str!(
-    "../../../reconcile/snapshots/reconcile__objects__the_objects_are_as_recorded.snap"
+    "../../../reconcile/snapshots/operator__reconcile__objects__the_objects_are_as_recorded.snap"
 );
 const MEMBERS: usize = 3;
 /// A user id and fsGroup as OpenShift assigns them. The main group is always 0.

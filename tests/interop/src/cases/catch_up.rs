@@ -19,26 +19,26 @@ pub(super) fn cases() -> Vec<Case> {
         ("ours", "Java", "JSJ", "JJS"),
         ("Java", "ours", "SJS", "SSJ"),
     ] {
-        for (what, is_short, config, missed, method) in [
-            ("a DIFF", false, FROM_MEMORY, 20, "DIFF"),
-            ("a SNAP", true, FROM_MEMORY, 700, "SNAP"),
-            ("a DIFF of the log", false, FROM_LOG, 700, "DIFF"),
+        for (what, config, missed, method) in [
+            ("a DIFF", FROM_MEMORY, 20, "DIFF"),
+            ("a SNAP", FROM_MEMORY, 700, "SNAP"),
+            ("a DIFF of the log", FROM_LOG, 700, "DIFF"),
         ] {
             let name = format!("catch-up: {learner} receives {what} from {leader}");
             let test = async move |ensemble: &mut Ensemble| miss(ensemble, missed, method).await;
-            cases.push(Case::new(name, is_short, miss_layout, test).with_config(config));
+            cases.push(Case::new(name, miss_layout, test).with_config(config));
         }
         // Java sends no TRUNC once it has written in a later epoch.
         let late_method = if leader == "Java" { "SNAP" } else { "TRUNC" };
-        for (when, is_short, writes_later, method) in [
-            ("", true, false, "TRUNC"),
-            (" after a later epoch began", false, true, late_method),
+        for (when, writes_later, method) in [
+            ("", false, "TRUNC"),
+            (" after a later epoch began", true, late_method),
         ] {
             let name =
                 format!("catch-up: {learner} discards uncommitted transactions for {leader}{when}");
             let test =
                 async move |ensemble: &mut Ensemble| diverge(ensemble, writes_later, method).await;
-            let case = Case::new(name, is_short, diverge_layout, test);
+            let case = Case::new(name, diverge_layout, test);
             cases.push(case.with_config("maxSessionTimeout=600000\n"));
         }
     }

@@ -6,28 +6,19 @@ use crate::tree::assert_equal_trees;
 use crate::workload::{expire_nodes, write_through};
 use harness::{Ensemble, Outcome};
 
-/// Layouts, and whether the short form includes them. The last voter leads.
-const LAYOUTS: [(&str, bool); 10] = [
-    ("JSJ", true),
-    ("JJS", true),
-    ("SJJ", false),
-    ("SSJ", false),
-    ("SJS", false),
-    ("JSS", true),
-    ("JSJsj", false),
-    ("SJSjs", false),
-    ("SJSJJ", false),
-    ("JSJSS", false),
+/// The last voter leads.
+const LAYOUTS: [&str; 10] = [
+    "JSJ", "JJS", "SJJ", "SSJ", "SJS", "JSS", "JSJsj", "SJSjs", "SJSJJ", "JSJSS",
 ];
 
 pub(super) fn cases() -> Vec<Case> {
-    let case = |(layout, is_short): (&'static str, bool)| {
+    let case = |layout: &'static str| {
         let leader = match layout.chars().rfind(char::is_ascii_uppercase) {
             Some('J') => "Java",
             _ => "ours",
         };
         let name = format!("layout {layout}, {leader} leads");
-        Case::new(name, is_short, layout, test)
+        Case::new(name, layout, test)
     };
     LAYOUTS.map(case).into()
 }

@@ -13,7 +13,7 @@ pub(super) fn cases() -> Vec<Case> {
     ["JSJ", "SJS", "JSJSS"]
         .map(|layout| {
             let name = format!("{KILLS} leaders killed under load in {layout}");
-            Case::new(name, false, layout, test)
+            Case::new(name, layout, test)
         })
         .into()
 }

@@ -11,16 +11,16 @@ const WITHOUT_UPGRADE: &str = "localSessionsEnabled=true\nlocalSessionsUpgrading
 
 pub(super) fn cases() -> Vec<Case> {
     [
-        ("JSJ", WITHOUT_UPGRADE, true),
-        ("SJS", WITHOUT_UPGRADE, false),
-        ("JSJ", WITH_UPGRADE, false),
-        ("SJS", WITH_UPGRADE, true),
+        ("JSJ", WITHOUT_UPGRADE),
+        ("SJS", WITHOUT_UPGRADE),
+        ("JSJ", WITH_UPGRADE),
+        ("SJS", WITH_UPGRADE),
     ]
-    .map(|(layout, config, is_short)| {
+    .map(|(layout, config)| {
         let can_upgrade = config == WITH_UPGRADE;
         let with = if can_upgrade { "with" } else { "without" };
         let name = format!("local sessions {with} upgrade in {layout}");
-        Case::new(name, is_short, layout, async move |ensemble| {
+        Case::new(name, layout, async move |ensemble| {
             test(ensemble, can_upgrade)
         })
         .with_config(config)

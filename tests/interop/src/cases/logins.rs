@@ -8,10 +8,10 @@ use harness::{Ensemble, Outcome};
 const CONFIG: &str = "fips-mode=false\njava.security.auth.login.config=DIR/jaas.conf\n";
 
 pub(super) fn cases() -> Vec<Case> {
-    [("JSJ", true), ("SJSjs", false)]
-        .map(|(layout, is_short)| {
+    ["JSJ", "SJSjs"]
+        .map(|layout| {
             let name = format!("no logins to SASL between members in {layout}");
-            Case::new(name, is_short, layout, test).with_config(CONFIG)
+            Case::new(name, layout, test).with_config(CONFIG)
         })
         .into()
 }

@@ -3,12 +3,11 @@
 
 use super::Case;
 use crate::connection::{resume, sync_and_find};
-use crate::programs;
 use harness::wire::create_mode::{EPHEMERAL_SEQUENTIAL, PERSISTENT};
 use harness::wire::op;
 use harness::{
-    Client, Connect, Context as _, Encoder, Ensemble, MetricsPort, Outcome, PATIENCE, Scrape,
-    Server, disconnect, request, wait_until,
+    Client, Connect, Context as _, Encoder, Ensemble, MetricsPort, Outcome, PATIENCE, Programs,
+    Scrape, Server, disconnect, request, wait_until,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
@@ -58,7 +57,7 @@ const EQUAL: [&str; 7] = [
 pub(super) fn cases() -> Vec<Case> {
     let case = |(layout, roles): (&'static str, &str)| {
         let run = async move |ensemble: &mut Ensemble| test(ensemble, layout);
-        Case::new(format!("metrics of {roles}"), true, layout, run)
+        Case::new(format!("metrics of {roles}"), layout, run)
     };
     [
         ("S", "a standalone server"),
@@ -115,7 +114,7 @@ fn test(ensemble: &mut Ensemble, layout: &str) -> Outcome<String> {
 
 /// Replaces the ensemble by a new one.
 fn start(ensemble: &mut Ensemble, layout: &str, has_ports: bool) -> Outcome<Vec<MetricsPort>> {
-    *ensemble = Ensemble::configure(&programs()?, layout, CONFIG)?;
+    *ensemble = Ensemble::configure(&Programs::from_env()?, layout, CONFIG)?;
     let with_port = ensemble.members.iter().filter(|_| has_ports);
     let ports = with_port.map(MetricsPort::enable).collect::<Outcome<_>>()?;
     match layout.len() {

@@ -19,16 +19,16 @@ const CONFIG: &str = "snapCount=400\n";
 pub(super) fn cases() -> Vec<Case> {
     let mut cases = Vec::from(
         [
-            ("migration and back by SIGTERM", true, false),
-            ("migration and back by SIGKILL, twice", false, true),
+            ("migration and back by SIGTERM", false),
+            ("migration and back by SIGKILL, twice", true),
         ]
-        .map(|(name, is_short, kills)| {
+        .map(|(name, kills)| {
             let test = async move |ensemble: &mut Ensemble| test(ensemble, kills).await;
-            Case::new(name.into(), is_short, "JJJ", test).with_config(CONFIG)
+            Case::new(name.into(), "JJJ", test).with_config(CONFIG)
         }),
     );
     let name = "migration to Java with keyed passwords";
-    cases.push(Case::new(name.into(), true, "SSS", leave_keyed_passwords).with_config(CONFIG));
+    cases.push(Case::new(name.into(), "SSS", leave_keyed_passwords).with_config(CONFIG));
     cases
 }
 

@@ -18,8 +18,6 @@ use tokio::runtime::Runtime;
 /// A test case.
 pub(crate) struct Case {
     pub(crate) name: String,
-    /// Whether it also runs in the short form.
-    pub(crate) is_short: bool,
     /// The servers, as [`Ensemble::configure`] reads them.
     pub(crate) layout: &'static str,
     /// Lines for every `zoo.cfg`.
@@ -33,13 +31,11 @@ type Run = Box<dyn Fn(&Runtime, &mut Ensemble) -> Outcome<String> + Send>;
 impl Case {
     fn new(
         name: String,
-        is_short: bool,
         layout: &'static str,
         run: impl AsyncFn(&mut Ensemble) -> Outcome<String> + Send + 'static,
     ) -> Self {
         Case {
             name,
-            is_short,
             layout,
             config: "",
             run: Box::new(move |runtime, ensemble| runtime.block_on(run(ensemble))),

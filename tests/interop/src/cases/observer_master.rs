@@ -15,10 +15,10 @@ const LEADER: usize = 2;
 const OBSERVERS: Range<usize> = 3..5;
 
 pub(super) fn cases() -> Vec<Case> {
-    [("JSSsj", true), ("SJJsj", false)]
-        .map(|(layout, is_short)| {
+    ["JSSsj", "SJJsj"]
+        .map(|layout| {
             let name = format!("observers of followers in {layout}");
-            Case::new(name, is_short, layout, test)
+            Case::new(name, layout, test)
         })
         .into()
 }

@@ -18,17 +18,12 @@ const TEMPORARY_ERRORS: [i32; 2] = [-13, -14];
 const JOINER: usize = 3;
 
 pub(super) fn cases() -> Vec<Case> {
-    [
-        ("JSJS", true),
-        ("SJSJ", true),
-        ("JJSJ", false),
-        ("SSJS", false),
-    ]
-    .map(|(layout, is_short)| {
-        let name = format!("reconfiguration of {layout}");
-        Case::new(name, is_short, layout, test).with_config("reconfigEnabled=true\nskipACL=yes\n")
-    })
-    .into()
+    ["JSJS", "SJSJ", "JJSJ", "SSJS"]
+        .map(|layout| {
+            let name = format!("reconfiguration of {layout}");
+            Case::new(name, layout, test).with_config("reconfigEnabled=true\nskipACL=yes\n")
+        })
+        .into()
 }
 
 /// A server's line in a dynamic configuration.

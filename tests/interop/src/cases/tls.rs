@@ -11,10 +11,10 @@ const CONFIG: &str =
     "ssl.quorum.keyStore.location=DIR/key.pem\nssl.quorum.trustStore.location=DIR/trust.pem\n";
 
 pub(super) fn cases() -> Vec<Case> {
-    [("JSJ", true), ("SJSjs", false)]
-        .map(|(layout, is_short)| {
+    ["JSJ", "SJSjs"]
+        .map(|layout| {
             let name = format!("plaintext to TLS between members in {layout}");
-            Case::new(name, is_short, layout, test).with_config(CONFIG)
+            Case::new(name, layout, test).with_config(CONFIG)
         })
         .into()
 }

@@ -41,15 +41,15 @@ const GROUPS: Quorums = Quorums {
 
 pub(super) fn cases() -> Vec<Case> {
     [
-        ("weights", "SJS", true, WEIGHTS),
-        ("weights", "JSJ", false, WEIGHTS),
-        ("groups", "SJSJS", false, GROUPS),
-        ("groups", "JSJSJ", false, GROUPS),
+        ("weights", "SJS", WEIGHTS),
+        ("weights", "JSJ", WEIGHTS),
+        ("groups", "SJSJS", GROUPS),
+        ("groups", "JSJSJ", GROUPS),
     ]
-    .map(|(kind, layout, is_short, quorums)| {
+    .map(|(kind, layout, quorums)| {
         let test = async move |ensemble: &mut Ensemble| test(ensemble, quorums).await;
         let name = format!("quorums by {kind} in {layout}");
-        Case::new(name, is_short, layout, test).with_config(quorums.config)
+        Case::new(name, layout, test).with_config(quorums.config)
     })
     .into()
 }

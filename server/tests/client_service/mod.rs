@@ -3,25 +3,20 @@
 //!
 //! [`Service`]: zookeeper_server::service::Service
 
-// A test fails where it unwraps an error.
-#![allow(clippy::unwrap_used)]
-
 mod admin;
 mod auth;
 mod bad_input;
 mod corners;
 mod limits;
-#[path = "../loopback/mod.rs"]
-mod loopback;
 mod ordering;
 mod sessions;
 
+use crate::loopback::Server;
 use harness::wire::{code, op, xid};
 use harness::{
     Client, Connect, Decoder, Encoder, PATIENCE, Reply, Session, connect_tcp, frame, is_closed,
     read_frame, request, wait_until,
 };
-use loopback::Server;
 use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;

@@ -1,7 +1,6 @@
 //! The tools against real servers, in pipes and in a pseudo-terminal.
 
-#![allow(clippy::unwrap_used)]
-
+mod dev;
 mod doctor;
 mod kubectl;
 mod limits;
@@ -26,7 +25,7 @@ fn start(layout: &str, config: &str) -> Ensemble {
     Ensemble::start(&Programs::ours(PROGRAM), layout, &config).unwrap()
 }
 
-/// A tool with the addresses of all members.
+/// A tool with the addresses of all members. Without addresses, it would use a running `dev`.
 fn tool(name: &str, ensemble: &Ensemble) -> Command {
     let mut command = Command::new(PROGRAM);
     command.args([name, "--timeout=60", "--server", &ensemble.connect_string()]);

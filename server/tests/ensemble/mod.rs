@@ -1,14 +1,10 @@
 //! Ensembles of server processes, tested with the `zookeeper-client` crate.
 
-// A helper that fails has to fail the test.
-#![allow(clippy::unwrap_used)]
-
 mod backup;
 mod clients;
 mod commands;
 mod damaged_disks;
 mod full_disk;
-mod http;
 mod leave;
 mod logins;
 mod logs;

@@ -5,11 +5,6 @@
 //! Zxids, times, session ids, passwords, ports and nonces differ between runs. Equal values of one
 //! run have to correspond to equal values of the other.
 
-// A test fails where it unwraps an error.
-#![allow(clippy::unwrap_used)]
-
-#[path = "../digest_md5/mod.rs"]
-mod digest_md5;
 mod logins;
 mod mapping;
 mod replies;

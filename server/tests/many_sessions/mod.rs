@@ -7,9 +7,6 @@
 //!
 //! `MANY_SESSIONS=N` changes the number of sessions, `MANY_SESSIONS_WAVES=N` repeats the test.
 
-// A helper that fails has to fail the test.
-#![allow(clippy::unwrap_used)]
-
 mod client;
 mod workers;
 
@@ -86,6 +83,7 @@ fn memory_bytes(ensemble: &Ensemble) -> u64 {
 }
 
 #[test]
+#[ignore = "needs an idle machine: cargo xtask test full"]
 fn half_of_twenty_thousand_sessions_expire_at_once_and_the_others_stay_responsive() {
     if let Ok(task) = std::env::var(workers::WORKER) {
         client::run_worker(&task);

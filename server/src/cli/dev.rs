@@ -1,0 +1,345 @@
+//! `zookeeper-server dev`: three members on this machine, for developers of applications.
+
+use super::target::{DevEnsemble, DevMember};
+use super::text::shell_quoted;
+use super::{FAILED, block_on, fail, open_private, state_dir};
+use crate::admin::client::request;
+use crate::admin::connection::AdminSecurity;
+use crate::auth::password_hash::PasswordHash;
+use crate::ensemble::HostPort;
+use crate::service::random_nonce;
+use clap::{Args, value_parser};
+use futures::future::select_all;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, ErrorKind, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::{self, Path, PathBuf};
+use std::process::{ExitCode, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+use tokio::process::{Child, ChildStdin, Command};
+use tokio::signal::unix::{SignalKind, signal};
+
+const HOST: &str = DevEnsemble::HOST;
+const MEMBERS: u16 = 3;
+const PORTS: u16 = 4 * MEMBERS;
+const PASSWORD_FILE: &str = "superuser-password";
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+#[derive(Args)]
+pub(super) struct Dev {
+    /// The first of 12 consecutive ports: three each for clients, AdminServers, the quorum and
+    /// elections.
+    #[arg(long, default_value_t = 2181, value_parser = value_parser!(u16).range(1..=i64::from(u16::MAX - PORTS)))]
+    port: u16,
+    /// The directory for data, logs and the superuser's password. Default:
+    /// ~/.local/state/zookeeper-server/dev.
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum DevError {
+    #[error(
+        "port {0} is in use: stop the program that listens on it, or choose the first of {PORTS} free ports with --port"
+    )]
+    PortInUse(u16),
+    #[error("can't listen on port {0}: {1}; choose other ports with --port")]
+    Listen(u16, io::Error),
+    #[error("another `dev` is using {}: stop it, or choose another --data-dir and --port", .0.display())]
+    DirectoryInUse(PathBuf),
+    #[error("can't write to {}: {}; choose another directory with --data-dir", .0.display(), .1)]
+    Directory(PathBuf, io::Error),
+    #[error("other users can change {}: choose a --data-dir that only you can write to", .0.display())]
+    DirectoryShared(PathBuf),
+    #[error("can't find the default data directory: {0}; choose one with --data-dir")]
+    DefaultDirectory(io::Error),
+    #[error("can't {0}: {1}")]
+    System(&'static str, io::Error),
+    #[error("member {} did not start: {}\nIts log is {}", .0, .1, .2.display())]
+    Start(u16, String, PathBuf),
+    #[error("all members have stopped; start `dev` again")]
+    AllStopped,
+}
+
+type Outcome<T = ()> = Result<T, DevError>;
+
+fn system(operation: &'static str) -> impl FnOnce(io::Error) -> DevError {
+    move |error| DevError::System(operation, error)
+}
+
+struct Member {
+    id: u16,
+    pid: u32,
+    log: PathBuf,
+    process: Child,
+    /// The member exits when this pipe closes. `Child::wait` would close the one in `process`.
+    _stdin: Option<ChildStdin>,
+}
+
+impl Dev {
+    pub(super) fn execute(self) -> ExitCode {
+        let result = block_on(async { Ok(self.run().await) }).map_err(system("start the runtime"));
+        match result.flatten() {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(error) => fail(FAILED, error),
+        }
+    }
+
+    async fn run(&self) -> Outcome {
+        let mut interrupt = signal(SignalKind::interrupt()).map_err(system("handle signals"))?;
+        let mut terminate = signal(SignalKind::terminate()).map_err(system("handle signals"))?;
+        let dir = match &self.data_dir {
+            Some(dir) => path::absolute(dir).map_err(system("find the current directory"))?,
+            None => state_dir().map_err(DevError::DefaultDirectory)?.join("dev"),
+        };
+        let _lock = lock_directory(&dir)?;
+        (self.port..self.port + PORTS).try_for_each(check_port)?;
+        let mut members = Vec::new();
+        let result = tokio::select! {
+            result = self.supervise(&dir, &mut members) => result,
+            _ = interrupt.recv() => Ok(()),
+            _ = terminate.recv() => Ok(()),
+        };
+        // Acknowledged writes are durable, and no member remains to take over leadership.
+        for member in &mut members {
+            let _already_stopped = member.process.kill().await;
+        }
+        result.inspect(|()| print(&format!("\nStopped. The data stays in {}", dir.display())))
+    }
+
+    /// A member's ports for clients, the AdminServer, the quorum and elections.
+    fn ports(&self, id: u16) -> [u16; 4] {
+        [0, 1, 2, 3].map(|purpose| self.port + purpose * MEMBERS + id - 1)
+    }
+
+    /// Starts the members, and reports each member that stops.
+    async fn supervise(&self, dir: &Path, members: &mut Vec<Member>) -> Outcome {
+        let unwritable = |error| DevError::Directory(dir.to_owned(), error);
+        let program = std::env::current_exe().map_err(system("find this program's file"))?;
+        let mut ensemble = DevEnsemble {
+            password: read_or_create_password(dir).map_err(unwritable)?,
+            members: Vec::new(),
+        };
+        for id in 1..=MEMBERS {
+            self.write_config(id, dir, &ensemble.password)
+                .map_err(unwritable)?;
+            members.push(Member::start(id, &program, dir).map_err(system("start a member"))?);
+            let [client_port, admin_port, ..] = self.ports(id);
+            ensemble.members.push(DevMember {
+                client_port,
+                admin_port,
+            });
+        }
+        let leader = tokio::select! {
+            (index, status) = wait_for_exit(members) => return Err(members[index].start_error(status?)),
+            leader = self.wait_until_serving(dir) => leader?,
+        };
+        let record = ensemble.publish();
+        let leader_pid = members[usize::from(leader - 1)].pid;
+        print(&introduction(
+            &ensemble,
+            &program,
+            dir,
+            leader_pid,
+            record.as_ref().err(),
+        ));
+        while !members.is_empty() {
+            let (index, status) = wait_for_exit(members).await;
+            let (Member { id, log, .. }, status) = (members.remove(index), status?);
+            let effect = match members.len() {
+                2 => "The other two keep serving",
+                _ => "The ensemble has no quorum",
+            };
+            print(&format!(
+                "Member {id} has stopped ({status}). Its log is {}\n\
+                 {effect}. Restart `dev` to run all three again.",
+                log.display()
+            ));
+        }
+        Err(DevError::AllStopped)
+    }
+
+    fn write_config(&self, id: u16, dir: &Path, password: &str) -> io::Result<()> {
+        let [_, admin_port, ..] = self.ports(id);
+        let digest = PasswordHash::default().id_of(&format!("super:{password}"));
+        let home = member_dir(dir, id);
+        let data_dir = home.to_string_lossy().replace('\\', r"\\");
+        let mut config = format!(
+            "# `zookeeper-server dev` replaces this file at each start.\n\
+             dataDir={data_dir}\ntickTime=2000\ninitLimit=30\nsyncLimit=30\n\
+             preAllocSize=1024\nautopurge.purgeInterval=1\n\
+             maxClientCnxns=0\nextendedTypesEnabled=true\n4lw.commands.whitelist=*\n\
+             admin.serverAddress={HOST}\nadmin.serverPort={admin_port}\n\
+             DigestAuthenticationProvider.superDigest={digest}\n"
+        );
+        for id in 1..=MEMBERS {
+            let [client, _, quorum, election] = self.ports(id);
+            config += &format!("server.{id}={HOST}:{quorum}:{election};{HOST}:{client}\n");
+        }
+        fs::create_dir_all(&home)?;
+        fs::write(home.join("myid"), format!("{id}\n"))?;
+        fs::write(home.join("zoo.cfg"), config)
+    }
+
+    /// Returns the leader's id.
+    async fn wait_until_serving(&self, dir: &Path) -> Outcome<u16> {
+        let (deadline, mut leader) = (Instant::now() + START_TIMEOUT, 1);
+        for id in 1..=MEMBERS {
+            let [_, admin_port, ..] = self.ports(id);
+            let admin = HostPort::new(HOST, admin_port);
+            let state = loop {
+                match request(&AdminSecurity::default(), &admin, "GET", "/ready").await {
+                    Ok(page) if page.status == 200 => break page.body,
+                    _ if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
+                    page => {
+                        let state = page.map_or_else(|error| error.to_string(), |page| page.body);
+                        let reason =
+                            format!("not serving after {START_TIMEOUT:?}: {}", state.trim());
+                        return Err(DevError::Start(id, reason, log_file(dir, id)));
+                    }
+                }
+            };
+            if state.contains("leader") {
+                leader = id;
+            }
+        }
+        Ok(leader)
+    }
+}
+
+impl Member {
+    fn start(id: u16, program: &Path, dir: &Path) -> io::Result<Self> {
+        let log = log_file(dir, id);
+        let mut process = Command::new(program)
+            .args(["run", "--exit-with-stdin"])
+            .arg(member_dir(dir, id).join("zoo.cfg"))
+            // Ctrl+C must reach only `dev`, which would otherwise report the members as failed.
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(File::create(&log)?)
+            .spawn()?;
+        let _stdin = process.stdin.take();
+        let pid = process.id().ok_or(ErrorKind::NotFound)?;
+        Ok(Member {
+            id,
+            pid,
+            log,
+            process,
+            _stdin,
+        })
+    }
+
+    fn start_error(&self, status: ExitStatus) -> DevError {
+        let log = fs::read_to_string(&self.log).unwrap_or_default();
+        let error = log
+            .lines()
+            .rev()
+            .find_map(|line| line.strip_prefix("zookeeper-server: "));
+        let reason = error.map_or_else(|| status.to_string(), str::to_owned);
+        DevError::Start(self.id, reason, self.log.clone())
+    }
+}
+
+fn member_dir(dir: &Path, id: u16) -> PathBuf {
+    dir.join(format!("member-{id}"))
+}
+
+fn log_file(dir: &Path, id: u16) -> PathBuf {
+    dir.join(format!("member-{id}.log"))
+}
+
+/// Returns the index of the first member that exits. `members` must not be empty.
+async fn wait_for_exit(members: &mut [Member]) -> (usize, Outcome<ExitStatus>) {
+    let exits = members.iter_mut().map(|it| Box::pin(it.process.wait()));
+    let (status, index, _) = select_all(exits).await;
+    (index, status.map_err(system("wait for a member")))
+}
+
+fn lock_directory(dir: &Path) -> Outcome<File> {
+    let unwritable = |error| DevError::Directory(dir.to_owned(), error);
+    let mut builder = fs::DirBuilder::new();
+    builder
+        .recursive(true)
+        .mode(0o700)
+        .create(dir)
+        .map_err(unwritable)?;
+    // Another user could have left a password there, or a link to one of this user's files.
+    let metadata = fs::metadata(dir).map_err(unwritable)?;
+    if metadata.uid() != rustix::process::geteuid().as_raw() || metadata.mode() & 0o002 != 0 {
+        return Err(DevError::DirectoryShared(dir.to_owned()));
+    }
+    let file = open_private(&dir.join("dev.lock")).map_err(unwritable)?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => Err(DevError::DirectoryInUse(dir.to_owned())),
+        Err(TryLockError::Error(error)) => Err(unwritable(error)),
+    }
+}
+
+fn check_port(port: u16) -> Outcome {
+    match TcpListener::bind((HOST, port)).map(drop) {
+        Err(error) if error.kind() != ErrorKind::AddrInUse => Err(DevError::Listen(port, error)),
+        // On macOS, `bind` succeeds while another program listens on all addresses.
+        Ok(()) if TcpStream::connect((HOST, port)).is_err() => Ok(()),
+        _ => Err(DevError::PortInUse(port)),
+    }
+}
+
+fn read_or_create_password(dir: &Path) -> io::Result<String> {
+    let mut file = open_private(&dir.join(PASSWORD_FILE))?;
+    let mut password = io::read_to_string(&file)?;
+    if password.is_empty() {
+        password = random_nonce()?;
+        writeln!(file, "{password}")?;
+    }
+    Ok(password.trim_end_matches(['\r', '\n']).to_owned())
+}
+
+fn introduction(
+    ensemble: &DevEnsemble,
+    program: &Path,
+    dir: &Path,
+    leader_pid: u32,
+    publish_error: Option<&io::Error>,
+) -> String {
+    let servers = ensemble.addresses(|member| member.client_port);
+    let admins = ensemble.addresses(|member| member.admin_port);
+    let [program, password, dir] =
+        [program, &dir.join(PASSWORD_FILE), dir].map(|path| shell_quoted(&path.to_string_lossy()));
+    let (note, options) = publish_error.map_or_else(Default::default, |error| {
+        (
+            format!("The tools need options for this ensemble: {error}.\n"),
+            format!(" --server {servers} --admin {admins} --user super --password-file {password}"),
+        )
+    });
+    format!(
+        "Three members are serving.
+
+  Connect string  {servers}
+  AdminServers    {admins}
+  Data and logs   {dir}
+  Superuser       super, with the password in {password}
+
+{note}Try this in another terminal:
+
+1. Write a node:
+     {program} shell{options} create /hello world
+2. Delete it, see who did that, and undo it with the ZXID that `history` prints:
+     {program} shell{options} delete /hello
+     {program} history{options} --recursive /hello
+     {program} restore{options} --path /hello --before ZXID
+3. Stop the leader, and see another member take over:
+     kill {leader_pid}
+     {program} top{options}
+
+Press Ctrl+C to stop all members."
+    )
+}
+
+/// Unlike `println!`, does not panic if standard output is closed.
+fn print(text: &str) {
+    let _closed = writeln!(io::stdout(), "{text}");
+}

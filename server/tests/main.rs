@@ -1,0 +1,25 @@
+//! The server from outside: its library, its program, and ensembles of its processes.
+//!
+//! All tests are in one program, because linking takes seconds. A test that needs more than a user's
+//! rights and this package is ignored, with the reason. `cargo xtask test` provides what it needs.
+
+// A helper that fails has to fail the test.
+#![allow(clippy::unwrap_used)]
+
+mod backup;
+mod cli;
+mod client_service;
+mod decoders;
+mod digest_md5;
+mod ensemble;
+mod golden_client;
+mod http;
+mod java_disk;
+mod java_reads_ours;
+mod java_swaps_disks;
+mod java_tree;
+mod loopback;
+mod many_sessions;
+mod security;
+mod tools;
+mod tree_properties;

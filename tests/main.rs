@@ -1,0 +1,9 @@
+//! The operator from outside, and the documents. All tests are in one program, because linking takes seconds.
+
+mod crd;
+mod documents;
+mod java_client;
+mod member_report;
+mod pains;
+mod reconcile;
+mod shared_nodes;

@@ -1,0 +1,77 @@
+//! Images of the programs in Cargo's `dev` profile, which builds quickly and which the tests use, too.
+//!
+//! These programs are linked dynamically, so the images also contain this machine's libraries.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+use fs_err as fs;
+use local_cluster::command;
+use local_cluster::progress::Progress;
+use local_cluster::project::Project;
+
+use super::archive::{Archive, Entry, Settings};
+use super::{Images, OPERATOR, Pair, Platform, SERVER};
+use crate::cargo;
+
+/// glibc before 2.34 loads its resolver from these files, which are next to `libc.so.6`.
+const RESOLVER: [&str; 3] = ["libnss_dns.so.2", "libnss_files.so.2", "libresolv.so.2"];
+
+/// Builds both programs, and returns their directory.
+pub(crate) fn build_programs(project: &Project, progress: &Progress) -> Result<PathBuf> {
+    let mut build = cargo::command(project, &["build", "--locked"]);
+    build.args(["-p", "zookeeper-server", "-p", "zookeeper-operator"]);
+    progress.step("Build the server and the operator", |step| {
+        cargo::build(&mut build, &project.logs().join("image.log"), step)
+    })?;
+    Ok(project.target.join("debug"))
+}
+
+/// Writes the images of the programs in a directory.
+pub(crate) fn build(project: &Project, progress: &Progress, programs: &Path) -> Result<Images> {
+    let platform = match cfg!(target_arch = "aarch64") {
+        true => Platform::Arm64,
+        false => Platform::Amd64,
+    };
+    let image = |name: &str, settings: &Settings, directories: &[&str]| {
+        let mut entries = files(project, &programs.join(name), name)?;
+        entries.extend(directories.iter().copied().map(Entry::directory));
+        Archive::new(&entries, settings, platform.name())
+    };
+    progress.step("Write the images", |_| {
+        let pair = Pair {
+            server: image("zookeeper-server", &SERVER, &["data"])?,
+            operator: image("zookeeper-operator", &OPERATOR, &[])?,
+        };
+        super::write(project, progress, &pair, "zookeeper-debug")
+    })
+}
+
+/// The program without its symbols, and all files that it needs to run.
+fn files(project: &Project, program: &Path, name: &str) -> Result<Vec<Entry>> {
+    let dir = project.target.join("image");
+    fs::create_dir_all(&dir)?;
+    let stripped = dir.join(name);
+    command::run(Command::new("strip").arg("-o").args([&stripped, program]))?;
+    let mut entries = vec![
+        Entry::program(name, fs::read(&stripped)?),
+        Entry::document("etc/nsswitch.conf", b"hosts: files dns\n".into()),
+    ];
+    let mut libraries = libraries(&command::output(Command::new("ldd").arg(program))?);
+    if let Some(libc) = libraries.iter().find(|path| path.ends_with("libc.so.6")) {
+        let resolver = RESOLVER.map(|file| libc.with_file_name(file));
+        libraries.extend(resolver.into_iter().filter(|path| path.exists()));
+    }
+    for library in libraries {
+        let path = library.strip_prefix("/")?.to_string_lossy();
+        entries.push(Entry::program(&path, fs::read(&library)?));
+    }
+    Ok(entries)
+}
+
+/// The paths in the output of `ldd`.
+fn libraries(ldd: &str) -> Vec<PathBuf> {
+    let paths = ldd.split_whitespace().filter(|word| word.starts_with('/'));
+    paths.map(PathBuf::from).collect()
+}

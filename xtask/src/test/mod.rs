@@ -1,0 +1,340 @@
+//! `cargo xtask test`: chooses the stages of a form, and runs them in parallel lanes.
+
+mod nextest;
+mod report;
+mod stages;
+
+use std::thread;
+use std::time::Instant;
+
+use anyhow::{Result, bail, ensure};
+use clap::{Args, ValueEnum};
+use fs_err as fs;
+use local_cluster::Cluster;
+use local_cluster::progress::Progress;
+use local_cluster::project::Project;
+
+use crate::DEFAULT_INSTANCE;
+use report::{Outcome, Verdict};
+use stages::Session;
+
+/// The local cluster of the tests, unless `--instance` names another one.
+const TEST_INSTANCE: &str = "test";
+
+/// The options of `test`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct TestOptions {
+    /// How much to test
+    #[arg(default_value = "short")]
+    form: Form,
+    /// Run only these stages, even if the form does not include them
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<Stage>,
+    /// Skip these stages
+    #[arg(long, value_delimiter = ',', hide_possible_values = true)]
+    skip: Vec<Stage>,
+    /// Keep the local cluster after the tests
+    #[arg(long)]
+    keep: bool,
+}
+
+/// Each form includes the stages of those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+enum Form {
+    /// Lints, and the tests that need only Rust
+    Fast,
+    /// Also short forms of the tests with Java, network faults and Kubernetes
+    Short,
+    /// Every test
+    Full,
+    /// Every test, and the random ones for hours
+    Long,
+}
+
+/// A part of the tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Stage {
+    /// Check the formatting
+    Fmt,
+    /// Build the programs and all tests
+    Build,
+    /// Download Kubernetes and Apache ZooKeeper during the build
+    Download,
+    /// Check the lints
+    Clippy,
+    /// The tests of `cargo test`, with the simulation and real ensembles
+    Unit,
+    /// Members on file systems without free space
+    Disks,
+    /// Ensembles of this server and Apache ZooKeeper, and each on the other's files
+    Interop,
+    /// Check the histories of ensembles with faults for linearizability
+    Histories,
+    /// Compare the replies to random requests with those of Apache ZooKeeper
+    Conformance,
+    /// Check the chart and its alerts
+    Helm,
+    /// `cargo xtask up`, which creates the cluster of the end-to-end tests
+    Up,
+    /// End-to-end tests of the operator
+    E2e,
+    /// Plain `cargo test`, in which tests share a process, with the examples in the documentation
+    CargoTest,
+    /// An ensemble with 20,000 sessions, half of which expire
+    Sessions,
+    /// Archives on an S3 server, restored into this server and into Apache ZooKeeper
+    Backup,
+    /// The test suites of the clients kazoo and go-zookeeper
+    Suites,
+    /// Curator's recipes, the C client and the examples, while leaders are killed
+    Applications,
+    /// Compare the CPU instructions of each step of a request with the recorded ones
+    Instructions,
+    /// Run each fuzz target
+    Fuzz,
+    /// Check that the workspace compiles for macOS
+    Macos,
+    /// Build the book
+    Book,
+    /// Check the licences and sources of all dependencies
+    Dependencies,
+    /// Check the workflows for GitHub
+    Workflows,
+    /// The commands of the book's pages about Kubernetes
+    Pages,
+    /// The Dockerfile, and ensembles in Docker Compose
+    Compose,
+    /// Push a release to a registry and install it on a new cluster
+    Release,
+}
+
+/// A nice value, and stages that run one after the other.
+type Lane = (i32, &'static [Stage]);
+
+/// The phases run one after the other. The lanes of a phase run in parallel, because most tests wait most of the
+/// time: for elections, timeouts and pods.
+const PHASES: [&[Lane]; 3] = {
+    use Stage::*;
+    [
+        &[(0, &[Fmt, Build]), (0, &[Download])],
+        // With a third of two CPUs, 20,000 clients and their servers miss their session timeouts.
+        &[(0, &[Sessions])],
+        &[
+            // Kubernetes has the shortest timeouts.
+            (0, &[Pages, Compose, Release, Up, E2e]),
+            (
+                5,
+                &[
+                    Unit,
+                    Disks,
+                    Histories,
+                    Interop,
+                    Backup,
+                    Suites,
+                    Applications,
+                    CargoTest,
+                ],
+            ),
+            // These use the CPU all the time.
+            (
+                10,
+                &[
+                    Clippy,
+                    Helm,
+                    Conformance,
+                    Book,
+                    Dependencies,
+                    Workflows,
+                    Instructions,
+                    Fuzz,
+                    Macos,
+                ],
+            ),
+        ],
+    ]
+};
+
+impl Stage {
+    /// The first form that includes the stage.
+    fn form(self) -> Form {
+        use Stage::*;
+        match self {
+            Fmt | Build | Clippy | Unit => Form::Fast,
+            Download | Disks | Interop | Histories | Conformance | Helm | Up | E2e => Form::Short,
+            _ => Form::Full,
+        }
+    }
+
+    /// The stages that must pass before this one.
+    fn needs(self) -> &'static [Stage] {
+        use Stage::*;
+        match self {
+            E2e => &[Build, Up],
+            Unit | Disks | Interop | Histories | Conformance | Up | Sessions | Backup
+            | Applications | Pages => &[Build],
+            _ => &[],
+        }
+    }
+
+    fn needs_root(self) -> bool {
+        use Stage::*;
+        matches!(
+            self,
+            Disks | Histories | Up | E2e | Pages | Compose | Release
+        )
+    }
+
+    fn name(self) -> String {
+        self.to_possible_value()
+            .map_or_else(String::new, |value| value.get_name().to_owned())
+    }
+}
+
+impl TestOptions {
+    fn selects(&self, stage: Stage) -> bool {
+        let is_needed = |by: &Stage| *by == stage || by.needs().contains(&stage);
+        let is_included = match self.only.is_empty() {
+            true => stage.form() <= self.form,
+            false => self.only.iter().any(is_needed),
+        };
+        is_included && !self.skip.contains(&stage)
+    }
+}
+
+/// Runs the stages. A failed stage stops only those that need it.
+pub(crate) fn test(
+    project: &Project,
+    progress: &Progress,
+    instance: &str,
+    options: &TestOptions,
+) -> Result<()> {
+    ensure!(
+        Stage::value_variants()
+            .iter()
+            .any(|stage| options.selects(*stage)),
+        "the options select no stage: see `cargo xtask test --help`"
+    );
+    let instance = match instance {
+        DEFAULT_INSTANCE => TEST_INSTANCE,
+        other => other,
+    };
+    let session = Session {
+        project,
+        progress,
+        instance,
+        form: options.form,
+    };
+    let started = Instant::now();
+    let mut outcomes = Vec::new();
+    for phase in PHASES {
+        let finished: Vec<Vec<Outcome>> = thread::scope(|scope| {
+            let (session, earlier) = (&session, &outcomes);
+            let run = |lane| scope.spawn(move || run_lane(session, options, lane, earlier));
+            let lanes: Vec<_> = phase.iter().map(run).collect();
+            let results = lanes.into_iter().map(|lane| lane.join());
+            results.map(|it| it.expect("stages do not panic")).collect()
+        });
+        outcomes.extend(finished.into_iter().flatten());
+    }
+    let report = report::report(&outcomes, started.elapsed());
+    print!("\n{report}");
+    fs::create_dir_all(project.logs())?;
+    fs::write(project.logs().join("times.txt"), report)?;
+    if outcomes.iter().any(|it| it.verdict == Verdict::Failed) {
+        bail!(
+            "stages failed; the logs are in {}",
+            project.logs().display()
+        );
+    }
+    Ok(())
+}
+
+fn run_lane(
+    session: &Session,
+    options: &TestOptions,
+    (nice, stages): &Lane,
+    earlier: &[Outcome],
+) -> Vec<Outcome> {
+    // On Linux, this applies to the current thread and the processes that it starts.
+    let _ = rustix::process::setpriority_process(None, *nice);
+    // Continuous integration must not pass without a stage, and neither must a user who names it.
+    let skips_root = Cluster::check_platform().is_err()
+        && options.only.is_empty()
+        && std::env::var_os("CI").is_none();
+    let mut outcomes: Vec<Outcome> = Vec::new();
+    let mut has_cluster = false;
+    for &stage in stages.iter().filter(|stage| options.selects(**stage)) {
+        let mut before = earlier.iter().chain(&outcomes);
+        let is_blocked =
+            before.any(|it| it.verdict == Verdict::Failed && stage.needs().contains(&it.stage));
+        outcomes.push(if skips_root && stage.needs_root() {
+            Outcome::skipped(stage, "it needs Linux and root")
+        } else if is_blocked {
+            Outcome::skipped(stage, "a stage that it needs failed")
+        } else {
+            has_cluster |= matches!(stage, Stage::Pages | Stage::Release | Stage::Up);
+            measure(session, stage)
+        });
+    }
+    // The other lanes may still run. An idle cluster would slow them down.
+    if has_cluster && !options.keep {
+        session.delete_cluster();
+    }
+    outcomes
+}
+
+fn measure(session: &Session, stage: Stage) -> Outcome {
+    let started = Instant::now();
+    let log = session.project.logs().join(format!("{}.log", stage.name()));
+    let result = session.progress.step(&stage.name(), |step| {
+        if log.exists() {
+            fs::remove_file(&log)?;
+        }
+        session.run(stage, &log, step)
+    });
+    if let Err(error) = &result {
+        eprintln!("{error:#}");
+    }
+    Outcome {
+        stage,
+        verdict: result.map_or(Verdict::Failed, |()| Verdict::Passed),
+        duration: started.elapsed(),
+        tests: nextest::durations(&fs::read_to_string(log).unwrap_or_default()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selected(form: Form, only: &[Stage], skip: &[Stage]) -> Vec<Stage> {
+        let options = TestOptions {
+            form,
+            only: only.to_vec(),
+            skip: skip.to_vec(),
+            keep: false,
+        };
+        let lanes = PHASES.iter().copied().flatten();
+        let stages = lanes.flat_map(|(_, stages)| *stages).copied();
+        stages.filter(|stage| options.selects(*stage)).collect()
+    }
+
+    #[test]
+    fn the_fast_form_needs_no_root() {
+        let stages = selected(Form::Fast, &[], &[]);
+        assert!(stages.contains(&Stage::Unit) && !stages.into_iter().any(Stage::needs_root));
+    }
+
+    #[test]
+    fn the_full_form_runs_every_stage_once() {
+        let (stages, all) = (selected(Form::Full, &[], &[]), Stage::value_variants());
+        assert!(stages.len() == all.len() && all.iter().all(|it| stages.contains(it)));
+    }
+
+    #[test]
+    fn a_selected_stage_runs_after_those_that_it_needs_unless_they_are_skipped() {
+        use Stage::*;
+        assert_eq!(selected(Form::Short, &[E2e], &[]), [Build, Up, E2e]);
+        assert_eq!(selected(Form::Short, &[E2e], &[Up]), [Build, E2e]);
+    }
+}

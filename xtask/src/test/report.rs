@@ -1,0 +1,86 @@
+//! The results and times of a run.
+
+use std::fmt::Write;
+use std::time::Duration;
+
+use super::Stage;
+
+/// The number of tests in the list of the slowest.
+const SLOWEST: usize = 10;
+
+/// The result of a stage.
+#[derive(Debug, Clone)]
+pub(super) struct Outcome {
+    pub stage: Stage,
+    pub verdict: Verdict,
+    pub duration: Duration,
+    /// The duration and the name of each test.
+    pub tests: Vec<(Duration, String)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Passed,
+    Failed,
+    /// The stage did not run, for this reason.
+    Skipped(&'static str),
+}
+
+impl Outcome {
+    pub(super) fn skipped(stage: Stage, reason: &'static str) -> Outcome {
+        Outcome {
+            stage,
+            verdict: Verdict::Skipped(reason),
+            duration: Duration::ZERO,
+            tests: Vec::new(),
+        }
+    }
+}
+
+/// The slowest tests and a table of the stages. `total` is less than the sum if stages ran in parallel.
+pub(super) fn report(outcomes: &[Outcome], total: Duration) -> String {
+    let mut text = String::new();
+    let mut tests: Vec<_> = outcomes.iter().flat_map(|it| &it.tests).collect();
+    tests.sort_by(|first, second| second.cmp(first));
+    if !tests.is_empty() {
+        let _ = writeln!(text, "the slowest of {} tests:", tests.len());
+        for (duration, name) in tests.into_iter().take(SLOWEST) {
+            let _ = writeln!(text, "{:>7.1} s  {name}", duration.as_secs_f32());
+        }
+        text.push('\n');
+    }
+    let (mut passed, mut failed, mut skipped) = (0, 0, 0);
+    for outcome in outcomes {
+        let seconds = outcome.duration.as_secs_f32();
+        let (count, result) = match outcome.verdict {
+            Verdict::Passed => (&mut passed, format!("passed {seconds:>8.1} s")),
+            Verdict::Failed => (&mut failed, format!("FAILED {seconds:>8.1} s")),
+            Verdict::Skipped(reason) => (&mut skipped, format!("skipped: {reason}")),
+        };
+        *count += 1;
+        let _ = writeln!(text, "{:<13}{result}", outcome.stage.name());
+    }
+    let _ = writeln!(text, "{:<20}{:>8.1} s\n", "total", total.as_secs_f32());
+    text + &format!("{passed} passed, {failed} failed, {skipped} skipped\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_report_names_the_ten_slowest_tests_and_counts_the_stages() {
+        let test = |seconds| (Duration::from_secs(seconds), format!("test_{seconds}"));
+        let unit = Outcome {
+            stage: Stage::Unit,
+            verdict: Verdict::Failed,
+            duration: Duration::ZERO,
+            tests: (1..=11).map(test).collect(),
+        };
+        let text = report(&[unit, Outcome::skipped(Stage::Up, "why")], Duration::ZERO);
+        assert_eq!(text.lines().nth(1), Some("   11.0 s  test_11"));
+        assert!(text.contains("test_2\n") && !text.contains("test_1\n"));
+        assert!(text.contains("skipped: why"));
+        assert_eq!(text.lines().last(), Some("0 passed, 1 failed, 1 skipped"));
+    }
+}

@@ -1,0 +1,425 @@
+//! What each stage of the tests does.
+
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, bail};
+use fs_err as fs;
+use local_cluster::prerequisites::{self, GO, Prerequisite, debian};
+use local_cluster::progress::{Progress, Step};
+use local_cluster::project::Project;
+use local_cluster::tools::Tools;
+use local_cluster::{Cluster, command};
+
+use super::{Form, Stage, nextest};
+use crate::names::{CHART, SERVER_IMAGE, VERSION};
+use crate::programs::{ACTIONLINT, CARGO_DENY, MDBOOK, Program, S3_SERVER};
+use crate::up::EXAMPLE;
+use crate::{cargo, cert_manager, chart, fuzz, image, java, macos, pages, python, release};
+
+// The filtersets of the stages that run ignored tests. `Stage::Interop` runs all other ignored tests.
+const DISKS: &str = "test(/^ensemble::full_disk::/)";
+const SESSIONS: &str = "test(/^many_sessions::/)";
+const BACKUP: &str = "binary(server) & test(/^backup::/)";
+const HISTORIES: &str = "package(histories)";
+const CONFORMANCE: &str = "package(conformance)";
+/// Its cases share a cluster, so one process runs all of them.
+const E2E: &str = "package(e2e)";
+/// It reads files that the repository does not have.
+const BY_HAND: &str = "test(=java_tree::other_recordings_match_java_byte_for_byte)";
+
+/// The variables that set the length of tests in a form.
+fn lengths(form: Form) -> &'static [(&'static str, &'static str)] {
+    match form {
+        Form::Fast | Form::Short => &[
+            // The simulation requires every rare event, and the first 1,000 seeds have no failed truncation.
+            ("SIMULATION_SEEDS", "2000"),
+            ("PROPTEST_CASES", "10"),
+            ("ZOOKEEPER_DISK_CASES", "24"),
+            ("CONFORMANCE_SEQUENCES", "150"),
+            ("E2E_SHORT", "1"),
+        ],
+        Form::Full => &[],
+        Form::Long => &[
+            ("SIMULATION_SEEDS", "1000000"),
+            ("HISTORIES_SECONDS", "900"),
+            ("CONFORMANCE_SECONDS", "300"),
+            ("BACKUP_OUTAGE_SECONDS", "600"),
+            ("E2E_LONG", "1"),
+        ],
+    }
+}
+
+/// A run of the tests.
+pub(super) struct Session<'a> {
+    pub project: &'a Project,
+    pub progress: &'a Progress,
+    /// The name of the local cluster.
+    pub instance: &'a str,
+    pub form: Form,
+}
+
+impl Session<'_> {
+    /// Runs a stage, and appends the output of its programs to `log`.
+    pub(super) fn run(&self, stage: Stage, log: &Path, step: &Step) -> Result<()> {
+        let Session {
+            project, progress, ..
+        } = *self;
+        let run = |mut tests: Command| nextest::run(&mut tests, log, step);
+        let tool = |program: &Program, arguments: &[&str]| {
+            let mut tool = Command::new(program.install(project, progress)?);
+            command::run_logged(tool.args(arguments).current_dir(&project.root), log)
+        };
+        match stage {
+            Stage::Fmt => {
+                let fmt = ["fmt", "--all", "--check", "--", "--color=never"];
+                command::run_logged(&mut self.cargo(&fmt), log)
+            }
+            Stage::Build => nextest::build(project, progress, log, step),
+            Stage::Download => self.download(),
+            Stage::Clippy => {
+                let mut clippy = self.cargo(&["clippy", "--workspace", "--all-targets"]);
+                cargo::build(clippy.args(["--locked", "--", "-D", "warnings"]), log, step)
+            }
+            Stage::Unit => run(self.tests("all()")?),
+            Stage::CargoTest => {
+                let mut tests = self.cargo(&["test", "--locked"]);
+                command::run_logged(tests.envs(lengths(Form::Fast).iter().copied()), log)
+            }
+            Stage::Disks => run(self.ignored_tests(DISKS)?),
+            Stage::Sessions => run(self.ignored_tests(SESSIONS)?),
+            Stage::Interop => {
+                let others = [
+                    DISKS,
+                    SESSIONS,
+                    BACKUP,
+                    HISTORIES,
+                    CONFORMANCE,
+                    E2E,
+                    BY_HAND,
+                ];
+                run(self.java_tests(&format!("not ({})", others.join(" | ")))?)
+            }
+            Stage::Conformance => run(self.java_tests(CONFORMANCE)?),
+            Stage::Backup => {
+                let mut tests = self.java_tests(BACKUP)?;
+                tests.env("S3_SERVER", S3_SERVER.install(project, progress)?);
+                run(tests)
+            }
+            Stage::Histories => run(self.histories(log)?),
+            Stage::Suites => self.suites(log),
+            Stage::Applications => self.applications(log),
+            Stage::Instructions => self.run_xtask(&["instructions", "--check"], log),
+            Stage::Fuzz if self.form == Form::Long => {
+                self.run_xtask(&["fuzz", "--seconds=300"], log)
+            }
+            Stage::Fuzz => fuzz::check(project, progress, log),
+            Stage::Macos => macos::check(project, progress, log),
+            Stage::Book => tool(&MDBOOK, &["build", "docs"]),
+            Stage::Dependencies => tool(&CARGO_DENY, &["check", "licenses", "bans", "sources"]),
+            Stage::Workflows => tool(&ACTIONLINT, &[]),
+            Stage::Helm => self.helm(log),
+            Stage::Pages => {
+                let mut up = self.xtask(&["up", "--memory"])?;
+                self.up(
+                    up.env("CARGO_TARGET_DIR", pages::build_directory(project)),
+                    log,
+                )?;
+                pages::run_on_kubernetes(project, &Cluster::find(project, self.instance)?, log)
+            }
+            Stage::Compose => self.compose(log),
+            Stage::Release => self.release(log),
+            Stage::Up => {
+                let mut up = self.xtask(&["up", "--memory"])?;
+                match self.form {
+                    Form::Fast | Form::Short => up.arg("--programs").arg(self.built("")),
+                    Form::Full | Form::Long => up.arg("--release"),
+                };
+                self.up(&mut up, log)?;
+                let example = project.root.join(EXAMPLE);
+                let mut delete = self.xtask(&["kubectl", "delete", "--filename"])?;
+                command::run_logged(delete.arg(example), log)
+            }
+            Stage::E2e => self.e2e(log),
+        }
+    }
+
+    /// Deletes the cluster of the tests.
+    pub(super) fn delete_cluster(&self) {
+        if let Err(error) = Cluster::delete(self.project, self.progress, self.instance) {
+            eprintln!("{error:#}");
+        }
+    }
+
+    fn cargo(&self, arguments: &[&str]) -> Command {
+        cargo::command(self.project, arguments)
+    }
+
+    /// Another task in a new process, so that its output goes to the log of the stage.
+    fn xtask(&self, arguments: &[&str]) -> Result<Command> {
+        let program = env::current_exe().context("find this program")?;
+        let mut command = Command::new(program);
+        command
+            .args(["--instance", self.instance])
+            .args(arguments)
+            .env("CARGO_MANIFEST_DIR", self.project.root.join("xtask"))
+            .env("CARGO_TARGET_DIR", &self.project.target);
+        Ok(command)
+    }
+
+    fn run_xtask(&self, arguments: &[&str], log: &Path) -> Result<()> {
+        command::run_logged(&mut self.xtask(arguments)?, log)
+    }
+
+    fn ensure_installed(&self, prerequisites: &[Prerequisite]) -> Result<()> {
+        prerequisites::ensure_installed(self.project, self.progress, prerequisites)
+    }
+
+    /// A file that [`Stage::Build`] has built.
+    fn built(&self, name: &str) -> PathBuf {
+        self.project.target.join("debug").join(name)
+    }
+
+    /// Sets the variables of all test programs. Those that the user has set take precedence.
+    fn configure(&self, tests: &mut Command) {
+        let lengths = lengths(self.form).iter().copied();
+        tests.envs(lengths.filter(|(name, _)| env::var_os(name).is_none()));
+        tests.env("ZOOKEEPER_SERVER", self.built("zookeeper-server"));
+    }
+
+    /// The command that runs the tests of a filterset.
+    fn tests(&self, filter: &str) -> Result<Command> {
+        let profile = match self.form {
+            Form::Fast | Form::Short => "short",
+            Form::Full => "default",
+            Form::Long => "long",
+        };
+        let mut tests = nextest::command(self.project, self.progress, profile, filter)?;
+        self.configure(&mut tests);
+        Ok(tests)
+    }
+
+    fn ignored_tests(&self, filter: &str) -> Result<Command> {
+        let mut tests = self.tests(filter)?;
+        tests.arg("--run-ignored=only");
+        Ok(tests)
+    }
+
+    fn java_tests(&self, filter: &str) -> Result<Command> {
+        let classpath = java::classpath(self.project, self.progress)?;
+        let mut tests = self.ignored_tests(filter)?;
+        tests.env("ZOOKEEPER_CLASSPATH", classpath);
+        Ok(tests)
+    }
+
+    /// Gets what later stages would download, while the CPU is busy with the build.
+    fn download(&self) -> Result<()> {
+        if Cluster::check_platform().is_ok() {
+            self.ensure_installed(&[GO])?;
+            Cluster::install(self.project, self.progress)?;
+        }
+        java::classpath(self.project, self.progress).map(drop)
+    }
+
+    fn helm(&self, log: &Path) -> Result<()> {
+        self.ensure_installed(&[debian("promtool", "prometheus")])?;
+        let helm = Tools::install(self.project, self.progress)?.path("helm");
+        chart::check(&helm, &self.project.root.join(CHART), log)?;
+        let alerts = self.project.root.join("tests/alerts.yaml");
+        command::run_logged(
+            Command::new("promtool").args(["test", "rules"]).arg(alerts),
+            log,
+        )?;
+        release::manifest::generate(self.project, &helm, true)
+    }
+
+    fn histories(&self, log: &Path) -> Result<Command> {
+        self.ensure_installed(&[
+            GO,
+            debian("ip", "iproute2"),
+            debian("iptables-restore", "iptables"),
+            debian("nsenter", "util-linux"),
+            debian("setpriv", "util-linux"),
+        ])?;
+        let checker = self.built("histories-checker");
+        let module = self.project.root.join("tests/histories/checker");
+        command::run_logged(command::go(&module, &["build", "-o"]).arg(&checker), log)?;
+        // With a class path, it also runs ensembles with Apache's servers.
+        let mut tests = match env::var_os("HISTORIES_MIXED") {
+            Some(_) => self.java_tests(HISTORIES)?,
+            None => self.ignored_tests(HISTORIES)?,
+        };
+        tests
+            .env("HISTORIES_SLOW_DISK", self.built("libslow_disk.so"))
+            .env("HISTORIES_CHECKER", checker);
+        Ok(tests)
+    }
+
+    fn suites(&self, log: &Path) -> Result<()> {
+        // This installs Python's module venv, with which run.py creates the environments of the suites.
+        let python = python::create_environment(self.project, self.progress)?;
+        self.ensure_installed(&[GO])?;
+        // The suites have time limits for bulk work, which a debug build misses on a busy machine.
+        let server = image::build_server(self.project, self.progress)?;
+        let mut suites = Command::new(python);
+        suites
+            .arg(self.project.root.join("tests/suites/run.py"))
+            .arg("--cache")
+            .arg(self.project.cache.join("suites"))
+            .arg(server);
+        command::run_logged(&mut suites, log)
+    }
+
+    fn applications(&self, log: &Path) -> Result<()> {
+        self.ensure_installed(&[
+            debian("javac", "default-jdk-headless"),
+            debian("mvn", "maven"),
+            debian("cc", "gcc"),
+            debian("/usr/include/zookeeper/zookeeper.h", "libzookeeper-mt-dev"),
+        ])?;
+        let python = python::create_environment(self.project, self.progress)?;
+        let jars = java::curator_jars(self.project, self.progress)?;
+        let target = pages::build_directory(self.project);
+        let mut examples = self.cargo(&["build", "--package", "examples", "--locked"]);
+        command::run_logged(examples.env("CARGO_TARGET_DIR", &target), log)?;
+        let commands = pages::commands(self.project, pages::EXAMPLES)?;
+        let mut programs = Command::new(python);
+        programs
+            .arg(self.project.root.join("tests/applications/run.py"))
+            .arg("--jars")
+            .arg(jars)
+            .arg(self.built("zookeeper-server"))
+            .env("EXAMPLE_COMMANDS", commands.join("\n"))
+            .env("CARGO_TARGET_DIR", target);
+        command::run_logged(&mut programs, log)
+    }
+
+    /// Runs a command `up` for a new cluster, and checks the ensemble as the README does.
+    fn up(&self, up: &mut Command, log: &Path) -> Result<()> {
+        self.run_xtask(&["down"], log)?;
+        command::run_logged(up, log)?;
+        let table = ["kubectl", "get", "zk", "demo", "--no-headers"];
+        let row = command::output(&mut self.xtask(&table)?)?;
+        let columns: Vec<&str> = row.split_whitespace().collect();
+        match columns.get(1..3) {
+            Some(["3/3", leader]) if leader.starts_with("demo-") => Ok(()),
+            _ => bail!("`kubectl get zk` does not show 3/3 and a leader: {row}"),
+        }
+    }
+
+    fn compose(&self, log: &Path) -> Result<()> {
+        self.ensure_installed(&[
+            debian("dockerd", "docker.io"),
+            debian("docker-compose", "docker-compose"),
+            debian("iptables", "iptables"),
+            debian("ip", "iproute2"),
+            debian("unshare", "util-linux"),
+        ])?;
+        let python = python::create_environment(self.project, self.progress)?;
+        let images = image::build(self.project, self.progress)?;
+        let [server, _] = images.references();
+        let mut compose = Command::new(python);
+        compose
+            .arg(self.project.root.join("tests/compose/run.py"))
+            .arg(images.tar)
+            .arg(server)
+            .args(pages::commands(self.project, pages::COMPOSE)?)
+            .env("CARGO_TARGET_DIR", pages::build_directory(self.project));
+        command::run_logged(&mut compose, log)
+    }
+
+    fn release(&self, log: &Path) -> Result<()> {
+        // The release runs in a network from which apt-get can't download packages.
+        self.ensure_installed(&release::PREREQUISITES)?;
+        self.ensure_installed(&[debian("docker-registry", "docker-registry")])?;
+        self.run_xtask(&["down"], log)?;
+        self.run_xtask(&["up", "--memory", "--cluster-only", "--no-image"], log)?;
+        let cluster = Cluster::find(self.project, self.instance)?;
+        let xtask = env::current_exe().context("find this program")?;
+        release::check::check(self.project, &cluster, &xtask, log)?;
+        if self.form == Form::Long {
+            self.ensure_installed(&[debian("qemu-aarch64-static", "qemu-user-static")])?;
+            let python = python::create_environment(self.project, self.progress)?;
+            release::check::check_arm64(self.project, self.progress, &python, log)?;
+        }
+        Ok(())
+    }
+
+    fn e2e(&self, log: &Path) -> Result<()> {
+        let Session {
+            project, progress, ..
+        } = *self;
+        let cluster = Cluster::find(project, self.instance)?;
+        let mut tests = Command::new(nextest::program(project, "e2e::e2e")?);
+        self.configure(&mut tests);
+        tests
+            .args(["--ignored", "--nocapture"])
+            .args(env::var_os("E2E_ONLY"))
+            .env("CARGO_MANIFEST_DIR", project.root.join("tests/e2e"))
+            .env("E2E_KUBECONFIG", cluster.kubeconfig())
+            .env("E2E_KUBECTL", cluster.tool("kubectl"))
+            .env("E2E_HELM", cluster.tool("helm"))
+            .env("E2E_NETNS", cluster.control_netns())
+            .env("E2E_PYTHON", python::create_environment(project, progress)?)
+            .env("E2E_IMAGE", format!("{SERVER_IMAGE}:{VERSION}"))
+            .env("E2E_NODE_DIR", cluster.dir())
+            // For `$E2E_XTASK --instance $E2E_INSTANCE node stop 2`.
+            .env(
+                "E2E_XTASK",
+                env::current_exe().context("find this program")?,
+            )
+            .env("E2E_INSTANCE", self.instance);
+        if self.form >= Form::Full {
+            self.ensure_installed(&[
+                debian("tcpdump", "tcpdump"),
+                debian("prometheus", "prometheus"),
+            ])?;
+            tests
+                .env(
+                    "E2E_CERT_MANAGER",
+                    cert_manager::build(project, progress, log)?,
+                )
+                .env("S3_SERVER", S3_SERVER.install(project, progress)?)
+                .env("ZOOKEEPER_SERVER", image::build_server(project, progress)?);
+        }
+        if let Ok(revision) = env::var("E2E_PREVIOUS") {
+            let previous = self.check_out(&revision)?;
+            let images = image::build(&previous, self.progress)?;
+            cluster.import_images(&images.tar)?;
+            // Both archives have the version as a tag, and the last import gets it.
+            cluster.import_images(&image::build(self.project, self.progress)?.tar)?;
+            let [server, _] = images.references();
+            tests
+                .env("E2E_PREVIOUS_IMAGE", server)
+                .env("E2E_PREVIOUS_PROJECT", previous.root);
+        }
+        command::run_logged(&mut tests, log)
+    }
+
+    /// Copies a revision of this repository into the build directory.
+    fn check_out(&self, revision: &str) -> Result<Project> {
+        let git = |arguments: &[&str]| {
+            command::output(
+                Command::new("git")
+                    .args(arguments)
+                    .current_dir(&self.project.root),
+            )
+        };
+        let commit = git(&["rev-parse", "--verify", revision])?;
+        let root = self.project.target.join("previous").join(commit.trim());
+        fs::create_dir_all(&root)?;
+        let archive = root.with_extension("tar");
+        git(&[
+            "archive",
+            &format!("--output={}", archive.display()),
+            revision,
+        ])?;
+        tar::Archive::new(fs::File::open(archive)?).unpack(&root)?;
+        Ok(Project {
+            target: root.join("target"),
+            root,
+            ..self.project.clone()
+        })
+    }
+}
