@@ -27,6 +27,7 @@ pub(crate) fn install(
     let requirements = project.root.join(requirements);
     let environment = project.cache_for("python", &fs::read(&requirements)?);
     let (python, complete) = (environment.join("bin/python"), environment.join("complete"));
+    let _lock = project.lock("python.install")?;
     // An upgrade of the system's Python can break the link to it.
     if complete.exists() && command::succeeds(Command::new(&python).arg("--version")) {
         return Ok(python);

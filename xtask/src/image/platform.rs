@@ -104,7 +104,7 @@ impl Platform {
     }
 }
 
-/// In the common directory, this build and `cargo build --release` would replace each other's procedural macros.
+/// In the common directory, `cargo build --release` would make the next build compile the operator again.
 fn build_directory(project: &Project) -> PathBuf {
     project.target.join("dist")
 }

@@ -106,6 +106,8 @@ enum Stage {
     Compose,
     /// Push a release to a registry and install it on a new cluster
     Release,
+    /// Delete the cluster of the other stages
+    Down,
 }
 
 /// A nice value, and stages that run one after the other.
@@ -121,7 +123,7 @@ const PHASES: [&[Lane]; 3] = {
         &[(0, &[Sessions])],
         &[
             // Kubernetes has the shortest timeouts.
-            (0, &[Pages, Compose, Release, Up, E2e]),
+            (0, &[Pages, Compose, Release, Up, E2e, Down]),
             (
                 5,
                 &[
@@ -180,7 +182,7 @@ impl Stage {
         use Stage::*;
         matches!(
             self,
-            Disks | Histories | Up | E2e | Pages | Compose | Release
+            Disks | Histories | Up | E2e | Pages | Compose | Release | Down
         )
     }
 
@@ -193,9 +195,13 @@ impl Stage {
 impl TestOptions {
     fn selects(&self, stage: Stage) -> bool {
         let is_needed = |by: &Stage| *by == stage || by.needs().contains(&stage);
-        let is_included = match self.only.is_empty() {
-            true => stage.form() <= self.form,
-            false => self.only.iter().any(is_needed),
+        let is_included = if stage == Stage::Down {
+            let with_cluster = [Stage::Pages, Stage::Release, Stage::Up, Stage::E2e];
+            !self.keep && with_cluster.into_iter().any(|other| self.selects(other))
+        } else if self.only.is_empty() {
+            stage.form() <= self.form
+        } else {
+            self.only.iter().any(is_needed)
         };
         is_included && !self.skip.contains(&stage)
     }
@@ -262,7 +268,6 @@ fn run_lane(
         && options.only.is_empty()
         && std::env::var_os("CI").is_none();
     let mut outcomes: Vec<Outcome> = Vec::new();
-    let mut has_cluster = false;
     for &stage in stages.iter().filter(|stage| options.selects(**stage)) {
         let mut before = earlier.iter().chain(&outcomes);
         let is_blocked =
@@ -272,13 +277,8 @@ fn run_lane(
         } else if is_blocked {
             Outcome::skipped(stage, "a stage that it needs failed")
         } else {
-            has_cluster |= matches!(stage, Stage::Pages | Stage::Release | Stage::Up);
             measure(session, stage)
         });
-    }
-    // The other lanes may still run. An idle cluster would slow them down.
-    if has_cluster && !options.keep {
-        session.delete_cluster();
     }
     outcomes
 }
@@ -334,7 +334,7 @@ mod tests {
     #[test]
     fn a_selected_stage_runs_after_those_that_it_needs_unless_they_are_skipped() {
         use Stage::*;
-        assert_eq!(selected(Form::Short, &[E2e], &[]), [Build, Up, E2e]);
-        assert_eq!(selected(Form::Short, &[E2e], &[Up]), [Build, E2e]);
+        assert_eq!(selected(Form::Short, &[E2e], &[]), [Build, Up, E2e, Down]);
+        assert_eq!(selected(Form::Short, &[E2e], &[Up]), [Build, E2e, Down]);
     }
 }

@@ -142,13 +142,7 @@ impl Session<'_> {
                 command::run_logged(delete.arg(example), log)
             }
             Stage::E2e => self.e2e(log),
-        }
-    }
-
-    /// Deletes the cluster of the tests.
-    pub(super) fn delete_cluster(&self) {
-        if let Err(error) = Cluster::delete(self.project, self.progress, self.instance) {
-            eprintln!("{error:#}");
+            Stage::Down => self.run_xtask(&["down"], log),
         }
     }
 
