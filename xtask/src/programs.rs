@@ -37,7 +37,7 @@ pub(crate) const NEXTEST: Program = Program {
     name: "cargo-nextest",
     version: "0.9.132",
     source: SHORT_BUILD,
-    avoidable_minutes: Some(4),
+    avoidable_minutes: Some(3),
 };
 
 pub(crate) const MDBOOK: Program = Program {
