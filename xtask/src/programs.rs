@@ -44,14 +44,14 @@ pub(crate) const MDBOOK: Program = Program {
     name: "mdbook",
     version: "0.5.2",
     source: SHORT_BUILD,
-    avoidable_minutes: Some(2),
+    avoidable_minutes: Some(1),
 };
 
 pub(crate) const CARGO_DENY: Program = Program {
     name: "cargo-deny",
     version: "0.19.0",
     source: SHORT_BUILD,
-    avoidable_minutes: Some(3),
+    avoidable_minutes: Some(2),
 };
 
 pub(crate) const ACTIONLINT: Program = Program {

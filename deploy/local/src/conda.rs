@@ -27,7 +27,7 @@ pub fn install(
     packages: &[&str],
     build_minutes: u32,
 ) -> Option<PathBuf> {
-    let building = format!("{name}: the build takes about {build_minutes} minutes on two cores");
+    let building = format!("{name}: the build takes about {build_minutes} min on two cores");
     let Some(installer) = INSTALLERS.into_iter().find_map(command::find) else {
         progress.note(&format!(
             "{building}. With micromamba, mamba or conda in PATH, a download of seconds replaces it."
