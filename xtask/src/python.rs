@@ -1,6 +1,6 @@
 //! Creates Python environments. The one of the tests contains a ZooKeeper client.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
@@ -9,6 +9,9 @@ use local_cluster::command;
 use local_cluster::prerequisites::{self, debian};
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
+
+/// The interpreter in an environment.
+const PYTHON: &str = "bin/python";
 
 /// Creates the environment of the tests, and returns the path of its Python.
 pub(crate) fn create_environment(project: &Project, progress: &Progress) -> Result<PathBuf> {
@@ -25,17 +28,34 @@ pub(crate) fn install(
     name: &str,
 ) -> Result<PathBuf> {
     let requirements = project.root.join(requirements);
-    let environment = project.cache_for("python", &fs::read(&requirements)?);
-    let (python, complete) = (environment.join("bin/python"), environment.join("complete"));
-    let _lock = project.lock("python.install")?;
+    let inputs = fs::read(&requirements)?;
     // An upgrade of the system's Python can break the link to it.
-    if complete.exists() && command::succeeds(Command::new(&python).arg("--version")) {
-        return Ok(python);
+    if let Some(environment) = project.find_cached("python", &inputs)
+        && !command::succeeds(Command::new(environment.join(PYTHON)).arg("--version"))
+    {
+        fs::remove_dir_all(environment)?;
     }
+    let environment = project.cached("python", &inputs, |environment| {
+        create(project, progress, environment)?;
+        progress.step(&format!("Install {name}"), |_| {
+            command::run(
+                Command::new(environment.join(PYTHON))
+                    .args(["-m", "pip", "install", "--quiet"])
+                    .args(["--disable-pip-version-check", "--require-hashes"])
+                    .args(["--no-deps", "--only-binary=:all:", "--requirement"])
+                    .arg(&requirements),
+            )
+        })
+    })?;
+    Ok(environment.join(PYTHON))
+}
+
+/// Creates an environment without packages.
+fn create(project: &Project, progress: &Progress, environment: &Path) -> Result<()> {
     prerequisites::ensure_installed(project, progress, &[debian("python3", "python3")])?;
     let create = || {
         let venv = ["-m", "venv", "--clear"];
-        command::run(Command::new("python3").args(venv).arg(&environment))
+        command::run(Command::new("python3").args(venv).arg(environment))
     };
     if let Err(error) = create() {
         // Debian has the module venv in another package.
@@ -45,15 +65,5 @@ pub(crate) fn install(
         prerequisites::install_packages(project, progress, &["python3-venv"])?;
         create()?;
     }
-    progress.step(&format!("Install {name}"), |_| {
-        command::run(
-            Command::new(&python)
-                .args(["-m", "pip", "install", "--quiet"])
-                .args(["--disable-pip-version-check", "--require-hashes"])
-                .args(["--no-deps", "--only-binary=:all:", "--requirement"])
-                .arg(&requirements),
-        )
-    })?;
-    fs::write(&complete, "")?;
-    Ok(python)
+    Ok(())
 }

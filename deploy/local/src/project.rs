@@ -44,7 +44,7 @@ impl Project {
     }
 
     /// The cache directory for files that are created from `inputs`.
-    pub fn cache_for(&self, kind: &str, inputs: &[u8]) -> PathBuf {
+    fn cache_for(&self, kind: &str, inputs: &[u8]) -> PathBuf {
         self.cache.join(kind).join(&sha256::hex(inputs)[..16])
     }
 

@@ -11,8 +11,8 @@ use local_cluster::command;
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
-use super::archive::{Archive, Entry, Settings};
-use super::{Images, OPERATOR, Pair, Platform, SERVER};
+use super::archive::Entry;
+use super::{Images, Pair, Platform};
 use crate::cargo;
 
 /// glibc before 2.34 loads its resolver from these files, which are next to `libc.so.6`.
@@ -30,20 +30,10 @@ pub(crate) fn build_programs(project: &Project, progress: &Progress) -> Result<P
 
 /// Writes the images of the programs in a directory.
 pub(crate) fn build(project: &Project, progress: &Progress, programs: &Path) -> Result<Images> {
-    let platform = match cfg!(target_arch = "aarch64") {
-        true => Platform::Arm64,
-        false => Platform::Amd64,
-    };
-    let image = |name: &str, settings: &Settings, directories: &[&str]| {
-        let mut entries = files(project, &programs.join(name), name)?;
-        entries.extend(directories.iter().copied().map(Entry::directory));
-        Archive::new(&entries, settings, platform.name())
-    };
     progress.step("Write the images", |_| {
-        let pair = Pair {
-            server: image("zookeeper-server", &SERVER, &["data"])?,
-            operator: image("zookeeper-operator", &OPERATOR, &[])?,
-        };
+        let pair = Pair::new(Platform::host()?, |name| {
+            files(project, &programs.join(name), name)
+        })?;
         super::write(project, progress, &pair, "zookeeper-debug")
     })
 }

@@ -71,6 +71,19 @@ pub(crate) struct Pair {
     pub operator: Archive,
 }
 
+impl Pair {
+    /// Creates both images. `files` returns the files of an image, by the name of its program.
+    fn new(platform: Platform, files: impl Fn(&str) -> Result<Vec<Entry>>) -> Result<Pair> {
+        let mut server = files("zookeeper-server")?;
+        // Container engines give a new volume the owner of its mount point.
+        server.push(Entry::directory("data"));
+        Ok(Pair {
+            server: Archive::new(&server, &SERVER, platform.name())?,
+            operator: Archive::new(&files("zookeeper-operator")?, &OPERATOR, platform.name())?,
+        })
+    }
+}
+
 /// Builds both programs, and returns their directory.
 fn build_programs(project: &Project, progress: &Progress, platform: Platform) -> Result<PathBuf> {
     platform.install_prerequisites(project, progress)?;
@@ -95,7 +108,7 @@ pub(crate) fn build_pair(
 ) -> Result<Pair> {
     let release = build_programs(project, progress, platform)?;
     let metadata = sbom::metadata(project, platform.target())?;
-    let image = |name: &str, settings: &Settings, directories: &[&str]| -> Result<Archive> {
+    Pair::new(platform, |name| {
         let content = fs::read(release.join(name))?;
         let size = content.len() as u64;
         progress.note(&format!("{name}: {}", megabytes(size)));
@@ -106,18 +119,11 @@ pub(crate) fn build_pair(
                 megabytes(SERVER_BYTES_MAX)
             );
         }
-        let mut entries = vec![
+        Ok(vec![
             Entry::program(name, content),
             Entry::document(&format!("{name}.cdx.json"), sbom::sbom(&metadata, name)?),
             Entry::document("LICENSES", sbom::licenses(&project.root, &metadata, name)?),
-        ];
-        // Container engines give a new volume the owner of its mount point.
-        entries.extend(directories.iter().copied().map(Entry::directory));
-        Archive::new(&entries, settings, platform.name())
-    };
-    Ok(Pair {
-        server: image("zookeeper-server", &SERVER, &["data"])?,
-        operator: image("zookeeper-operator", &OPERATOR, &[])?,
+        ])
     })
 }
 

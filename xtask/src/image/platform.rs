@@ -33,6 +33,15 @@ pub(crate) enum Platform {
 }
 
 impl Platform {
+    /// The processor of this machine.
+    pub(crate) fn host() -> Result<Platform> {
+        match std::env::consts::ARCH {
+            "x86_64" => Ok(Platform::Amd64),
+            "aarch64" => Ok(Platform::Arm64),
+            other => bail!("programs are packaged only for amd64 and arm64, not for {other}"),
+        }
+    }
+
     /// The name in Docker and Debian.
     pub(crate) fn name(self) -> &'static str {
         match self {

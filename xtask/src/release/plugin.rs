@@ -1,9 +1,9 @@
 //! The archives of the kubectl plugin, and the manifest with which krew installs them.
 
-use std::env::consts::{ARCH, OS};
+use std::env::consts::OS;
 use std::path::Path;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use fs_err as fs;
@@ -34,11 +34,7 @@ pub(super) fn file_name(os: &str, platform: Platform) -> String {
 /// `cargo xtask plugin`: builds the archive for this machine.
 pub(crate) fn build(project: &Project, progress: &Progress) -> Result<()> {
     let os = if OS == "macos" { MACOS } else { OS };
-    let platform = match ARCH {
-        "x86_64" => Platform::Amd64,
-        "aarch64" => Platform::Arm64,
-        _ => bail!("the plugin has no archive for {ARCH}"),
-    };
+    let platform = Platform::host()?;
     let build = ["build", "--release", "--locked", "-p", "zookeeper-server"];
     let log = project.logs().join("plugin.log");
     progress.step("Build the plugin", |step| {

@@ -173,7 +173,7 @@ impl Stage {
         match self {
             E2e => &[Build, Up],
             Unit | Disks | Interop | Histories | Conformance | Up | Sessions | Backup
-            | Applications | Pages => &[Build],
+            | Applications => &[Build],
             _ => &[],
         }
     }
@@ -195,13 +195,13 @@ impl Stage {
 impl TestOptions {
     fn selects(&self, stage: Stage) -> bool {
         let is_needed = |by: &Stage| *by == stage || by.needs().contains(&stage);
-        let is_included = if stage == Stage::Down {
-            let with_cluster = [Stage::Pages, Stage::Release, Stage::Up, Stage::E2e];
-            !self.keep && with_cluster.into_iter().any(|other| self.selects(other))
-        } else if self.only.is_empty() {
-            stage.form() <= self.form
-        } else {
-            self.only.iter().any(is_needed)
+        let is_included = match (stage, self.only.is_empty()) {
+            (Stage::Down, _) if !self.only.contains(&stage) => {
+                let with_cluster = [Stage::Pages, Stage::Release, Stage::Up, Stage::E2e];
+                !self.keep && with_cluster.into_iter().any(|other| self.selects(other))
+            }
+            (_, true) => stage.form() <= self.form,
+            (_, false) => self.only.iter().any(is_needed),
         };
         is_included && !self.skip.contains(&stage)
     }
@@ -336,5 +336,6 @@ mod tests {
         use Stage::*;
         assert_eq!(selected(Form::Short, &[E2e], &[]), [Build, Up, E2e, Down]);
         assert_eq!(selected(Form::Short, &[E2e], &[Up]), [Build, E2e, Down]);
+        assert_eq!(selected(Form::Short, &[Down], &[]), [Down]);
     }
 }
