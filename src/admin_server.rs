@@ -15,9 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 pub(crate) fn socket_address(ip: &str, port: u16) -> Result<SocketAddr, String> {
-    let ip: IpAddr = ip
-        .parse()
-        .map_err(|_| format!("'{ip}' is not an IP address"))?;
+    let ip: IpAddr = ip.parse().map_err(|_| format!("'{ip}' is not an IP address"))?;
     Ok(SocketAddr::new(ip, port))
 }
 
@@ -59,9 +57,8 @@ async fn exchange(
     request: Request<Empty<Bytes>>,
     bytes_max: usize,
 ) -> Result<Response, String> {
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(to_message)?;
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(to_message)?;
     let exchange = async {
         let response = sender.send_request(request).await.map_err(to_message)?;
         let status = response.status();
@@ -75,9 +72,7 @@ async fn exchange(
     match select(exchange, connection).await {
         Either::Left((answer, _)) => answer,
         Either::Right((end, exchange)) => exchange.now_or_never().unwrap_or_else(|| {
-            Err(end
-                .err()
-                .map_or_else(|| "connection closed".to_owned(), to_message))
+            Err(end.err().map_or_else(|| "connection closed".to_owned(), to_message))
         }),
     }
 }

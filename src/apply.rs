@@ -127,10 +127,7 @@ impl Writer {
     /// A writer whose next Event is a new one. Otherwise an Event with the reason of a recent one only
     /// raises the count of that one, even if its note differs.
     pub fn without_recent_events(&self) -> Self {
-        Self {
-            recorder: Recorder::new(self.client.clone(), self.reporter.clone()),
-            ..self.clone()
-        }
+        Self { recorder: Recorder::new(self.client.clone(), self.reporter.clone()), ..self.clone() }
     }
 
     /// Carries out one action, with the superuser's password. `tls` says how to connect to members.
@@ -152,13 +149,11 @@ impl Writer {
             Action::GrowVolume(growth) => self.expand_volume(resource, cluster, growth).await,
             Action::ChangeClaims(changes) => self.change_claims(resource, cluster, changes).await,
             Action::RecreateStatefulSet(recreation) => {
-                self.delete_stateful_set(resource, cluster, recreation)
-                    .await
+                self.delete_stateful_set(resource, cluster, recreation).await
             }
             Action::HandOver(asking) => self.hand_over(resource, cluster, tls, asking).await,
             Action::Reconfig(reconfig) => {
-                self.reconfigure(resource, cluster, tls, password, reconfig)
-                    .await
+                self.reconfigure(resource, cluster, tls, password, reconfig).await
             }
             Action::Restart(restart) => self.restart(resource, cluster, restart).await,
         }
@@ -173,18 +168,13 @@ impl Writer {
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), &cluster.namespace);
         let made = secrets
             .create(
-                &PostParams {
-                    field_manager: Some(OPERATOR.to_owned()),
-                    ..PostParams::default()
-                },
+                &PostParams { field_manager: Some(OPERATOR.to_owned()), ..PostParams::default() },
                 &secret,
             )
             .await;
         let name = Kind::SuperuserSecret.name(&cluster.name);
-        write_outcome(made.map(drop)).map_err(write_error(format!(
-            "create Secret {}/{name}",
-            cluster.namespace
-        )))
+        write_outcome(made.map(drop))
+            .map_err(write_error(format!("create Secret {}/{name}", cluster.namespace)))
     }
 
     /// Writes objects in order, until one has changed since the decision.
@@ -286,13 +276,9 @@ impl Writer {
             "annotations": {annotation: format!("{pod_uid} {at}")}
         }});
         let sets = api(&self.client, &cluster.namespace, Kind::StatefulSet);
-        let written = sets
-            .patch(&cluster.name, &patch_params(), &Patch::Merge(&announcement))
-            .await;
-        let version = written
-            .as_ref()
-            .ok()
-            .and_then(ResourceExt::resource_version);
+        let written =
+            sets.patch(&cluster.name, &patch_params(), &Patch::Merge(&announcement)).await;
+        let version = written.as_ref().ok().and_then(ResourceExt::resource_version);
         let done = write_outcome(written.map(drop)).map_err(write_error(format!(
             "annotate StatefulSet {}/{}",
             cluster.namespace, cluster.name
@@ -314,13 +300,7 @@ impl Writer {
         };
         let now = (self.clock)();
         let announced = self
-            .announce(
-                cluster,
-                ANNOTATION_HAND_OVER,
-                &asking.uid,
-                now,
-                &asking.stateful_set_version,
-            )
+            .announce(cluster, ANNOTATION_HAND_OVER, &asking.uid, now, &asking.stateful_set_version)
             .await?;
         let Some(version) = announced else {
             return Ok(WriteOutcome::Outdated);
@@ -365,10 +345,7 @@ impl Writer {
         let what = || format!("change the membership so that {reconfig}");
         let Some(password) = password else {
             let source = EnsembleError::Refused("the superuser's password is not known".to_owned());
-            return Err(ApplyError::Ensemble {
-                what: what(),
-                source,
-            });
+            return Err(ApplyError::Ensemble { what: what(), source });
         };
         let role = match reconfig.change {
             Change::SetRole(role) | Change::SetAddress(role) => role,
@@ -381,10 +358,7 @@ impl Writer {
             from_version: reconfig.from_version,
         };
         let (_, address) = &reconfig.leader;
-        let sent = self
-            .ensemble
-            .reconfigure(address, tls, password, &change)
-            .await;
+        let sent = self.ensemble.reconfigure(address, tls, password, &change).await;
         match sent {
             Ok(()) => {
                 tracing::info!(namespace = cluster.namespace, name = cluster.name, %reconfig, "changed the membership");
@@ -404,10 +378,7 @@ impl Writer {
                 tracing::warn!(namespace = cluster.namespace, name = cluster.name, %reconfig, why, "the ensemble did not confirm the membership change; checking again");
                 Ok(WriteOutcome::Outdated)
             }
-            Err(source) => Err(ApplyError::Ensemble {
-                what: what(),
-                source,
-            }),
+            Err(source) => Err(ApplyError::Ensemble { what: what(), source }),
         }
     }
 
@@ -418,8 +389,7 @@ impl Writer {
         action: &'static str,
         note: String,
     ) {
-        self.record_event(resource, EventType::Normal, reason, action, note, None)
-            .await;
+        self.record_event(resource, EventType::Normal, reason, action, note, None).await;
     }
 
     /// Deletes a pod. No other function deletes pods. The permit proves that the deletion is safe.
@@ -450,9 +420,8 @@ impl Writer {
             uid: Some(target.uid.clone()),
             resource_version: Some(target.resource_version.clone()),
         };
-        let deleted = pods
-            .delete(&target.pod, &DeleteParams::default().preconditions(exactly))
-            .await;
+        let deleted =
+            pods.delete(&target.pod, &DeleteParams::default().preconditions(exactly)).await;
         let what = format!("delete pod {}/{}", cluster.namespace, target.pod);
         write_outcome(deleted.map(drop)).map_err(write_error(what))
     }
@@ -466,12 +435,7 @@ impl Writer {
     ) -> Result<WriteOutcome, ApplyError> {
         let done = self.delete_pod(cluster, &restart.permit).await?;
         if done == WriteOutcome::Written {
-            let Restart {
-                permit,
-                id,
-                role,
-                reason,
-            } = restart;
+            let Restart { permit, id, role, reason } = restart;
             let (target, because) = (permit.target(), permit.because());
             let pod = &target.pod;
             let note = format!("{pod} (server {id}, {role}) restarts because {reason}: {because}");
@@ -508,9 +472,7 @@ impl Writer {
             EnsembleError::Refused("the superuser's password is not known".to_owned())
         })?;
         let LeaderAccess { ip, tls, .. } = leader;
-        self.ensemble
-            .maintain_nodes(ip, tls.as_ref(), password, nodes)
-            .await
+        self.ensemble.maintain_nodes(ip, tls.as_ref(), password, nodes).await
     }
 
     /// Writes status. Returns the updated resource; None if the resource was deleted or replaced.
@@ -536,9 +498,7 @@ impl Writer {
             "status": status,
         });
         let params = PatchParams::apply(OPERATOR).force();
-        let written = resources
-            .patch_status(&name, &params, &Patch::Apply(&body))
-            .await;
+        let written = resources.patch_status(&name, &params, &Patch::Apply(&body)).await;
         match written {
             Ok(written) => Ok(Some(written)),
             Err(kube::Error::Api(status)) if status.message.contains("not declared in schema") => {
@@ -546,9 +506,7 @@ impl Writer {
             }
             Err(error) => write_outcome(Err(error))
                 .map(|_| None)
-                .map_err(write_error(format!(
-                    "write the status of {namespace}/{name}"
-                ))),
+                .map_err(write_error(format!("write the status of {namespace}/{name}"))),
         }
     }
 
@@ -569,11 +527,7 @@ impl Writer {
             action: action.to_owned(),
             secondary,
         };
-        if let Err(error) = self
-            .recorder
-            .publish(&event, &resource.object_ref(&()))
-            .await
-        {
+        if let Err(error) = self.recorder.publish(&event, &resource.object_ref(&())).await {
             tracing::warn!(error = describe(&error), reason, "cannot record an Event");
         }
     }
@@ -609,8 +563,7 @@ pub fn issue_credentials(
     let lifetime = cluster.certificate_lifetime;
     Ok(Credentials {
         password: password.map_or_else(generate_password, Ok)?,
-        identity: { issuer.map(|issuer| issue_for_user(issuer, name, now, lifetime)) }
-            .transpose()?,
+        identity: issuer.map(|issuer| issue_for_user(issuer, name, now, lifetime)).transpose()?,
     })
 }
 
@@ -621,17 +574,11 @@ fn generate_password() -> Result<Password, ApplyError> {
 }
 
 fn patch_params() -> PatchParams {
-    PatchParams {
-        field_manager: Some(OPERATOR.to_owned()),
-        ..PatchParams::default()
-    }
+    PatchParams { field_manager: Some(OPERATOR.to_owned()), ..PatchParams::default() }
 }
 
 fn write_error(what: String) -> impl FnOnce(kube::Error) -> ApplyError {
-    move |source| ApplyError::Write {
-        what,
-        source: Box::new(source),
-    }
+    move |source| ApplyError::Write { what, source: Box::new(source) }
 }
 
 /// A conflict or a missing object means that the decision is outdated. That is no error.

@@ -252,9 +252,7 @@ pub fn renew(
             Renewal::CreateAuthority(usage) => {
                 let is_next = !files.trusted(usage).is_empty();
                 let authority = create_authority(usage, subject, now)?;
-                files
-                    .authorities
-                    .insert(usage.authority_file(is_next), authority);
+                files.authorities.insert(usage.authority_file(is_next), authority);
                 publish(&mut files, usage, true);
             }
             Renewal::UseNextAuthority(usage) => {
@@ -279,16 +277,10 @@ pub fn renew(
 /// `keep_old`.
 fn publish(files: &mut CertificateFiles, usage: CertificateUse, keep_old: bool) {
     let in_use = [files.issuer(usage), files.next_issuer(usage)];
-    let mut trusted: Vec<String> = { in_use.into_iter().flatten() }
-        .flat_map(certificates_in)
-        .collect();
+    let mut trusted: Vec<String> = in_use.into_iter().flatten().flat_map(certificates_in).collect();
     if keep_old {
         let old = files.trusted(usage);
-        trusted.extend(
-            old.into_iter()
-                .filter(|old| !trusted.contains(old))
-                .collect::<Vec<_>>(),
-        );
+        trusted.extend(old.into_iter().filter(|old| !trusted.contains(old)).collect::<Vec<_>>());
     }
     files.members.insert(usage.trust_file(), trusted.concat());
 }
@@ -296,8 +288,7 @@ fn publish(files: &mut CertificateFiles, usage: CertificateUse, keep_old: bool) 
 fn params(name: String, now: Timestamp, lifetime: SignedDuration) -> CertificateParams {
     let date = |time: Timestamp| {
         let time = ASN1Time::from_timestamp(time.as_second());
-        time.expect("a Timestamp ends with the year 9999")
-            .to_datetime()
+        time.expect("a Timestamp ends with the year 9999").to_datetime()
     };
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
@@ -357,10 +348,8 @@ fn issue(
     let mut params = params(subject.cluster.clone(), now, subject.lifetime);
     let hosts = subject.hosts.get(&usage).into_iter().flatten().cloned();
     params.subject_alt_names = CertificateParams::new(hosts.collect::<Vec<_>>())?.subject_alt_names;
-    params.extended_key_usages = vec![
-        ExtendedKeyUsagePurpose::ServerAuth,
-        ExtendedKeyUsagePurpose::ClientAuth,
-    ];
+    params.extended_key_usages =
+        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     sign(issuer, params)
 }
 

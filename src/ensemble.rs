@@ -105,10 +105,7 @@ impl EnsembleAdmin for EnsembleClient {
         password: &'a Password,
         change: &'a MembershipChange,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        with_timeout(
-            RECONFIG_TIMEOUT,
-            reconfigure(leader_ip, tls, password, change),
-        )
+        with_timeout(RECONFIG_TIMEOUT, reconfigure(leader_ip, tls, password, change))
     }
 
     fn maintain_nodes<'a>(
@@ -128,9 +125,7 @@ impl EnsembleAdmin for EnsembleClient {
         leader_ip: &'a str,
         tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        let request = post(leader_ip, Some(tls), "hand_over", |page| {
-            page["leader"].is_number()
-        });
+        let request = post(leader_ip, Some(tls), "hand_over", |page| page["leader"].is_number());
         with_timeout(HAND_OVER_TIMEOUT, request)
     }
 
@@ -158,9 +153,7 @@ fn with_timeout<'a, T>(
     async move {
         tokio::time::timeout(limit, work).await.unwrap_or_else(|_| {
             let seconds = limit.as_secs();
-            Err(EnsembleError::Unconfirmed(format!(
-                "no answer within {seconds} s"
-            )))
+            Err(EnsembleError::Unconfirmed(format!("no answer within {seconds} s")))
         })
     }
     .boxed()
@@ -206,18 +199,15 @@ async fn connect(
     };
     let leader = match tls {
         None => address(PORT_CLIENT)?,
-        Some(tls) => tls
-            .forward_client(address(PORT_SECURE_CLIENT)?)
-            .await
-            .map_err(|error| {
-                EnsembleError::Unconfirmed(match error.kind() {
-                    std::io::ErrorKind::ConnectionRefused => format!(
-                        "the leader does not listen on port {PORT_SECURE_CLIENT}. If this lasts \
+        Some(tls) => tls.forward_client(address(PORT_SECURE_CLIENT)?).await.map_err(|error| {
+            EnsembleError::Unconfirmed(match error.kind() {
+                std::io::ErrorKind::ConnectionRefused => format!(
+                    "the leader does not listen on port {PORT_SECURE_CLIENT}. If this lasts \
                          during an upgrade to TLS, delete the leader's pod"
-                    ),
-                    _ => format!("TLS: {error}"),
-                })
-            })?,
+                ),
+                _ => format!("TLS: {error}"),
+            })
+        })?,
     };
     Client::connector()
         .with_connection_timeout(Duration::from_secs(5))
@@ -268,8 +258,5 @@ async fn post(
         return Ok(());
     }
     let text = String::from_utf8_lossy(&bytes);
-    Err(EnsembleError::Refused(format!(
-        "HTTP {status}: {}",
-        text.trim()
-    )))
+    Err(EnsembleError::Refused(format!("HTTP {status}: {}", text.trim())))
 }

@@ -63,10 +63,9 @@ impl Election {
                 Ok(Ok(Attempt::HeldByOther(holder))) => {
                     tracing::debug!(holder, "the lease is held by another operator")
                 }
-                Ok(Err(error)) => tracing::warn!(
-                    error = describe(&error),
-                    "cannot acquire the lease; retrying"
-                ),
+                Ok(Err(error)) => {
+                    tracing::warn!(error = describe(&error), "cannot acquire the lease; retrying")
+                }
                 Err(_) => tracing::warn!("the API server does not answer; retrying"),
             }
             tokio::time::sleep(RENEW_INTERVAL).await;
@@ -117,11 +116,7 @@ impl Election {
             return;
         };
         spec.holder_identity = Some(String::new());
-        if let Err(error) = self
-            .leases
-            .replace(LEASE, &PostParams::default(), &lease)
-            .await
-        {
+        if let Err(error) = self.leases.replace(LEASE, &PostParams::default(), &lease).await {
             tracing::warn!(
                 error = describe(&error),
                 "the lease could not be released; it will expire"
@@ -150,10 +145,7 @@ impl Election {
             return Ok(Attempt::Acquired);
         };
         let spec = lease.spec.get_or_insert_default();
-        let holder = spec
-            .holder_identity
-            .clone()
-            .filter(|holder| !holder.is_empty());
+        let holder = spec.holder_identity.clone().filter(|holder| !holder.is_empty());
         if holder.as_ref() != Some(&self.identity) {
             if let Some(holder) = holder
                 && !self.has_expired(spec)
@@ -168,9 +160,7 @@ impl Election {
         spec.renew_time = Some(now);
         // The write fails if another operator wrote first: `lease` has the resourceVersion.
         // This operator's own delayed write causes a conflict, too, so only the next read decides.
-        self.leases
-            .replace(LEASE, &PostParams::default(), &lease)
-            .await?;
+        self.leases.replace(LEASE, &PostParams::default(), &lease).await?;
         Ok(Attempt::Acquired)
     }
 
@@ -245,10 +235,7 @@ mod tests {
         // It renewed the Lease after 4 and 8 s. Another holder may start 15 s after that.
         let held = start.elapsed();
         let renewed = 2 * RENEW_INTERVAL;
-        assert!(
-            held >= renewed + RENEW_DEADLINE,
-            "it stopped after only {held:?}"
-        );
+        assert!(held >= renewed + RENEW_DEADLINE, "it stopped after only {held:?}");
         assert!(
             held < renewed + Duration::from_secs(u64::from(LEASE_SECONDS.unsigned_abs())),
             "it stopped only after {held:?}"
@@ -276,14 +263,9 @@ mod tests {
         let service = tower::service_fn(async |request: Request<Body>| {
             let (code, body) = match *request.method() {
                 http::Method::GET => (200, r#"{"spec":{"holderIdentity":"me"}}"#),
-                _ => (
-                    409,
-                    r#"{"status":"Failure","reason":"Conflict","code":409}"#,
-                ),
+                _ => (409, r#"{"status":"Failure","reason":"Conflict","code":409}"#),
             };
-            Response::builder()
-                .status(code)
-                .body(Body::from(body.as_bytes().to_vec()))
+            Response::builder().status(code).body(Body::from(body.as_bytes().to_vec()))
         });
         let mut election = Election::new(Client::new(service, "n"), "n", "me".to_owned());
         let start = Instant::now();

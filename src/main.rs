@@ -94,10 +94,7 @@ enum Failure {
     #[error("cannot find the Kubernetes API server: {0}. Set KUBECONFIG, or run in a pod")]
     Cluster(Box<kube::Error>),
     #[error("cannot listen on {address}: {source}. Choose another address with --listen")]
-    Listen {
-        address: SocketAddr,
-        source: std::io::Error,
-    },
+    Listen { address: SocketAddr, source: std::io::Error },
     #[error("cannot install the signal handlers: {0}")]
     Signals(std::io::Error),
     #[error(transparent)]
@@ -105,9 +102,7 @@ enum Failure {
 }
 
 fn print(text: &str) -> Result<(), Failure> {
-    std::io::stdout()
-        .write_all(text.as_bytes())
-        .map_err(Failure::Print)
+    std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Print)
 }
 
 fn main() -> ExitCode {
@@ -137,11 +132,7 @@ fn init_logging(run: &Run) -> Result<(), Failure> {
     let filter =
         EnvFilter::try_new(&run.log_level).map_err(|_| Failure::LogLevel(run.log_level.clone()))?;
     let terminal = std::io::stderr().is_terminal();
-    let format = run.log_format.unwrap_or(if terminal {
-        LogFormat::Text
-    } else {
-        LogFormat::Json
-    });
+    let format = run.log_format.unwrap_or(if terminal { LogFormat::Text } else { LogFormat::Json });
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         // Reporting a closed stderr on stderr would panic.
@@ -156,9 +147,7 @@ fn init_logging(run: &Run) -> Result<(), Failure> {
 
 /// By default, a request waits forever for an API server that has lost power.
 async fn kubernetes_client() -> Result<kube::Client, kube::Error> {
-    let mut config = kube::Config::infer()
-        .await
-        .map_err(kube::Error::InferConfig)?;
+    let mut config = kube::Config::infer().await.map_err(kube::Error::InferConfig)?;
     config.read_timeout = Some(controller::READ_TIMEOUT);
     config.reset_reader_on_write = true;
     config.try_into()
@@ -167,16 +156,11 @@ async fn kubernetes_client() -> Result<kube::Client, kube::Error> {
 async fn run_operator(run: Run) -> Result<(), Failure> {
     init_logging(&run)?;
     let mut stop = Box::pin(stop_signal()?);
-    let client = kubernetes_client()
-        .await
-        .map_err(|error| Failure::Cluster(Box::new(error)))?;
+    let client = kubernetes_client().await.map_err(|error| Failure::Cluster(Box::new(error)))?;
     let metrics = Arc::new(Metrics::default());
     let listener = web::bind(run.listen)
         .await
-        .map_err(|source| Failure::Listen {
-            address: run.listen,
-            source,
-        })?;
+        .map_err(|source| Failure::Listen { address: run.listen, source })?;
     tokio::spawn(web::serve(listener, metrics.clone()));
     let assigns_user_ids = tokio::select! {
         () = &mut stop => return Ok(()),
@@ -212,9 +196,7 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
         controller::run(operator, &namespaces, stop).await;
         return Ok(());
     };
-    let identity = run
-        .identity
-        .unwrap_or_else(|| format!("process-{}", std::process::id()));
+    let identity = run.identity.unwrap_or_else(|| format!("process-{}", std::process::id()));
     let mut election = Election::new(client, lease_namespace, identity);
     tokio::select! {
         () = &mut stop => return Ok(()),

@@ -45,22 +45,14 @@ impl Default for Metrics {
         let (serving, wanted) = (Family::default(), Family::default());
         let (restoring, archiver_missing) = (Family::default(), Family::default());
         let left_alone = Family::default();
-        registry.register(
-            "reconciles",
-            "Reconciliations, by outcome",
-            reconciles.clone(),
-        );
+        registry.register("reconciles", "Reconciliations, by outcome", reconciles.clone());
         registry.register_with_unit(
             "reconcile_duration",
             "Duration of a reconciliation",
             Unit::Seconds,
             duration.clone(),
         );
-        registry.register(
-            "member_restarts",
-            "Members the operator restarted",
-            restarts.clone(),
-        );
+        registry.register("member_restarts", "Members the operator restarted", restarts.clone());
         registry.register(
             "membership_changes",
             "Membership changes that the operator made",
@@ -76,16 +68,8 @@ impl Default for Metrics {
             "1 while a quorum serves clients",
             quorum.clone(),
         );
-        registry.register(
-            "cluster_members_serving",
-            "Members that serve",
-            serving.clone(),
-        );
-        registry.register(
-            "cluster_members_wanted",
-            "Members the spec asks for",
-            wanted.clone(),
-        );
+        registry.register("cluster_members_serving", "Members that serve", serving.clone());
+        registry.register("cluster_members_wanted", "Members the spec asks for", wanted.clone());
         registry.register(
             "cluster_left_alone",
             "1 while the operator of another namespace is responsible for the cluster",
@@ -122,18 +106,14 @@ impl Metrics {
     /// Shows that this operator is active, even if it has no cluster to reconcile.
     pub fn start_counting_reconciles(&self) {
         for outcome in ["success", "error"] {
-            self.reconciles
-                .get_or_create(&OutcomeLabel { outcome })
-                .inc_by(0);
+            self.reconciles.get_or_create(&OutcomeLabel { outcome }).inc_by(0);
         }
     }
 
     /// Counts a reconciliation.
     pub fn record_reconcile(&self, succeeded: bool, took: Duration) {
         let outcome = if succeeded { "success" } else { "error" };
-        self.reconciles
-            .get_or_create(&OutcomeLabel { outcome })
-            .inc();
+        self.reconciles.get_or_create(&OutcomeLabel { outcome }).inc();
         self.duration.observe(took.as_secs_f64());
     }
 
@@ -187,19 +167,13 @@ impl Metrics {
         lacks_archiver: bool,
     ) {
         let cluster = cluster(namespace, name);
-        self.restoring
-            .get_or_create(&cluster)
-            .set(is_restoring.into());
-        self.archiver_missing
-            .get_or_create(&cluster)
-            .set(lacks_archiver.into());
+        self.restoring.get_or_create(&cluster).set(is_restoring.into());
+        self.archiver_missing.get_or_create(&cluster).set(lacks_archiver.into());
     }
 
     /// Records that the operator of another namespace is responsible for a cluster.
     pub fn set_left_alone(&self, namespace: &str, name: &str) {
-        self.left_alone
-            .get_or_create(&cluster(namespace, name))
-            .set(1);
+        self.left_alone.get_or_create(&cluster(namespace, name)).set(1);
     }
 
     /// Records that this operator is responsible for a cluster again.
@@ -231,8 +205,5 @@ impl Metrics {
 }
 
 fn cluster(namespace: &str, name: &str) -> ClusterLabels {
-    ClusterLabels {
-        namespace: namespace.to_owned(),
-        name: name.to_owned(),
-    }
+    ClusterLabels { namespace: namespace.to_owned(), name: name.to_owned() }
 }

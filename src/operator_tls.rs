@@ -68,9 +68,7 @@ impl OperatorTls {
         {
             let certificates = reports.filter_map(|report| report.certificates.as_ref());
             let of_clients = certificates.filter_map(|both| both.clients.as_ref());
-            verifier
-                .accepted
-                .extend(of_clients.map(|certificate| certificate.fingerprint.clone()));
+            verifier.accepted.extend(of_clients.map(|certificate| certificate.fingerprint.clone()));
         }
     }
 
@@ -155,8 +153,7 @@ impl ServerCertVerifier for MemberVerifier {
         if self.accepted.contains(&fingerprint(certificate)) {
             return Ok(ServerCertVerified::assertion());
         }
-        self.own
-            .verify_server_cert(certificate, intermediates, name, ocsp, now)
+        self.own.verify_server_cert(certificate, intermediates, name, ocsp, now)
     }
 
     fn verify_tls12_signature(
@@ -165,8 +162,7 @@ impl ServerCertVerifier for MemberVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.own
-            .verify_tls12_signature(message, certificate, signature)
+        self.own.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -175,8 +171,7 @@ impl ServerCertVerifier for MemberVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.own
-            .verify_tls13_signature(message, certificate, signature)
+        self.own.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -195,9 +190,7 @@ fn certificate_verifier(
         authorities.add(certificate).ok()?;
     }
     let provider = Arc::new(ring::default_provider());
-    WebPkiServerVerifier::builder_with_provider(Arc::new(authorities), provider)
-        .build()
-        .ok()
+    WebPkiServerVerifier::builder_with_provider(Arc::new(authorities), provider).build().ok()
 }
 
 /// Trusts the members' authorities, and has a new certificate of the operator.
@@ -228,9 +221,7 @@ mod tests {
         let subject = Subject {
             cluster: "default/demo".to_owned(),
             lifetime: SignedDuration::from_hours(24),
-            hosts: CertificateUse::ALL
-                .map(|usage| (usage, hosts.clone()))
-                .into(),
+            hosts: CertificateUse::ALL.map(|usage| (usage, hosts.clone())).into(),
         };
         renew(files, renewals, &subject, Timestamp::now()).expect("randomness")
     }

@@ -42,12 +42,7 @@ struct ObservedLease {
 impl OtherOperators {
     /// `own` is this operator's namespace.
     pub fn new(client: Client, own_namespace: Option<String>, clock: Clock) -> Self {
-        Self {
-            client,
-            own_namespace,
-            clock,
-            leases: Mutex::default(),
-        }
+        Self { client, own_namespace, clock, leases: Mutex::default() }
     }
 
     /// The namespace of the operator that is responsible for a cluster. None: this operator is.
@@ -83,17 +78,13 @@ impl OtherOperators {
             leases.remove(namespace);
             return true;
         };
-        let renewal = lease
-            .and_then(|lease| lease.spec)
-            .map(|spec| (spec.renew_time, spec.holder_identity));
-        let unchanged_since = { leases.get(namespace) }
+        let renewal =
+            lease.and_then(|lease| lease.spec).map(|spec| (spec.renew_time, spec.holder_identity));
+        let unchanged_since = leases
+            .get(namespace)
             .filter(|seen| seen.renewal == renewal)
             .map_or(now, |seen| seen.unchanged_since);
-        let seen = ObservedLease {
-            renewal,
-            unchanged_since,
-            read_at: now,
-        };
+        let seen = ObservedLease { renewal, unchanged_since, read_at: now };
         leases.insert(namespace.to_owned(), seen);
         is_recent(unchanged_since, TAKEOVER_DELAY)
     }

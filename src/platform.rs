@@ -19,10 +19,9 @@ pub async fn assigns_user_ids(client: &Client) -> bool {
             }
             // OpenShift lets everybody read them.
             Err(kube::Error::Api(status)) if status.code == 403 => return false,
-            Err(error) => tracing::warn!(
-                error = describe(&error),
-                "cannot read the API groups; retrying"
-            ),
+            Err(error) => {
+                tracing::warn!(error = describe(&error), "cannot read the API groups; retrying")
+            }
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }

@@ -192,14 +192,8 @@ mod tests {
     use crate::plan::Predicate;
     use std::collections::BTreeSet;
 
-    const CONDITIONS: [&str; 6] = [
-        "Ready",
-        "QuorumAvailable",
-        "Progressing",
-        "Degraded",
-        "Paused",
-        "ContinuousArchiving",
-    ];
+    const CONDITIONS: [&str; 6] =
+        ["Ready", "QuorumAvailable", "Progressing", "Degraded", "Paused", "ContinuousArchiving"];
 
     #[test]
     fn the_status_page_explains_every_reason_and_no_other() {
@@ -218,10 +212,7 @@ mod tests {
             .chain(Predicate::ALL.iter().map(|word| word.name()))
             .collect();
         let missing: Vec<_> = known.difference(&explained).collect();
-        assert!(
-            missing.is_empty(),
-            "docs/operate/status.md does not explain {missing:?}"
-        );
+        assert!(missing.is_empty(), "docs/operate/status.md does not explain {missing:?}");
         let stale: Vec<_> = explained.difference(&known).collect();
         assert!(
             stale.is_empty(),

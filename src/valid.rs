@@ -293,9 +293,7 @@ pub struct InvalidSpec {
 }
 
 fn invalid(sentence: impl Into<String>) -> InvalidSpec {
-    InvalidSpec {
-        sentence: sentence.into(),
-    }
+    InvalidSpec { sentence: sentence.into() }
 }
 
 impl ValidCluster {
@@ -304,9 +302,7 @@ impl ValidCluster {
         let name = cluster.name_any();
         if name.len() > NAME_LENGTH_MAX
             || !name.starts_with(|c: char| c.is_ascii_lowercase())
-            || !name
-                .chars()
-                .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
+            || !name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
         {
             return Err(invalid(format!(
                 "the name '{name}' is invalid: use at most {NAME_LENGTH_MAX} lower-case letters, \
@@ -332,22 +328,13 @@ impl ValidCluster {
         let annotation = |key: &str| cluster.annotations().get(key).cloned();
         Ok(Self {
             owner,
-            created: cluster
-                .meta()
-                .creation_timestamp
-                .as_ref()
-                .map(|time| time.0),
+            created: cluster.meta().creation_timestamp.as_ref().map(|time| time.0),
             first_server_id: members[0].id,
             // `members` has checked that replicas is at most 15.
             voter_count: spec.replicas as u8,
             members,
-            image: spec
-                .image
-                .clone()
-                .unwrap_or_else(|| settings.default_image.clone()),
-            image_pull_policy: spec
-                .image_pull_policy
-                .unwrap_or(ImagePullPolicy::IfNotPresent),
+            image: spec.image.clone().unwrap_or_else(|| settings.default_image.clone()),
+            image_pull_policy: spec.image_pull_policy.unwrap_or(ImagePullPolicy::IfNotPresent),
             image_pull_secrets: spec.image_pull_secrets.clone().unwrap_or_default(),
             config: config(spec.config.as_ref())?,
             ephemeral: storage.ephemeral.unwrap_or(false),
@@ -363,7 +350,7 @@ impl ValidCluster {
             member_services: services.members,
             superuser_secret: auth.superuser.map(|secret| secret.secret_name),
             users,
-            user_namespaces: { auth.user_namespaces.into_iter() }.flatten().collect(),
+            user_namespaces: auth.user_namespaces.into_iter().flatten().collect(),
             max_user_quota: auth.max_user_quota.unwrap_or_default(),
             has_older_members: false,
             certificate_lifetime: certificate_lifetime(spec.tls.as_ref())?,
@@ -372,11 +359,7 @@ impl ValidCluster {
                 Some(MemberTls::Required) | None => PeerTls::Required,
             },
             client_certificate: client_certificate(spec.tls.as_ref())?,
-            plaintext: spec
-                .tls
-                .as_ref()
-                .and_then(|tls| tls.plaintext)
-                .unwrap_or_default(),
+            plaintext: spec.tls.as_ref().and_then(|tls| tls.plaintext).unwrap_or_default(),
             authorities_since: annotation(ANNOTATION_ROTATE_AUTHORITIES)
                 .map(|time| time.parse().map_err(|_| time)),
             authentication_required: auth.require_authentication.unwrap_or(false),
@@ -413,11 +396,7 @@ impl ValidCluster {
             ordinal,
             id: ServerId(self.first_server_id.0.checked_add(ordinal)?),
             pod: format!("{}-{ordinal}", self.name),
-            role: if ordinal < self.voter_count {
-                Role::Participant
-            } else {
-                Role::Observer
-            },
+            role: if ordinal < self.voter_count { Role::Participant } else { Role::Observer },
         })
     }
 
@@ -429,8 +408,7 @@ impl ValidCluster {
     /// The member whose pod has this name.
     pub fn member_of_pod(&self, pod: &str) -> Option<Member> {
         let ordinal = pod.strip_prefix(self.name.as_str())?.strip_prefix('-')?;
-        self.member(ordinal.parse().ok()?)
-            .filter(|member| member.pod == pod)
+        self.member(ordinal.parse().ok()?).filter(|member| member.pod == pod)
     }
 
     /// `<name>-headless`.
@@ -516,19 +494,15 @@ impl ValidCluster {
 }
 
 fn client_certificate(tls: Option<&Tls>) -> Result<ClientCertificateSource, InvalidSpec> {
-    let (issuer, secret) = tls.map_or((None, None), |tls| {
-        (tls.issuer_ref.as_ref(), tls.secret_name.as_ref())
-    });
+    let (issuer, secret) =
+        tls.map_or((None, None), |tls| (tls.issuer_ref.as_ref(), tls.secret_name.as_ref()));
     Ok(match (issuer, secret) {
         (None, None) => ClientCertificateSource::Operator,
         (None, Some(secret)) => ClientCertificateSource::Secret(secret.clone()),
         (Some(issuer), None) => ClientCertificateSource::Issuer {
             name: issuer.name.clone(),
             kind: issuer.kind.clone().unwrap_or_else(|| "Issuer".to_owned()),
-            group: issuer
-                .group
-                .clone()
-                .unwrap_or_else(|| CERT_MANAGER.to_owned()),
+            group: issuer.group.clone().unwrap_or_else(|| CERT_MANAGER.to_owned()),
         },
         (Some(_), Some(_)) => {
             return Err(invalid(
@@ -550,14 +524,10 @@ fn members(
     first: i32,
 ) -> Result<Vec<Member>, InvalidSpec> {
     if !(1..=REPLICAS_MAX).contains(&replicas) {
-        return Err(invalid(format!(
-            "set replicas to a number from 1 to {REPLICAS_MAX}"
-        )));
+        return Err(invalid(format!("set replicas to a number from 1 to {REPLICAS_MAX}")));
     }
     if !(0..=OBSERVERS_MAX).contains(&observers) {
-        return Err(invalid(format!(
-            "set observers to a number from 0 to {OBSERVERS_MAX}"
-        )));
+        return Err(invalid(format!("set observers to a number from 0 to {OBSERVERS_MAX}")));
     }
     let count = replicas + observers;
     if !(1..=255).contains(&first) || first + count - 1 > 255 {
@@ -572,11 +542,7 @@ fn members(
             ordinal: ordinal as u8,
             id: ServerId((first + ordinal) as u8),
             pod: format!("{name}-{ordinal}"),
-            role: if ordinal < replicas {
-                Role::Participant
-            } else {
-                Role::Observer
-            },
+            role: if ordinal < replicas { Role::Participant } else { Role::Observer },
         })
         .collect())
 }
@@ -611,7 +577,10 @@ fn certificate_lifetime(tls: Option<&Tls>) -> Result<SignedDuration, InvalidSpec
 
 /// Checks the names of the Secrets and namespaces that the operator reads.
 fn check_references(auth: &Auth, tls: Option<&Tls>) -> Result<(), InvalidSpec> {
-    let mut names = { auth.users.iter().flatten() }
+    let mut names = auth
+        .users
+        .iter()
+        .flatten()
         .filter_map(|user| user.secret_name.as_ref())
         .chain(auth.superuser.iter().map(|secret| &secret.secret_name))
         .chain(auth.user_namespaces.iter().flatten())
@@ -629,11 +598,9 @@ fn check_references(auth: &Auth, tls: Option<&Tls>) -> Result<(), InvalidSpec> {
 fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, InvalidSpec> {
     let given = auth.users.as_deref().unwrap_or_default();
     if given.len() > USERS_MAX {
-        return Err(invalid(format!(
-            "auth.users has more than {USERS_MAX} users: remove some"
-        )));
+        return Err(invalid(format!("auth.users has more than {USERS_MAX} users: remove some")));
     }
-    let is_shared = { auth.user_namespaces.iter() }.any(|namespaces| !namespaces.is_empty());
+    let is_shared = auth.user_namespaces.iter().any(|namespaces| !namespaces.is_empty());
     if given.is_empty() && !is_shared && auth.require_authentication == Some(true) {
         return Err(invalid(
             "add users to auth.users, or remove auth.requireAuthentication: without users no \
@@ -646,9 +613,7 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
         if name == "super"
             || name.len() > USER_NAME_LENGTH_MAX
             || !name.starts_with(|c: char| c.is_ascii_alphanumeric())
-            || !name
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "._@-".contains(c))
+            || !name.chars().all(|c| c.is_ascii_alphanumeric() || "._@-".contains(c))
         {
             return Err(invalid(format!(
                 "auth.users has the invalid name '{}': use letters, digits, '.', '_', '@' and '-', \
@@ -726,9 +691,8 @@ const DEFAULT_CONFIG: [(&str, &str); 6] = [
 fn config(
     given: Option<&BTreeMap<String, IntOrString>>,
 ) -> Result<BTreeMap<String, String>, InvalidSpec> {
-    let mut config: BTreeMap<String, String> = DEFAULT_CONFIG
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into();
+    let mut config: BTreeMap<String, String> =
+        DEFAULT_CONFIG.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     let mut spellings = BTreeSet::new();
     let given = given.into_iter().flatten();
     for (count, (key, value)) in given.enumerate() {
@@ -738,26 +702,16 @@ fn config(
             )));
         }
         let lower = key.to_ascii_lowercase();
-        if key.is_empty()
-            || !key
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c))
-        {
+        if key.is_empty() || !key.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c)) {
             return Err(invalid(format!(
                 "config has the invalid key '{}': use letters, digits, '.', '_' and '-' only",
                 key.escape_default()
             )));
         }
-        if RESERVED_KEYS
-            .iter()
-            .any(|reserved| reserved.eq_ignore_ascii_case(key))
-            || RESERVED_PREFIXES
-                .iter()
-                .any(|prefix| lower.starts_with(prefix))
+        if RESERVED_KEYS.iter().any(|reserved| reserved.eq_ignore_ascii_case(key))
+            || RESERVED_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
         {
-            return Err(invalid(format!(
-                "remove {key} from config: the operator sets it"
-            )));
+            return Err(invalid(format!("remove {key} from config: the operator sets it")));
         }
         if TLS_KEYS.iter().any(|tls| tls.eq_ignore_ascii_case(key))
             || TLS_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
@@ -766,22 +720,16 @@ fn config(
                 "remove {key} from config: the operator sets up TLS; spec.tls has its options"
             )));
         }
-        if SECRET_PREFIXES
-            .iter()
-            .any(|prefix| lower.starts_with(&prefix.to_ascii_lowercase()))
-        {
+        if SECRET_PREFIXES.iter().any(|prefix| lower.starts_with(&prefix.to_ascii_lowercase())) {
             return Err(invalid(format!(
                 "remove {key} from config, where everyone can read it: name a Secret in auth.users"
             )));
         }
         if lower.starts_with("zookeeper.") {
-            return Err(invalid(format!(
-                "write {key} in config without its prefix 'zookeeper.'"
-            )));
+            return Err(invalid(format!("write {key} in config without its prefix 'zookeeper.'")));
         }
-        if let Some((exact, _)) = DEFAULT_CONFIG
-            .iter()
-            .find(|(known, _)| known.eq_ignore_ascii_case(key))
+        if let Some((exact, _)) =
+            DEFAULT_CONFIG.iter().find(|(known, _)| known.eq_ignore_ascii_case(key))
             && exact != key
         {
             return Err(invalid(format!(
@@ -830,12 +778,5 @@ fn cluster_id(namespace: &str, name: &str) -> String {
     bytes[6] = (bytes[6] & 0x0f) | 0x80;
     bytes[8] = (bytes[8] & 0x3f) | 0x80;
     let hex = hexadecimal(&bytes);
-    format!(
-        "{}-{}-{}-{}-{}",
-        &hex[..8],
-        &hex[8..12],
-        &hex[12..16],
-        &hex[16..20],
-        &hex[20..]
-    )
+    format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
 }

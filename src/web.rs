@@ -73,18 +73,11 @@ fn answer(
         "/metrics" => (StatusCode::OK, metrics.encode()),
         // An operator that waits for the lease is ready, too.
         "/healthz" | "/readyz" => (StatusCode::OK, "ok\n".to_owned()),
-        _ => (
-            StatusCode::NOT_FOUND,
-            "see /metrics, /healthz, /readyz\n".to_owned(),
-        ),
+        _ => (StatusCode::NOT_FOUND, "see /metrics, /healthz, /readyz\n".to_owned()),
     };
     let mut response = Response::new(Full::new(Bytes::from(body)));
     *response.status_mut() = status;
-    let content_type = if path == "/metrics" {
-        OPEN_METRICS
-    } else {
-        TEXT
-    };
+    let content_type = if path == "/metrics" { OPEN_METRICS } else { TEXT };
     let value = HeaderValue::from_static(content_type);
     response.headers_mut().insert(CONTENT_TYPE, value);
     Ok(response)

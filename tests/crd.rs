@@ -44,12 +44,7 @@ fn every_validation_rule_has_a_message_and_no_field_has_a_default() {
                 rule["rule"]
             );
         }
-        unvisited.extend(
-            value
-                .as_object()
-                .into_iter()
-                .flat_map(|object| object.values()),
-        );
+        unvisited.extend(value.as_object().into_iter().flat_map(|object| object.values()));
         unvisited.extend(value.as_array().into_iter().flatten());
     }
     assert!(rules >= 18, "only {rules} rules");
@@ -68,17 +63,12 @@ fn replicas_is_the_only_required_field() {
 #[test]
 fn every_field_has_a_description_and_every_enum_explains_its_values_and_its_default() {
     let schema = &schema()["properties"];
-    let mut unvisited = vec![
-        ("spec".to_owned(), &schema["spec"]),
-        ("status".to_owned(), &schema["status"]),
-    ];
+    let mut unvisited =
+        vec![("spec".to_owned(), &schema["spec"]), ("status".to_owned(), &schema["status"])];
     let mut enums = 0;
     while let Some((path, field)) = unvisited.pop() {
         let description = field["description"].as_str().unwrap_or_default();
-        assert!(
-            description.len() > 10,
-            "{path} has no description: {description:?}"
-        );
+        assert!(description.len() > 10, "{path} has no description: {description:?}");
         if let Some(values) = field["enum"].as_array() {
             enums += 1;
             for value in values.iter().filter_map(Value::as_str) {
@@ -93,14 +83,11 @@ fn every_field_has_a_description_and_every_enum_explains_its_values_and_its_defa
             );
         }
         let fields = field["properties"].as_object().into_iter().flatten();
-        let items = field["items"]["properties"]
-            .as_object()
-            .into_iter()
-            .flatten();
+        let items = field["items"]["properties"].as_object().into_iter().flatten();
         // Some fields of Kubernetes' own types have no description.
         let items = items.filter(|(_, inner)| inner["description"].is_string());
         unvisited
-            .extend({ fields.chain(items) }.map(|(name, inner)| (format!("{path}.{name}"), inner)));
+            .extend(fields.chain(items).map(|(name, inner)| (format!("{path}.{name}"), inner)));
     }
     assert!(enums >= 4, "only {enums} enums");
 }

@@ -19,9 +19,7 @@ fn parse(text: &str) -> Document {
         match event {
             Event::Start(Tag::Heading { .. }) => heading = Some(String::new()),
             Event::End(TagEnd::Heading(_)) => {
-                document
-                    .anchors
-                    .extend(heading.take().map(|text| anchor(&text)));
+                document.anchors.extend(heading.take().map(|text| anchor(&text)));
             }
             Event::Start(Tag::Link { dest_url, .. }) => document.links.push(dest_url.to_string()),
             Event::Text(text) | Event::Code(text) => {
@@ -63,7 +61,7 @@ fn every_alert_has_a_test_and_a_section_for_its_runbook_url() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = parse(&fs::read_to_string(root.join("docs/operate/monitoring.md")).unwrap());
     let alerts = include_str!("../charts/zookeeper-operator/files/alerts.yaml");
-    let names = { alerts.lines() }.filter_map(|line| line.trim().strip_prefix("- alert: "));
+    let names = alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
     let names: BTreeSet<String> = names.map(str::to_lowercase).collect();
     let tests = include_str!("alerts.yaml").to_lowercase();
     assert_eq!(names.iter().find(|name| !tests.contains(*name)), None);
@@ -85,15 +83,10 @@ fn alerts_about_archives_and_disks_use_metrics_that_exist() {
 #[test]
 fn every_link_leads_somewhere() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut paths = [
-        "README.md",
-        "ARCHITECTURE.md",
-        "CONTRIBUTING.md",
-        "CHANGELOG.md",
-        "SECURITY.md",
-    ]
-    .map(|name| root.join(name))
-    .to_vec();
+    let mut paths =
+        ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md"]
+            .map(|name| root.join(name))
+            .to_vec();
     add_documents(&root.join("docs"), &mut paths);
     let documents = paths
         .iter()

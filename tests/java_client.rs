@@ -52,22 +52,14 @@ fn certificates(now: Timestamp) -> CertificateFiles {
 
 /// The lines about clients in the operator's `zoo.cfg`, with other directories and another port.
 fn client_settings(cluster: &ValidCluster, secure_port: u16) -> String {
-    const PREFIXES: [&str; 6] = [
-        "secureClientPort=",
-        "ssl.",
-        "sasl.",
-        "enforce.",
-        "X509",
-        "Digest",
-    ];
+    const PREFIXES: [&str; 6] =
+        ["secureClientPort=", "ssl.", "sasl.", "enforce.", "X509", "Digest"];
     let is_wanted = |line: &&str| {
         let mut prefixes = PREFIXES.iter();
         prefixes.any(|prefix| line.starts_with(prefix)) && !line.starts_with("ssl.quorum")
     };
     let text = zoo_cfg(cluster).replace("=2281", &format!("={secure_port}"));
-    let text = text
-        .replace("/certificates/", "DIR/")
-        .replace("/auth/", "DIR/");
+    let text = text.replace("/certificates/", "DIR/").replace("/auth/", "DIR/");
     let lines = text.lines().filter(is_wanted);
     lines.map(|line| format!("{line}\n")).collect()
 }
@@ -125,16 +117,7 @@ fn apaches_client_logs_in_with_the_certificate_or_the_password_that_the_operator
         .expect("java is installed");
     let printed = String::from_utf8_lossy(&output.stdout);
     let log = String::from_utf8_lossy(&output.stderr);
-    let expected = [
-        "[x509:CN=alice] reads",
-        "[x509:CN=bob] may not read",
-        "[sasl:alice] reads",
-    ];
+    let expected = ["[x509:CN=alice] reads", "[x509:CN=bob] may not read", "[sasl:alice] reads"];
     let lines: Vec<&str> = printed.lines().collect();
-    assert_eq!(
-        lines,
-        expected,
-        "{log}\n{}",
-        ensemble.members[0].log_tail(30)
-    );
+    assert_eq!(lines, expected, "{log}\n{}", ensemble.members[0].log_tail(30));
 }

@@ -38,17 +38,10 @@ fn the_reports_of_a_standby_a_failing_archiver_and_a_completed_backup_are_unders
     let ensemble = Ensemble::start(&Programs::ours(server), "S", &config).unwrap();
     let port = ensemble.members[0].admin_port;
     let report = || serde_json::from_str::<MemberReport>(&send(port, "GET /member")).unwrap();
-    assert!(
-        !wait_for("a standby", LIMIT, || report().archive)
-            .unwrap()
-            .active
-    );
+    assert!(!wait_for("a standby", LIMIT, || report().archive).unwrap().active);
 
     send(port, "POST /commands/archive?active=true");
-    wait_for("an error without the key", LIMIT, || {
-        report().archive?.error
-    })
-    .unwrap();
+    wait_for("an error without the key", LIMIT, || report().archive?.error).unwrap();
     std::fs::write(&new_key, "k".repeat(32)).unwrap();
     std::fs::rename(new_key, key).unwrap();
 
@@ -56,10 +49,7 @@ fn the_reports_of_a_standby_a_failing_archiver_and_a_completed_backup_are_unders
     let backup = wait_for("a backup in a working archive", LIMIT, || {
         let archive = report().archive.filter(|it| it.active && it.can_continue)?;
         let backup = archive.backup("now")?.clone();
-        archive
-            .restorable
-            .and(archive.newest_snapshot)
-            .and(archive.lag_seconds)?;
+        archive.restorable.and(archive.newest_snapshot).and(archive.lag_seconds)?;
         (backup.state == BackupState::Completed).then_some(backup)
     })
     .unwrap();

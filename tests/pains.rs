@@ -32,7 +32,10 @@ fn each_of_the_twenty_one_problems_names_tests_that_exist() {
         }
         problems += 1;
         // Names of tests have more underscores than paths and fields.
-        let names: Vec<&str> = { row.split('`').skip(1).step_by(2) }
+        let names: Vec<&str> = row
+            .split('`')
+            .skip(1)
+            .step_by(2)
             .filter(|name| name.matches('_').count() > 3)
             .collect();
         assert!(!names.is_empty() || row.contains("the same four"), "{row}");

@@ -42,10 +42,7 @@ async fn a_users_nodes_are_closed_to_others_and_limited_and_unchanged_ones_are_n
 
     create(&stranger, SHARED_ROOT).await.expect("a node");
     let refused = maintain_nodes(&superuser, Some(&orders())).await;
-    assert!(
-        matches!(refused, Err(EnsembleError::Refused(_))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(EnsembleError::Refused(_))), "{refused:?}");
     stranger.delete(SHARED_ROOT, None).await.expect("deleted");
 
     // Any client may set a quota for the nodes of others.
@@ -57,18 +54,14 @@ async fn a_users_nodes_are_closed_to_others_and_limited_and_unchanged_ones_are_n
     let limits = "/zookeeper/quota/solr/zookeeper_limits";
     let set = stranger.create(limits, none, &options).await;
     set.expect("a quota");
-    create(&superuser, "/solr/a")
-        .await
-        .expect("it limits nobody");
+    create(&superuser, "/solr/a").await.expect("it limits nobody");
 
     maintain_nodes(&superuser, None).await.expect("nodes");
     for root in [SHARED_ROOT, "/zookeeper/quota/namespaces"] {
         let refused = stranger.delete(root, None).await;
         assert_eq!(refused, Err(Error::NotEmpty), "{root}");
     }
-    maintain_nodes(&superuser, Some(&orders()))
-        .await
-        .expect("nodes");
+    maintain_nodes(&superuser, Some(&orders())).await.expect("nodes");
     let path = orders().path();
     let quota = format!("/zookeeper/quota{path}");
     for closed in [SHARED_ROOT, "/namespaces/team-a", &path, &quota] {
@@ -83,20 +76,11 @@ async fn a_users_nodes_are_closed_to_others_and_limited_and_unchanged_ones_are_n
 
     // Other clients' sessions write nothing meanwhile.
     let before = create(&superuser, "/before").await.expect("a node");
-    maintain_nodes(&superuser, Some(&orders()))
-        .await
-        .expect("nodes");
+    maintain_nodes(&superuser, Some(&orders())).await.expect("nodes");
     let after = create(&superuser, "/after").await.expect("a node");
     assert_eq!(after, before + 1);
 
-    let unlimited = UserNodes {
-        nodes_max: None,
-        ..orders()
-    };
-    maintain_nodes(&superuser, Some(&unlimited))
-        .await
-        .expect("nodes");
-    create(&superuser, &format!("{path}/c"))
-        .await
-        .expect("a node");
+    let unlimited = UserNodes { nodes_max: None, ..orders() };
+    maintain_nodes(&superuser, Some(&unlimited)).await.expect("nodes");
+    create(&superuser, &format!("{path}/c")).await.expect("a node");
 }

@@ -17,17 +17,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    tracing_subscriber::fmt()
-        .with_writer(std::io::stderr)
-        .init();
-    let port = std::env::args()
-        .nth(1)
-        .map_or(Ok(2181), |port| port.parse())?;
-    let mut settings = Settings {
-        server_id: ServerId(1),
-        tick_time_ms: 2000,
-        ..Settings::default()
-    };
+    tracing_subscriber::fmt().with_writer(std::io::stderr).init();
+    let port = std::env::args().nth(1).map_or(Ok(2181), |port| port.parse())?;
+    let mut settings =
+        Settings { server_id: ServerId(1), tick_time_ms: 2000, ..Settings::default() };
     settings.client.min_session_timeout_ms = 4000;
     settings.client.max_session_timeout_ms = 40_000;
     settings.client.four_letter_words = vec!["*".to_owned()];
@@ -35,11 +28,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let server = loopback::Server::start(settings, address)?;
     let admin = AdminServer::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
-    println!(
-        "serving on {}, admin on {}",
-        server.address,
-        admin.local_address()?
-    );
+    println!("serving on {}, admin on {}", server.address, admin.local_address()?);
     tokio::spawn(admin.run(
         Arc::clone(&server.service),
         AdminConfig::default(),

@@ -120,9 +120,8 @@ fn unescape(text: &str) -> String {
             Some('f') => out.push('\u{c}'),
             Some('u') => {
                 let digits: String = chars.clone().take(4).collect();
-                let code = (digits.len() == 4)
-                    .then(|| u32::from_str_radix(&digits, 16).ok())
-                    .flatten();
+                let code =
+                    (digits.len() == 4).then(|| u32::from_str_radix(&digits, 16).ok()).flatten();
                 match code {
                     Some(code) => {
                         out.push(char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER));
@@ -144,10 +143,7 @@ mod tests {
     use super::*;
 
     fn pairs(text: &str) -> Vec<(usize, String, String)> {
-        parse(text.as_bytes())
-            .into_iter()
-            .map(|p| (p.line, p.key, p.value))
-            .collect()
+        parse(text.as_bytes()).into_iter().map(|p| (p.line, p.key, p.value)).collect()
     }
 
     fn one(text: &str) -> (String, String) {
@@ -159,15 +155,7 @@ mod tests {
 
     #[test]
     fn the_three_separators_and_spaces_around_them_are_equal() {
-        for text in [
-            "a=b",
-            "a:b",
-            "a b",
-            "  a = b  ",
-            "a\t:\tb",
-            "a   b",
-            "a= b \r\n",
-        ] {
+        for text in ["a=b", "a:b", "a b", "  a = b  ", "a\t:\tb", "a   b", "a= b \r\n"] {
             assert_eq!(one(text), ("a".into(), "b".into()), "{text:?}");
         }
     }

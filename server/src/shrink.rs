@@ -49,9 +49,6 @@ mod tests {
             shrunk += usize::from(table.capacity() < before);
         }
         let room = table.capacity();
-        assert!(
-            room <= CAPACITY_MIN && (1..=6).contains(&shrunk),
-            "{shrunk} times"
-        );
+        assert!(room <= CAPACITY_MIN && (1..=6).contains(&shrunk), "{shrunk} times");
     }
 }

@@ -78,10 +78,7 @@ impl fmt::Display for Verdict {
             Verdict::Wait(staying) => {
                 let ids: Vec<String> = staying.iter().map(ServerId::to_string).collect();
                 let ids = ids.join(", ");
-                write!(
-                    f,
-                    "the others are no quorum without it: only server {ids} serves"
-                )
+                write!(f, "the others are no quorum without it: only server {ids} serves")
             }
         }
     }
@@ -117,17 +114,17 @@ impl ShutdownPermissions {
                 });
             }
         }
-        let staying: BTreeSet<ServerId> = { present.serving.iter().copied() }
+        let staying: BTreeSet<ServerId> = present
+            .serving
+            .iter()
+            .copied()
             .filter(|id| *id != who && !self.requests.get(id).is_some_and(|other| other.allowed))
             .collect();
         let spared = membership.is_quorum(staying.iter().copied());
         let asks = |id: &ServerId| *id == who || self.requests.contains_key(id);
         let everyone = membership.voters().iter().all(asks);
-        let asking = StopRequest {
-            last_asked: now,
-            allowed: spared || everyone,
-            disconnected: false,
-        };
+        let asking =
+            StopRequest { last_asked: now, allowed: spared || everyone, disconnected: false };
         self.requests.insert(who, asking);
         if everyone {
             Verdict::Exempt(Exemption::AllStopping)
@@ -189,12 +186,8 @@ mod tests {
         }
 
         fn ask_with_earlier_requests(&mut self, id: i64, heard: &StopRequestAges) -> Verdict {
-            let present = QuorumView {
-                membership: &self.membership,
-                serving: &self.serving,
-            };
-            self.permissions
-                .decide(self.now, ServerId(id), &present, heard)
+            let present = QuorumView { membership: &self.membership, serving: &self.serving };
+            self.permissions.decide(self.now, ServerId(id), &present, heard)
         }
 
         fn serve(&mut self, serving: &[i64]) {
@@ -284,23 +277,14 @@ mod tests {
 
         let mut scene = Scene::of(&[1, 2, 3]);
         scene.serve(&[1, 2]);
-        assert_eq!(
-            scene.ask_with_earlier_requests(1, &heard),
-            Verdict::Wait(ids(&[2]))
-        );
+        assert_eq!(scene.ask_with_earlier_requests(1, &heard), Verdict::Wait(ids(&[2])));
         // The last voter asks: now all are stopping.
         let all = Verdict::Exempt(Exemption::AllStopping);
-        assert_eq!(
-            scene.ask_with_earlier_requests(2, &StopRequestAges::new()),
-            all
-        );
+        assert_eq!(scene.ask_with_earlier_requests(2, &StopRequestAges::new()), all);
         // The request of a member that has restarted no longer counts.
         scene.serve(&[1, 2, 3]);
         assert_eq!(scene.ask(1), Verdict::Wait(ids(&[3])));
-        assert_eq!(
-            scene.ask_with_earlier_requests(1, &heard),
-            Verdict::Wait(ids(&[3]))
-        );
+        assert_eq!(scene.ask_with_earlier_requests(1, &heard), Verdict::Wait(ids(&[3])));
     }
 
     #[test]
@@ -314,12 +298,7 @@ mod tests {
         assert_eq!(all.get(&ServerId(3)), Some(&Duration::from_secs(29)));
         scene.now += Duration::from_secs(2);
         assert_eq!(scene.ask(2), Verdict::Wait(ids(&[1])));
-        assert!(
-            !scene
-                .permissions
-                .request_ages(scene.now)
-                .contains_key(&ServerId(3))
-        );
+        assert!(!scene.permissions.request_ages(scene.now).contains_key(&ServerId(3)));
     }
 
     #[test]

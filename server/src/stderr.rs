@@ -18,11 +18,7 @@ const QUEUE_BYTES_MAX: usize = 1 << 20;
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 static HAS_THREAD: AtomicBool = AtomicBool::new(false);
-static QUEUE: Mutex<Queue> = Mutex::new(Queue {
-    lines: VecDeque::new(),
-    bytes: 0,
-    dropped: 0,
-});
+static QUEUE: Mutex<Queue> = Mutex::new(Queue { lines: VecDeque::new(), bytes: 0, dropped: 0 });
 /// Notified when a line is added or written.
 static CHANGED: Condvar = Condvar::new();
 

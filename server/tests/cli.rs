@@ -9,10 +9,7 @@ use std::process::{Command, Output};
 use zookeeper_server::storage::Directories;
 
 fn server(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_zookeeper-server"))
-        .args(args)
-        .output()
-        .unwrap()
+    Command::new(env!("CARGO_BIN_EXE_zookeeper-server")).args(args).output().unwrap()
 }
 
 fn stdout(output: &Output) -> String {
@@ -24,10 +21,7 @@ fn stderr(output: &Output) -> String {
 }
 
 fn golden(name: &str) -> String {
-    format!(
-        "{}/tests/golden/java-3.9.5/{name}",
-        env!("CARGO_MANIFEST_DIR")
-    )
+    format!("{}/tests/golden/java-3.9.5/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 /// Creates a directory with a `zoo.cfg`, and returns the file's path with it.
@@ -45,10 +39,7 @@ fn member(config: &str) -> (tempfile::TempDir, String) {
 #[test]
 fn the_version_begins_with_that_of_apache_zookeeper() {
     let output = server(&["--version"]);
-    assert!(
-        stdout(&output).starts_with("zookeeper-server 3.9.5-"),
-        "{output:?}"
-    );
+    assert!(stdout(&output).starts_with("zookeeper-server 3.9.5-"), "{output:?}");
 }
 
 #[test]
@@ -79,10 +70,7 @@ fn init_can_run_again_and_refuses_the_disk_of_another_member() {
     let output = init(&["--id", "3", "--cluster-id", "c-1", "--bootstrap", "true"]);
     assert!(output.status.success(), "{output:?}");
     assert_eq!(fs::read_to_string(data.join("myid")).unwrap(), "3\n");
-    assert_eq!(
-        fs::read_to_string(data.join("cluster-id")).unwrap(),
-        "c-1\n"
-    );
+    assert_eq!(fs::read_to_string(data.join("cluster-id")).unwrap(), "c-1\n");
     assert!(data.join("version-2").is_dir() && dir.path().join("log/version-2").is_dir());
     // Java's script writes the marker to dataDir, Java's server looks for it in dataLogDir.
     assert!(data.join("initialize").exists() && dir.path().join("log/initialize").exists());
@@ -93,18 +81,10 @@ fn init_can_run_again_and_refuses_the_disk_of_another_member() {
 
     let other = init(&["--id", "4"]);
     assert_eq!(other.status.code(), Some(1));
-    assert!(
-        stderr(&other).contains("says 3, not 4"),
-        "{}",
-        stderr(&other)
-    );
+    assert!(stderr(&other).contains("says 3, not 4"), "{}", stderr(&other));
     let other = init(&["--id", "3", "--cluster-id", "c-2"]);
     assert_eq!(other.status.code(), Some(1));
-    assert!(
-        stderr(&other).contains("says c-1, not c-2"),
-        "{}",
-        stderr(&other)
-    );
+    assert!(stderr(&other).contains("says c-1, not c-2"), "{}", stderr(&other));
 }
 
 #[test]
@@ -155,11 +135,7 @@ fn snapshot_verify_finds_damage() {
     let output = server(&["snapshot", "verify", &golden("")]);
     assert!(output.status.success(), "{output:?}");
     assert_eq!(stdout(&output).lines().count(), 4);
-    assert!(
-        stdout(&output)
-            .lines()
-            .all(|line| line.contains(": ok, zxid "))
-    );
+    assert!(stdout(&output).lines().all(|line| line.contains(": ok, zxid ")));
 
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("snapshot.17");
@@ -182,16 +158,11 @@ fn snapshot_dump_writes_text_or_json_lines() {
     assert!(text.contains("\n/ünïcödé\n"), "{text}");
     assert!(text.contains("\n  data count=100,bytes=-1\n"), "{text}");
     let json = stdout(&server(&["snapshot", "dump", "-o", "json", &file]));
-    let lines: Vec<serde_json::Value> = json
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect();
+    let lines: Vec<serde_json::Value> =
+        json.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines.len(), 1 + 17);
     let plain = lines.iter().find(|line| line["path"] == "/plain").unwrap();
-    assert_eq!(
-        (&plain["version"], &plain["mzxid"]),
-        (&1.into(), &"0xb".into())
-    );
+    assert_eq!((&plain["version"], &plain["mzxid"]), (&1.into(), &"0xb".into()));
 }
 
 #[test]
@@ -199,31 +170,17 @@ fn txnlog_dump_and_verify_read_a_log() {
     let log = golden("version-2/log.1");
     let text = stdout(&server(&["txnlog", "dump", &log]));
     assert_eq!(text.lines().count(), 23);
-    assert!(
-        text.lines()
-            .next()
-            .unwrap()
-            .ends_with("createSession timeout 30000 ms"),
-        "{text}"
-    );
-    assert!(
-        text.contains(" multi [create /m; setData /m; check /m]\n"),
-        "{text}"
-    );
+    assert!(text.lines().next().unwrap().ends_with("createSession timeout 30000 ms"), "{text}");
+    assert!(text.contains(" multi [create /m; setData /m; check /m]\n"), "{text}");
     assert!(text.contains(" error -110\n"), "{text}");
-    let json = stdout(&server(&[
-        "txnlog", "dump", "-o", "json", "--from", "0x17", &log,
-    ]));
+    let json = stdout(&server(&["txnlog", "dump", "-o", "json", "--from", "0x17", &log]));
     let line: serde_json::Value = serde_json::from_str(json.trim()).unwrap();
     assert_eq!(line["zxid"], "0x17");
     assert_eq!(line["path"], "/zookeeper/quota/plain/zookeeper_stats");
 
     let output = server(&["txnlog", "verify", &golden("")]);
     assert!(output.status.success(), "{output:?}");
-    assert!(
-        stdout(&output).ends_with("23 transactions, 0x1 to 0x17\n"),
-        "{output:?}"
-    );
+    assert!(stdout(&output).ends_with("23 transactions, 0x1 to 0x17\n"), "{output:?}");
     let dir = tempfile::tempdir().unwrap();
     let mut bytes = fs::read(&log).unwrap();
     // A transaction of an unknown type.
@@ -236,13 +193,7 @@ fn txnlog_dump_and_verify_read_a_log() {
     assert!(line["problem"].is_string(), "{line}");
     bytes[200] ^= 1;
     fs::write(dir.path().join("log.1"), bytes).unwrap();
-    let output = server(&[
-        "txnlog",
-        "verify",
-        "-o",
-        "json",
-        &dir.path().display().to_string(),
-    ]);
+    let output = server(&["txnlog", "verify", "-o", "json", &dir.path().display().to_string()]);
     assert_eq!(output.status.code(), Some(1));
     assert!(stdout(&output).contains(r#""whole":false"#), "{output:?}");
 }
@@ -257,10 +208,7 @@ fn txnlog_trim_ends_a_log_after_a_transaction_or_before_damage() {
 
     let output = server(&["txnlog", "trim", "--to", "0x10", &path]);
     assert!(output.status.success(), "{output:?}");
-    assert_eq!(
-        stdout(&output),
-        format!("{path}.trimmed: 16 transactions, 0x1 to 0x10\n")
-    );
+    assert_eq!(stdout(&output), format!("{path}.trimmed: 16 transactions, 0x1 to 0x10\n"));
     assert_eq!(fs::read(&log).unwrap(), bytes, "the log does not change");
     let trimmed = fs::read(dir.path().join("log.1.trimmed")).unwrap();
     assert_eq!(bytes[..trimmed.len()], trimmed);
@@ -269,10 +217,7 @@ fn txnlog_trim_ends_a_log_after_a_transaction_or_before_damage() {
     // An existing file is not overwritten.
     let output = server(&["txnlog", "trim", "--to", "0x10", &path]);
     assert_eq!(output.status.code(), Some(1));
-    assert!(
-        stderr(&output).contains(".trimmed: File exists"),
-        "{output:?}"
-    );
+    assert!(stderr(&output).contains(".trimmed: File exists"), "{output:?}");
     let output = server(&["txnlog", "trim", "--to", "0x99", &path]);
     assert_eq!(output.status.code(), Some(2));
     assert!(
@@ -287,17 +232,8 @@ fn txnlog_trim_ends_a_log_after_a_transaction_or_before_damage() {
     let output = server(&["txnlog", "trim", "--in-place", "-o", "json", &path]);
     assert!(output.status.success(), "{output:?}");
     let line: serde_json::Value = serde_json::from_str(stdout(&output).trim()).unwrap();
-    assert_eq!(
-        (&line["transactions"], &line["last"]),
-        (&16.into(), &"0x10".into())
-    );
-    assert!(
-        line["leftOut"]
-            .as_str()
-            .unwrap()
-            .contains("transaction 0x12 is intact"),
-        "{line}"
-    );
+    assert_eq!((&line["transactions"], &line["last"]), (&16.into(), &"0x10".into()));
+    assert!(line["leftOut"].as_str().unwrap().contains("transaction 0x12 is intact"), "{line}");
     assert_eq!(fs::read(&log).unwrap(), trimmed);
 }
 
@@ -357,11 +293,7 @@ fn txnlog_compare_compares_the_zxids_that_both_logs_cover() {
         stdout(&output),
         "0x1 to 0x17, 0x5 to 0x10: 12 the same, 0 only left, 0 only right, 0 changed\n"
     );
-    let other = copy(
-        "log.1",
-        |number| number != 7,
-        |number| (number == 9).then_some(TIME),
-    );
+    let other = copy("log.1", |number| number != 7, |number| (number == 9).then_some(TIME));
     let output = server(&["txnlog", "compare", &whole, &other]);
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(
@@ -371,19 +303,13 @@ fn txnlog_compare_compares_the_zxids_that_both_logs_cover() {
     let output = server(&["txnlog", "compare", "-o", "json", &other, &whole]);
     let text = stdout(&output);
     let first: serde_json::Value = serde_json::from_str(text.lines().next().unwrap()).unwrap();
-    assert_eq!(
-        (&first["zxid"], &first["in"]),
-        (&"0x7".into(), &"right".into())
-    );
+    assert_eq!((&first["zxid"], &first["in"]), (&"0x7".into(), &"right".into()));
     assert!(text.ends_with("\"same\":21}\n"), "{text}");
 }
 
 #[test]
 fn snapshot_compare_lists_differences_by_node_or_by_subtree() {
-    let (old, new) = (
-        golden("version-2/snapshot.0"),
-        golden("version-2/snapshot.17"),
-    );
+    let (old, new) = (golden("version-2/snapshot.0"), golden("version-2/snapshot.17"));
     let packed = golden("version-2/snapshot.17.gz");
     let output = server(&["snapshot", "compare", &new, &packed]);
     assert!(output.status.success(), "{output:?}");
@@ -403,23 +329,14 @@ fn snapshot_compare_lists_differences_by_node_or_by_subtree() {
         "{text}"
     );
 
-    let output = server(&[
-        "snapshot", "compare", "--nodes", "12", "-o", "json", &old, &new,
-    ]);
-    let lines: Vec<serde_json::Value> = stdout(&output)
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect();
+    let output = server(&["snapshot", "compare", "--nodes", "12", "-o", "json", &old, &new]);
+    let lines: Vec<serde_json::Value> =
+        stdout(&output).lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines.len(), 2, "{lines:?}");
     assert_eq!(lines[0]["path"], "/");
     assert_eq!(lines[0]["right"]["nodes"], 16);
     assert_eq!(lines[1]["onlyRight"], 14);
-    assert_eq!(
-        server(&["snapshot", "compare", &old, "zoo.cfg"])
-            .status
-            .code(),
-        Some(2)
-    );
+    assert_eq!(server(&["snapshot", "compare", &old, "zoo.cfg"]).status.code(), Some(2));
 }
 
 #[test]
@@ -439,11 +356,7 @@ fn directories_without_access_give_one_line_and_exit_code_1() {
             command.args(["--reuid=65534", "--regid=65534", "--clear-groups"]);
         }
         let output = command.arg(&program).args(["run", &cfg]).output().unwrap();
-        let last = stderr(&output)
-            .lines()
-            .last()
-            .unwrap_or_default()
-            .to_owned();
+        let last = stderr(&output).lines().last().unwrap_or_default().to_owned();
         (output.status.code(), last)
     };
     let data = dir.path().join("data");
@@ -454,10 +367,7 @@ fn directories_without_access_give_one_line_and_exit_code_1() {
             run_without_root(),
             (
                 Some(1),
-                format!(
-                    "zookeeper-server: can't create {}/version-2: {advice}",
-                    data.display()
-                )
+                format!("zookeeper-server: can't create {}/version-2: {advice}", data.display())
             )
         );
     }
@@ -469,10 +379,8 @@ fn directories_without_access_give_one_line_and_exit_code_1() {
     let (code, line) = run_without_root();
     assert_eq!(code, Some(1));
     assert!(
-        line.starts_with(&format!(
-            "zookeeper-server: can't write {}/version-2/",
-            data.display()
-        )) && line.ends_with(advice),
+        line.starts_with(&format!("zookeeper-server: can't write {}/version-2/", data.display()))
+            && line.ends_with(advice),
         "{line}"
     );
     allow(&data.join("version-2"), 0o777);
@@ -482,59 +390,33 @@ fn directories_without_access_give_one_line_and_exit_code_1() {
     allow(&logs.join("log.1"), 0o000);
     assert_eq!(
         run_without_root(),
-        (
-            Some(1),
-            format!(
-                "zookeeper-server: can't sync {}/log.1: {advice}",
-                logs.display()
-            )
-        )
+        (Some(1), format!("zookeeper-server: can't sync {}/log.1: {advice}", logs.display()))
     );
 }
 
 #[test]
 fn purge_deletes_files_that_the_latest_snapshots_do_not_need() {
     let (dir, cfg) = member("");
-    let (data, log) = (
-        dir.path().join("data/version-2"),
-        dir.path().join("log/version-2"),
-    );
+    let (data, log) = (dir.path().join("data/version-2"), dir.path().join("log/version-2"));
     fs::create_dir_all(&data).unwrap();
     fs::create_dir_all(&log).unwrap();
     for zxid in ["0", "4", "9", "17"] {
-        fs::copy(
-            golden("version-2/snapshot.17"),
-            data.join(format!("snapshot.{zxid}")),
-        )
-        .unwrap();
+        fs::copy(golden("version-2/snapshot.17"), data.join(format!("snapshot.{zxid}"))).unwrap();
     }
     for zxid in ["1", "5", "a"] {
         fs::copy(golden("version-2/log.1"), log.join(format!("log.{zxid}"))).unwrap();
     }
     let output = server(&["purge", "-n", "2", &cfg]);
-    assert_eq!(
-        output.status.code(),
-        Some(2),
-        "fewer than 3 are refused, as in Java"
-    );
+    assert_eq!(output.status.code(), Some(2), "fewer than 3 are refused, as in Java");
     let config = fs::read_to_string(&cfg).unwrap();
     fs::write(&cfg, format!("{config}autopurge.snapRetainCount=4\n")).unwrap();
     assert_eq!(stdout(&server(&["purge", &cfg])), "nothing to delete\n");
     let output = server(&["purge", "-n", "3", &cfg]);
     fs::write(&cfg, config).unwrap();
     assert!(output.status.success(), "{output:?}");
-    assert_eq!(
-        stdout(&output),
-        format!("deleted {}\n", data.join("snapshot.0").display())
-    );
+    assert_eq!(stdout(&output), format!("deleted {}\n", data.join("snapshot.0").display()));
     fs::copy(golden("version-2/snapshot.17"), data.join("snapshot.18")).unwrap();
-    let output = server(&[
-        "purge",
-        "--data-dir",
-        &parent(&data),
-        "--data-log-dir",
-        &parent(&log),
-    ]);
+    let output = server(&["purge", "--data-dir", &parent(&data), "--data-log-dir", &parent(&log)]);
     assert_eq!(
         stdout(&output),
         format!(
@@ -554,10 +436,7 @@ fn purge_deletes_files_that_the_latest_snapshots_do_not_need() {
 fn purge_and_accept_loss_refuse_a_directory_that_is_no_data_dir() {
     let dir = tempfile::tempdir().unwrap();
     let option = format!("--data-dir={}", dir.path().display());
-    for output in [
-        server(&["purge", &option]),
-        server(&["accept-loss", "--after=1", &option]),
-    ] {
+    for output in [server(&["purge", &option]), server(&["accept-loss", "--after=1", &option])] {
         assert_eq!(output.status.code(), Some(2), "{output:?}");
         assert!(stderr(&output).contains("version-2"), "{output:?}");
     }

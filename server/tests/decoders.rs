@@ -23,19 +23,12 @@ const TARGETS: [(&str, Decoder); 7] = [
 ];
 
 fn corpus(target: &str) -> Vec<Vec<u8>> {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("fuzz/corpus")
-        .join(target);
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus").join(target);
     let files = fs::read_dir(&dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
-    let mut paths: Vec<_> = files
-        .map(|file| file.expect("a file of the corpus").path())
-        .collect();
+    let mut paths: Vec<_> = files.map(|file| file.expect("a file of the corpus").path()).collect();
     paths.sort();
     assert!(!paths.is_empty(), "the corpus of {target} is empty");
-    paths
-        .iter()
-        .map(|path| fs::read(path).expect("a file of the corpus"))
-        .collect()
+    paths.iter().map(|path| fs::read(path).expect("a file of the corpus")).collect()
 }
 
 #[test]
@@ -76,10 +69,7 @@ fn no_change_to_the_corpus_makes_a_decoder_panic() {
                 let mut bytes = index.get(&corpus).clone();
                 prop_assume!(!bytes.is_empty());
                 let (from, to) = (from.index(bytes.len()), to.index(bytes.len() + 1));
-                bytes.splice(
-                    from.min(to)..from.max(to).min(from.min(to) + 12),
-                    replacement,
-                );
+                bytes.splice(from.min(to)..from.max(to).min(from.min(to) + 12), replacement);
                 decode(&bytes);
                 Ok(())
             })

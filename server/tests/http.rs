@@ -55,9 +55,5 @@ pub(crate) fn request(
     let end = response.windows(4).position(|four| four == b"\r\n\r\n")?;
     let body = response.split_off(end + 4);
     let head = String::from_utf8_lossy(&response).into_owned();
-    Some(Response {
-        status: head.split(' ').nth(1)?.parse().ok()?,
-        head,
-        body,
-    })
+    Some(Response { status: head.split(' ').nth(1)?.parse().ok()?, head, body })
 }

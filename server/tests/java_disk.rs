@@ -66,10 +66,9 @@ fn nodes(database: &Database) -> BTreeMap<String, String> {
 
 fn describe(node: &NodeRef<'_>) -> String {
     let stat = node.stat();
-    let data = node.data().map_or_else(
-        || "null".into(),
-        |data| String::from_utf8_lossy(data).into_owned(),
-    );
+    let data = node
+        .data()
+        .map_or_else(|| "null".into(), |data| String::from_utf8_lossy(data).into_owned());
     format!(
         "{data} | {} {} {} {} {} {} {:x} {}",
         stat.czxid.0,
@@ -115,11 +114,7 @@ fn writing_the_transactions_of_javas_log_gives_the_same_bytes() {
         let entry = TxnEntry::from_slice(payload).unwrap();
         assert_eq!(entry.header.zxid, *zxid);
         // Only error transactions have no digest.
-        assert_eq!(
-            entry.digest.is_none(),
-            entry.header.op == OpCode::ERROR,
-            "{zxid}"
-        );
+        assert_eq!(entry.digest.is_none(), entry.header.op == OpCode::ERROR, "{zxid}");
         log.append(*zxid, &entry.to_vec()).unwrap();
         log.commit().unwrap();
     }
@@ -173,10 +168,8 @@ fn writing_javas_last_snapshot_again_changes_only_the_order_of_nodes() {
     let temp = tempfile::tempdir().unwrap();
     let options = SnapshotOptions::default();
     let path = save_snapshot(temp.path(), LAST, &database.freeze(), options).unwrap();
-    let (ours, javas) = (
-        fs::read(&path).unwrap(),
-        fs::read(golden().join("version-2/snapshot.17")).unwrap(),
-    );
+    let (ours, javas) =
+        (fs::read(&path).unwrap(), fs::read(golden().join("version-2/snapshot.17")).unwrap());
     assert_eq!(ours.len(), javas.len());
     let without_checksums = |bytes: &[u8]| {
         // After the tree: checksum, digest, checksum, zxid, checksum.
@@ -196,10 +189,7 @@ fn compressed_snapshots_contain_the_same_tree() {
     let (database, _) = open_snapshot(&snapshot(".snappy")).unwrap();
     for compression in [Compression::Gzip, Compression::Snappy] {
         let temp = tempfile::tempdir().unwrap();
-        let options = SnapshotOptions {
-            compression,
-            ..SnapshotOptions::default()
-        };
+        let options = SnapshotOptions { compression, ..SnapshotOptions::default() };
         let path = save_snapshot(temp.path(), LAST, &database.freeze(), options).unwrap();
         let (again, _) = open_snapshot(&SnapshotFile::at(&path).unwrap()).unwrap();
         assert_eq!(nodes(&again), nodes_of_java());

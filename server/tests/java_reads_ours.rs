@@ -15,9 +15,7 @@ use zookeeper_server::storage::{
 use zookeeper_server::tree::Database;
 
 fn golden(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/golden/java-3.9.5/version-2")
-        .join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/java-3.9.5/version-2").join(name)
 }
 
 fn classpath() -> String {
@@ -28,21 +26,12 @@ fn classpath() -> String {
 /// Runs a Java program, and returns its output.
 fn run_java(main: &str, file: &Path) -> String {
     let output = Command::new("java")
-        .args([
-            "-Dzookeeper.extendedTypesEnabled=true",
-            "-cp",
-            &classpath(),
-            main,
-        ])
+        .args(["-Dzookeeper.extendedTypesEnabled=true", "-cp", &classpath(), main])
         .arg(file)
         .output()
         .expect("java is installed");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(
-        output.status.success(),
-        "{text}{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
     text
 }
 
@@ -63,16 +52,9 @@ fn java_reads_our_snapshots_as_its_own() {
     let (database, _) = open_snapshot(&file).unwrap();
     for compression in [Compression::None, Compression::Gzip, Compression::Snappy] {
         let temp = tempfile::tempdir().unwrap();
-        let options = SnapshotOptions {
-            compression,
-            ..SnapshotOptions::default()
-        };
+        let options = SnapshotOptions { compression, ..SnapshotOptions::default() };
         let ours = save_snapshot(temp.path(), Zxid(0x17), &database.freeze(), options).unwrap();
-        assert_eq!(
-            sorted(&run_java(FORMATTER, &ours)),
-            theirs,
-            "{compression:?}"
-        );
+        assert_eq!(sorted(&run_java(FORMATTER, &ours)), theirs, "{compression:?}");
     }
 }
 
@@ -80,10 +62,7 @@ fn java_reads_our_snapshots_as_its_own() {
 #[test]
 #[ignore = "needs Java: cargo xtask test"]
 fn a_java_server_starts_on_our_disk_and_builds_the_same_tree() {
-    let programs = Programs {
-        server: PathBuf::new(),
-        classpath: Some(classpath()),
-    };
+    let programs = Programs { server: PathBuf::new(), classpath: Some(classpath()) };
     let config = "extendedTypesEnabled=true\n";
     let mut ensemble = Ensemble::configure(&programs, "J", config).unwrap();
     let server = &mut ensemble.members[0];

@@ -39,32 +39,20 @@ async fn write(client: &Client) {
     let open = Acls::anyone_all();
     let persistent = CreateMode::Persistent.with_acls(open);
     let sequential = CreateMode::PersistentSequential.with_acls(open);
-    client
-        .create("/plain", "ünïcödé".as_bytes(), &persistent)
-        .await
-        .unwrap();
+    client.create("/plain", "ünïcödé".as_bytes(), &persistent).await.unwrap();
     client.create("/empty", b"", &persistent).await.unwrap();
     for n in 0..25_u8 {
         let data = vec![n; 40 * usize::from(n)];
-        client
-            .create("/plain/s-", &data, &sequential)
-            .await
-            .unwrap();
+        client.create("/plain/s-", &data, &sequential).await.unwrap();
         client.set_data("/plain", &data, None).await.unwrap();
     }
     let container = CreateMode::Container.with_acls(open);
     client.create("/container", b"", &container).await.unwrap();
-    client
-        .create("/container/child", b"x", &persistent)
-        .await
-        .unwrap();
+    client.create("/container/child", b"x", &persistent).await.unwrap();
     let with_ttl = persistent.clone().with_ttl(Duration::from_secs(1_000_000));
     client.create("/ttl", b"", &with_ttl).await.unwrap();
     let ephemeral = CreateMode::Ephemeral.with_acls(open);
-    client
-        .create("/plain/ephemeral", b"mine", &ephemeral)
-        .await
-        .unwrap();
+    client.create("/plain/ephemeral", b"mine", &ephemeral).await.unwrap();
     let lists = [
         vec![Acl::new(Permission::ALL, AuthId::authed())],
         vec![
@@ -74,10 +62,7 @@ async fn write(client: &Client) {
     ];
     for (n, list) in lists.iter().enumerate() {
         let options = CreateMode::Persistent.with_acls(Acls::new(list));
-        client
-            .create(&format!("/acl-{n}"), b"", &options)
-            .await
-            .unwrap();
+        client.create(&format!("/acl-{n}"), b"", &options).await.unwrap();
         client.set_acl("/empty", list, None).await.unwrap();
     }
     client.create("/gone", b"", &persistent).await.unwrap();
@@ -168,10 +153,7 @@ async fn swap(writer: char, reader: char, compression: Compression) {
     let version_dir = server.dir.join("data/version-2");
     let client = connect(server).await;
     write(&client).await;
-    wait_until("a snapshot", PATIENCE, || {
-        has_snapshot(&version_dir, compression)
-    })
-    .unwrap();
+    wait_until("a snapshot", PATIENCE, || has_snapshot(&version_dir, compression)).unwrap();
     let before = read_nodes(&client).await;
     server.kill();
     drop(client);

@@ -40,11 +40,8 @@ struct Contents {
 
 fn contents(snapshot: &[u8]) -> Contents {
     let mut input = Reader::new(snapshot);
-    let mut read = Contents {
-        sessions: BTreeMap::new(),
-        lists: BTreeMap::new(),
-        nodes: BTreeMap::new(),
-    };
+    let mut read =
+        Contents { sessions: BTreeMap::new(), lists: BTreeMap::new(), nodes: BTreeMap::new() };
     for _ in 0..input.count().expect("sessions") {
         let id = input.long().expect("session");
         read.sessions.insert(id, input.int().expect("timeout"));
@@ -80,11 +77,7 @@ struct Run {
 fn run(golden: &str) -> BTreeMap<&'static str, usize> {
     let mut lines = golden.lines().enumerate().peekable();
     let (_, first) = lines.next().expect("settings");
-    let flags: Vec<bool> = first
-        .split(' ')
-        .skip(1)
-        .map(|flag| flag == "true")
-        .collect();
+    let flags: Vec<bool> = first.split(' ').skip(1).map(|flag| flag == "true").collect();
     let settings = PrepareSettings {
         extended_types: flags[0],
         enforced_quota_root: flags[1].then(|| "/".to_owned()),
@@ -153,21 +146,15 @@ impl Run {
         if check == SessionCheck::Moved && !is_sessions_own {
             // Java may report another error first, or one for each operation of a multi. Ours always
             // uses this code: by it, the session's new server knows that this is no reply for its client.
-            let moved = Txn::Error {
-                err: ErrorCode::SESSION_MOVED,
-            };
+            let moved = Txn::Error { err: ErrorCode::SESSION_MOVED };
             assert_eq!(entry.txn, moved, "{at}");
             self.queue.push_back((theirs, request.op));
             return;
         }
         let mut ours = entry.clone();
         if let (
-            Txn::CloseSession {
-                paths_to_delete: Some(ours),
-            },
-            Txn::CloseSession {
-                paths_to_delete: Some(theirs),
-            },
+            Txn::CloseSession { paths_to_delete: Some(ours) },
+            Txn::CloseSession { paths_to_delete: Some(theirs) },
         ) = (&mut ours.txn, &theirs.txn)
         {
             // In Java, the order of a closed session's nodes is that of a hash set.
@@ -191,9 +178,7 @@ impl Run {
             "1" if self.db.tree.get(&path).is_some() => self.watches.add_child(&path, conn),
             "1" => Ok(()),
             "2" => self.watches.add(&path, conn, WatchMode::Persistent),
-            "3" => self
-                .watches
-                .add(&path, conn, WatchMode::PersistentRecursive),
+            "3" => self.watches.add(&path, conn, WatchMode::PersistentRecursive),
             _ => {
                 self.watches.remove(&path, conn, WatcherType::Any);
                 Ok(())
@@ -210,10 +195,7 @@ impl Run {
         let digest = self.db.digest();
         assert_eq!(fields[3], digest.to_string(), "{at}: digest");
         assert_eq!(self.db.tree.digest_recomputed(), digest, "{at}");
-        assert!(
-            !matches!(applied.digest, DigestCheck::Mismatch { .. }),
-            "{at}"
-        );
+        assert!(!matches!(applied.digest, DigestCheck::Mismatch { .. }), "{at}");
         if applied.digest == DigestCheck::Match {
             *self.counts.entry("digests").or_default() += 1;
         }
@@ -232,10 +214,8 @@ impl Run {
             // In Java the result has the first failed operation's error, but the reply's header has OK.
             assert_eq!(applied.err, ErrorCode::OK);
             let theirs: Vec<String> = fields[6..].iter().map(|s| (*s).to_owned()).collect();
-            let ours: Vec<String> = parts
-                .iter()
-                .map(|part| format!("{},{}", part.op.0, part.err.0))
-                .collect();
+            let ours: Vec<String> =
+                parts.iter().map(|part| format!("{},{}", part.op.0, part.err.0)).collect();
             assert_eq!(ours, theirs, "{at}");
             *self.counts.entry("multis").or_default() += 1;
         } else {
@@ -263,43 +243,28 @@ impl Run {
         let size = self.db.tree.approximate_data_size();
         assert_eq!(size.to_string(), fields[1], "data size");
         let count = self.db.tree.node_count() + 1;
-        assert_eq!(
-            count.to_string(),
-            fields[2],
-            "nodes; Java counts the root twice"
-        );
+        assert_eq!(count.to_string(), fields[2], "nodes; Java counts the root twice");
         let java = unhex(fields[3]);
         let mut ours = Vec::new();
-        self.db
-            .freeze()
-            .write_snapshot(&mut ours)
-            .expect("writing to a vector");
+        self.db.freeze().write_snapshot(&mut ours).expect("writing to a vector");
         assert_eq!(contents(&ours), contents(&java));
         let extended = self.db.tree.extended_types();
         let read = read_snapshot_with(&mut &java[..], extended).expect("Java's snapshot is read");
         assert_eq!(read.digest(), self.db.digest());
         let mut again = Vec::new();
-        read.freeze()
-            .write_snapshot(&mut again)
-            .expect("writing to a vector");
+        read.freeze().write_snapshot(&mut again).expect("writing to a vector");
         assert_eq!(contents(&again), contents(&java));
         *self.counts.entry("nodes").or_default() += read.tree.node_count();
     }
 }
 
 fn event(fired: &FiredEvent) -> String {
-    let path: String = fired
-        .event
-        .path
-        .bytes()
-        .fold(".".to_owned(), |text, byte| format!("{text}{byte:02x}"));
+    let path: String =
+        fired.event.path.bytes().fold(".".to_owned(), |text, byte| format!("{text}{byte:02x}"));
     // The recording has events that a connection would drop, because its client may not read the node.
     let acl = fired.acl.as_deref();
     assert!(acl.is_some_and(|list| list.allows(Perms::ALL, &[Id::new("super", "")])));
-    format!(
-        "E {} {} {path} {}",
-        fired.conn.0, fired.event.kind as i32, fired.event.zxid.0
-    )
+    format!("E {} {} {path} {}", fired.conn.0, fired.event.kind as i32, fired.event.zxid.0)
 }
 
 /// Checks that a recording has enough cases of a kind.

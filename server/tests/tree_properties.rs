@@ -59,28 +59,23 @@ fn input() -> impl Strategy<Value = Input> {
         0..4_u8,
         0..6_usize,
     )
-        .prop_map(
-            |(kind, path, session, version, flags, data, acl, lag)| Input {
-                kind,
-                path,
-                session,
-                version,
-                flags,
-                data,
-                acl,
-                lag,
-            },
-        )
+        .prop_map(|(kind, path, session, version, flags, data, acl, lag)| Input {
+            kind,
+            path,
+            session,
+            version,
+            flags,
+            data,
+            acl,
+            lag,
+        })
 }
 
 impl Input {
     fn acl(&self) -> Vec<Acl> {
         match self.acl {
             0 => read_unsafe(),
-            1 => vec![Acl {
-                perms: Perms::ALL,
-                id: Id::new("digest", "me:x"),
-            }],
+            1 => vec![Acl { perms: Perms::ALL, id: Id::new("digest", "me:x") }],
             _ => open_unsafe(),
         }
     }
@@ -99,10 +94,7 @@ impl Input {
     }
 
     fn path_version(&self) -> PathVersion {
-        PathVersion {
-            path: self.path(),
-            version: self.version,
-        }
+        PathVersion { path: self.path(), version: self.version }
     }
 
     fn set_data(&self) -> SetDataRequest {
@@ -127,20 +119,14 @@ impl Input {
         let (op, body) = match self.kind {
             0..=5 => (OpCode::CREATE, self.create().to_vec()),
             6 => {
-                let create = CreateRequest {
-                    flags: 4,
-                    ..self.create()
-                };
+                let create = CreateRequest { flags: 4, ..self.create() };
                 (OpCode::CREATE_CONTAINER, create.to_vec())
             }
             7 | 8 => (OpCode::DELETE, self.path_version().to_vec()),
             9 | 10 => (OpCode::SET_DATA, self.set_data().to_vec()),
             11 => {
-                let set = SetAclRequest {
-                    path: self.path(),
-                    acl: self.acl(),
-                    version: self.version,
-                };
+                let set =
+                    SetAclRequest { path: self.path(), acl: self.acl(), version: self.version };
                 (OpCode::SET_ACL, set.to_vec())
             }
             12 | 13 => {
@@ -181,12 +167,7 @@ fn contents(db: &Database) -> Contents {
         // gives another result if the count is older than the limit.
         let data = node.data().filter(|_| node.name() != "zookeeper_stats");
         let data = data.map(<[u8]>::to_vec);
-        let entry = (
-            data,
-            node.stat_persisted(),
-            node.acl().to_vec(),
-            node.num_children(),
-        );
+        let entry = (data, node.stat_persisted(), node.acl().to_vec(), node.num_children());
         assert!(nodes.insert(node.path(), entry).is_none());
         assert!(db.tree.get(&node.path()).is_some(), "it is in the index");
         let children: Vec<_> = node.children().collect();
@@ -215,9 +196,7 @@ fn contents(db: &Database) -> Contents {
 
 fn bytes(frozen: &FrozenDatabase) -> Vec<u8> {
     let mut out = Vec::new();
-    frozen
-        .write_snapshot(&mut out)
-        .expect("writing to a vector");
+    frozen.write_snapshot(&mut out).expect("writing to a vector");
     out
 }
 
@@ -234,11 +213,8 @@ fn run(inputs: &[Input], mut after: impl FnMut(&TxnEntry, &Database)) -> Databas
         let request = input.request(number, &inputs[number + 1..]);
         let zxid = Zxid(i64::try_from(number).expect("runs are short") + 1);
         let now = WallMs(1000 + zxid.0);
-        waiting.push_back(
-            preparer
-                .prepare(&db, &request, SessionCheck::Ok, zxid, now)
-                .into_owned(),
-        );
+        waiting
+            .push_back(preparer.prepare(&db, &request, SessionCheck::Ok, zxid, now).into_owned());
         while waiting.len() > input.lag {
             let entry = waiting.pop_front().expect("more than the lag");
             let check = apply(&mut db, &entry);

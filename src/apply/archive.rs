@@ -21,9 +21,7 @@ impl Writer {
     ) -> Result<(), EnsembleError> {
         for (Member { pod, .. }, command) in commands {
             let ip = observed.pods.get(pod).and_then(|pod| pod.ip.as_deref());
-            let sent = self
-                .ensemble
-                .command_archiver(ip.unwrap_or_default(), tls, command);
+            let sent = self.ensemble.command_archiver(ip.unwrap_or_default(), tls, command);
             sent.await.inspect_err(|error| {
                 tracing::warn!(namespace = resource.namespace(), name = resource.name_any(), pod, ?command, %error, "a command for the archive failed; retrying");
             })?;

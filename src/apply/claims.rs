@@ -24,13 +24,9 @@ impl Writer {
             "metadata": {"resourceVersion": growth.resource_version},
             "spec": {"resources": {"requests": {"storage": growth.to}}}
         });
-        let written = claims
-            .patch(&growth.claim, &patch_params(), &Patch::Merge(&patch))
-            .await;
-        let what = format!(
-            "expand volume claim {} from {} to {}",
-            growth.claim, growth.from, growth.to
-        );
+        let written = claims.patch(&growth.claim, &patch_params(), &Patch::Merge(&patch)).await;
+        let what =
+            format!("expand volume claim {} from {} to {}", growth.claim, growth.from, growth.to);
         let done = write_outcome(written.map(drop)).map_err(write_error(what))?;
         if done == WriteOutcome::Written {
             let note = format!(
@@ -59,21 +55,13 @@ impl Writer {
     ) -> Result<WriteOutcome, ApplyError> {
         let claims: Api<PersistentVolumeClaim> =
             Api::namespaced(self.client.clone(), &cluster.namespace);
-        for ClaimChange {
-            claim,
-            uid,
-            resource_version,
-            action,
-        } in changes
-        {
+        for ClaimChange { claim, uid, resource_version, action } in changes {
             let written = match action {
                 ClaimAction::SetOwners(owners) => {
                     let patch = json!({"metadata": {
                         "resourceVersion": resource_version, "ownerReferences": owners
                     }});
-                    let patched = claims
-                        .patch(claim, &patch_params(), &Patch::Merge(&patch))
-                        .await;
+                    let patched = claims.patch(claim, &patch_params(), &Patch::Merge(&patch)).await;
                     patched.map(drop)
                 }
                 ClaimAction::Delete => {

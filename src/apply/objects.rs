@@ -18,10 +18,7 @@ impl Writer {
     ) -> Result<WriteOutcome, ApplyError> {
         let objects = api(&self.client, namespace, object.kind);
         let (verb, written) = match (&object.body, &object.existing) {
-            (Some(body), None) => (
-                "create",
-                create(&objects, with_type_meta(object, body)).await,
-            ),
+            (Some(body), None) => ("create", create(&objects, with_type_meta(object, body)).await),
             (Some(body), Some(seen)) => {
                 let body = with_type_meta(object, body);
                 ("apply", apply(&objects, &object.name, body, seen).await)
@@ -75,10 +72,8 @@ fn with_type_meta(object: &DesiredObject, body: &Value) -> Value {
 
 /// Creates an object, and fails if it exists. An apply would take over the existing object.
 async fn create(objects: &Api<DynamicObject>, body: Value) -> Result<(), kube::Error> {
-    let params = PostParams {
-        field_manager: Some(CREATION_MANAGER.to_owned()),
-        ..PostParams::default()
-    };
+    let params =
+        PostParams { field_manager: Some(CREATION_MANAGER.to_owned()), ..PostParams::default() };
     let object: DynamicObject = serde_json::from_value(body).map_err(kube::Error::SerdeError)?;
     objects.create(&params, &object).await.map(drop)
 }
@@ -97,16 +92,11 @@ async fn apply(
         let patch = json!({"metadata": {
             "resourceVersion": resource_version, "managedFields": managed_fields
         }});
-        let passed = objects
-            .patch(name, &PatchParams::default(), &Patch::Merge(&patch))
-            .await?;
+        let passed = objects.patch(name, &PatchParams::default(), &Patch::Merge(&patch)).await?;
         resource_version = passed.resource_version().unwrap_or_default();
     }
     body["metadata"]["uid"] = json!(seen.uid);
     body["metadata"]["resourceVersion"] = json!(resource_version);
     let params = PatchParams::apply(OPERATOR).force();
-    objects
-        .patch(name, &params, &Patch::Apply(&body))
-        .await
-        .map(drop)
+    objects.patch(name, &params, &Patch::Apply(&body)).await.map(drop)
 }

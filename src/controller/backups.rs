@@ -12,10 +12,7 @@ use kube::ResourceExt;
 use std::time::Duration;
 
 fn pending(message: impl Into<String>) -> ZooKeeperBackupStatus {
-    ZooKeeperBackupStatus {
-        message: Some(message.into()),
-        ..Default::default()
-    }
+    ZooKeeperBackupStatus { message: Some(message.into()), ..Default::default() }
 }
 
 /// The time until a backup is checked again. None if its phase is final.
@@ -33,19 +30,18 @@ impl Operator {
         &self,
         backup: &ZooKeeperBackup,
     ) -> Result<Option<Duration>, ReconcileError> {
-        let is_final = { backup.status.as_ref() }.is_some_and(|status| delay(status).is_none());
+        let is_final = backup.status.as_ref().is_some_and(|status| delay(status).is_none());
         if is_final || backup.metadata.deletion_timestamp.is_some() {
             return Ok(None);
         }
         let (namespace, name) = (backup.namespace().unwrap_or_default(), &backup.spec.cluster);
         let status = match read_cluster(&self.client, &namespace, name).await? {
             Some(resource) => {
-                if { self.other_operators.responsible_namespace(&resource).await }.is_some() {
+                if self.other_operators.responsible_namespace(&resource).await.is_some() {
                     return Ok(Some(CHECK_INTERVAL));
                 }
                 // A later resource of the same name is another backup.
-                self.request_backup(&resource, backup.uid().unwrap_or_default())
-                    .await?
+                self.request_backup(&resource, backup.uid().unwrap_or_default()).await?
             }
             None => pending(format!("there is no ZooKeeperCluster {namespace}/{name}")),
         };
@@ -72,15 +68,9 @@ impl Operator {
             .archive_status()
             .and_then(|status| cluster.member_of_pod(status.member.as_ref()?))
             .filter(|member| observed.has_destination(&cluster, &member.pod))
-            .filter(|member| {
-                observed
-                    .archive(member.id)
-                    .is_some_and(|report| report.active)
-            });
+            .filter(|member| observed.archive(member.id).is_some_and(|report| report.active));
         for member in &cluster.members {
-            let report = observed
-                .archive(member.id)
-                .and_then(|report| report.backup(&name));
+            let report = observed.archive(member.id).and_then(|report| report.backup(&name));
             if let Some(report) = report
                 && observed.has_destination(&cluster, &member.pod)
                 && (report.state == BackupState::Completed || archiver.as_ref() == Some(member))
@@ -95,9 +85,7 @@ impl Operator {
         };
         let pod = &member.pod;
         let commands = [(member.clone(), ArchiveCommand::Backup(name))];
-        let sent = self
-            .writer
-            .command_archivers(resource, &observed, tls.as_ref(), &commands);
+        let sent = self.writer.command_archivers(resource, &observed, tls.as_ref(), &commands);
         Ok(match sent.await {
             Ok(()) => backup_status(pod, &BackupReport::default()),
             Err(error) => pending(format!("{pod} did not begin the backup: {error}; retrying")),

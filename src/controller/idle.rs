@@ -151,11 +151,8 @@ impl Operator {
         degraded: bool,
     ) {
         let key = ObjectRef::from_obj(resource);
-        let archiver = plan
-            .archiving
-            .member
-            .as_ref()
-            .and_then(|member| observed.archive(member.id));
+        let archiver =
+            plan.archiving.member.as_ref().and_then(|member| observed.archive(member.id));
         // A failing archiver is replaced after some time, without any change of its report.
         let is_archive_unsettled = !plan.archiving.commands.is_empty()
             || archiver.is_some_and(|report| report.error.is_some() || report.lags());
@@ -171,16 +168,12 @@ impl Operator {
             return;
         }
         let leads = |member: &Member| plan.ensemble.leader == Some(member.id);
-        let watched = { plan.roster.members.iter() }
-            .filter(|member| leads(member) || cluster.backup.is_some());
+        let watched =
+            plan.roster.members.iter().filter(|member| leads(member) || cluster.backup.is_some());
         let members = watched.filter_map(|member| {
             let address = observed.pods.get(&member.pod)?.ip.clone()?;
             let report = observed.reports.get(&member.id)?.as_ref().ok()?;
-            Some((
-                member.clone(),
-                address,
-                without_volatile_fields(report.clone()),
-            ))
+            Some((member.clone(), address, without_volatile_fields(report.clone())))
         });
         let members: Vec<_> = members.collect();
         if !members.iter().any(|(member, ..)| leads(member)) && !observed.pods.is_empty() {
@@ -192,14 +185,9 @@ impl Operator {
             resource_version,
             read_at: Instant::now(),
             members,
-            schedule: cluster
-                .backup
-                .as_ref()
-                .map(|backup| backup.schedule.clone()),
+            schedule: cluster.backup.as_ref().map(|backup| backup.schedule.clone()),
             operator_tls,
-            secrets: cluster
-                .names_secrets()
-                .then(|| (cluster.clone(), observed.secrets.clone())),
+            secrets: cluster.names_secrets().then(|| (cluster.clone(), observed.secrets.clone())),
         };
         lock(&self.idle).insert(key, Arc::new(steady));
     }
@@ -224,14 +212,8 @@ mod tests {
             assert_eq!(Intervals::for_clusters(few).check, CHECK_INTERVAL, "{few}");
         }
         assert_eq!(Intervals::for_clusters(1).read, READ_INTERVAL);
-        assert_eq!(
-            Intervals::for_clusters(1000).check,
-            Duration::from_secs(100)
-        );
-        assert_eq!(
-            Intervals::for_clusters(1000).read,
-            Duration::from_secs(4000)
-        );
+        assert_eq!(Intervals::for_clusters(1000).check, Duration::from_secs(100));
+        assert_eq!(Intervals::for_clusters(1000).read, Duration::from_secs(4000));
         // No overflow.
         assert!(Intervals::for_clusters(usize::MAX).check > CHECK_INTERVAL);
     }

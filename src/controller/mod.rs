@@ -95,10 +95,7 @@ struct LastReport {
 
 impl LastReport {
     fn from_resource(resource: &ZooKeeperCluster) -> Self {
-        Self {
-            status: resource.status.clone(),
-            resource_version: resource.resource_version(),
-        }
+        Self { status: resource.status.clone(), resource_version: resource.resource_version() }
     }
 }
 
@@ -124,10 +121,7 @@ impl Operator {
         instance: Option<String>,
         clock: Clock,
     ) -> Self {
-        let reporter = Reporter {
-            controller: OPERATOR.to_owned(),
-            instance,
-        };
+        let reporter = Reporter { controller: OPERATOR.to_owned(), instance };
         let writer = Writer::new(client.clone(), reporter, ensemble, clock.clone());
         let own_namespace = settings.operator_namespace.clone();
         Self {
@@ -176,8 +170,7 @@ impl Operator {
         }
         if lock(&self.left_alone).remove(&key).is_some() {
             let namespace = resource.namespace().unwrap_or_default();
-            self.metrics
-                .clear_left_alone(&namespace, &resource.name_any());
+            self.metrics.clear_left_alone(&namespace, &resource.name_any());
         }
         let touched = lock(&self.changed).remove(&key);
         let may_update = update_state(resource) == Some(UpdateState::Waiting)
@@ -191,15 +184,11 @@ impl Operator {
         let cluster = match ValidCluster::parse(resource, &self.settings) {
             Ok(cluster) => cluster,
             Err(error) => {
-                self.report_status(resource, &mut told, &Outcome::Invalid(&error))
-                    .await?;
+                self.report_status(resource, &mut told, &Outcome::Invalid(&error)).await?;
                 return Ok(CHECK_INTERVAL);
             }
         };
-        match self
-            .reconcile_valid_cluster(resource, cluster, &mut told)
-            .await
-        {
+        match self.reconcile_valid_cluster(resource, cluster, &mut told).await {
             Ok(pause) => {
                 lock(&self.terminating).remove(&key);
                 Ok(pause)
@@ -236,14 +225,7 @@ impl Operator {
         );
         let reason = Reason::InvalidSpec.name();
         self.writer
-            .record_event(
-                &resource,
-                EventType::Warning,
-                reason,
-                "Reconcile",
-                note,
-                None,
-            )
+            .record_event(&resource, EventType::Warning, reason, "Reconcile", note, None)
             .await;
     }
 
@@ -266,10 +248,7 @@ impl Operator {
         resource: &ZooKeeperCluster,
         key: ObjectRef<ZooKeeperCluster>,
     ) {
-        let now = TerminatingNamespace {
-            uid: resource.uid(),
-            seen_at: (self.clock)(),
-        };
+        let now = TerminatingNamespace { uid: resource.uid(), seen_at: (self.clock)() };
         let before = lock(&self.terminating).insert(key, now);
         if before.is_none_or(|before| before.uid != resource.uid()) {
             tracing::info!(
@@ -290,10 +269,7 @@ impl Operator {
         if lock(&self.left_alone).get(&key) == Some(&other) {
             return;
         }
-        let (namespace, name) = (
-            resource.namespace().unwrap_or_default(),
-            resource.name_any(),
-        );
+        let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
         self.forget(&namespace, &name);
         self.metrics.set_left_alone(&namespace, &name);
         let own = self.settings.operator_namespace.as_deref();
@@ -306,9 +282,7 @@ impl Operator {
         tracing::warn!(namespace, name, other, "{note}");
         lock(&self.left_alone).insert(key, other);
         let (reason, action) = (EventReason::ManagedByOtherOperator.name(), "Reconcile");
-        self.writer
-            .record_event(resource, EventType::Warning, reason, action, note, None)
-            .await;
+        self.writer.record_event(resource, EventType::Warning, reason, action, note, None).await;
     }
 
     async fn reconcile_valid_cluster(
@@ -332,12 +306,10 @@ impl Operator {
         let cluster = &cluster;
         let mut plan = self.plan_with_accepted_drift(cluster, &mut observed).await;
         let key = ObjectRef::from_obj(resource);
-        let waits = { plan.update.as_ref() }.is_some_and(|update| update.stage == Stage::Waiting);
+        let waits = plan.update.as_ref().is_some_and(|update| update.stage == Stage::Waiting);
         // Wait until nothing else is to be done, so that a failing ensemble does not occupy a slot.
-        let is_idle = matches!(
-            plan.action,
-            Action::Nothing | Action::Wait(Waiting::Certificates(_))
-        );
+        let is_idle =
+            matches!(plan.action, Action::Nothing | Action::Wait(Waiting::Certificates(_)));
         if waits && is_idle && self.update_limiter.try_reserve_slot(&key) {
             observed.may_update = true;
             plan = crate::plan::plan(cluster, &observed);
@@ -373,10 +345,8 @@ impl Operator {
         self.record_if_idle(resource, version, decision, operator_tls.clone(), degraded);
         let (tls, superuser) = (operator_tls.as_ref(), &observed.secrets.superuser);
         let (commanded, done) = futures::join!(
-            self.writer
-                .command_archivers(resource, &observed, tls, &plan.archiving.commands),
-            self.writer
-                .execute(resource, cluster, superuser, tls, &plan.action),
+            self.writer.command_archivers(resource, &observed, tls, &plan.archiving.commands),
+            self.writer.execute(resource, cluster, superuser, tls, &plan.action),
         );
         let done = done?;
         if retries {
@@ -384,8 +354,7 @@ impl Operator {
         }
         let is_shared = !cluster.user_namespaces.is_empty() && !plan.has_older_members;
         if matches!(plan.action, Action::Nothing) && is_shared {
-            self.reserve_shared_nodes(cluster, &observed, &plan, operator_tls)
-                .await;
+            self.reserve_shared_nodes(cluster, &observed, &plan, operator_tls).await;
         }
         let (namespace, name) = (&cluster.namespace, &cluster.name);
         match plan.action {
@@ -445,26 +414,17 @@ impl Operator {
         let old = old.as_ref();
         let mut new = status(old, resource.metadata.generation, (self.clock)(), outcome);
         new.operator.clone_from(&self.settings.operator_namespace);
-        if new
-            .update
-            .as_ref()
-            .is_none_or(|update| update.state != UpdateState::RollingOut)
-        {
-            self.update_limiter
-                .release_slot(&ObjectRef::from_obj(resource));
+        if new.update.as_ref().is_none_or(|update| update.state != UpdateState::RollingOut) {
+            self.update_limiter.release_slot(&ObjectRef::from_obj(resource));
         }
         let trouble = |status: Option<&ZooKeeperClusterStatus>| {
             let conditions = status.and_then(|status| status.conditions.as_ref())?;
-            let degraded = conditions
-                .iter()
-                .find(|c| c.type_ == "Degraded" && c.status == "True")?;
+            let degraded =
+                conditions.iter().find(|c| c.type_ == "Degraded" && c.status == "True")?;
             Some((degraded.reason.clone(), degraded.message.clone()))
         };
         let (before, after) = (trouble(old), trouble(Some(&new)));
-        let (namespace, name) = (
-            resource.namespace().unwrap_or_default(),
-            resource.name_any(),
-        );
+        let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
         self.metrics.degraded(&namespace, &name, after.is_some());
         // The alert for a lost quorum must not end while nobody checks the members.
         if outcome.unobserved_reason().is_some() && new.false_since("QuorumAvailable").is_none() {
@@ -507,9 +467,7 @@ impl Operator {
                 None => EventType::Normal,
             };
             let (reason, note) = (EventReason::Restored.name(), restored.to_string());
-            self.writer
-                .record_event(resource, type_, reason, "Reconcile", note, None)
-                .await;
+            self.writer.record_event(resource, type_, reason, "Reconcile", note, None).await;
         }
         let known = old.and_then(|status| status.warnings.clone());
         for warning in new.warnings.iter().flatten() {
@@ -593,11 +551,7 @@ fn requeue_delay(plan: &Plan, degraded: bool) -> Option<Duration> {
 /// When to check what a command for the archive has caused. None if nothing is about to change.
 fn archive_delay(observed: &Observed, plan: &Plan, is_accepted: bool) -> Option<Duration> {
     if !plan.archiving.commands.is_empty() {
-        return Some(if is_accepted {
-            POLL_INTERVAL
-        } else {
-            SLOW_POLL_INTERVAL
-        });
+        return Some(if is_accepted { POLL_INTERVAL } else { SLOW_POLL_INTERVAL });
     }
     let report = observed.archive(plan.archiving.member.as_ref()?.id)?;
     (report.restorable.is_none() && report.error.is_none()).then_some(SLOW_POLL_INTERVAL)

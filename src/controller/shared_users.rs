@@ -43,12 +43,12 @@ impl Operator {
         }
         let cluster = read_requested_cluster(&self.client, resource).await;
         if let Ok(Some(cluster)) = &cluster
-            && { self.other_operators.responsible_namespace(cluster).await }.is_some()
+            && self.other_operators.responsible_namespace(cluster).await.is_some()
         {
             return Ok(CHECK_INTERVAL);
         }
         let parse = |cluster: &ZooKeeperCluster| ValidCluster::parse(cluster, &self.settings).ok();
-        let valid = { cluster.as_ref().ok() }.and_then(|cluster| parse(cluster.as_ref()?));
+        let valid = cluster.as_ref().ok().and_then(|cluster| parse(cluster.as_ref()?));
         let result = match (&cluster, grant(resource, valid.as_ref())) {
             (Err(error), _) => Err(failed(error)),
             (Ok(Some(cluster)), Ok(grant)) => self.provide_login(resource, cluster, grant).await,
@@ -73,7 +73,7 @@ impl Operator {
         plan: &Plan,
         tls: Option<OperatorTls>,
     ) {
-        let leader = { plan.ensemble.leader }.and_then(|id| cluster.member_with_id(id));
+        let leader = plan.ensemble.leader.and_then(|id| cluster.member_with_id(id));
         let Some(ip) = leader.and_then(|leader| observed.pods.get(&leader.pod)?.ip.clone()) else {
             return;
         };
@@ -96,7 +96,7 @@ impl Operator {
             return Err(waiting("spec.paused is set in the ZooKeeperCluster"));
         }
         let no_leader = || waiting("the ensemble has no leader");
-        let leader = { cluster.status.as_ref() }.and_then(|status| status.leader.as_ref());
+        let leader = cluster.status.as_ref().and_then(|status| status.leader.as_ref());
         let leader = leader.ok_or_else(no_leader)?;
         let now = (self.clock)();
         let observed = observe_access(&self.client, grant.cluster, leader, &grant.user, now).await;
@@ -114,16 +114,10 @@ impl Operator {
         };
         // Before the Secret: clients must not write below a node that a stranger has prepared, and the
         // quota applies whatever the user does to its Secret.
-        let nodes = self
-            .writer
-            .maintain_nodes(&leader, Some(&grant.nodes))
-            .await;
+        let nodes = self.writer.maintain_nodes(&leader, Some(&grant.nodes)).await;
         nodes.map_err(failed)?;
         if let Some(secret) = secret_to_write(resource, &grant, &observed, &credentials)? {
-            let written = self
-                .writer
-                .write_object(&grant.user.namespace, &secret)
-                .await;
+            let written = self.writer.write_object(&grant.user.namespace, &secret).await;
             if written.map_err(failed)? == WriteOutcome::Outdated {
                 return Err(waiting("the user's Secret has changed"));
             }

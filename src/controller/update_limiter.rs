@@ -67,9 +67,9 @@ impl UpdateLimiter {
             return false;
         }
         let clusters: Vec<Arc<WatchedCluster>> = caches.iter().flat_map(Store::state).collect();
-        let others = { clusters.iter() }.filter_map(|cluster| cluster.0.as_ref().ok());
+        let others = clusters.iter().filter_map(|cluster| cluster.0.as_ref().ok());
         let others = others.filter(|cluster| {
-            let operator = { cluster.status.as_ref() }.and_then(|status| status.operator.as_ref());
+            let operator = cluster.status.as_ref().and_then(|status| status.operator.as_ref());
             ObjectRef::from_obj(*cluster) != *key
                 && operator.is_none_or(|operator| Some(operator) == self.own_namespace.as_ref())
         });

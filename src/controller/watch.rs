@@ -60,7 +60,9 @@ pub async fn run(
         some => some.iter().map(Some).collect(),
     };
     let share = CONCURRENCY / u16::try_from(scopes.len()).unwrap_or(u16::MAX);
-    let controllers: Vec<_> = { scopes.iter().copied() }
+    let controllers: Vec<_> = scopes
+        .iter()
+        .copied()
         .map(|namespace| {
             let clusters = api_in::<WatchedCluster>(&operator.client, namespace);
             let controller = Controller::new(clusters, watch_config())
@@ -68,33 +70,24 @@ pub async fn run(
             (namespace, controller)
         })
         .collect();
-    operator.set_caches(
-        controllers
-            .iter()
-            .map(|(_, clusters)| clusters.store())
-            .collect(),
-    );
-    let clusters = { controllers.into_iter() }.map(|(namespace, controller)| {
+    operator.set_caches(controllers.iter().map(|(_, clusters)| clusters.store()).collect());
+    let clusters = controllers.into_iter().map(|(namespace, controller)| {
         run_controller(&operator, namespace, controller, stop.clone())
     });
-    let (controllers, users): (Vec<_>, Vec<_>) = { scopes.iter() }
-        .map(|namespace| user_controller(&operator.client, *namespace))
-        .unzip();
+    let (controllers, users): (Vec<_>, Vec<_>) =
+        scopes.iter().map(|namespace| user_controller(&operator.client, *namespace)).unzip();
     let users: Arc<[WatchedUsers]> = users.into();
-    let users = controllers
-        .into_iter()
-        .enumerate()
-        .map(|(own, controller)| {
-            let users = users.clone();
-            let controller = controller.watches(
-                api_in::<WatchedCluster>(&operator.client, scopes[own]),
-                watch_config(),
-                move |cluster| trigger_users(&users, own, &cluster),
-            );
-            run_user_controller(&operator, controller, stop.clone())
-        });
-    let backups = { scopes.iter() }
-        .map(|namespace| run_backup_controller(&operator, *namespace, stop.clone()));
+    let users = controllers.into_iter().enumerate().map(|(own, controller)| {
+        let users = users.clone();
+        let controller = controller.watches(
+            api_in::<WatchedCluster>(&operator.client, scopes[own]),
+            watch_config(),
+            move |cluster| trigger_users(&users, own, &cluster),
+        );
+        run_user_controller(&operator, controller, stop.clone())
+    });
+    let backups =
+        scopes.iter().map(|namespace| run_backup_controller(&operator, *namespace, stop.clone()));
     join3(join_all(clusters), join_all(users), join_all(backups)).await;
 }
 
@@ -113,10 +106,7 @@ async fn run_backup_controller(
                 };
                 let result = catch_panic(backup, operator.reconcile_backup(backup)).await;
                 let delay = result.unwrap_or(Ok(Some(RETRY_DELAY_MAX)))?;
-                Ok(delay.map_or_else(
-                    controller::Action::await_change,
-                    controller::Action::requeue,
-                ))
+                Ok(delay.map_or_else(controller::Action::await_change, controller::Action::requeue))
             },
             |_, error: &ReconcileError, _| {
                 tracing::warn!(%error, "reconciliation of a ZooKeeperBackup failed; retrying");
@@ -148,13 +138,7 @@ fn user_controller(
         .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
         .reconcile_all_on(requests);
     let cache = controller.store();
-    (
-        controller,
-        WatchedUsers {
-            cache,
-            reconcile_all,
-        },
-    )
+    (controller, WatchedUsers { cache, reconcile_all })
 }
 
 /// Returns the users of a changed cluster in the namespace at index `own`. Notifies the other
@@ -173,10 +157,7 @@ fn trigger_users(
         }
     }
     let users = namespaces[own].cache.state().into_iter();
-    users
-        .filter(|user| is_affected(user))
-        .map(|user| ObjectRef::from_obj(user.as_ref()))
-        .collect()
+    users.filter(|user| is_affected(user)).map(|user| ObjectRef::from_obj(user.as_ref())).collect()
 }
 
 async fn run_user_controller(
@@ -310,9 +291,7 @@ async fn reconcile(
     };
     let begun = Instant::now();
     let result = catch_panic(resource, operator.reconcile(resource)).await;
-    operator
-        .metrics
-        .record_reconcile(matches!(result, Some(Ok(_))), begun.elapsed());
+    operator.metrics.record_reconcile(matches!(result, Some(Ok(_))), begun.elapsed());
     let Some(pause) = result.transpose()? else {
         return Ok(controller::Action::requeue(RETRY_DELAY_MAX));
     };
@@ -365,16 +344,10 @@ mod tests {
             user.spec.cluster.name = cluster.to_owned();
             let (cache, mut writer) = store();
             writer.apply_watcher_event(&watcher::Event::Apply(Guarded(Ok(user))));
-            WatchedUsers {
-                cache,
-                reconcile_all: Arc::default(),
-            }
+            WatchedUsers { cache, reconcile_all: Arc::default() }
         });
         let cluster = Guarded(Ok(ZooKeeperCluster::new("demo", Default::default())));
-        assert_eq!(
-            trigger_users(&namespaces, 0, &cluster),
-            [ObjectRef::new("orders")]
-        );
+        assert_eq!(trigger_users(&namespaces, 0, &cluster), [ObjectRef::new("orders")]);
         let notified = namespaces.map(|users| users.reconcile_all.notified().now_or_never());
         assert_eq!(notified, [None, Some(()), None]);
     }

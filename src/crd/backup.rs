@@ -117,7 +117,7 @@ impl fmt::Display for RestoredFrom {
         if let (Some(zxid), Some(time)) = (&self.zxid, &self.time) {
             write!(f, ", up to {zxid} of {}", time.0)?;
         }
-        { self.warnings.iter().flatten() }.try_for_each(|warning| write!(f, "; {warning}"))
+        self.warnings.iter().flatten().try_for_each(|warning| write!(f, "; {warning}"))
     }
 }
 
@@ -224,11 +224,7 @@ pub struct Verification {
         json_path = ".status.message",
         description = "Why the backup waits or failed"
     ),
-    printcolumn(
-        name = "Age",
-        type_ = "date",
-        json_path = ".metadata.creationTimestamp"
-    )
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct ZooKeeperBackupSpec {

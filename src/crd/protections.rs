@@ -47,9 +47,7 @@ impl Protection {
 
     /// The CRD's rule that accepts only values that keep the protection on.
     pub(super) fn rule(&self) -> Rule {
-        let Self {
-            key, safe_values, ..
-        } = self;
+        let Self { key, safe_values, .. } = self;
         let value = format!("self['{key}']");
         rule(
             format!(
@@ -67,9 +65,8 @@ pub fn disabled_protection(key: &str, value: &str) -> Option<String> {
     const PREFIX: &str = "zookeeper.";
     let lower = key.to_ascii_lowercase();
     let plain = lower.strip_prefix(PREFIX).unwrap_or(&lower);
-    let protection = PROTECTIONS
-        .iter()
-        .find(|protection| protection.key.eq_ignore_ascii_case(plain))?;
+    let protection =
+        PROTECTIONS.iter().find(|protection| protection.key.eq_ignore_ascii_case(plain))?;
     let value = value.to_ascii_lowercase();
     (!protection.safe_values.contains(&value.as_str())).then(|| protection.message())
 }

@@ -13,10 +13,7 @@ const KUBERNETES_TYPES: [(&str, &str); 8] = [
     ("spec.pod.affinity", "Affinity"),
     ("spec.pod.resources", "ResourceRequirements"),
     ("spec.pod.tolerations", "Toleration"),
-    (
-        "spec.pod.topologySpreadConstraints",
-        "TopologySpreadConstraint",
-    ),
+    ("spec.pod.topologySpreadConstraints", "TopologySpreadConstraint"),
     ("status.conditions", "Condition"),
 ];
 
@@ -48,10 +45,8 @@ pub fn reference() -> String {
 fn add_fields(page: &mut String, path: &str, schema: &JSONSchemaProps) {
     for (name, field) in schema.properties.iter().flatten() {
         let path = format!("{path}.{name}");
-        let foreign = KUBERNETES_TYPES
-            .iter()
-            .find(|(field, _)| **field == path)
-            .map(|(_, name)| *name);
+        let foreign =
+            KUBERNETES_TYPES.iter().find(|(field, _)| **field == path).map(|(_, name)| *name);
         let items = match &field.items {
             Some(JSONSchemaPropsOrArray::Schema(items)) => Some(items),
             _ => None,

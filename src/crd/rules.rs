@@ -157,13 +157,8 @@ pub(super) fn observers_in_range() -> Rule {
 }
 
 pub(super) fn no_tls_key() -> Rule {
-    let keys = TLS_KEYS
-        .iter()
-        .map(|key| (*key).to_owned())
-        .chain(misspellings(TLS_KEYS));
-    let prefixes = TLS_PREFIXES
-        .map(|prefix| format!("key.startsWith('{prefix}')"))
-        .join(" || ");
+    let keys = TLS_KEYS.iter().map(|key| (*key).to_owned()).chain(misspellings(TLS_KEYS));
+    let prefixes = TLS_PREFIXES.map(|prefix| format!("key.startsWith('{prefix}')")).join(" || ");
     rule(
         format!("{} && self.all(key, !({prefixes}))", none_of(keys)),
         "remove this TLS key from config: the operator sets up TLS; spec.tls has its options",
@@ -171,9 +166,7 @@ pub(super) fn no_tls_key() -> Rule {
 }
 
 pub(super) fn no_password_in_config() -> Rule {
-    let prefixes = SECRET_PREFIXES
-        .map(|prefix| format!("key.startsWith('{prefix}')"))
-        .join(" || ");
+    let prefixes = SECRET_PREFIXES.map(|prefix| format!("key.startsWith('{prefix}')")).join(" || ");
     rule(
         format!("self.all(key, !({prefixes}))"),
         "remove the password from config, where everyone can read it: put it into a Secret, and name \
@@ -248,10 +241,7 @@ pub(super) fn cluster_is_immutable() -> Rule {
 }
 
 pub(super) fn cluster_of_backup_is_immutable() -> Rule {
-    rule(
-        "self == oldSelf",
-        "cluster is immutable. Set it back, or create another ZooKeeperBackup",
-    )
+    rule("self == oldSelf", "cluster is immutable. Set it back, or create another ZooKeeperBackup")
 }
 
 pub(crate) const URL_OR_VOLUME_CLAIM: &str =
@@ -269,10 +259,7 @@ pub(crate) const ARCHIVE_URL: &str = "write url as s3://bucket/path, gs://bucket
     az://container/path, with letters, digits, '.', '_' and '-'";
 
 pub(super) fn archive_url_is_valid() -> Rule {
-    rule(
-        "self.matches('^(s3|gs|az):/(/[-._A-Za-z0-9]+)+/?$')",
-        ARCHIVE_URL,
-    )
+    rule("self.matches('^(s3|gs|az):/(/[-._A-Za-z0-9]+)+/?$')", ARCHIVE_URL)
 }
 
 pub(crate) const MOMENT: &str = "set restoreFrom.at to latest, a zxid such as \"0x1000004bb\", or a \
@@ -295,10 +282,7 @@ pub(super) fn destination_is_not_the_source() -> Rule {
         format!("(has({one}) ? has({other}) && {one} == {other} : !has({other}))")
     });
     rule(
-        format!(
-            "!(has(self.backup) && has(self.restoreFrom) && {})",
-            same.join(" && ")
-        ),
+        format!("!(has(self.backup) && has(self.restoreFrom) && {})", same.join(" && ")),
         DESTINATION_IS_SOURCE,
     )
 }
@@ -457,22 +441,14 @@ fn misspellings<'a>(keys: impl IntoIterator<Item = &'a str>) -> Vec<String> {
 }
 
 fn none_of(keys: impl IntoIterator<Item = impl AsRef<str>>) -> String {
-    let keys: Vec<String> = keys
-        .into_iter()
-        .map(|key| format!("'{}'", key.as_ref()))
-        .collect();
+    let keys: Vec<String> = keys.into_iter().map(|key| format!("'{}'", key.as_ref())).collect();
     format!("self.all(key, !(key in [{}]))", keys.join(", "))
 }
 
 pub(super) fn no_reserved_key() -> Rule {
     let forms = misspellings(RESERVED_KEYS);
     rule(
-        none_of(
-            RESERVED_KEYS
-                .iter()
-                .map(|key| (*key).to_owned())
-                .chain(forms),
-        ),
+        none_of(RESERVED_KEYS.iter().map(|key| (*key).to_owned()).chain(forms)),
         "remove this key from config: the operator sets directories, ports, quorumListenOnAllIPs, \
          standaloneEnabled, reconfigEnabled, dynamicConfigFile, db.autocreate, the AdminServer and \
          the metrics provider. The superuser, users and required logins are set in auth, the archive in \
@@ -481,9 +457,8 @@ pub(super) fn no_reserved_key() -> Rule {
 }
 
 pub(super) fn no_server_list() -> Rule {
-    let prefixes = RESERVED_PREFIXES
-        .map(|prefix| format!("key.startsWith('{prefix}')"))
-        .join(" || ");
+    let prefixes =
+        RESERVED_PREFIXES.map(|prefix| format!("key.startsWith('{prefix}')")).join(" || ");
     rule(
         format!("self.all(key, !({prefixes}))"),
         "remove server.N, group.N and weight.N from config: the operator sets the members, from replicas",

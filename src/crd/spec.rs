@@ -400,10 +400,7 @@ pub struct Auth {
     /// Namespaces that may share this ensemble: their ZooKeeperUsers get a login, and nodes below
     /// `/namespaces/<namespace>`. The first namespace restarts the members one at a time. Defaults to
     /// none.
-    #[schemars(
-        length(max = 100),
-        inner(length(min = 1, max = 63), pattern(rules::NAME_PATTERN))
-    )]
+    #[schemars(length(max = 100), inner(length(min = 1, max = 63), pattern(rules::NAME_PATTERN)))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user_namespaces: Option<Vec<String>>,
     /// Largest quota of each ZooKeeperUser. A user who asks for more, or for no limit, gets this

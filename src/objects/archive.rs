@@ -18,12 +18,8 @@ fn settings(
 ) -> impl Iterator<Item = (&'static str, &'static str, String)> {
     let location = location.clone();
     let url = location.url.or_else(|| Some(format!("file:///{prefix}")));
-    let credentials = location
-        .credentials_secret
-        .map(|_| format!("/{prefix}-credentials"));
-    let key_file = location
-        .encryption_key_secret
-        .map(|_| format!("/{prefix}-key/key"));
+    let credentials = location.credentials_secret.map(|_| format!("/{prefix}-credentials"));
+    let key_file = location.encryption_key_secret.map(|_| format!("/{prefix}-key/key"));
     [
         ("url", "from", url),
         ("endpoint", "endpoint", location.endpoint),
@@ -57,10 +53,7 @@ pub(super) fn attach(
         for (_, option, value) in settings(SOURCE, archive) {
             command.push(format!("--restore-{option}={value}"));
         }
-        command.push(format!(
-            "--restore-at={}",
-            at.as_deref().unwrap_or("latest")
-        ));
+        command.push(format!("--restore-at={}", at.as_deref().unwrap_or("latest")));
         command.push("--restore-report=/dev/termination-log".to_owned());
         volumes.extend(mount(SOURCE, archive, init));
     }

@@ -15,13 +15,9 @@ pub fn certificate(cluster: &ValidCluster, hosts: &BTreeSet<String>) -> DesiredO
     let name = kind.name(&cluster.name);
     let body = match &cluster.client_certificate {
         ClientCertificateSource::Operator | ClientCertificateSource::Secret(_) => None,
-        ClientCertificateSource::Issuer {
-            name: issuer,
-            kind: issuer_kind,
-            group,
-        } => {
+        ClientCertificateSource::Issuer { name: issuer, kind: issuer_kind, group } => {
             let (addresses, names): (Vec<&String>, Vec<&String>) =
-                { hosts.iter() }.partition(|host| host.parse::<IpAddr>().is_ok());
+                hosts.iter().partition(|host| host.parse::<IpAddr>().is_ok());
             Some(with_applied_hash(json!({
                 "metadata": metadata(cluster, kind),
                 "spec": {
@@ -35,10 +31,5 @@ pub fn certificate(cluster: &ValidCluster, hosts: &BTreeSet<String>) -> DesiredO
             })))
         }
     };
-    DesiredObject {
-        kind,
-        name,
-        body,
-        existing: None,
-    }
+    DesiredObject { kind, name, body, existing: None }
 }

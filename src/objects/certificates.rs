@@ -23,17 +23,14 @@ pub fn certificate_files(
         });
         decoded.collect()
     };
-    CertificateFiles {
-        authorities: files(authorities),
-        members: files(certificates),
-    }
+    CertificateFiles { authorities: files(authorities), members: files(certificates) }
 }
 
 /// The Secrets for these files, in the order of writing: members must never have a certificate whose
 /// authority is lost.
 pub fn certificate_secrets(cluster: &ValidCluster, files: CertificateFiles) -> [DesiredObject; 2] {
     let secret = |kind: Kind, files: BTreeMap<String, String>| {
-        let data = { files.into_iter() }.map(|(file, text)| (file, ByteString(text.into_bytes())));
+        let data = files.into_iter().map(|(file, text)| (file, ByteString(text.into_bytes())));
         DesiredObject {
             kind,
             name: kind.name(&cluster.name),
@@ -46,12 +43,6 @@ pub fn certificate_secrets(cluster: &ValidCluster, files: CertificateFiles) -> [
             existing: None,
         }
     };
-    let CertificateFiles {
-        authorities,
-        members,
-    } = files;
-    [
-        secret(Kind::AuthoritySecret, authorities),
-        secret(Kind::CertificateSecret, members),
-    ]
+    let CertificateFiles { authorities, members } = files;
+    [secret(Kind::AuthoritySecret, authorities), secret(Kind::CertificateSecret, members)]
 }

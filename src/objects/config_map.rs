@@ -52,21 +52,13 @@ impl fmt::Display for EmptyDiskVoters {
 }
 
 pub(super) fn config_map(cluster: &ValidCluster, context: &BuildContext<'_>) -> ConfigMap {
-    let recovery = context
-        .recovery
-        .as_ref()
-        .map(|text| (RECOVERY_FILE, text.clone()));
-    let formed = context
-        .had_quorum
-        .then(|| (FORMED_FILE, "true\n".to_owned()));
+    let recovery = context.recovery.as_ref().map(|text| (RECOVERY_FILE, text.clone()));
+    let formed = context.had_quorum.then(|| (FORMED_FILE, "true\n".to_owned()));
     ConfigMap {
         metadata: metadata(cluster, Kind::ConfigMap),
         data: Some(
             [
-                (
-                    ZOO_CFG_FILE,
-                    context.rendered.zoo_cfg.clone() + &server_list(cluster, context),
-                ),
+                (ZOO_CFG_FILE, context.rendered.zoo_cfg.clone() + &server_list(cluster, context)),
                 (BOOTSTRAP_FILE, format!("{}\n", context.empty_disk_voters)),
                 (RENDERED_FILE, context.rendered.to_json()),
             ]
@@ -134,7 +126,7 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
         // Members read this file at every login, so a new password does not change zoo.cfg.
         line("sasl.usersFile", &format!("{AUTH_DIRECTORY}/{USERS_FILE}"));
     }
-    let has_quota_key = { cluster.config.keys() }.any(|key| key.starts_with("enforceQuota"));
+    let has_quota_key = cluster.config.keys().any(|key| key.starts_with("enforceQuota"));
     if !cluster.user_namespaces.is_empty() && !has_quota_key {
         // Elsewhere, any client may set a quota, and could stop the writes of others.
         line("enforceQuotaBelow", &SHARED_ROOT);
@@ -145,11 +137,7 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
     if cluster.authentication_required {
         line("enforce.auth.enabled", &true);
         // `super` admits the operator, which logs in as the superuser. `x509` needs the secure port.
-        let x509 = if cluster.has_older_members {
-            ""
-        } else {
-            "x509,"
-        };
+        let x509 = if cluster.has_older_members { "" } else { "x509," };
         line("enforce.auth.schemes", &format!("sasl,{x509}super"));
     }
     if let Some(backup) = &cluster.backup {
@@ -170,10 +158,9 @@ fn tls_settings(cluster: &ValidCluster, mut line: impl FnMut(&str, &dyn fmt::Dis
     line("ssl.clientAuth", &"want");
     // A removed user's certificate is useless before it expires.
     line("X509AuthenticationProvider.usersOnly", &true);
-    for (usage, prefix) in [
-        (CertificateUse::Clients, "ssl"),
-        (CertificateUse::Members, "ssl.quorum"),
-    ] {
+    for (usage, prefix) in
+        [(CertificateUse::Clients, "ssl"), (CertificateUse::Members, "ssl.quorum")]
+    {
         let key_file = format!("{CERTIFICATE_DIRECTORY}/{}", usage.key_file());
         line(&format!("{prefix}.keyStore.location"), &key_file);
         let trust_file = format!("{CERTIFICATE_DIRECTORY}/{}", usage.trust_file());

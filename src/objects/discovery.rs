@@ -17,12 +17,7 @@ pub(super) fn discovery(cluster: &ValidCluster, context: &BuildContext<'_>) -> C
     ];
     ConfigMap {
         metadata: metadata(cluster, Kind::DiscoveryConfigMap),
-        data: Some(
-            entries
-                .map(|(key, value)| (key.to_owned(), value))
-                .into_iter()
-                .collect(),
-        ),
+        data: Some(entries.map(|(key, value)| (key.to_owned(), value)).into_iter().collect()),
         ..Default::default()
     }
 }

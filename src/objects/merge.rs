@@ -125,14 +125,12 @@ fn group_by_key<T: Copy, K: Copy + Eq + Hash>(
 }
 
 fn three_way_merge_elements(key: &str, base: &[Value], before: &[Value], after: &[Value]) -> Value {
-    group_by_key([base, before, after].map(<[_]>::iter), |element| {
-        &element[key]
-    })
-    .into_iter()
-    .map(|group| group.map(|element| element.unwrap_or(&Value::Null)))
-    .map(|[base, before, after]| three_way_merge("", base, before, after))
-    .filter(|element| !element.is_null())
-    .collect()
+    group_by_key([base, before, after].map(<[_]>::iter), |element| &element[key])
+        .into_iter()
+        .map(|group| group.map(|element| element.unwrap_or(&Value::Null)))
+        .map(|[base, before, after]| three_way_merge("", base, before, after))
+        .filter(|element| !element.is_null())
+        .collect()
 }
 
 /// A three-way merge of lines of the form `key=value`.
@@ -212,11 +210,7 @@ mod tests {
             json!({"containers": [server("old", &["run"]), sidecar]})
         );
         assert_eq!(
-            three_way_merge_lines(
-                "a=1\nold=1\nb=1\n",
-                "a=1\nb=1\nnew=1\n",
-                "a=2\nnew=1\nc=1\n"
-            ),
+            three_way_merge_lines("a=1\nold=1\nb=1\n", "a=1\nb=1\nnew=1\n", "a=2\nnew=1\nc=1\n"),
             "a=2\nold=1\nc=1\n"
         );
     }

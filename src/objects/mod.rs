@@ -281,12 +281,12 @@ pub fn desired_objects(cluster: &ValidCluster, context: &BuildContext<'_>) -> Ve
                 Some(to_json(&secrets::binding_secret(cluster, context)))
             }
             Kind::DiscoveryConfigMap => Some(to_json(&discovery::discovery(cluster, context))),
-            Kind::PodDisruptionBudget => Some(to_json(
-                &pod_disruption_budget::pod_disruption_budget(cluster),
-            )),
-            Kind::NetworkPolicy => network_policy::network_policy(cluster, context)
-                .as_ref()
-                .map(to_json),
+            Kind::PodDisruptionBudget => {
+                Some(to_json(&pod_disruption_budget::pod_disruption_budget(cluster)))
+            }
+            Kind::NetworkPolicy => {
+                network_policy::network_policy(cluster, context).as_ref().map(to_json)
+            }
             Kind::StatefulSet => Some(stateful_set::stateful_set(cluster, context)),
         };
         add(kind, body);
@@ -358,10 +358,7 @@ fn selector_labels(cluster: &ValidCluster) -> BTreeMap<String, String> {
 }
 
 fn selector(cluster: &ValidCluster) -> LabelSelector {
-    LabelSelector {
-        match_labels: Some(selector_labels(cluster)),
-        ..Default::default()
-    }
+    LabelSelector { match_labels: Some(selector_labels(cluster)), ..Default::default() }
 }
 
 fn metadata(cluster: &ValidCluster, kind: Kind) -> ObjectMeta {

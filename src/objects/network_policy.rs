@@ -46,18 +46,12 @@ pub(super) fn network_policy(
     context: &BuildContext<'_>,
 ) -> Option<NetworkPolicy> {
     let options = cluster.network_policy.as_ref()?;
-    let NetworkAccess {
-        is_isolated,
-        needs_protection,
-    } = context.network_access;
+    let NetworkAccess { is_isolated, needs_protection } = context.network_access;
     let restricts = options.clients.is_some() || options.metrics.is_some();
     if !restricts && !is_isolated && !needs_protection {
         return None;
     }
-    let members = NetworkPolicyPeer {
-        pod_selector: Some(selector(cluster)),
-        ..Default::default()
-    };
+    let members = NetworkPolicyPeer { pod_selector: Some(selector(cluster)), ..Default::default() };
     let mut operator_ports = vec![i32::from(PORT_ADMIN), PORT_SECURE_CLIENT];
     if cluster.has_older_members {
         operator_ports.push(PORT_CLIENT);
@@ -70,10 +64,7 @@ pub(super) fn network_policy(
         None => Some(ingress(ports, None)),
     };
     let own = [
-        ingress(
-            &[PORT_QUORUM, PORT_ELECTION, i32::from(PORT_ADMIN)],
-            Some(vec![members]),
-        ),
+        ingress(&[PORT_QUORUM, PORT_ELECTION, i32::from(PORT_ADMIN)], Some(vec![members])),
         ingress(&operator_ports, operator(cluster)),
     ];
     let clients = others(cluster.client_ports(), &options.clients);

@@ -59,20 +59,15 @@ pub(super) fn template(cluster: &ValidCluster) -> Value {
     }
     if cluster.settings.assigns_user_ids {
         // Of several constraints that it may use, a pod could get one that assigns no user id.
-        annotations.insert(
-            ANNOTATION_REQUIRED_CONSTRAINTS.to_owned(),
-            "restricted-v2".to_owned(),
-        );
+        annotations.insert(ANNOTATION_REQUIRED_CONSTRAINTS.to_owned(), "restricted-v2".to_owned());
     }
     let own = to_json(&ObjectMeta {
         labels: Some(pod_labels),
         annotations: Some(annotations),
         ..Default::default()
     });
-    let mut template = to_json(&PodTemplateSpec {
-        spec: Some(spec(cluster)),
-        ..Default::default()
-    });
+    let mut template =
+        to_json(&PodTemplateSpec { spec: Some(spec(cluster)), ..Default::default() });
     template["metadata"] = own.clone();
     if let Some(overrides) = &cluster.pod.overrides {
         strategic_merge(&mut template, overrides);
@@ -110,12 +105,7 @@ fn spec(cluster: &ValidCluster) -> PodSpec {
         priority_class_name: options.priority_class_name.clone(),
         node_selector: options.node_selector.clone(),
         tolerations: options.tolerations.clone(),
-        affinity: Some(
-            options
-                .affinity
-                .clone()
-                .unwrap_or_else(|| prefer_separate_nodes(cluster)),
-        ),
+        affinity: Some(options.affinity.clone().unwrap_or_else(|| prefer_separate_nodes(cluster))),
         topology_spread_constraints: Some(
             options
                 .topology_spread_constraints
@@ -161,10 +151,7 @@ fn volumes(cluster: &ValidCluster) -> Vec<Volume> {
         empty_dir: Some(EmptyDirVolumeSource::default()),
         ..Default::default()
     });
-    [config, auth, certificates]
-        .into_iter()
-        .chain(data)
-        .collect()
+    [config, auth, certificates].into_iter().chain(data).collect()
 }
 
 /// Prepares the disk: writes myid and the cluster id. If the bootstrap file allows it, `init` also
@@ -191,14 +178,8 @@ fn init(cluster: &ValidCluster) -> Container {
 }
 
 fn server(cluster: &ValidCluster) -> Container {
-    let arguments = [
-        "/zookeeper-server",
-        "run",
-        "/conf/zoo.cfg",
-        "--log-format",
-        "json",
-    ]
-    .map(str::to_owned);
+    let arguments =
+        ["/zookeeper-server", "run", "/conf/zoo.cfg", "--log-format", "json"].map(str::to_owned);
     let port = |name: &str, number: i32| ContainerPort {
         name: Some(name.to_owned()),
         container_port: number,
@@ -247,9 +228,7 @@ fn pre_stop_hook(cluster: &ValidCluster) -> Option<Lifecycle> {
     // A very short grace period is left to the shutdown itself.
     (grace_seconds(cluster) > 2 * PRE_STOP_SECONDS_MIN).then(|| Lifecycle {
         pre_stop: Some(LifecycleHandler {
-            exec: Some(ExecAction {
-                command: Some(arguments.into()),
-            }),
+            exec: Some(ExecAction { command: Some(arguments.into()) }),
             ..Default::default()
         }),
         ..Default::default()
@@ -299,13 +278,7 @@ fn base_container(cluster: &ValidCluster) -> Container {
     Container {
         image: Some(cluster.image.clone()),
         image_pull_policy: Some(policy.to_owned()),
-        resources: Some(
-            cluster
-                .pod
-                .resources
-                .clone()
-                .unwrap_or_else(default_resources),
-        ),
+        resources: Some(cluster.pod.resources.clone().unwrap_or_else(default_resources)),
         volume_mounts: Some(mounts),
         security_context: Some(SecurityContext {
             allow_privilege_escalation: Some(false),
@@ -326,10 +299,7 @@ fn base_container(cluster: &ValidCluster) -> Container {
 fn default_resources() -> ResourceRequirements {
     let requests = [("cpu", "100m"), ("memory", "256Mi")]
         .map(|(resource, amount)| (resource.to_owned(), Quantity(amount.to_owned())));
-    ResourceRequirements {
-        requests: Some(requests.into()),
-        ..Default::default()
-    }
+    ResourceRequirements { requests: Some(requests.into()), ..Default::default() }
 }
 
 /// Prefers a separate node for each member, but does not require it.

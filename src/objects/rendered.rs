@@ -47,10 +47,8 @@ impl Request {
                 updates: None,
                 paused: None,
                 // `peer_tls` approaches `tls.members` in steps.
-                tls: (cluster.plaintext == Plaintext::Denied).then(|| Tls {
-                    plaintext: Some(Plaintext::Denied),
-                    ..Tls::default()
-                }),
+                tls: (cluster.plaintext == Plaintext::Denied)
+                    .then(|| Tls { plaintext: Some(Plaintext::Denied), ..Tls::default() }),
                 ..cluster.spec.clone()
             },
             restart: cluster.restart_annotation.clone(),
@@ -90,12 +88,9 @@ impl RenderedConfig {
     /// Reconstructs what an older release rendered but did not store. All differences from `newest`
     /// count as changes of the release, not of the spec.
     pub fn from_older_release(zoo_cfg: &str, stateful_set: &Value, newest: &Self) -> Self {
-        let own_lines = { zoo_cfg.lines() }.filter(|line| !line.starts_with("server."));
+        let own_lines = zoo_cfg.lines().filter(|line| !line.starts_with("server."));
         Self {
-            request: Request {
-                peer_tls: None,
-                ..newest.request.clone()
-            },
+            request: Request { peer_tls: None, ..newest.request.clone() },
             zoo_cfg: own_lines.map(|line| format!("{line}\n")).collect(),
             template: stateful_set["spec"]["template"].clone(),
         }
@@ -129,11 +124,7 @@ impl RenderedConfig {
         }
         let zoo_cfg = three_way_merge_lines(&self.zoo_cfg, &before.zoo_cfg, &newest.zoo_cfg);
         let template = three_way_merge("", &self.template, &before.template, &newest.template);
-        Self {
-            request,
-            template: with_hashes(template, &zoo_cfg),
-            zoo_cfg,
-        }
+        Self { request, template: with_hashes(template, &zoo_cfg), zoo_cfg }
     }
 
     /// Whether pods start from the same zoo.cfg and template. The template's hash covers zoo.cfg,
@@ -168,8 +159,7 @@ impl RenderedConfig {
     /// The server's image.
     pub fn image(&self) -> Option<&str> {
         let containers = self.template["spec"]["containers"].as_array()?;
-        let server =
-            { containers.iter() }.find(|container| container["name"] == SERVER_CONTAINER)?;
+        let server = containers.iter().find(|container| container["name"] == SERVER_CONTAINER)?;
         server["image"].as_str()
     }
 

@@ -46,10 +46,7 @@ pub(super) fn data<T: Clone + Into<Vec<u8>>>(
 /// The Secret that the members' pods mount: the superuser's digest and the users' passwords. None
 /// if there are no users and the superuser's password has not been known yet.
 pub(super) fn auth_secret(cluster: &ValidCluster, context: &BuildContext<'_>) -> Option<Secret> {
-    let digest = context
-        .password
-        .map(digest)
-        .or_else(|| current_file(context, DIGEST_FILE));
+    let digest = context.password.map(digest).or_else(|| current_file(context, DIGEST_FILE));
     // Also without users: a missing file would not disconnect the last one.
     let users = cluster.has_users_file().then(|| users(cluster, context));
     let entries: Vec<(&str, String)> = [(DIGEST_FILE, digest), (USERS_FILE, users)]
@@ -78,7 +75,7 @@ pub(super) fn secret_file(secret: &Value, file: &str) -> Option<String> {
 /// The users who can log in, according to the members' Secret.
 pub fn known_users(auth_secret: &Value) -> BTreeSet<String> {
     let text = secret_file(auth_secret, USERS_FILE).unwrap_or_default();
-    let names = { text.lines() }.filter_map(|line| Some(line.split_once('=')?.0.to_owned()));
+    let names = text.lines().filter_map(|line| Some(line.split_once('=')?.0.to_owned()));
     names.collect()
 }
 
@@ -120,10 +117,7 @@ pub fn superuser_secret(cluster: &ValidCluster, password: &Password) -> Secret {
     Secret {
         metadata: metadata(cluster, Kind::SuperuserSecret),
         type_: Some("kubernetes.io/basic-auth".to_owned()),
-        data: data(&[
-            ("username", "super".to_owned()),
-            ("password", password.0.clone()),
-        ]),
+        data: data(&[("username", "super".to_owned()), ("password", password.0.clone())]),
         ..Default::default()
     }
 }
@@ -145,34 +139,22 @@ pub type ConnectionEntries = Vec<(&'static str, Vec<u8>)>;
 /// "Provisioned Service" and "Well-known Secret Entries".
 pub fn connection_entries(cluster: &ValidCluster, context: &BuildContext<'_>) -> ConnectionEntries {
     let endpoint = cluster.client_endpoint();
-    let host = endpoint
-        .rsplit_once(':')
-        .map_or(endpoint.as_str(), |(host, _)| host);
+    let host = endpoint.rsplit_once(':').map_or(endpoint.as_str(), |(host, _)| host);
     let mut entries = vec![
         ("type", "zookeeper".to_owned()),
         ("provider", OPERATOR.to_owned()),
         ("host", host.to_owned()),
         ("port", cluster.client_port().to_string()),
         ("uri", format!("zookeeper://{endpoint}")),
-        (
-            "connectString",
-            connect_string(cluster, context, cluster.client_port()),
-        ),
-        (
-            "secureConnectString",
-            connect_string(cluster, context, PORT_SECURE_CLIENT),
-        ),
+        ("connectString", connect_string(cluster, context, cluster.client_port())),
+        ("secureConnectString", connect_string(cluster, context, PORT_SECURE_CLIENT)),
     ];
     // An authority that every system trusts needs no certificate here.
     if !context.client_authorities.is_empty() {
         entries.push(("ca.crt", context.client_authorities.clone()));
     }
     if !context.client_addresses.is_empty() {
-        let outside: Vec<&str> = context
-            .client_addresses
-            .values()
-            .map(String::as_str)
-            .collect();
+        let outside: Vec<&str> = context.client_addresses.values().map(String::as_str).collect();
         entries.push(("externalConnectString", outside.join(",")));
     }
     let entries = entries.into_iter();
@@ -188,17 +170,11 @@ mod tests {
     #[test]
     fn the_superuser_digest_is_the_same_as_in_java() {
         // The output of `java … DigestAuthenticationProvider super:test`.
-        assert_eq!(
-            digest(&Password("test".to_owned())),
-            "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
-        );
+        assert_eq!(digest(&Password("test".to_owned())), "super:D/InIHSb7yEEbrWz8b9l71RjZJU=");
     }
 
     #[test]
     fn debug_output_hides_the_password() {
-        assert_eq!(
-            format!("{:?}", Password("secret".to_owned())),
-            "Password(…)"
-        );
+        assert_eq!(format!("{:?}", Password("secret".to_owned())), "Password(…)");
     }
 }

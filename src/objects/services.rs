@@ -100,6 +100,5 @@ pub(super) fn member_service(cluster: &ValidCluster, ordinal: u8) -> Option<Serv
 
 /// Replaces `{pod}` and `{ordinal}` in a text of the spec.
 pub fn expand_placeholders(text: &str, member: &Member) -> String {
-    text.replace("{pod}", &member.pod)
-        .replace("{ordinal}", &member.ordinal.to_string())
+    text.replace("{pod}", &member.pod).replace("{ordinal}", &member.ordinal.to_string())
 }

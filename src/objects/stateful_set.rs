@@ -83,11 +83,7 @@ fn claim_template(
 ) -> PersistentVolumeClaim {
     let living = living
         .and_then(|set| set["spec"]["volumeClaimTemplates"].as_array())
-        .and_then(|claims| {
-            claims
-                .iter()
-                .find(|claim| claim["metadata"]["name"] == name)
-        });
+        .and_then(|claims| claims.iter().find(|claim| claim["metadata"]["name"] == name));
     if let Some(Ok(mut claim)) = living.map(PersistentVolumeClaim::deserialize) {
         // Without the API server's defaults, the applied hash stays that of the creation.
         claim.status = None;

@@ -34,9 +34,7 @@ pub fn trust_store(certificates: &str) -> Vec<u8> {
         store.extend(length(certificate.len()));
         store.extend_from_slice(certificate);
     }
-    let digest = Sha1::new()
-        .chain_update(b"Mighty Aphrodite")
-        .chain_update(&store);
+    let digest = Sha1::new().chain_update(b"Mighty Aphrodite").chain_update(&store);
     store.extend(digest.finalize());
     store
 }
@@ -54,7 +52,6 @@ fn text(text: &str) -> Vec<u8> {
 
 /// The beginning of the validity, in seconds since 1970.
 fn valid_since(certificate: &[u8]) -> i64 {
-    X509Certificate::from_der(certificate).map_or(0, |(_, certificate)| {
-        certificate.validity().not_before.timestamp()
-    })
+    X509Certificate::from_der(certificate)
+        .map_or(0, |(_, certificate)| certificate.validity().not_before.timestamp())
 }

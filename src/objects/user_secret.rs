@@ -44,10 +44,8 @@ pub fn user_secret(
     credentials: &Credentials,
 ) -> DesiredObject {
     let entries = [connection.clone(), login_entries(&user.name, credentials)].concat();
-    let metadata = ObjectMeta {
-        name: Some(user.secret.clone()),
-        ..metadata(cluster, Kind::UserSecret)
-    };
+    let metadata =
+        ObjectMeta { name: Some(user.secret.clone()), ..metadata(cluster, Kind::UserSecret) };
     desired_secret(user, metadata, data(&entries).unwrap_or_default())
 }
 
@@ -69,10 +67,7 @@ pub fn shared_user_secret(
         }
         files.insert(file, content);
     }
-    let labels = [
-        ("app.kubernetes.io/managed-by", OPERATOR),
-        ("app.kubernetes.io/part-of", GROUP),
-    ];
+    let labels = [("app.kubernetes.io/managed-by", OPERATOR), ("app.kubernetes.io/part-of", GROUP)];
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let metadata = ObjectMeta {
         name: Some(user.secret.clone()),

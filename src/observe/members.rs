@@ -66,9 +66,7 @@ impl MemberReader for HttpMemberReader {
 }
 
 async fn get_member(ip: &str, tls: Option<&OperatorTls>) -> Result<MemberReport, ReportError> {
-    let request = http::Request::get("/member")
-        .header("host", "member")
-        .body(Empty::new());
+    let request = http::Request::get("/member").header("host", "member").body(Empty::new());
     let answer = send_request(ip, tls, request, MEMBER_BODY_BYTES_MAX).await;
     let Response { status, body } = answer.map_err(ReportError::Unreachable)?;
     if !status.is_success() {

@@ -142,7 +142,7 @@ pub async fn observe(
     }))
     .await;
     if let Some(tls) = &mut operator_tls {
-        let reports = { reports.iter() }.filter_map(|(_, report)| report.as_ref().ok());
+        let reports = reports.iter().filter_map(|(_, report)| report.as_ref().ok());
         tls.accept_reported(reports);
     }
     let resolved = resolve_names(cluster, members, &pods, &reports).await;
@@ -191,9 +191,7 @@ fn operator_tls(
 ) -> Option<OperatorTls> {
     let own = |wanted: Kind| {
         let (_, object) = objects.iter().find(|(kind, _)| *kind == wanted)?;
-        foreign_owner(cluster, &metadata(object))
-            .is_none()
-            .then_some(object)
+        foreign_owner(cluster, &metadata(object)).is_none().then_some(object)
     };
     let files = certificate_files(own(Kind::AuthoritySecret), own(Kind::CertificateSecret));
     let config_map = own(Kind::ConfigMap);
@@ -210,12 +208,8 @@ async fn resolve_names(
     pods: &BTreeMap<String, PodView>,
     reports: &[(ServerId, Result<MemberReport, ReportError>)],
 ) -> BTreeSet<ServerId> {
-    let known = reported_membership(
-        reports
-            .iter()
-            .filter_map(|(_, report)| report.as_ref().ok()),
-    );
-    let renamed = { known.iter() }.flat_map(|known| renamed_members(cluster, known));
+    let known = reported_membership(reports.iter().filter_map(|(_, report)| report.as_ref().ok()));
+    let renamed = known.iter().flat_map(|known| renamed_members(cluster, known));
     let asked = renamed.map(|RenamedMember { member, .. }| async move {
         let ip = pods.get(&member.pod)?.ip.as_ref()?;
         let resolves = members.resolves(&cluster.host(&member), ip).await;
@@ -225,10 +219,7 @@ async fn resolve_names(
 }
 
 fn read_error(what: String) -> impl FnOnce(kube::Error) -> ObserveError {
-    move |source| ObserveError::Read {
-        what,
-        source: Box::new(source),
-    }
+    move |source| ObserveError::Read { what, source: Box::new(source) }
 }
 
 async fn read_object(
@@ -240,11 +231,7 @@ async fn read_object(
     let object = api(client, &cluster.namespace, kind)
         .get_opt(&name)
         .await
-        .map_err(read_error(format!(
-            "{} {}/{name}",
-            kind.resource().1,
-            cluster.namespace
-        )))?;
+        .map_err(read_error(format!("{} {}/{name}", kind.resource().1, cluster.namespace)))?;
     Ok(object.map(|object| (kind, object_to_json(&object))))
 }
 
@@ -267,10 +254,7 @@ async fn read_certificate(
         // The API server does not know the path, so it answers without a reason.
         Err(kube::Error::Api(status)) if status.code == 404 => Ok((None, CertManager::Missing)),
         Err(kube::Error::Api(status)) if status.code == 403 => Ok((None, CertManager::Forbidden)),
-        Err(error) => Err(read_error(format!(
-            "Certificate {}/{name}",
-            cluster.namespace
-        ))(error)),
+        Err(error) => Err(read_error(format!("Certificate {}/{name}", cluster.namespace))(error)),
     }
 }
 
@@ -368,7 +352,7 @@ async fn read_policies(
             && foreign_owner(cluster, &policy.metadata).is_none()
     });
     let own = Kind::NetworkPolicy.name(&cluster.name);
-    let others = { policies.into_iter() }.filter(|policy| policy.name_any() != own);
+    let others = policies.into_iter().filter(|policy| policy.name_any() != own);
     let isolates = |spec: &NetworkPolicySpec| {
         let types = spec.policy_types.as_ref();
         types.is_none_or(|types| types.iter().any(|type_| type_ == "Ingress"))
@@ -389,46 +373,43 @@ async fn read_claims(
 ) -> Result<(BTreeMap<String, ClaimView>, BTreeMap<String, ForeignOwner>), ObserveError> {
     let mut claims: Vec<PersistentVolumeClaim> =
         list(client, cluster, &label_selection(cluster), "volume claims").await?;
-    let volumes = [
-        (!cluster.ephemeral, DATA_VOLUME),
-        (cluster.log.is_some(), LOG_VOLUME),
-    ];
+    let volumes = [(!cluster.ephemeral, DATA_VOLUME), (cluster.log.is_some(), LOG_VOLUME)];
     let wanted: Vec<String> = volumes
         .into_iter()
         .filter(|(is_wanted, _)| *is_wanted)
-        .flat_map(|(_, volume)| {
-            cluster
-                .members
-                .iter()
-                .map(move |m| claim_name(volume, &m.pod))
-        })
+        .flat_map(|(_, volume)| cluster.members.iter().map(move |m| claim_name(volume, &m.pod)))
         .filter(|name| !claims.iter().any(|claim| claim.name_any() == *name))
         .collect();
     claims.extend(get_existing(client, cluster, &wanted, CLAIM_KIND).await?);
     let view = |claim: &PersistentVolumeClaim| ClaimView {
         created: claim.creation_timestamp().map(|time| time.0),
-        has_data_source: { claim.spec.as_ref() }
+        has_data_source: claim
+            .spec
+            .as_ref()
             .is_some_and(|spec| spec.data_source.is_some() || spec.data_source_ref.is_some()),
         requested: claim
             .spec
             .as_ref()
             .and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage"))
             .map(|quantity| quantity.0.clone()),
-        pending: { claim.status.as_ref() }
+        pending: claim
+            .status
+            .as_ref()
             .is_some_and(|status| status.phase.as_deref() == Some("Pending")),
-        capacity: { claim.status.as_ref() }
+        capacity: claim
+            .status
+            .as_ref()
             .and_then(|status| status.capacity.as_ref()?.get("storage"))
             .map(|quantity| quantity.0.clone()),
-        changed: { claim.managed_fields().iter() }
+        changed: claim
+            .managed_fields()
+            .iter()
             .filter(|manager| manager.subresource.is_none())
             .filter_map(|manager| Some(manager.time.as_ref()?.0))
             .max(),
         terminating: claim.metadata.deletion_timestamp.is_some(),
         expandable: None,
-        storage_class: claim
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.storage_class_name.clone()),
+        storage_class: claim.spec.as_ref().and_then(|spec| spec.storage_class_name.clone()),
         owners: claim.owner_references().to_vec(),
         uid: claim.uid().unwrap_or_default(),
         resource_version: claim.resource_version().unwrap_or_default(),
@@ -483,10 +464,7 @@ async fn read_services(
 ) -> Result<Vec<(Kind, Value)>, ObserveError> {
     let mut services: Vec<Service> =
         list(client, cluster, &label_selection(cluster), "services").await?;
-    let members = cluster
-        .members
-        .iter()
-        .filter(|_| cluster.member_services.is_some());
+    let members = cluster.members.iter().filter(|_| cluster.member_services.is_some());
     let wanted: Vec<String> = [Kind::HeadlessService, Kind::ClientService]
         .into_iter()
         .chain(members.map(|member| Kind::MemberService(member.ordinal)))

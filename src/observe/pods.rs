@@ -16,21 +16,17 @@ use kube::ResourceExt;
 /// current time if there is one.
 pub(crate) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
     let annotation = |key: &str| pod.annotations().get(key).cloned();
-    let created = pod
-        .creation_timestamp()
-        .map_or(Timestamp::UNIX_EPOCH, |time| time.0);
+    let created = pod.creation_timestamp().map_or(Timestamp::UNIX_EPOCH, |time| time.0);
     let ready = condition(pod, "Ready");
-    let container = pod
-        .status
-        .as_ref()
-        .map_or(ContainerView::Starting, |status| server_state(pod, status));
+    let container =
+        pod.status.as_ref().map_or(ContainerView::Starting, |status| server_state(pod, status));
     let unready_sidecars: Vec<&ContainerStatus> =
         pod.status.iter().flat_map(unready_sidecars).collect();
     let serves_alone = matches!(container, ContainerView::Running { .. });
     let partly_unready_since = match ready {
         Some(condition) if condition.status == "True" => None,
         Some(condition) => {
-            { condition.last_transition_time.as_ref() }.map_or(Some(created), |time| Some(time.0))
+            condition.last_transition_time.as_ref().map_or(Some(created), |time| Some(time.0))
         }
         // Without the condition, the pod has never been ready.
         None => Some(created),
@@ -56,23 +52,25 @@ pub(crate) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
             .map(|owner| owner.uid.clone()),
         resource_version: pod.resource_version().unwrap_or_default(),
         ip: pod.status.as_ref().and_then(|status| status.pod_ip.clone()),
-        node_ip: pod
-            .status
-            .as_ref()
-            .and_then(|status| status.host_ip.clone()),
+        node_ip: pod.status.as_ref().and_then(|status| status.host_ip.clone()),
         revision: pod.labels().get(LABEL_REVISION).cloned(),
         config_hash: annotation(ANNOTATION_CONFIG_HASH),
         template_hash: annotation(ANNOTATION_TEMPLATE_HASH),
-        has_certificates: { pod.spec.iter() }
+        has_certificates: pod
+            .spec
+            .iter()
             .flat_map(|spec| spec.volumes.iter().flatten())
             .any(|volume| volume.name == CERTIFICATE_VOLUME),
         restart_requested: annotation(ANNOTATION_RESTART_POD).is_some(),
         created,
         terminating: pod.metadata.deletion_timestamp.is_some(),
-        deletion_deadline: { pod.metadata.deletion_timestamp.as_ref() }.map(|time| time.0),
+        deletion_deadline: pod.metadata.deletion_timestamp.as_ref().map(|time| time.0),
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         container,
-        failed_start: { pod.status.as_ref().zip(unready_since) }
+        failed_start: pod
+            .status
+            .as_ref()
+            .zip(unready_since)
             .and_then(|(status, since)| failed_start(status, since)),
         restore: restore_state(pod),
         destination: annotation(ANNOTATION_DESTINATION),
@@ -88,12 +86,7 @@ pub(crate) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
 }
 
 fn condition<'a>(pod: &'a Pod, type_: &str) -> Option<&'a PodCondition> {
-    pod.status
-        .as_ref()?
-        .conditions
-        .as_ref()?
-        .iter()
-        .find(|condition| condition.type_ == type_)
+    pod.status.as_ref()?.conditions.as_ref()?.iter().find(|condition| condition.type_ == type_)
 }
 
 /// Reasons for waiting that are part of a normal start.
@@ -104,7 +97,7 @@ const STARTING_REASONS: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 fn waiting_error(container: &ContainerStatus) -> Option<(&str, &str)> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
     let reason = waiting.reason.as_deref().unwrap_or("ContainerCreating");
-    let words = { last_run(container).and_then(exit_message) }.or(waiting.message.as_deref());
+    let words = last_run(container).and_then(exit_message).or(waiting.message.as_deref());
     (!STARTING_REASONS.contains(&reason)).then(|| (reason, words.unwrap_or_default()))
 }
 
@@ -123,7 +116,8 @@ fn exit_message(run: &ContainerStateTerminated) -> Option<&str> {
 /// reports CrashLoopBackOff only while it delays the next run.
 fn failed_start(status: &PodStatus, unready_since: Timestamp) -> Option<String> {
     let inits = status.init_container_statuses.iter().flatten();
-    let run = { inits.chain(status.container_statuses.iter().flatten()) }
+    let run = inits
+        .chain(status.container_statuses.iter().flatten())
         .filter(|it| !it.ready && [SERVER_CONTAINER, INIT_CONTAINER].contains(&it.name.as_str()))
         // The first restart has no back-off.
         .filter(|it| it.restart_count > 1)
@@ -150,16 +144,13 @@ fn server_state(pod: &Pod, status: &PodStatus) -> ContainerView {
             unscheduled.message.as_deref().unwrap_or_default(),
         );
     }
-    let server =
-        { status.container_statuses.iter().flatten() }.find(|c| c.name == SERVER_CONTAINER);
+    let server = status.container_statuses.iter().flatten().find(|c| c.name == SERVER_CONTAINER);
     let runs = |server: &&ContainerStatus| {
         let state = server.state.as_ref();
         state.is_some_and(|state| state.running.is_some())
     };
     if let Some(server) = server.filter(runs) {
-        return ContainerView::Running {
-            ready: server.ready,
-        };
+        return ContainerView::Running { ready: server.ready };
     }
     let before = status.init_container_statuses.iter().flatten();
     for container in before.chain(server) {
@@ -180,19 +171,15 @@ fn restore_state(pod: &Pod) -> Option<RestoreView> {
     let containers = pod.spec.as_ref()?.init_containers.as_ref()?;
     let mut arguments = containers.iter().flat_map(|c| c.command.iter().flatten());
     arguments.find(|argument| argument.starts_with("--restore-from="))?;
-    let init = { pod.status.iter() }
+    let init = pod
+        .status
+        .iter()
         .flat_map(|status| status.init_container_statuses.iter().flatten())
         .find(|container| container.name == INIT_CONTAINER);
-    let mut states = init
-        .iter()
-        .flat_map(|c| c.state.iter().chain(&c.last_state));
+    let mut states = init.iter().flat_map(|c| c.state.iter().chain(&c.last_state));
     let Some(end) = states.clone().find_map(|state| state.terminated.as_ref()) else {
         let runs = states.any(|state| state.running.is_some());
-        return Some(if runs {
-            RestoreView::Running
-        } else {
-            RestoreView::Waiting
-        });
+        return Some(if runs { RestoreView::Running } else { RestoreView::Waiting });
     };
     let message = end.message.as_deref().unwrap_or_default().trim_end();
     Some(match (end.exit_code, message.lines().last()) {

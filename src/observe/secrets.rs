@@ -24,12 +24,16 @@ pub async fn read_secrets(
     let certificate = cluster.client_certificate_secret();
     let own = |name| (cluster.namespace.as_str(), name);
     let superuser_secret = own(superuser.as_str());
-    let names: BTreeSet<(&str, &str)> = { cluster.users.iter() }
+    let names: BTreeSet<(&str, &str)> = cluster
+        .users
+        .iter()
         .map(ValidUser::secret)
         .chain([superuser_secret])
         .chain(certificate.as_deref().map(own))
         .collect();
-    let shared: BTreeSet<(&str, &str)> = { cluster.users.iter() }
+    let shared: BTreeSet<(&str, &str)> = cluster
+        .users
+        .iter()
         .filter(|user| matches!(user.source, PasswordSource::Shared(_)))
         .map(ValidUser::secret)
         .collect();
@@ -45,18 +49,14 @@ pub async fn read_secrets(
         Ok::<_, ObserveError>(((namespace, name), secret))
     }))
     .await?;
-    let found: BTreeMap<(&str, &str), Secret> = read
-        .into_iter()
-        .filter_map(|(name, secret)| Some((name, secret?)))
-        .collect();
+    let found: BTreeMap<(&str, &str), Secret> =
+        read.into_iter().filter_map(|(name, secret)| Some((name, secret?))).collect();
     let password = |secret: (&str, &str), key: &str, check: fn(&[u8]) -> UserPassword| {
-        let value = { found.get(&secret) }.and_then(|secret| secret.data.as_ref()?.get(key));
+        let value = found.get(&secret).and_then(|secret| secret.data.as_ref()?.get(key));
         value.map_or(UserPassword::Missing, |value| check(&value.0))
     };
-    let unavailable = |unusable| SuperuserPassword::Unavailable {
-        secret: superuser.clone(),
-        unusable,
-    };
+    let unavailable =
+        |unusable| SuperuserPassword::Unavailable { secret: superuser.clone(), unusable };
     let password_of_user = |user: &ValidUser| {
         let check = match &user.source {
             PasswordSource::Shared(owner) => {
@@ -70,7 +70,7 @@ pub async fn read_secrets(
         };
         let value = password(user.secret(), &user.key, check);
         let is_generated = user.source == PasswordSource::Generated;
-        let secret = { found.get(&user.secret()) }.filter(|_| is_generated);
+        let secret = found.get(&user.secret()).filter(|_| is_generated);
         match secret.and_then(|secret| foreign_owner(cluster, &secret.metadata)) {
             Some(ForeignOwner::DeletedCluster) => UserPassword::NotGenerated,
             Some(_) => UserPassword::Unusable(FOREIGN),
@@ -78,13 +78,15 @@ pub async fn read_secrets(
             None => value,
         }
     };
-    let generated = { cluster.users.iter() }
+    let generated = cluster
+        .users
+        .iter()
         .filter(|user| user.source == PasswordSource::Generated)
         .filter_map(|user| own_secret(cluster, found.get(&user.secret())?))
         .collect();
     let drawn = cluster.superuser_secret.is_none();
-    let owner = { found.get(&superuser_secret) }
-        .and_then(|secret| foreign_owner(cluster, &secret.metadata));
+    let owner =
+        found.get(&superuser_secret).and_then(|secret| foreign_owner(cluster, &secret.metadata));
     Ok(Secrets {
         superuser: match password(superuser_secret, "password", check_password) {
             _ if drawn && owner == Some(ForeignOwner::DeletedCluster) => {
@@ -97,11 +99,14 @@ pub async fn read_secrets(
             UserPassword::Missing | UserPassword::NotGenerated => unavailable(None),
             UserPassword::Unusable(why) => unavailable(Some(why)),
         },
-        users: { cluster.users.iter() }
+        users: cluster
+            .users
+            .iter()
             .map(|user| (user.name.clone(), password_of_user(user)))
             .collect(),
         generated,
-        client_certificate: { certificate.as_deref() }
+        client_certificate: certificate
+            .as_deref()
             .and_then(|name| found.get(&own(name)))
             .map(tls_secret),
     })
@@ -124,19 +129,20 @@ pub(super) async fn read_secrets_of_former_users(
     auth_secret: &Value,
 ) -> Result<BTreeMap<String, Value>, ObserveError> {
     let is_in_use = |secret: &String| cluster.users.iter().any(|user| user.secret == *secret);
-    let shared: BTreeSet<&str> = { cluster.users.iter() }
+    let shared: BTreeSet<&str> = cluster
+        .users
+        .iter()
         .filter(|user| matches!(user.source, PasswordSource::Shared(_)))
         .map(|user| user.name.as_str())
         .collect();
-    let names: Vec<String> = { known_users(auth_secret).into_iter() }
+    let names: Vec<String> = known_users(auth_secret)
+        .into_iter()
         .filter(|user| !shared.contains(user.as_str()))
         .filter_map(|user| user_secret_name(&cluster.name, &user))
         .filter(|secret| !is_in_use(secret))
         .collect();
     let secrets: Vec<Secret> = get_existing(client, cluster, &names, "Secret").await?;
-    let own = secrets
-        .iter()
-        .filter_map(|secret| own_secret(cluster, secret));
+    let own = secrets.iter().filter_map(|secret| own_secret(cluster, secret));
     Ok(own.collect())
 }
 
@@ -149,7 +155,7 @@ fn own_secret(cluster: &ValidCluster, secret: &Secret) -> Option<(String, Value)
 
 fn tls_secret(secret: &Secret) -> TlsSecret {
     let text = |key: &str| {
-        let bytes = { secret.data.as_ref() }.and_then(|data| data.get(key));
+        let bytes = secret.data.as_ref().and_then(|data| data.get(key));
         let text = bytes.and_then(|bytes| std::str::from_utf8(&bytes.0).ok());
         text.unwrap_or_default().to_owned()
     };
@@ -157,9 +163,7 @@ fn tls_secret(secret: &Secret) -> TlsSecret {
         key: text("tls.key"),
         certificates: text("tls.crt"),
         authority: text("ca.crt"),
-        issued_for: { secret.annotations() }
-            .get("cert-manager.io/certificate-name")
-            .cloned(),
+        issued_for: secret.annotations().get("cert-manager.io/certificate-name").cloned(),
     }
 }
 

@@ -38,10 +38,7 @@ pub async fn read_shared_users(
         try_join_all(cluster.user_namespaces.iter().map(list)),
     )?;
     let known = auth_secret.map(|(_, secret)| known_users(&secret));
-    Ok(SharedUsers {
-        resources: resources.into_iter().collect(),
-        known: known.unwrap_or_default(),
-    })
+    Ok(SharedUsers { resources: resources.into_iter().collect(), known: known.unwrap_or_default() })
 }
 
 /// The ZooKeeperUsers that this release can read. None if the operator does not watch the namespace.
@@ -51,15 +48,11 @@ async fn list_users(
 ) -> Result<Option<Vec<ZooKeeperUser>>, ObserveError> {
     let users: Api<Guarded<ZooKeeperUser>> = Api::namespaced(client.clone(), namespace);
     match users.list(&ListParams::default()).await {
-        Ok(users) => Ok(Some(
-            users.into_iter().filter_map(|user| user.0.ok()).collect(),
-        )),
+        Ok(users) => Ok(Some(users.into_iter().filter_map(|user| user.0.ok()).collect())),
         // Without the resource's definition, there are none.
         Err(kube::Error::Api(status)) if status.code == 404 => Ok(Some(Vec::new())),
         Err(kube::Error::Api(status)) if status.code == 403 => Ok(None),
-        Err(error) => Err(read_error(format!("the ZooKeeperUsers in {namespace}"))(
-            error,
-        )),
+        Err(error) => Err(read_error(format!("the ZooKeeperUsers in {namespace}"))(error)),
     }
 }
 
@@ -76,7 +69,10 @@ pub async fn has_deleted_user(
         }
     }
     let lists = try_join_all(namespaces.iter().map(|name| list_users(client, name))).await?;
-    let existing = { lists.iter().flatten().flatten() }
+    let existing = lists
+        .iter()
+        .flatten()
+        .flatten()
         .filter(|user| user.metadata.deletion_timestamp.is_none())
         .filter_map(ResourceExt::uid);
     Ok(!uids.is_subset(&existing.collect()))
@@ -132,47 +128,36 @@ pub async fn observe_access(
     ];
     let selection = label_selection(cluster);
     let secrets: Api<Guarded<Secret>> = Api::namespaced(client.clone(), &user.namespace);
-    let own = ValidCluster {
-        users: Vec::new(),
-        ..cluster.clone()
-    };
+    let own = ValidCluster { users: Vec::new(), ..cluster.clone() };
     let (objects, passwords, pods, secret) = futures::try_join!(
         try_join_all(KINDS.map(|kind| read_object(client, cluster, kind))),
         read_secrets(client, &own),
         list::<Pod>(client, cluster, &selection, "pods"),
-        secrets.get_opt(&user.secret).map_err(read_error(format!(
-            "the Secret {}/{}",
-            user.namespace, user.secret
-        ))),
+        secrets
+            .get_opt(&user.secret)
+            .map_err(read_error(format!("the Secret {}/{}", user.namespace, user.secret))),
     )?;
     // An unreadable Secret counts as a foreign one, so that the user's quota still applies.
     let secret = secret.map(|secret| secret.0.unwrap_or_default());
     let objects: Vec<_> = objects.into_iter().flatten().collect();
     let tls = operator_tls(cluster, &objects, now);
-    let password = { secret.as_ref() }.and_then(|secret| {
-        Some(check_shared_password(
-            &secret.data.as_ref()?.get(&user.key)?.0,
-        ))
-    });
+    let password = secret
+        .as_ref()
+        .and_then(|secret| Some(check_shared_password(&secret.data.as_ref()?.get(&user.key)?.0)));
     let is_own = |object: &Value| foreign_owner(cluster, &metadata(object)).is_none();
     let access = ObservedAccess {
         now,
-        objects: { objects.into_iter() }
-            .filter(|(_, object)| is_own(object))
-            .collect(),
+        objects: objects.into_iter().filter(|(_, object)| is_own(object)).collect(),
         secret: secret
             .map(|secret| serde_json::to_value(secret).expect("what was parsed serializes")),
         password: password.unwrap_or(UserPassword::Missing),
-        config_hashes: { pods.iter() }
+        config_hashes: pods
+            .iter()
             .map(|pod| pod.annotations().get(ANNOTATION_CONFIG_HASH).cloned())
             .collect(),
     };
-    let pod = { pods.into_iter() }.find(|pod| pod.name_any() == leader);
+    let pod = pods.into_iter().find(|pod| pod.name_any() == leader);
     let ip = pod.and_then(|pod| pod.status?.pod_ip);
-    let leader = ip.map(|ip| LeaderAccess {
-        ip,
-        tls,
-        superuser: passwords.superuser,
-    });
+    let leader = ip.map(|ip| LeaderAccess { ip, tls, superuser: passwords.superuser });
     Ok((access, leader))
 }

@@ -45,10 +45,8 @@ pub fn renamed_members<'a>(
 pub fn reported_membership<'a>(
     reports: impl IntoIterator<Item = &'a MemberReport>,
 ) -> Option<Membership> {
-    let texts = reports
-        .into_iter()
-        .filter_map(|report| report.config.as_deref());
-    { texts.filter_map(Membership::parse) }.max_by_key(|membership| membership.version)
+    let texts = reports.into_iter().filter_map(|report| report.config.as_deref());
+    texts.filter_map(Membership::parse).max_by_key(|membership| membership.version)
 }
 
 /// The DNS domain in a member's host name.
@@ -62,8 +60,9 @@ pub fn domain_of(host: &str) -> Option<&str> {
 /// it resolves to a member. Until then the domain in the ensemble's configuration is used.
 pub fn domain(cluster: &ValidCluster, observed: &Observed) -> String {
     let wanted = &cluster.settings.cluster_domain;
-    let reports = { observed.reports.values() }.filter_map(|report| report.as_ref().ok());
-    let known = { reported_membership(reports).or_else(|| stored_membership(observed)) }
+    let reports = observed.reports.values().filter_map(|report| report.as_ref().ok());
+    let known = reported_membership(reports)
+        .or_else(|| stored_membership(observed))
         .filter(|_| observed.cluster_id.is_some() && observed.resolved.is_empty());
     let known = known.map_or(BTreeMap::new(), |known| known.hosts);
     let mut domains = known.values().filter_map(|host| domain_of(host));
@@ -79,8 +78,8 @@ pub(super) fn address_changes<'a>(
     observed: &'a Observed,
     ensemble: &'a Ensemble,
 ) -> impl Iterator<Item = (Member, Change)> + 'a {
-    let renamed = { ensemble.membership.iter() }
-        .flat_map(move |committed| renamed_members(cluster, committed));
+    let renamed =
+        ensemble.membership.iter().flat_map(move |committed| renamed_members(cluster, committed));
     renamed
         .filter(move |renamed| observed.resolved.contains(&renamed.member.id))
         .map(|renamed| (renamed.member, Change::SetAddress(renamed.role)))
@@ -118,10 +117,5 @@ pub(super) fn next(
             Action::HandOver,
         ));
     }
-    Some(Action::Reconfig(Reconfig {
-        member,
-        change,
-        from_version,
-        leader: (leader, address),
-    }))
+    Some(Action::Reconfig(Reconfig { member, change, from_version, leader: (leader, address) }))
 }

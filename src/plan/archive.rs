@@ -46,16 +46,16 @@ pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensem
     let Some(backup) = &cluster.backup else {
         return Archiving::default();
     };
-    let all: Vec<Archiver<'_>> = { observed.reports.keys() }
+    let all: Vec<Archiver<'_>> = observed
+        .reports
+        .keys()
         .filter_map(|id| Some((cluster.member_with_id(*id)?, observed.archive(*id)?)))
         .collect();
-    let mut active = { all.iter() }.filter_map(|(member, report)| report.active.then_some(member));
+    let mut active = all.iter().filter_map(|(member, report)| report.active.then_some(member));
     let chosen = choose(cluster, observed, ensemble, &all).filter(|_| !cluster.paused);
     let Some((member, report)) = chosen else {
         return Archiving {
-            member: active
-                .find(|member| ensemble.serving.contains(&member.id))
-                .cloned(),
+            member: active.find(|member| ensemble.serving.contains(&member.id)).cloned(),
             commands: Vec::new(),
         };
     };
@@ -67,10 +67,7 @@ pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensem
     let mut commands = Vec::from_iter(own.map(|command| (member.clone(), command)));
     let others = active.filter(|other| *other != member);
     commands.extend(others.map(|other| (other.clone(), ArchiveCommand::Stop)));
-    Archiving {
-        member: Some(member.clone()),
-        commands,
-    }
+    Archiving { member: Some(member.clone()), commands }
 }
 
 type Archiver<'a> = (Member, &'a ArchiveReport);
@@ -90,12 +87,8 @@ fn choose<'a>(
         .max();
     // Where the member's logs begin, if that is after the end of the archive.
     let gap = |member: &Member| {
-        let oldest = observed
-            .disk(member.id)
-            .and_then(|disk| disk.undo_from.as_ref());
-        let oldest = oldest
-            .and_then(|oldest| parse_zxid(&oldest.zxid))
-            .unwrap_or(i64::MAX);
+        let oldest = observed.disk(member.id).and_then(|disk| disk.undo_from.as_ref());
+        let oldest = oldest.and_then(|oldest| parse_zxid(&oldest.zxid)).unwrap_or(i64::MAX);
         (oldest > archived?).then_some(oldest)
     };
     let leads = |member: &Member| ensemble.leader == Some(member.id);
@@ -105,7 +98,8 @@ fn choose<'a>(
     let candidates = all.iter().filter(|(member, _)| {
         ensemble.serving.contains(&member.id) && cluster.members.contains(member)
     });
-    let current = { candidates.clone() }
+    let current = candidates
+        .clone()
         .filter(|(member, report)| report.active || (was_chosen(member) && gap(member).is_none()))
         .min_by_key(|(member, report)| (!was_chosen(member), report.error.is_some()));
     let Some((member, report)) = current else {
@@ -120,8 +114,7 @@ fn choose<'a>(
         });
     };
     // A member with a new disk may be unable to recognise the archive. A gap is better than no archive.
-    let is_foreign =
-        { report.error.as_ref() }.is_some_and(|error| error.reason == "ForeignArchive");
+    let is_foreign = report.error.as_ref().is_some_and(|error| error.reason == "ForeignArchive");
     let successors = candidates.filter(|(other, standby)| {
         let continues = if is_foreign {
             standby.can_continue
@@ -162,9 +155,7 @@ fn covers_new_gap(observed: &Observed, report: &ArchiveReport, member: &Member) 
 /// Whether the chosen member has failed for too long. Each member gets as much time as the outage had
 /// lasted when it was chosen, so a failure that affects all members causes few changes.
 fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
-    let chosen = observed
-        .archive_status()
-        .and_then(|known| known.member_since.as_ref());
+    let chosen = observed.archive_status().and_then(|known| known.member_since.as_ref());
     let (Some(chosen), Some(outage)) = (chosen, observed.false_since(CONDITION)) else {
         return false;
     };
@@ -176,9 +167,7 @@ fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
         Some(error) if error.reason == "StorageFailed" => (STORAGE_TIMEOUT, error.since.0),
         // A hung mount causes no error. A slow first snapshot is not interrupted.
         None if report.lags()
-            && observed
-                .archive_status()
-                .is_some_and(|it| it.last_zxid.is_some()) =>
+            && observed.archive_status().is_some_and(|it| it.last_zxid.is_some()) =>
         {
             (STORAGE_TIMEOUT, outage)
         }
@@ -193,10 +182,7 @@ fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
 pub fn due_snapshot(schedule: &Schedule, report: &ArchiveReport, now: Timestamp) -> Option<String> {
     // The archiver takes the first snapshot by itself.
     let newest = report.newest_snapshot.as_ref()?.time.0;
-    let is_busy = report
-        .backups
-        .iter()
-        .any(|backup| backup.state == BackupState::Running);
+    let is_busy = report.backups.iter().any(|backup| backup.state == BackupState::Running);
     if !report.active || report.error.is_some() || is_busy {
         return None;
     }

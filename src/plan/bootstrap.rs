@@ -75,10 +75,7 @@ pub(super) fn release_restore_volume(cluster: &mut ValidCluster, observed: &Obse
 /// longer has are included, since they may hold data, too.
 pub fn older_claims(cluster: &ValidCluster, observed: &Observed) -> Vec<String> {
     let claims = observed.claims.iter();
-    claims
-        .filter(|(_, claim)| claim.is_older_than(cluster))
-        .map(|(name, _)| name.clone())
-        .collect()
+    claims.filter(|(_, claim)| claim.is_older_than(cluster)).map(|(name, _)| name.clone()).collect()
 }
 
 /// The steps in which an ensemble that never had a quorum gets another size.
@@ -107,9 +104,7 @@ pub fn rebootstrap(
         return None;
     }
     let may_run = |id: &&ServerId| {
-        let pod = cluster
-            .member_with_id(**id)
-            .and_then(|m| observed.pods.get(&m.pod));
+        let pod = cluster.member_with_id(**id).and_then(|m| observed.pods.get(&m.pod));
         pod.is_some_and(|pod| {
             pod.terminating || !matches!(pod.container, ContainerView::Stuck { .. })
         })
@@ -130,11 +125,7 @@ pub fn rebootstrap(
         return None;
     }
     let has_stopped = is_stopping && stateful_set_is_observed(observed) && observed.pods.is_empty();
-    Some(if has_stopped {
-        Rebootstrap::Starting
-    } else {
-        Rebootstrap::Stopping
-    })
+    Some(if has_stopped { Rebootstrap::Starting } else { Rebootstrap::Stopping })
 }
 
 /// The members that may vote with empty disks.

@@ -79,14 +79,12 @@ pub(super) fn change(
         hosts: [
             (
                 CertificateUse::Members,
-                { member_hosts(cluster, observed, ensemble).into_iter() }
+                member_hosts(cluster, observed, ensemble)
+                    .into_iter()
                     .chain([MEMBER_NAME.to_owned()])
                     .collect(),
             ),
-            (
-                CertificateUse::Clients,
-                client_hosts(cluster, observed, ensemble, client_addresses),
-            ),
+            (CertificateUse::Clients, client_hosts(cluster, observed, ensemble, client_addresses)),
         ]
         .into(),
     };
@@ -94,18 +92,15 @@ pub(super) fn change(
         observed.objects.get(&Kind::AuthoritySecret),
         observed.objects.get(&Kind::CertificateSecret),
     );
-    let members = Members {
-        cluster,
-        observed,
-        roster,
-    };
+    let members = Members { cluster, observed, roster };
     // Until the first certificate from elsewhere is available, members use one of the operator.
     let is_provided = match provided {
         None => false,
         Some(Ok(_)) => true,
         Some(Err(_)) => files.members.contains_key(PROVIDED_AUTHORITY_FILE),
     };
-    let provided = { provided.and_then(|provided| provided.as_ref().ok()) }
+    let provided = provided
+        .and_then(|provided| provided.as_ref().ok())
         .filter(|provided| !provided.is_in(&files))
         .cloned();
     let (mut renewals, mut lagging) = (Vec::new(), Vec::new());
@@ -126,7 +121,8 @@ pub(super) fn change(
         subject,
         files,
         provided,
-        existing: { [Kind::AuthoritySecret, Kind::CertificateSecret].into_iter() }
+        existing: [Kind::AuthoritySecret, Kind::CertificateSecret]
+            .into_iter()
             .filter_map(|kind| {
                 let secret = observed.objects.get(&kind)?;
                 Some((kind, ObjectVersion::from_object(secret)))
@@ -146,11 +142,7 @@ enum Due {
 
 impl Due {
     fn once_reported_by(lagging: Vec<String>, renewals: Vec<Renewal>) -> Self {
-        if lagging.is_empty() {
-            Due::Now(renewals)
-        } else {
-            Due::OnceReportedBy(lagging)
-        }
+        if lagging.is_empty() { Due::Now(renewals) } else { Due::OnceReportedBy(lagging) }
     }
 }
 
@@ -176,11 +168,11 @@ fn due(
     let next = facts(files.next_issuer(usage));
     let trusted = files.trusted(usage).len();
     let in_use = [files.issuer(usage), files.next_issuer(usage)];
-    let are_published = { in_use.iter().flatten() }.all(|pem| files.is_trusted(usage, pem));
+    let are_published = in_use.iter().flatten().all(|pem| files.is_trusted(usage, pem));
     let certificate = facts(files.certificate(usage));
     let Some(issuer) = issuer else {
         // Silent members delay this, but not until the certificate expires.
-        let is_urgent = { certificate.as_ref() }.is_none_or(|old| old.has_passed_sixths(5, now));
+        let is_urgent = certificate.as_ref().is_none_or(|old| old.has_passed_sixths(5, now));
         return match next {
             None if trusted == 0 => {
                 Due::Now(vec![Renewal::CreateAuthority(usage), Renewal::Issue(usage)])
@@ -190,11 +182,8 @@ fn due(
             None => Due::Now(vec![Renewal::CreateAuthority(usage)]),
             Some(_) if !are_published => Due::Now(vec![Renewal::PublishAuthorities(usage)]),
             Some(next) => {
-                let lagging = if is_urgent {
-                    Vec::new()
-                } else {
-                    members.without_trust(usage, &next)
-                };
+                let lagging =
+                    if is_urgent { Vec::new() } else { members.without_trust(usage, &next) };
                 let renewals = vec![Renewal::UseNextAuthority(usage), Renewal::Issue(usage)];
                 Due::once_reported_by(lagging, renewals)
             }
@@ -240,17 +229,18 @@ fn due(
         ),
         None if trusted == 1 => Due::Later,
         // Until they restart, clients may present certificates of an old authority.
-        None if usage == CertificateUse::Clients && { files.trusted(usage).into_iter() }
-            .filter_map(|trusted| CertificateFacts::of(&trusted))
-            .filter(|trusted| trusted.fingerprint != issuer.fingerprint)
-            .any(|old| now < old.not_after && !is_to_be_replaced(&old)) =>
+        None if usage == CertificateUse::Clients
+            && files
+                .trusted(usage)
+                .into_iter()
+                .filter_map(|trusted| CertificateFacts::of(&trusted))
+                .filter(|trusted| trusted.fingerprint != issuer.fingerprint)
+                .any(|old| now < old.not_after && !is_to_be_replaced(&old)) =>
         {
             Due::Later
         }
         None => Due::once_reported_by(
-            members.lagging(usage, |report| {
-                report.fingerprint == certificate.fingerprint
-            }),
+            members.lagging(usage, |report| report.fingerprint == certificate.fingerprint),
             vec![Renewal::ForgetOldAuthorities(usage)],
         ),
     }
@@ -258,9 +248,7 @@ fn due(
 
 impl Members<'_> {
     fn without_trust(&self, usage: CertificateUse, authority: &CertificateFacts) -> Vec<String> {
-        self.lagging(usage, |report| {
-            report.trusted.contains(&authority.fingerprint)
-        })
+        self.lagging(usage, |report| report.trusted.contains(&authority.fingerprint))
     }
 
     /// The pods whose reports do not show certificates for which this holds, with the reason if the
@@ -307,14 +295,10 @@ fn member_hosts(
     let stored = stored_membership(observed);
     // Without a leader, the members' disks may have other names than the ConfigMap.
     let reported = reported_membership(observed.reports.values().filter_map(|r| r.as_ref().ok()));
-    let known = { ensemble.membership.iter() }
-        .chain(&stored)
-        .chain(&reported);
+    let known = ensemble.membership.iter().chain(&stored).chain(&reported);
     let known = known.flat_map(|Membership { hosts, .. }| hosts.values().cloned());
-    let own = { cluster.members.iter() }.map(|member| cluster.host(member));
-    { known.chain(own) }
-        .filter_map(|host| Some(format!("*.{}", host.split_once('.')?.1)))
-        .collect()
+    let own = cluster.members.iter().map(|member| cluster.host(member));
+    known.chain(own).filter_map(|host| Some(format!("*.{}", host.split_once('.')?.1))).collect()
 }
 
 /// All names by which clients reach the members.
@@ -335,18 +319,19 @@ pub(super) fn client_hosts(
         format!("{service}.{namespace}.svc"),
         format!("{service}.{namespace}.svc.{domain}"),
     ]);
-    let addresses = { client_addresses.values() }.filter_map(|address| address.rsplit_once(':'));
+    let addresses = client_addresses.values().filter_map(|address| address.rsplit_once(':'));
     let addresses = addresses.map(|(host, _)| host.trim_matches(['[', ']']));
     let service = observed.objects.get(&Kind::ClientService);
-    let (spec, status) = service.map_or((&Value::Null, &Value::Null), |service| {
-        (&service["spec"], &service["status"])
-    });
-    let balancers = { status["loadBalancer"]["ingress"].as_array().into_iter() }.flatten();
+    let (spec, status) = service
+        .map_or((&Value::Null, &Value::Null), |service| (&service["spec"], &service["status"]));
+    let balancers = status["loadBalancer"]["ingress"].as_array().into_iter().flatten();
     let assigned = balancers
         .flat_map(|ingress| [&ingress["hostname"], &ingress["ip"]])
         .chain(spec["clusterIPs"].as_array().into_iter().flatten())
         .filter_map(Value::as_str);
-    let nodes = { observed.pods.values() }
+    let nodes = observed
+        .pods
+        .values()
         .filter(|_| cluster.client_service_type == ServiceType::NodePort)
         .filter_map(|pod| pod.node_ip.as_deref());
     let outside = addresses.chain(assigned).chain(nodes);
@@ -374,12 +359,13 @@ pub(super) fn client_authorities(observed: &Observed) -> String {
 /// meanwhile, because the others could refuse it.
 pub(super) fn has_old_certificate(observed: &Observed) -> bool {
     let files = certificate_files(None, observed.objects.get(&Kind::CertificateSecret));
-    let newest = { files.certificate(CertificateUse::Members) }.and_then(CertificateFacts::of);
+    let newest = files.certificate(CertificateUse::Members).and_then(CertificateFacts::of);
     let Some(newest) = newest else {
         return false;
     };
-    let reports = { observed.reports.values() }.filter_map(|report| report.as_ref().ok());
-    { reports.filter_map(|report| report.certificates.as_ref()?.members.as_ref()) }
+    let reports = observed.reports.values().filter_map(|report| report.as_ref().ok());
+    reports
+        .filter_map(|report| report.certificates.as_ref()?.members.as_ref())
         .any(|report| report.fingerprint != newest.fingerprint)
 }
 
@@ -389,24 +375,15 @@ pub(super) fn has_older_members(observed: &Observed, ensemble: &Ensemble, roster
     let report = |member: &Member| observed.reports.get(&member.id)?.as_ref().ok();
     let is_older = |member: &Member| {
         report(member).is_some_and(|report| report.peer_tls.is_none())
-            || observed
-                .pods
-                .get(&member.pod)
-                .is_some_and(|pod| !pod.has_certificates)
+            || observed.pods.get(&member.pod).is_some_and(|pod| !pod.has_certificates)
     };
     let mut members = roster.members.iter();
-    let uses_tls = members
-        .clone()
-        .filter_map(report)
-        .any(|report| report.peer_tls > Some(PeerTls::Off));
+    let uses_tls =
+        members.clone().filter_map(report).any(|report| report.peer_tls > Some(PeerTls::Off));
     if observed.cluster_id.is_none() || uses_tls {
         return false;
     }
-    match observed
-        .objects
-        .get(&Kind::ConfigMap)
-        .and_then(has_secure_port)
-    {
+    match observed.objects.get(&Kind::ConfigMap).and_then(has_secure_port) {
         Some(true) => false,
         Some(false) => {
             members.any(|member| is_older(member) || !ensemble.serving.contains(&member.id))
@@ -439,13 +416,13 @@ pub(super) fn peer_tls(
         let serves = ensemble.serving.contains(&member.id);
         serves.then_some(report.peer_tls.unwrap_or_default())
     };
-    let mut serving = { roster.members.iter() }.filter_map(reported);
+    let mut serving = roster.members.iter().filter_map(reported);
     // The ConfigMap was lost or changed by somebody else. A member that starts with it could not
     // connect to the others.
     if let Some(distant) = serving.find(|reported| reported.next(now) != now) {
         return distant.next(now);
     }
-    let is_complete = { roster.members.iter() }.all(|member| reported(member) == Some(now));
+    let is_complete = roster.members.iter().all(|member| reported(member) == Some(now));
     if is_complete { now.next(wanted) } else { now }
 }
 

@@ -77,9 +77,11 @@ pub(super) fn find(
                  spec.tls.secretName"
             )),
         },
-        ClientCertificateSource::Issuer {
-            name: issuer, kind, ..
-        } => match issued(observed, &name, &format!("{kind} {issuer}")) {
+        ClientCertificateSource::Issuer { name: issuer, kind, .. } => match issued(
+            observed,
+            &name,
+            &format!("{kind} {issuer}"),
+        ) {
             Ok(secret) => check(secret, observed.now).map_err(|why| {
                 format!(
                     "cert-manager wrote no usable certificate to the Secret {name}, because {why}: \
@@ -134,37 +136,33 @@ fn issued<'a>(
         return Err(UnavailableCertificate::Pending);
     };
     let condition = |wanted: &str| {
-        let mut all = { certificate["status"]["conditions"].as_array() }
-            .into_iter()
-            .flatten();
+        let mut all = certificate["status"]["conditions"].as_array().into_iter().flatten();
         all.find(|condition| condition["type"] == wanted)
     };
     let ready = condition("Ready");
     let is_current = |condition: &&Value| {
         condition["observedGeneration"] == certificate["metadata"]["generation"]
     };
-    if ready
-        .filter(is_current)
-        .is_some_and(|ready| ready["status"] == "True")
+    if ready.filter(is_current).is_some_and(|ready| ready["status"] == "True")
         && let Some(secret) = &observed.secrets.client_certificate
     {
         return Ok(secret);
     }
     let managers = certificate["metadata"]["managedFields"].as_array();
-    let changes = { managers.into_iter().flatten() }
+    let changes = managers
+        .into_iter()
+        .flatten()
         .filter(|manager| manager["subresource"].is_null())
         .map(|manager| &manager["time"]);
     let times = changes
         .chain([&certificate["metadata"]["creationTimestamp"]])
         .chain(ready.map(|ready| &ready["lastTransitionTime"]));
-    let since = times
-        .filter_map(|time| time.as_str()?.parse::<Timestamp>().ok())
-        .max();
+    let since = times.filter_map(|time| time.as_str()?.parse::<Timestamp>().ok()).max();
     if since.is_none_or(|since| observed.now.duration_since(since) < ISSUE_TIMEOUT) {
         return Err(UnavailableCertificate::Pending);
     }
     let failure = condition("Issuing").filter(|issuing| issuing["status"] == "False");
-    let message = { failure.or(ready) }.and_then(|condition| condition["message"].as_str());
+    let message = failure.or(ready).and_then(|condition| condition["message"].as_str());
     let message = message.unwrap_or("it does not answer");
     problem(format!(
         "cert-manager has not issued the Certificate {name} ({}). `kubectl describe certificate {name}` \
@@ -197,18 +195,13 @@ pub(super) fn request(
         && (desired.body.is_none() || foreign_object(observed, &desired.name).is_none());
     let mut differing = drift::differing(vec![desired], observed);
     let mut request = differing.pop().filter(|_| is_possible)?;
-    request.existing = { observed.objects.get(&Kind::Certificate) }.map(ObjectVersion::from_object);
+    request.existing = observed.objects.get(&Kind::Certificate).map(ObjectVersion::from_object);
     Some(request)
 }
 
 /// Checks a Secret as the members will. The error completes a sentence.
 fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, String> {
-    let TlsSecret {
-        key,
-        certificates,
-        authority,
-        ..
-    } = secret;
+    let TlsSecret { key, certificates, authority, .. } = secret;
     if certificates.len().max(authority.len()) > CERTIFICATES_BYTES_MAX {
         return Err("tls.crt or ca.crt is larger than 256 KiB".to_owned());
     }
@@ -217,10 +210,9 @@ fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, Stri
     let parsed = PrivateKeyDer::from_pem_slice(key.as_bytes())
         .map_err(|_| "the private key in tls.key is encrypted or damaged")?;
     let chain = blocks(certificates, "CERTIFICATE");
-    let ders: Result<Vec<_>, _> = { chain.iter() }
-        .map(|pem| CertificateDer::from_pem_slice(pem.as_bytes()))
-        .collect();
-    let facts = { chain.first() }.and_then(|first| CertificateFacts::of(first));
+    let ders: Result<Vec<_>, _> =
+        chain.iter().map(|pem| CertificateDer::from_pem_slice(pem.as_bytes())).collect();
+    let facts = chain.first().and_then(|first| CertificateFacts::of(first));
     let (Ok(ders), Some(facts)) = (ders, facts) else {
         return Err("tls.crt contains no valid certificate in PEM".to_owned());
     };
@@ -239,15 +231,8 @@ fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, Stri
         return Err(format!("it is not valid before {}", facts.not_before()));
     }
     let given = blocks(authority, "CERTIFICATE").concat();
-    let authority = if given.is_empty() {
-        root(&chain)
-    } else {
-        given
-    };
-    Ok(ProvidedCertificate {
-        key_and_certificates: key + &chain.concat(),
-        authority,
-    })
+    let authority = if given.is_empty() { root(&chain) } else { given };
+    Ok(ProvidedCertificate { key_and_certificates: key + &chain.concat(), authority })
 }
 
 /// The last certificate if it is an authority's own. Another one is no substitute: authorities

@@ -9,16 +9,14 @@ use serde_json::{Value, json};
 pub(super) fn differing(desired: Vec<DesiredObject>, observed: &Observed) -> Vec<DesiredObject> {
     desired
         .into_iter()
-        .filter(
-            |want| match (&want.body, observed.objects.get(&want.kind)) {
-                (Some(_), None) | (None, Some(_)) => true,
-                (None, None) => false,
-                (Some(body), Some(live)) if observed.accepted_drift.contains(&want.kind) => {
-                    !was_applied(body, live)
-                }
-                (Some(body), Some(live)) => differs(body, live),
-            },
-        )
+        .filter(|want| match (&want.body, observed.objects.get(&want.kind)) {
+            (Some(_), None) | (None, Some(_)) => true,
+            (None, None) => false,
+            (Some(body), Some(live)) if observed.accepted_drift.contains(&want.kind) => {
+                !was_applied(body, live)
+            }
+            (Some(body), Some(live)) => differs(body, live),
+        })
         .collect()
 }
 
@@ -50,7 +48,7 @@ fn was_applied(body: &Value, live: &Value) -> bool {
 pub(crate) fn are_equal_in(body: &Value, one: &Value, other: &Value) -> bool {
     match body {
         Value::Object(fields) => {
-            { fields.iter() }.all(|(key, field)| are_equal_in(field, &one[key], &other[key]))
+            fields.iter().all(|(key, field)| are_equal_in(field, &one[key], &other[key]))
         }
         _ => one == other,
     }
@@ -62,7 +60,9 @@ pub(crate) fn are_equal_in(body: &Value, one: &Value, other: &Value) -> bool {
 pub(crate) fn manages_all_fields(live: &Value, applied: &Value) -> bool {
     fn fields<'a>(object: &'a Value, manager: &str) -> impl Iterator<Item = &'a Value> {
         let entries = object["metadata"]["managedFields"].as_array();
-        { entries.into_iter().flatten() }
+        entries
+            .into_iter()
+            .flatten()
             .filter(move |entry| entry["manager"] == manager)
             .filter_map(|entry| entry.get("fieldsV1"))
             .filter(|fields| fields.get("f:spec").is_some())
@@ -135,9 +135,7 @@ fn same_quantities(live: &Value, want: &Value) -> bool {
 
 /// Parses a Kubernetes quantity into thousandths. None for an unknown suffix.
 pub(super) fn parse_quantity(text: &str) -> Option<i128> {
-    let split = text
-        .find(|c: char| !c.is_ascii_digit() && c != '.')
-        .unwrap_or(text.len());
+    let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, suffix) = text.split_at(split);
     let factor: i128 = match suffix {
         "m" => 1,
@@ -196,10 +194,7 @@ mod tests {
     #[test]
     fn quantities_are_compared_by_value() {
         let covered = |live: &str, want: &str| {
-            covers(
-                &json!({"requests": {"memory": live}}),
-                &json!({"requests": {"memory": want}}),
-            )
+            covers(&json!({"requests": {"memory": live}}), &json!({"requests": {"memory": want}}))
         };
         assert!(covered("1Gi", "1024Mi"));
         assert!(covered("500m", "0.5"));
@@ -217,10 +212,7 @@ mod tests {
         let edited = json!({"f:replicas": {}, "f:updateStrategy": {}});
         let applied = object(OPERATOR, &all);
         assert!(manages_all_fields(&applied, &applied));
-        assert!(manages_all_fields(
-            &object(CREATION_MANAGER, &all),
-            &applied
-        ));
+        assert!(manages_all_fields(&object(CREATION_MANAGER, &all), &applied));
         assert!(!manages_all_fields(&object(OPERATOR, &edited), &applied));
         assert!(!manages_all_fields(&object("kubectl", &all), &applied));
         assert!(!manages_all_fields(&applied, &json!({})));

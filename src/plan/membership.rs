@@ -35,11 +35,8 @@ impl Membership {
                 membership.version = i64::from_str_radix(value.trim(), 16).ok()?;
             } else if let Some(id) = key.strip_prefix("server.") {
                 let servers = value.split(';').next().unwrap_or_default();
-                let role = if servers.ends_with(":observer") {
-                    Role::Observer
-                } else {
-                    Role::Participant
-                };
+                let role =
+                    if servers.ends_with(":observer") { Role::Observer } else { Role::Participant };
                 let id = ServerId(id.trim().parse().ok()?);
                 let host = servers.split(':').next().unwrap_or_default();
                 membership.roles.insert(id, role);
@@ -72,10 +69,7 @@ pub(super) fn initial_roles(
     observed: &Observed,
 ) -> BTreeMap<ServerId, Role> {
     let is_restoring = is_restoring(cluster, observed);
-    let members = cluster
-        .members
-        .iter()
-        .filter(|m| m.ordinal == 0 || !is_restoring);
+    let members = cluster.members.iter().filter(|m| m.ordinal == 0 || !is_restoring);
     members.map(|m| (m.id, m.role)).collect()
 }
 
@@ -104,10 +98,9 @@ impl Roster {
         let Some(committed) = &ensemble.membership else {
             return match rebootstrap(cluster, observed, ensemble) {
                 None => Self::from_config_map(cluster, observed, living_pods),
-                Some(Rebootstrap::Stopping) => Self {
-                    members: Vec::new(),
-                    ..Self::from_config_map(cluster, observed, None)
-                },
+                Some(Rebootstrap::Stopping) => {
+                    Self { members: Vec::new(), ..Self::from_config_map(cluster, observed, None) }
+                }
                 Some(Rebootstrap::Starting) => {
                     Self::from_roles(cluster, &initial_roles(cluster, observed), 0)
                 }
@@ -154,15 +147,9 @@ impl Roster {
             .iter()
             .filter_map(|(id, role)| Some((cluster.member_with_id(*id)?, *role)))
             .collect();
-        let highest = server_list
-            .iter()
-            .map(|(member, _)| member.ordinal + 1)
-            .max();
+        let highest = server_list.iter().map(|(member, _)| member.ordinal + 1).max();
         let pods = highest.unwrap_or(0).max(pods_min);
-        Self {
-            members: (0..pods).filter_map(|n| cluster.member(n)).collect(),
-            server_list,
-        }
+        Self { members: (0..pods).filter_map(|n| cluster.member(n)).collect(), server_list }
     }
 
     /// The members with a pod, except removed ones that keep their pod until higher ordinals are gone.

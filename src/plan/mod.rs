@@ -191,20 +191,14 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
     } else {
         cluster.peer_tls = certificates::peer_tls(&cluster, observed, &ensemble, &roster);
     }
-    let reported = observed
-        .reports
-        .values()
-        .filter_map(|report| report.as_ref().ok()?.peer_tls);
-    let changes_tls = reported
-        .chain([cluster.peer_tls])
-        .any(|tls| tls != wanted_tls);
+    let reported = observed.reports.values().filter_map(|report| report.as_ref().ok()?.peer_tls);
+    let changes_tls = reported.chain([cluster.peer_tls]).any(|tls| tls != wanted_tls);
     let cluster = &cluster;
     let loss = recovery::loss(cluster, observed, &ensemble);
     let recovery = recovery::recovery(cluster, observed, &ensemble, loss.as_ref());
-    let sizes = { ensemble.membership.iter() }.flat_map(|now| scale::pending_changes(cluster, now));
-    let membership_changes = addresses::address_changes(cluster, observed, &ensemble)
-        .chain(sizes)
-        .collect();
+    let sizes = ensemble.membership.iter().flat_map(|now| scale::pending_changes(cluster, now));
+    let membership_changes =
+        addresses::address_changes(cluster, observed, &ensemble).chain(sizes).collect();
     let stale = stale::stale_pods(&roster, observed, &ensemble, recovery.as_ref());
     let (rendered, update) = update::choose(asked, cluster, observed, unsupported.as_ref());
     let mut plan = Plan {
@@ -302,18 +296,11 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
         None => {}
     }
     // A member whose claim was deleted can restart only after others have joined.
-    let grows_first =
-        usize::from(cluster.voter_count) > plan.ensemble.voters.len() && { plan.refusals.iter() }
-            .any(|it| it.predicate == rollout::Predicate::VolumeIsSettled);
+    let grows_first = usize::from(cluster.voter_count) > plan.ensemble.voters.len()
+        && plan.refusals.iter().any(|it| it.predicate == rollout::Predicate::VolumeIsSettled);
     let rolling = !plan.stale.is_empty() && !grows_first;
-    let step = scale::next(
-        cluster,
-        observed,
-        &plan.ensemble,
-        &plan.roster,
-        rolling,
-        &mut plan.refusals,
-    );
+    let step =
+        scale::next(cluster, observed, &plan.ensemble, &plan.roster, rolling, &mut plan.refusals);
     match step {
         Some(scale::Step::Start(member)) => {
             let grown = Roster::new(cluster, observed, &plan.ensemble, Some(&member));
@@ -339,10 +326,9 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
         Action::Wait(Waiting::Certificates(lagging))
     } else if !plan.unavailable_passwords.is_empty() {
         Action::Wait(Waiting::Secrets(plan.unavailable_passwords.clone()))
-    } else if let (Some(Err(_)), Some(secret)) = (
-        &plan.client_certificate,
-        cluster.client_certificate_secret(),
-    ) {
+    } else if let (Some(Err(_)), Some(secret)) =
+        (&plan.client_certificate, cluster.client_certificate_secret())
+    {
         Action::Wait(Waiting::ClientCertificate(secret))
     } else {
         Action::Nothing
@@ -371,7 +357,9 @@ fn certificate_request(
 }
 
 fn pods_not_serving(observed: &Observed, plan: &Plan) -> Vec<String> {
-    { plan.roster.members.iter() }
+    plan.roster
+        .members
+        .iter()
         .filter(|member| {
             !plan.ensemble.serving.contains(&member.id) || !is_ready(observed, &member.pod)
         })
@@ -380,7 +368,7 @@ fn pods_not_serving(observed: &Observed, plan: &Plan) -> Vec<String> {
 }
 
 fn is_update_complete(observed: &Observed, plan: &Plan) -> bool {
-    { plan.update.as_ref() }.is_some_and(|update| update.stage == Stage::RollingOut)
+    plan.update.as_ref().is_some_and(|update| update.stage == Stage::RollingOut)
         && runs_newest_template(observed, plan)
         && pods_not_serving(observed, plan).is_empty()
 }
@@ -420,10 +408,7 @@ fn objects_to_write(
         differing.splice(index..index, config_map);
     }
     for desired in &mut differing {
-        desired.existing = observed
-            .objects
-            .get(&desired.kind)
-            .map(ObjectVersion::from_object);
+        desired.existing = observed.objects.get(&desired.kind).map(ObjectVersion::from_object);
     }
     // Before the members' Secret, which names the former users.
     let mut all = users::secrets_to_write(cluster, observed, &context);
@@ -495,10 +480,7 @@ fn client_addresses(
         let (own_host, port) = match options.type_.unwrap_or_default() {
             ServiceType::ClusterIP => (service["spec"]["clusterIP"].as_str(), None),
             ServiceType::NodePort => (
-                observed
-                    .pods
-                    .get(&member.pod)
-                    .and_then(|pod| pod.node_ip.as_deref()),
+                observed.pods.get(&member.pod).and_then(|pod| pod.node_ip.as_deref()),
                 port["nodePort"].as_i64(),
             ),
             ServiceType::LoadBalancer => {

@@ -19,7 +19,7 @@ pub(super) fn access(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -
     let is_changing = observed.objects.contains_key(&Kind::NetworkPolicy)
         && !runs_newest_template(observed, plan);
     NetworkAccess {
-        is_isolated: { cluster.members.iter() }.any(|member| is_isolated(observed, plan, member)),
+        is_isolated: cluster.members.iter().any(|member| is_isolated(observed, plan, member)),
         needs_protection: !requires_certificates || is_changing,
     }
 }
@@ -27,19 +27,19 @@ pub(super) fn access(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -
 /// Whether another policy selects the member's pod.
 fn is_isolated(observed: &Observed, plan: &Plan, member: &Member) -> bool {
     let labels = plan.rendered.pod_labels().into_iter().flatten();
-    let mut labels: BTreeMap<String, String> = labels
-        .filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
-        .collect();
+    let mut labels: BTreeMap<String, String> =
+        labels.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect();
     labels.insert(LABEL_POD_NAME.to_owned(), member.pod.clone());
-    { observed.isolated_pods.iter() }.any(|selector| selector.matches(&labels))
+    observed.isolated_pods.iter().any(|selector| selector.matches(&labels))
 }
 
 /// Whether the existing policy stays as the last release wrote it. Other policies may rely on what it
 /// allows, so a new release changes it only together with the members.
 pub(super) fn keeps_policy(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> bool {
-    let waits =
-        { plan.update.as_ref() }.is_some_and(|update| update.stage != super::Stage::RollingOut);
-    let is_default = { cluster.network_policy.as_ref() }
+    let waits = plan.update.as_ref().is_some_and(|update| update.stage != super::Stage::RollingOut);
+    let is_default = cluster
+        .network_policy
+        .as_ref()
         .is_some_and(|options| options.clients.is_none() && options.metrics.is_none());
     waits && is_default && observed.objects.contains_key(&Kind::FormerNetworkPolicy)
 }

@@ -61,14 +61,13 @@ impl Observed {
     /// A volume claim of this pod that is being deleted.
     pub fn terminating_claim(&self, pod: &str) -> Option<String> {
         let names = [DATA_VOLUME, LOG_VOLUME].map(|volume| claim_name(volume, pod));
-        { names.into_iter() }.find(|name| self.claims.get(name).is_some_and(|it| it.terminating))
+        names.into_iter().find(|name| self.claims.get(name).is_some_and(|it| it.terminating))
     }
 
     /// A deleted claim that only this pod keeps. Kubernetes keeps claims for pods that have a node.
     pub fn claim_kept_by(&self, pod: &str) -> Option<String> {
         let view = self.pods.get(pod)?;
-        self.terminating_claim(pod)
-            .filter(|_| view.node.is_some() && !view.terminating)
+        self.terminating_claim(pod).filter(|_| view.node.is_some() && !view.terminating)
     }
 
     /// The deleted claim whose data a restart of the member would destroy. None if the member
@@ -117,9 +116,7 @@ impl Observed {
 
     /// Whether a pod has the spec's destination. After a change, it keeps the old one until it restarts.
     pub fn has_destination(&self, cluster: &ValidCluster, pod: &str) -> bool {
-        self.pods
-            .get(pod)
-            .is_some_and(|pod| pod.destination == cluster.destination())
+        self.pods.get(pod).is_some_and(|pod| pod.destination == cluster.destination())
     }
 
     /// A member's report about its disk.

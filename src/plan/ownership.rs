@@ -46,15 +46,9 @@ pub fn foreign_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<Foreig
     let owners = meta.owner_references.as_deref().unwrap_or_default();
     let controller = owners.iter().find(|owner| owner.controller == Some(true));
     let Some(controller) = controller else {
-        let adopted_by = meta
-            .annotations
-            .as_ref()
-            .and_then(|a| a.get(ANNOTATION_ADOPT));
-        let owner = if has_label(cluster, meta) {
-            ForeignOwner::Removed
-        } else {
-            ForeignOwner::Unknown
-        };
+        let adopted_by = meta.annotations.as_ref().and_then(|a| a.get(ANNOTATION_ADOPT));
+        let owner =
+            if has_label(cluster, meta) { ForeignOwner::Removed } else { ForeignOwner::Unknown };
         return (adopted_by != Some(&cluster.name)).then_some(owner);
     };
     if controller.uid == cluster.owner.uid {
@@ -71,10 +65,7 @@ pub fn foreign_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<Foreig
 /// StatefulSet controller sets and which stays when the StatefulSet is deleted.
 pub fn foreign_claim_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<ForeignOwner> {
     let owners = meta.owner_references.as_deref().unwrap_or_default();
-    if owners
-        .iter()
-        .any(|owner| is_deleted_cluster(cluster, owner))
-    {
+    if owners.iter().any(|owner| is_deleted_cluster(cluster, owner)) {
         Some(ForeignOwner::DeletedCluster)
     } else if !has_label(cluster, meta) {
         Some(ForeignOwner::Unknown)
@@ -108,23 +99,18 @@ pub fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<ForeignObject
         }
         _ => true,
     };
-    let objects = observed
-        .foreign
-        .iter()
-        .filter(|(kind, holder)| is_needed(**kind, holder))
-        .map(|(kind, holder)| ForeignObject {
+    let objects = observed.foreign.iter().filter(|(kind, holder)| is_needed(**kind, holder)).map(
+        |(kind, holder)| ForeignObject {
             kind: kind.resource().1,
             name: kind.name(&cluster.name),
             owner: holder.clone(),
-        });
-    let claims = observed
-        .foreign_claims
-        .iter()
-        .map(|(name, holder)| ForeignObject {
-            kind: CLAIM_KIND,
-            name: name.clone(),
-            owner: holder.clone(),
-        });
+        },
+    );
+    let claims = observed.foreign_claims.iter().map(|(name, holder)| ForeignObject {
+        kind: CLAIM_KIND,
+        name: name.clone(),
+        owner: holder.clone(),
+    });
     let password = (observed.secrets.superuser == SuperuserPassword::OfDeletedCluster).then(|| {
         ForeignObject {
             kind: Kind::SuperuserSecret.resource().1,

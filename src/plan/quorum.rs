@@ -36,20 +36,14 @@ impl Ensemble {
         let expected = || {
             stored_membership(observed).map_or_else(
                 || {
-                    let voters = cluster
-                        .members
-                        .iter()
-                        .take(usize::from(cluster.voter_count));
+                    let voters = cluster.members.iter().take(usize::from(cluster.voter_count));
                     voters.map(|member| member.id).collect()
                 },
                 |written| written.voters(),
             )
         };
         let reports = || {
-            observed
-                .reports
-                .iter()
-                .filter_map(|(id, report)| Some((*id, report.as_ref().ok()?)))
+            observed.reports.iter().filter_map(|(id, report)| Some((*id, report.as_ref().ok()?)))
         };
         let mut leaders = reports().filter(|(_, report)| {
             report.serving && matches!(report.state, MemberState::Leading | MemberState::Standalone)
@@ -65,11 +59,7 @@ impl Ensemble {
             };
         };
         let voters: BTreeSet<ServerId> = word.voters.iter().copied().map(ServerId).collect();
-        let voters = if voters.is_empty() {
-            expected()
-        } else {
-            voters
-        };
+        let voters = if voters.is_empty() { expected() } else { voters };
         let mut serving: BTreeSet<ServerId> = reports()
             .filter(|(id, report)| follows(*id, report, leader, word))
             .map(|(id, _)| id)
@@ -92,7 +82,9 @@ impl Ensemble {
             .filter(|_| agreeing >= majority(voters.len()))
             .and_then(Membership::parse)
             .filter(|membership| membership.voters() == voters);
-        let terminating = { word.learners.iter() }
+        let terminating = word
+            .learners
+            .iter()
             .filter(|learner| learner.synced)
             .map(|learner| ServerId(learner.id))
             .filter(|id| voters.contains(id) && is_terminating(observed, *id));
@@ -124,11 +116,7 @@ impl Ensemble {
 
     /// Whether the other synced voters are a majority.
     pub fn has_quorum_without(&self, id: ServerId) -> bool {
-        self.synced_voters
-            .iter()
-            .filter(|other| **other != id)
-            .count()
-            >= self.majority()
+        self.synced_voters.iter().filter(|other| **other != id).count() >= self.majority()
     }
 
     /// The number of voters that are a majority.
@@ -154,7 +142,7 @@ fn is_terminating(observed: &Observed, id: ServerId) -> bool {
 /// Whether a voter serves as the follower of a leader whose pod is terminating. A follower serves
 /// only while its leader has a quorum.
 fn has_terminating_leader(observed: &Observed, voters: &BTreeSet<ServerId>) -> bool {
-    let reports = { voters.iter() }.filter_map(|id| observed.reports.get(id)?.as_ref().ok());
+    let reports = voters.iter().filter_map(|id| observed.reports.get(id)?.as_ref().ok());
     reports
         .filter(|report| report.serving && report.state == MemberState::Following)
         .filter_map(|report| report.leader_id)
@@ -170,7 +158,7 @@ fn ready_by_probe(
     if voters.iter().any(answers) {
         return BTreeSet::new();
     }
-    let ready = { voters.iter() }.filter(|id| {
+    let ready = voters.iter().filter(|id| {
         let member = cluster.member_with_id(**id);
         member.is_some_and(|member| is_ready_but_unreachable(observed, &member))
     });
@@ -179,10 +167,8 @@ fn ready_by_probe(
 
 /// Whether a member passes its readiness probe although the operator cannot reach it.
 pub fn is_ready_but_unreachable(observed: &Observed, member: &Member) -> bool {
-    matches!(
-        observed.reports.get(&member.id),
-        Some(Err(ReportError::Unreachable(_)))
-    ) && super::is_ready(observed, &member.pod)
+    matches!(observed.reports.get(&member.id), Some(Err(ReportError::Unreachable(_))))
+        && super::is_ready(observed, &member.pod)
         && node_lost_since(observed, member).is_none()
 }
 

@@ -69,13 +69,12 @@ pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) ->
         let claim = member.and_then(|member| observed.claim_lost_by_restart(&member));
         (report.fault.is_none(), claim.is_some())
     });
-    let others = { ensemble.voters.iter() }
+    let others = ensemble
+        .voters
+        .iter()
         .filter(|id| !looking(observed, ensemble).any(|(other, _)| other == **id));
     let is_starting = |id: &ServerId| {
-        let report = observed
-            .reports
-            .get(id)
-            .and_then(|report| report.as_ref().ok());
+        let report = observed.reports.get(id).and_then(|report| report.as_ref().ok());
         report.is_some_and(|report| report.state == MemberState::Starting)
     };
     let missing = ensemble.majority().saturating_sub(survivors.len());
@@ -89,21 +88,23 @@ pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) ->
     }
     let zxid = |report: &MemberReport| parse_zxid(&report.last_zxid).filter(|_| report.has_data());
     let newest = survivors.iter().filter_map(|(_, it)| zxid(it)).max();
-    let unknown_observers = { observed.reports.iter() }
+    let unknown_observers = observed
+        .reports
+        .iter()
         .filter(|(id, report)| {
             !ensemble.voters.contains(id) && (report.is_err() || is_starting(id))
         })
         .map(|(id, _)| id);
     Some(Loss {
-        newer_observers: { observed.reports.iter() }
+        newer_observers: observed
+            .reports
+            .iter()
             .filter(|(id, _)| !ensemble.voters.contains(id))
             .filter(|(_, report)| report.as_ref().is_ok_and(|it| zxid(it) > newest))
             .filter_map(|(id, _)| cluster.member_with_id(*id))
             .collect(),
         voting: emptied[..missing].iter().map(|(id, _)| *id).collect(),
-        emptied: { emptied.iter() }
-            .filter_map(|(id, _)| cluster.member_with_id(*id))
-            .collect(),
+        emptied: emptied.iter().filter_map(|(id, _)| cluster.member_with_id(*id)).collect(),
         absent: others
             .chain(unknown_observers)
             .filter_map(|id| cluster.member_with_id(*id))
@@ -138,10 +139,7 @@ fn stored_recovery(observed: &Observed) -> Option<Recovery> {
     Some(Recovery {
         consent: consent.to_owned(),
         since: since.parse().ok()?,
-        voting: voting
-            .split(',')
-            .filter_map(|id| id.parse().ok().map(ServerId))
-            .collect(),
+        voting: voting.split(',').filter_map(|id| id.parse().ok().map(ServerId)).collect(),
     })
 }
 
@@ -161,11 +159,7 @@ pub fn recovery(
         // recovery ends with a quorum. The next loss has another time and needs another consent.
         let is_over = ensemble.has_quorum();
         return Some(Recovery {
-            voting: if is_over {
-                Vec::new()
-            } else {
-                last.voting.clone()
-            },
+            voting: if is_over { Vec::new() } else { last.voting.clone() },
             ..last.clone()
         });
     }
@@ -173,9 +167,5 @@ pub fn recovery(
     else {
         return last;
     };
-    Some(Recovery {
-        consent: loss.consent(),
-        since: observed.now,
-        voting: loss.voting.clone(),
-    })
+    Some(Recovery { consent: loss.consent(), since: observed.now, voting: loss.voting.clone() })
 }

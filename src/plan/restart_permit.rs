@@ -76,21 +76,15 @@ pub(super) fn check(
     else {
         return Err(Vec::new());
     };
-    situation
-        .check_volume_is_settled(candidate.member)
-        .map_err(|refusal| vec![refusal])?;
+    situation.check_volume_is_settled(candidate.member).map_err(|refusal| vec![refusal])?;
     let because = if situation.cannot_run(candidate) {
         "its server does not run, so the quorum does not change"
     } else {
-        situation
-            .check_no_restart_under_way(candidate)
-            .map_err(|refusal| vec![refusal])?;
+        situation.check_no_restart_under_way(candidate).map_err(|refusal| vec![refusal])?;
         if situation.may_serve(candidate) {
             situation.check_serving(candidate)?
         } else {
-            situation
-                .check_idle(candidate)
-                .map_err(|refusal| vec![refusal])?
+            situation.check_idle(candidate).map_err(|refusal| vec![refusal])?
         }
     };
     Ok(RestartPermit {
@@ -107,11 +101,7 @@ pub(super) fn check(
 impl RestartContext<'_> {
     /// 0 if the server cannot run, 1 if it runs without serving, 2 if it may serve.
     pub(super) fn restart_cost(self, candidate: Candidate<'_>) -> u8 {
-        if self.cannot_run(candidate) {
-            0
-        } else {
-            1 + u8::from(self.may_serve(candidate))
-        }
+        if self.cannot_run(candidate) { 0 } else { 1 + u8::from(self.may_serve(candidate)) }
     }
 
     /// The kubelet's report alone does not suffice, since another report may be newer.
@@ -121,11 +111,8 @@ impl RestartContext<'_> {
 
     /// Whether the server serves by its own report, by the leader's or by its readiness probe.
     fn may_serve(self, candidate: Candidate<'_>) -> bool {
-        let own_report = self
-            .observed
-            .reports
-            .get(&candidate.member.id)
-            .and_then(|report| report.as_ref().ok());
+        let own_report =
+            self.observed.reports.get(&candidate.member.id).and_then(|report| report.as_ref().ok());
         self.ensemble.serving.contains(&candidate.member.id)
             || own_report.is_some_and(|report| report.serving)
             || candidate.pod.container == ContainerView::Running { ready: true }
@@ -165,9 +152,7 @@ impl RestartContext<'_> {
     }
 
     fn check_idle(self, idle: Candidate<'_>) -> Result<&'static str, Refusal> {
-        let Self {
-            observed, ensemble, ..
-        } = self;
+        let Self { observed, ensemble, .. } = self;
         if ensemble.leader.is_some() {
             return if ensemble.has_quorum_without(idle.member.id) {
                 Ok("it does not serve, and the others are a quorum without it")
@@ -246,8 +231,8 @@ impl RestartContext<'_> {
         let is_back = |member: &Member| {
             self.ensemble.serving.contains(&member.id)
                 && super::is_ready(self.observed, &member.pod)
-                && (!candidate.pod.ready || { self.observed.pods.get(&member.pod) }
-                    .is_some_and(|pod| pod.ready))
+                && (!candidate.pod.ready
+                    || self.observed.pods.get(&member.pod).is_some_and(|pod| pod.ready))
         };
         let absent: Vec<&str> = self
             .roster
@@ -326,11 +311,7 @@ impl RestartContext<'_> {
 }
 
 pub(super) fn no_quorum_without(ensemble: &Ensemble, member: &Member) -> Refusal {
-    let others = ensemble
-        .synced_voters
-        .iter()
-        .filter(|id| **id != member.id)
-        .count();
+    let others = ensemble.synced_voters.iter().filter(|id| **id != member.id).count();
     Refusal {
         predicate: Predicate::OthersAreQuorum,
         message: format!(

@@ -44,10 +44,7 @@ pub fn changes(
 ) -> Vec<ClaimChange> {
     let change = |(name, claim): (&String, &ClaimView)| {
         let member = member_of_claim(cluster, name)?;
-        let goes = claim
-            .owners
-            .iter()
-            .any(|owner| owner.uid == cluster.owner.uid);
+        let goes = claim.owners.iter().any(|owner| owner.uid == cluster.owner.uid);
         let stays = roster.members.contains(&member);
         // Before the first quorum no member can be removed, so claims beyond the size are kept.
         let is_left =
@@ -76,10 +73,7 @@ pub fn changes(
             action,
         })
     };
-    let claims = observed
-        .claims
-        .iter()
-        .filter(|(_, claim)| !claim.terminating);
+    let claims = observed.claims.iter().filter(|(_, claim)| !claim.terminating);
     claims.filter_map(change).collect()
 }
 
@@ -100,5 +94,5 @@ fn was_removed(
     usize::from(member.ordinal) >= cluster.members.len()
         && pods.is_some_and(|pods| pods <= u64::from(member.ordinal))
         && !observed.pods.contains_key(&member.pod)
-        && { ensemble.membership.as_ref() }.is_some_and(|m| !m.roles.contains_key(&member.id))
+        && ensemble.membership.as_ref().is_some_and(|m| !m.roles.contains_key(&member.id))
 }

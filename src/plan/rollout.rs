@@ -112,12 +112,7 @@ pub fn next(
     may_restart: impl Fn(&Member) -> bool,
     refusals: &mut Vec<Refusal>,
 ) -> Option<Step> {
-    let situation = RestartContext {
-        observed,
-        ensemble,
-        roster,
-        stale,
-    };
+    let situation = RestartContext { observed, ensemble, roster, stale };
     let candidates = stale.iter().filter_map(|(name, why)| {
         Some(Candidate {
             member: roster.members.iter().find(|member| &member.pod == name)?,
@@ -158,10 +153,7 @@ pub fn next(
             Some(None) => {
                 refusals.push(Refusal {
                     predicate: Predicate::LeaderHandsOver,
-                    message: format!(
-                        "{} was asked to hand over and still leads",
-                        first.member.pod
-                    ),
+                    message: format!("{} was asked to hand over and still leads", first.member.pod),
                 });
                 return None;
             }

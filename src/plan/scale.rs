@@ -47,10 +47,7 @@ impl fmt::Display for Reconfig {
                 write!(formatter, "{pod} (server {id}) becomes an observer")
             }
             Change::SetAddress(_) => write!(formatter, "{pod} (server {id}) gets its new address"),
-            Change::Remove => write!(
-                formatter,
-                "{pod} (server {id}) is removed from the ensemble"
-            ),
+            Change::Remove => write!(formatter, "{pod} (server {id}) is removed from the ensemble"),
         }
     }
 }
@@ -96,9 +93,8 @@ pub fn pending_changes(cluster: &ValidCluster, committed: &Membership) -> Vec<(M
                 Some(_) => None,
             })
     };
-    let mut all: Vec<(Member, Change)> = comes(Role::Participant)
-        .chain(goes(Role::Participant))
-        .collect();
+    let mut all: Vec<(Member, Change)> =
+        comes(Role::Participant).chain(goes(Role::Participant)).collect();
     for (member, change) in comes(Role::Observer).chain(goes(Role::Observer)) {
         if !all.iter().any(|(other, _)| other.id == member.id) {
             all.push((member, change));
@@ -122,20 +118,15 @@ pub fn next(
     let lost = |(member, change): &&(Member, Change)| {
         *change == Change::Remove && !ensemble.serving.contains(&member.id)
     };
-    let (member, change) = if rolling {
-        differing.iter().find(lost)?
-    } else {
-        first_change(&differing, ensemble)?
-    };
-    Some(
-        match step(cluster, observed, ensemble, roster, member, *change) {
-            Ok(step) => step,
-            Err(refusal) => {
-                refusals.push(refusal);
-                Step::Blocked
-            }
-        },
-    )
+    let (member, change) =
+        if rolling { differing.iter().find(lost)? } else { first_change(&differing, ensemble)? };
+    Some(match step(cluster, observed, ensemble, roster, member, *change) {
+        Ok(step) => step,
+        Err(refusal) => {
+            refusals.push(refusal);
+            Step::Blocked
+        }
+    })
 }
 
 /// Of the members that lose their votes, those out of sync come first: otherwise the remaining
@@ -152,15 +143,9 @@ fn first_change<'a>(
     if !loses_its_vote(&first) {
         return Some(first);
     }
-    differing
-        .iter()
-        .filter(loses_its_vote)
-        .min_by_key(|(member, _)| {
-            (
-                ensemble.synced_voters.contains(&member.id),
-                ensemble.leader == Some(member.id),
-            )
-        })
+    differing.iter().filter(loses_its_vote).min_by_key(|(member, _)| {
+        (ensemble.synced_voters.contains(&member.id), ensemble.leader == Some(member.id))
+    })
 }
 
 fn step(
@@ -198,9 +183,7 @@ fn step(
         change = Change::Remove;
     }
     let leader = ensemble.leader.and_then(|id| cluster.member_with_id(id));
-    let address = leader
-        .as_ref()
-        .and_then(|leader| observed.pods.get(&leader.pod)?.ip.clone());
+    let address = leader.as_ref().and_then(|leader| observed.pods.get(&leader.pod)?.ip.clone());
     let (Some(leader), Some(address)) = (leader, address) else {
         return Ok(Step::Blocked);
     };
@@ -213,10 +196,7 @@ fn step(
             message: format!("{} was asked to hand over and still leads", member.pod),
         });
     }
-    let from_version = ensemble
-        .membership
-        .as_ref()
-        .map_or(0, |membership| membership.version);
+    let from_version = ensemble.membership.as_ref().map_or(0, |membership| membership.version);
     Ok(Step::Reconfig(Reconfig {
         member: member.clone(),
         change,
@@ -231,10 +211,7 @@ fn check_volume_is_settled(observed: &Observed, member: &Member) -> Result<(), R
         None => Ok(()),
         Some(name) => Err(Refusal {
             predicate: Predicate::VolumeIsSettled,
-            message: format!(
-                "{} starts once its old volume claim {name} is deleted",
-                member.pod
-            ),
+            message: format!("{} starts once its old volume claim {name} is deleted", member.pod),
         }),
     }
 }
@@ -250,10 +227,7 @@ fn check_new_voters_are_quorum(
         Change::SetRole(Role::Observer) | Change::Remove => drop(voters.remove(&member.id)),
         Change::SetAddress(_) => {}
     }
-    let synced = voters
-        .iter()
-        .filter(|id| ensemble.acknowledging.contains(id))
-        .count();
+    let synced = voters.iter().filter(|id| ensemble.acknowledging.contains(id)).count();
     if ensemble.has_quorum() && !voters.is_empty() && synced >= majority(voters.len()) {
         return Ok(());
     }

@@ -43,8 +43,7 @@ pub fn unavailable_passwords(
         });
     }
     // Those of ZooKeeperUsers are their owners' business.
-    let own =
-        { cluster.users.iter() }.filter(|user| !matches!(user.source, PasswordSource::Shared(_)));
+    let own = cluster.users.iter().filter(|user| !matches!(user.source, PasswordSource::Shared(_)));
     for user in own {
         let unusable = match observed.secrets.users.get(&user.name) {
             Some(UserPassword::Known(_) | UserPassword::NotGenerated) => continue,

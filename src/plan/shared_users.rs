@@ -75,26 +75,30 @@ pub struct SharedUsers {
 impl SharedUsers {
     /// The namespaces that the operator may not read.
     pub fn unreadable_namespaces(&self) -> Vec<String> {
-        let unreadable = { self.resources.iter() }.filter(|(_, resources)| resources.is_none());
+        let unreadable = self.resources.iter().filter(|(_, resources)| resources.is_none());
         unreadable.map(|(namespace, _)| namespace.clone()).collect()
     }
 
     /// The users that the members of the cluster have to know, sorted by name.
     pub fn logins(&self, cluster: &ValidCluster) -> Vec<ValidUser> {
         let own = (cluster.namespace.clone(), cluster.name.clone());
-        let mut resources: Vec<&ZooKeeperUser> = { self.resources.values() }
+        let mut resources: Vec<&ZooKeeperUser> = self
+            .resources
+            .values()
             .flatten()
             .flatten()
             .filter(|resource| requested_cluster(resource) == own)
             .filter(|resource| resource.metadata.deletion_timestamp.is_none())
             .collect();
         resources.sort_by_key(|resource| (resource.creation_timestamp(), resource.name_any()));
-        let unreadable = { self.known.iter() }.filter_map(|known| {
+        let unreadable = self.known.iter().filter_map(|known| {
             let (namespace, name) = known.split_once('.')?;
             let is_unreadable = self.resources.get(namespace)?.is_none();
             (is_unreadable && is_object_name(name)).then(|| login(namespace, name, None))
         });
-        let (mut logins, new): (Vec<_>, Vec<_>) = { resources.into_iter().map(user) }
+        let (mut logins, new): (Vec<_>, Vec<_>) = resources
+            .into_iter()
+            .map(user)
             .chain(unreadable)
             .filter(|user| cluster.users.iter().all(|other| other.name != user.name))
             .partition(|user| self.known.contains(&user.name));
@@ -196,9 +200,8 @@ pub fn grant<'a>(
         bytes.ok_or_else(|| UserProblem::new(UserReason::InvalidQuota, message))
     };
     let own_bytes = quota.bytes.map(|text| bytes("spec.quota", text));
-    let most_bytes = largest
-        .bytes
-        .map(|text| bytes("the ZooKeeperCluster's spec.auth.maxUserQuota", text));
+    let most_bytes =
+        largest.bytes.map(|text| bytes("the ZooKeeperCluster's spec.auth.maxUserQuota", text));
     // An invalid size must not keep the owner's limits from taking effect.
     let has_maximum = largest.nodes.is_some() || most_bytes.is_some();
     let own_bytes = own_bytes.filter(|bytes| bytes.is_ok() || !has_maximum);
@@ -210,11 +213,7 @@ pub fn grant<'a>(
         nodes_max: lower(quota.nodes, largest.nodes),
         bytes_max: lower(own_bytes.transpose()?, most_bytes.transpose()?),
     };
-    Ok(Grant {
-        cluster,
-        user,
-        nodes,
-    })
+    Ok(Grant { cluster, user, nodes })
 }
 
 /// The objects that a user's login depends on.
@@ -305,23 +304,15 @@ pub fn secret_to_write(
     credentials: &Credentials,
 ) -> Result<Option<DesiredObject>, UserProblem> {
     let binding = observed.objects.get(&Kind::BindingSecret).ok_or_else(|| {
-        UserProblem::new(
-            UserReason::WaitingForCluster,
-            "the ensemble is being created",
-        )
+        UserProblem::new(UserReason::WaitingForCluster, "the ensemble is being created")
     })?;
-    let mut desired = shared_user_secret(
-        resource,
-        &grant.user,
-        &grant.nodes.path(),
-        binding,
-        credentials,
-    );
+    let mut desired =
+        shared_user_secret(resource, &grant.user, &grant.nodes.path(), binding, credentials);
     let Some(existing) = &observed.secret else {
         return Ok(Some(desired));
     };
     let owners = existing["metadata"]["ownerReferences"].as_array();
-    let owner = { owners.into_iter().flatten() }.find(|owner| {
+    let owner = owners.into_iter().flatten().find(|owner| {
         owner["kind"] == ZooKeeperUser::kind(&()).as_ref() && owner["name"] == resource.name_any()
     });
     if owner.is_some_and(|owner| owner["uid"].as_str() != resource.meta().uid.as_deref()) {
@@ -339,9 +330,7 @@ pub fn secret_to_write(
     }
     desired.existing = Some(ObjectVersion::from_object(existing));
     let body = desired.body.as_ref();
-    Ok(body
-        .is_some_and(|body| user_secret_differs(body, existing))
-        .then_some(desired))
+    Ok(body.is_some_and(|body| user_secret_differs(body, existing)).then_some(desired))
 }
 
 /// Whether the members' Secret has the login.

@@ -51,13 +51,14 @@ pub fn stale_pods(
         return Vec::new();
     };
     let newest = template_hashes(set);
-    let update_revision = set["status"]["updateRevision"]
-        .as_str()
-        .filter(|_| stateful_set_is_observed(observed));
+    let update_revision =
+        set["status"]["updateRevision"].as_str().filter(|_| stateful_set_is_observed(observed));
     let tls = stored_peer_tls(observed);
     let why = |member: &Member, pod: &PodView| {
         // With the newest hash but another setting, it has read an outdated ConfigMap.
-        let has_old_tls = { observed.reports.get(&member.id) }
+        let has_old_tls = observed
+            .reports
+            .get(&member.id)
             .and_then(|report| report.as_ref().ok())
             .is_some_and(|report| report.peer_tls.is_some() && report.peer_tls != tls);
         if pod.config_hash.as_deref() != newest.config || has_old_tls {
@@ -97,7 +98,9 @@ fn restarts_for_recovery(
     pod: &PodView,
 ) -> bool {
     // Without this report, the pod may still start or receive a snapshot.
-    let still_has_no_vote = { observed.reports.get(&member.id) }
+    let still_has_no_vote = observed
+        .reports
+        .get(&member.id)
         .and_then(|report| report.as_ref().ok())
         .is_some_and(|report| report.state == MemberState::Looking && report.has_no_vote());
     ensemble.leader.is_none()
@@ -106,8 +109,7 @@ fn restarts_for_recovery(
 }
 
 fn is_idle_long(observed: &Observed, pod: &PodView) -> bool {
-    pod.unready_since
-        .is_some_and(|since| observed.now.duration_since(since) >= IDLE_GRACE)
+    pod.unready_since.is_some_and(|since| observed.now.duration_since(since) >= IDLE_GRACE)
 }
 
 /// Version 0 is the server list from zoo.cfg, which a member reads only when it starts. After the
@@ -118,7 +120,7 @@ fn has_old_addresses(
     member: &Member,
     pod: &PodView,
 ) -> bool {
-    let report = { observed.reports.get(&member.id) }.and_then(|report| report.as_ref().ok());
+    let report = observed.reports.get(&member.id).and_then(|report| report.as_ref().ok());
     let known = report.and_then(|report| Membership::parse(report.config.as_deref()?));
     let (Some(known), Some(newest)) = (known, stored_membership(observed)) else {
         return false;

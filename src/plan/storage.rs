@@ -62,10 +62,7 @@ pub struct Recreation {
 }
 
 fn volumes(cluster: &ValidCluster) -> impl Iterator<Item = (&'static str, &ValidVolume)> {
-    let all = [
-        (DATA_VOLUME, Some(&cluster.data)),
-        (LOG_VOLUME, cluster.log.as_ref()),
-    ];
+    let all = [(DATA_VOLUME, Some(&cluster.data)), (LOG_VOLUME, cluster.log.as_ref())];
     all.into_iter()
         .filter(|_| !cluster.ephemeral)
         .filter_map(|(name, volume)| Some((name, volume?)))
@@ -94,12 +91,7 @@ fn too_small(
             }
             if view.expandable == Some(false) {
                 let storage_class = view.storage_class.clone().unwrap_or_default();
-                fixed.push(NotExpandable {
-                    claim,
-                    storage_class,
-                    from,
-                    to,
-                });
+                fixed.push(NotExpandable { claim, storage_class, from, to });
             } else {
                 growing.push(Growth {
                     claim,
@@ -122,12 +114,7 @@ pub(super) fn growth(
     // Kubernetes refuses to expand an unbound claim. Trying it would block the restart that may let
     // its pod be scheduled.
     let mut growing = too_small(cluster, observed, roster).0.into_iter();
-    growing.find(|growth| {
-        observed
-            .claims
-            .get(&growth.claim)
-            .is_some_and(|claim| !claim.pending)
-    })
+    growing.find(|growth| observed.claims.get(&growth.claim).is_some_and(|claim| !claim.pending))
 }
 
 /// The first claim that is too small and cannot grow.
@@ -149,7 +136,9 @@ pub(crate) fn pending_expansions(
     observed: &Observed,
     roster: &Roster,
 ) -> impl Iterator<Item = PendingExpansion> {
-    let claims = { roster.members.iter() }
+    let claims = roster
+        .members
+        .iter()
         .flat_map(|member| [DATA_VOLUME, LOG_VOLUME].map(|volume| claim_name(volume, &member.pod)));
     claims.filter_map(|name| {
         let claim = observed.claims.get(&name)?;
@@ -187,10 +176,7 @@ pub(super) fn recreation(
         let template = templates.iter().find(|t| t["metadata"]["name"] == name)?;
         let is = template["spec"]["resources"]["requests"]["storage"].as_str()?;
         (parse_quantity(is)? < parse_quantity(&volume.size)?).then(|| Recreation {
-            uid: set["metadata"]["uid"]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned(),
+            uid: set["metadata"]["uid"].as_str().unwrap_or_default().to_owned(),
             resource_version: set["metadata"]["resourceVersion"]
                 .as_str()
                 .unwrap_or_default()

@@ -45,10 +45,7 @@ pub(super) fn choose(
     let is_unsupported = unsupported.is_some_and(|unsupported| !unsupported.by_spec);
     let newest = if is_unsupported {
         // The step towards TLS does not depend on the image.
-        RenderedConfig::new(&ValidCluster {
-            image: asked.image.clone(),
-            ..cluster.clone()
-        })
+        RenderedConfig::new(&ValidCluster { image: asked.image.clone(), ..cluster.clone() })
     } else {
         RenderedConfig::new(cluster)
     };
@@ -61,17 +58,15 @@ pub(super) fn choose(
     };
     let kept = living.apply_spec_changes(cluster, &newest);
     if kept.renders_same_pods(&newest) {
-        let update = observed.updating_to().map(|_| Update {
-            stage: Stage::RollingOut,
-            images: None,
-        });
+        let update =
+            observed.updating_to().map(|_| Update { stage: Stage::RollingOut, images: None });
         return (kept, update);
     }
     let is_automatic =
         cluster.updates == Updates::Automatic && cluster.settings.max_concurrent_updates > 0;
     // A failed update may need the next release. But a person allows only one release.
     let continues =
-        { observed.updating_to() }.is_some_and(|release| is_automatic || release == RELEASE);
+        observed.updating_to().is_some_and(|release| is_automatic || release == RELEASE);
     let is_allowed = continues || cluster.allowed_update.as_deref() == Some(RELEASE);
     let stage = if !is_automatic && !is_allowed {
         Stage::Held
@@ -82,14 +77,12 @@ pub(super) fn choose(
     } else {
         Stage::Waiting
     };
-    let images = { kept.image().zip(newest.image()) }
+    let images = kept
+        .image()
+        .zip(newest.image())
         .filter(|(old, new)| old != new)
         .map(|(old, new)| (old.to_owned(), new.to_owned()));
-    let chosen = if stage == Stage::RollingOut {
-        newest
-    } else {
-        kept
-    };
+    let chosen = if stage == Stage::RollingOut { newest } else { kept };
     (chosen, Some(Update { stage, images }))
 }
 
@@ -104,11 +97,7 @@ fn current_rendered(observed: &Observed, newest: &RenderedConfig) -> Option<Rend
     stored_rendered(observed).or_else(|| {
         let stateful_set = observed.objects.get(&Kind::StatefulSet)?;
         let zoo_cfg = data[ZOO_CFG_FILE].as_str()?;
-        Some(RenderedConfig::from_older_release(
-            zoo_cfg,
-            stateful_set,
-            newest,
-        ))
+        Some(RenderedConfig::from_older_release(zoo_cfg, stateful_set, newest))
     })
 }
 
@@ -165,6 +154,7 @@ pub fn update_state(cluster: &ZooKeeperCluster) -> Option<UpdateState> {
 
 fn is_degraded(cluster: &ZooKeeperCluster) -> bool {
     let conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-    { conditions.flatten() }
+    conditions
+        .flatten()
         .any(|condition| condition.type_ == "Degraded" && condition.status == "True")
 }

@@ -55,7 +55,7 @@ pub(super) fn needs_certificate(
     files: &CertificateFiles,
     now: Timestamp,
 ) -> bool {
-    let issuer = { files.issuer(CertificateUse::Clients) }.and_then(CertificateFacts::of);
+    let issuer = files.issuer(CertificateUse::Clients).and_then(CertificateFacts::of);
     let identity = secret.and_then(user_identity);
     let certificate = identity.and_then(|identity| CertificateFacts::of(&identity));
     let is_current = |issuer: &CertificateFacts, certificate: &CertificateFacts| {
@@ -87,7 +87,9 @@ pub(super) fn due(
             },
         )
     };
-    let users: Vec<_> = { cluster.users.iter() }
+    let users: Vec<_> = cluster
+        .users
+        .iter()
         .filter(|user| user.source == PasswordSource::Generated)
         .filter_map(without_credentials)
         .collect();
@@ -106,7 +108,9 @@ pub(super) fn secrets_to_write(
 ) -> Vec<DesiredObject> {
     let connection = connection_entries(cluster, context);
     let desired = |(name, secret): (&String, &Value)| {
-        let user = { cluster.users.iter() }
+        let user = cluster
+            .users
+            .iter()
             .find(|user| user.source == PasswordSource::Generated && user.secret == *name);
         let mut desired = match user {
             Some(user) => {
@@ -125,10 +129,8 @@ pub(super) fn secrets_to_write(
         };
         desired.existing = Some(ObjectVersion::from_object(secret));
         let differs =
-            { desired.body.as_ref() }.is_none_or(|body| drift::user_secret_differs(body, secret));
+            desired.body.as_ref().is_none_or(|body| drift::user_secret_differs(body, secret));
         differs.then_some(desired)
     };
-    { observed.secrets.generated.iter() }
-        .filter_map(desired)
-        .collect()
+    observed.secrets.generated.iter().filter_map(desired).collect()
 }

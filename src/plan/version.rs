@@ -54,9 +54,7 @@ pub struct UnsupportedVersion {
 
 impl fmt::Display for UnsupportedVersion {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            from, to, image, ..
-        } = self;
+        let Self { from, to, image, .. } = self;
         let who = if self.by_spec {
             "spec.image asks for"
         } else {
@@ -101,10 +99,7 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
         .as_str()?;
     // A webhook may have changed the StatefulSet's image.
     let rendered = super::update::stored_rendered(observed);
-    let image = rendered
-        .as_ref()
-        .and_then(|rendered| rendered.image())
-        .unwrap_or(image);
+    let image = rendered.as_ref().and_then(|rendered| rendered.image()).unwrap_or(image);
     if image == cluster.image {
         return None;
     }
@@ -116,13 +111,11 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
         .filter_map(|report| report.as_ref().ok())
         .filter_map(|report| parse(report.version.rsplit('-').next()?));
     // During a rolling restart, both running versions have to allow the change.
-    let serving = running
-        .clone()
-        .max_by_key(|from| (!is_supported(*from, to), *from));
+    let serving = running.clone().max_by_key(|from| (!is_supported(*from, to), *from));
     let from = serving.or_else(|| of_image(image))?;
     // A member that does not answer may still have the old version.
-    let has_silent_member = { observed.reports.values() }
-        .any(|report| matches!(report, Err(ReportError::Unreachable(_))));
+    let has_silent_member =
+        observed.reports.values().any(|report| matches!(report, Err(ReportError::Unreachable(_))));
     (!is_supported(from, to)).then(|| UnsupportedVersion {
         from,
         to,

@@ -26,13 +26,8 @@ pub(super) fn archive_status(
     plan: &Plan,
 ) -> ArchiveStatus {
     let destination = cluster.destination();
-    let known = observed
-        .archive_status()
-        .filter(|known| known.destination == destination);
-    let mut status = ArchiveStatus {
-        destination,
-        ..known.cloned().unwrap_or_default()
-    };
+    let known = observed.archive_status().filter(|known| known.destination == destination);
+    let mut status = ArchiveStatus { destination, ..known.cloned().unwrap_or_default() };
     let Some((pod, report)) = archiver(observed, plan) else {
         (status.member, status.member_since) = (None, None);
         return status;
@@ -49,16 +44,16 @@ pub(super) fn archive_status(
         from: stored_time(&gap.from.time),
         to: earliest_time(&gap.until.time),
     });
-    let verification = report.verification.as_ref().map(|check| Verification {
-        time: stored_time(&check.time),
-        error: check.error.clone(),
-    });
+    let verification = report
+        .verification
+        .as_ref()
+        .map(|check| Verification { time: stored_time(&check.time), error: check.error.clone() });
     ArchiveStatus {
         restorable_from: Some(earliest_time(&range.from.time)),
         restorable_to: Some(stored_time(&range.until.time)),
         last_zxid: Some(range.until.zxid.clone()),
         gaps: (!report.gaps.is_empty()).then(|| gaps.collect()),
-        last_snapshot: { report.newest_snapshot.as_ref() }.map(|newest| stored_time(&newest.time)),
+        last_snapshot: report.newest_snapshot.as_ref().map(|newest| stored_time(&newest.time)),
         verification,
         ..status
     }
@@ -66,9 +61,7 @@ pub(super) fn archive_status(
 
 pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
     let error = archiver(observed, plan)?.1.expiry_error.as_ref()?;
-    Some(format!(
-        "the archive keeps growing, because expired data cannot be deleted: {error}"
-    ))
+    Some(format!("the archive keeps growing, because expired data cannot be deleted: {error}"))
 }
 
 /// The last known result stays, because later pods may not report it.
@@ -76,10 +69,9 @@ pub(super) fn restored_from(cluster: &ValidCluster, observed: &Observed) -> Opti
     observed.cluster_id.as_ref()?;
     let pod = observed.pods.get(&cluster.members.first()?.pod);
     match pod.and_then(|pod| pod.restore.as_ref()) {
-        Some(RestoreView::Finished(_, Some(result))) => Some(RestoredFrom {
-            time: result.time.as_ref().map(stored_time),
-            ..result.clone()
-        }),
+        Some(RestoreView::Finished(_, Some(result))) => {
+            Some(RestoredFrom { time: result.time.as_ref().map(stored_time), ..result.clone() })
+        }
         _ => observed.status.as_ref()?.restored_from.clone(),
     }
 }
@@ -94,25 +86,16 @@ pub(super) fn condition(
                        spec.backup, unless their image is of an older release or spec.paused is set";
         return condition_state(CONDITION, false, Reason::NoArchiver, message);
     };
-    let failed_check = report
-        .verification
-        .as_ref()
-        .and_then(|check| check.error.as_ref());
+    let failed_check = report.verification.as_ref().and_then(|check| check.error.as_ref());
     let (reason, message) = if !observed.has_destination(cluster, pod) {
         (
             Reason::ArchiverStarting,
             format!("{pod} keeps the previous destination until it restarts"),
         )
     } else if let Some(error) = &report.error {
-        (
-            Reason::ArchivingFailed,
-            format!("{pod} cannot write the archive: {}", error.message),
-        )
+        (Reason::ArchivingFailed, format!("{pod} cannot write the archive: {}", error.message))
     } else if !report.active || report.restorable.is_none() {
-        (
-            Reason::ArchiverStarting,
-            format!("waiting for {pod} to begin archiving"),
-        )
+        (Reason::ArchiverStarting, format!("waiting for {pod} to begin archiving"))
     } else if let Some(error) = failed_check {
         (
             Reason::VerificationFailed,
@@ -154,9 +137,7 @@ pub fn backup_status(pod: &str, report: &BackupReport) -> ZooKeeperBackupStatus 
         member: Some(pod.to_owned()),
         zxid: report.zxid.clone(),
         size_bytes: report.size_bytes,
-        duration: report
-            .duration_seconds
-            .map(|seconds| format!("{seconds:.1}s")),
+        duration: report.duration_seconds.map(|seconds| format!("{seconds:.1}s")),
         restorable_from: range.map(|range| earliest_time(&range.from.time)),
         restorable_to: range.map(|range| stored_time(&range.until.time)),
     }

@@ -54,11 +54,7 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
                 how_to_renew(cluster, is_provided)
             ));
         }
-        let missing = if is_provided {
-            hosts_not_covered(cluster, plan, pem)
-        } else {
-            Vec::new()
-        };
+        let missing = if is_provided { hosts_not_covered(cluster, plan, pem) } else { Vec::new() };
         if !missing.is_empty() {
             warnings.push(format!(
                 "the certificate for clients does not name {}: clients that connect there with TLS refuse it",
@@ -91,8 +87,7 @@ fn how_to_renew(cluster: &ValidCluster, is_provided: bool) -> String {
 /// The hosts in the binding and in status that a certificate is not for.
 fn hosts_not_covered(cluster: &ValidCluster, plan: &Plan, pem: &str) -> Vec<String> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes());
-    let Some(certificate) =
-        { der.as_ref().ok() }.and_then(|der| ParsedCertificate::try_from(der).ok())
+    let Some(certificate) = der.as_ref().ok().and_then(|der| ParsedCertificate::try_from(der).ok())
     else {
         return Vec::new();
     };
@@ -102,7 +97,9 @@ fn hosts_not_covered(cluster: &ValidCluster, plan: &Plan, pem: &str) -> Vec<Stri
         Some(host.trim_matches(['[', ']']).to_owned())
     };
     let members = cluster.members.iter().map(|member| cluster.host(member));
-    let hosts: BTreeSet<String> = { plan.client_addresses.values() }
+    let hosts: BTreeSet<String> = plan
+        .client_addresses
+        .values()
         .chain([&endpoint])
         .filter_map(|address| host(address))
         .chain(members)

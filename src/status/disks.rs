@@ -12,7 +12,10 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 /// What to do about low disk space. If the spec already asks for more, says why that has no effect.
 fn remedy(observed: &Observed, plan: &Plan) -> String {
-    let obstacle = { plan.not_expandable.as_ref().map(ToString::to_string) }
+    let obstacle = plan
+        .not_expandable
+        .as_ref()
+        .map(ToString::to_string)
         .or_else(|| stalled_expansion(observed, &plan.roster));
     match obstacle {
         Some(obstacle) => format!("delete nodes, or let the volumes grow. {obstacle}"),
@@ -45,22 +48,15 @@ pub(super) fn undo_from(observed: &Observed, plan: &Plan) -> Option<Time> {
 }
 
 pub(super) fn full_at(observed: &Observed, plan: &Plan) -> Option<Time> {
-    let first = disks(observed, plan)
-        .filter_map(|(_, disk)| disk.full_at.as_ref())
-        .min()?;
+    let first = disks(observed, plan).filter_map(|(_, disk)| disk.full_at.as_ref()).min()?;
     (first.0.duration_since(observed.now) < DAY * 7).then(|| stored_time(first))
 }
 
 /// A forecast is only a warning, because `Degraded` would make a working ensemble unready.
 pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
     let is_soon = |full: &Time| full.0.duration_since(observed.now) < DAY;
-    let pods = list_pods(observed, plan, |disk| {
-        disk.full_at.as_ref().is_some_and(is_soon)
-    })?;
-    Some(format!(
-        "disk space on {pods} will run out within a day: {}",
-        remedy(observed, plan)
-    ))
+    let pods = list_pods(observed, plan, |disk| disk.full_at.as_ref().is_some_and(is_soon))?;
+    Some(format!("disk space on {pods} will run out within a day: {}", remedy(observed, plan)))
 }
 
 pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<(Reason, String)> {
@@ -80,10 +76,7 @@ pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<(Reason, Strin
         ));
     }
     disks(observed, plan).find_map(|(pod, disk)| {
-        let damage = disk
-            .last_damage
-            .as_ref()
-            .filter(|damage| !damage.repaired)?;
+        let damage = disk.last_damage.as_ref().filter(|damage| !damage.repaired)?;
         let message = format!(
             "{pod} has not repaired a damaged file: {}. Check its log and its volume",
             damage.problem

@@ -78,9 +78,7 @@ pub fn status(
         }
     };
     // The cluster id is never removed.
-    status.cluster_id = previous
-        .and_then(|status| status.cluster_id.clone())
-        .or(status.cluster_id);
+    status.cluster_id = previous.and_then(|status| status.cluster_id.clone()).or(status.cluster_id);
     let mut judged = match outcome {
         Outcome::Planned(cluster, observed, plan) => evaluate_conditions(cluster, observed, plan),
         Outcome::Retried(cluster, observed, plan) => {
@@ -114,10 +112,7 @@ pub fn status(
             "the operator neither checks nor replaces the archiver: see the condition Degraded";
         judged.push(condition_state(ARCHIVING, None, reason, message));
         // A lost quorum stays reported, because its time identifies the loss in a recovery.
-        if previous
-            .and_then(|status| status.false_since("QuorumAvailable"))
-            .is_none()
-        {
+        if previous.and_then(|status| status.false_since("QuorumAvailable")).is_none() {
             let message = "the operator does not check the members: see the condition Degraded";
             judged.push(condition_state("QuorumAvailable", None, reason, message));
         }
@@ -154,10 +149,8 @@ pub fn is_worth_writing(
 ) -> bool {
     let is_similar = |old: i32, new: i32| old < 2 * new && new < 2 * old || old == new;
     let clients = old.and_then(|old| old.plaintext_clients);
-    let clients = clients.filter(|old| {
-        new.plaintext_clients
-            .is_some_and(|new| is_similar(*old, new))
-    });
+    let clients =
+        clients.filter(|old| new.plaintext_clients.is_some_and(|new| is_similar(*old, new)));
     let still = |status: &ZooKeeperClusterStatus| {
         let mut status = status.clone();
         status.plaintext_clients = clients.or(status.plaintext_clients);
@@ -183,11 +176,9 @@ fn has_outdated_times(
     // The time from now, which is zero for a range that has not begun.
     let offset = |time: &Option<Time>| time.as_ref().map_or(now, |time| time.0).duration_since(now);
     let change = |old, new| (offset(old) - offset(new)).abs();
-    let archive_grew =
-        { old.backup.as_ref().zip(new.backup.as_ref()) }.is_some_and(|(old, new)| {
-            old.last_zxid != new.last_zxid
-                && change(&old.restorable_to, &new.restorable_to) > TOLERANCE
-        });
+    let archive_grew = old.backup.as_ref().zip(new.backup.as_ref()).is_some_and(|(old, new)| {
+        old.last_zxid != new.last_zxid && change(&old.restorable_to, &new.restorable_to) > TOLERANCE
+    });
     archive_grew
         || (old.undo_from.is_none() && new.undo_from.is_some())
         || change(&old.undo_from, &new.undo_from) > TOLERANCE
@@ -209,12 +200,7 @@ fn condition_state(
     reason: Reason,
     message: impl Into<String>,
 ) -> ConditionState {
-    ConditionState {
-        type_,
-        status: status.into(),
-        reason,
-        message: message.into(),
-    }
+    ConditionState { type_, status: status.into(), reason, message: message.into() }
 }
 
 fn observed_fields(
@@ -223,16 +209,12 @@ fn observed_fields(
     plan: &Plan,
 ) -> ZooKeeperClusterStatus {
     let name_of = |id: ServerId| cluster.member_with_id(id).map(|member| member.pod);
-    let leader_report = plan
-        .ensemble
-        .leader
-        .and_then(|id| observed.reports.get(&id)?.as_ref().ok());
+    let leader_report =
+        plan.ensemble.leader.and_then(|id| observed.reports.get(&id)?.as_ref().ok());
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
     let (ready, wanted) = count_serving(cluster, observed, plan);
     let voters = &plan.ensemble.voters;
-    let ready_voters = voters
-        .iter()
-        .filter(|id| serves(cluster, observed, plan, **id));
+    let ready_voters = voters.iter().filter(|id| serves(cluster, observed, plan, **id));
     ZooKeeperClusterStatus {
         ready: Some(format!("{ready}/{wanted}")),
         ready_replicas: Some(count(ready_voters.count())),
@@ -255,22 +237,14 @@ fn observed_fields(
         binding: observed
             .objects
             .contains_key(&Kind::BindingSecret)
-            .then(|| Binding {
-                name: Kind::BindingSecret.name(&cluster.name),
-            }),
+            .then(|| Binding { name: Kind::BindingSecret.name(&cluster.name) }),
         config_version: leader_report.map(|report| report.config_version.clone()),
         cluster_id: observed.cluster_id.clone(),
         undo_from: disks::undo_from(observed, plan),
         disk_full_at: disks::full_at(observed, plan),
-        backup: cluster
-            .backup
-            .is_some()
-            .then(|| archive::archive_status(cluster, observed, plan)),
+        backup: cluster.backup.is_some().then(|| archive::archive_status(cluster, observed, plan)),
         restored_from: archive::restored_from(cluster, observed),
-        update: plan
-            .update
-            .as_ref()
-            .map(|update| update_status(cluster, plan, update)),
+        update: plan.update.as_ref().map(|update| update_status(cluster, plan, update)),
         warnings: warnings(cluster, observed, plan),
         blocked_by: (!plan.refusals.is_empty()).then(|| {
             plan.refusals
@@ -306,20 +280,14 @@ fn update_status(cluster: &ValidCluster, plan: &Plan, update: &Update) -> Update
                 "{what}. To allow it, annotate the resource with {ANNOTATION_UPDATE}={RELEASE}"
             ),
         ),
-        Stage::Unsupported => (
-            UpdateState::Held,
-            { plan.unsupported.as_ref() }.map_or(what, ToString::to_string),
-        ),
-        Stage::RollingOut => (
-            UpdateState::RollingOut,
-            "the members are being restarted one at a time".to_owned(),
-        ),
+        Stage::Unsupported => {
+            (UpdateState::Held, plan.unsupported.as_ref().map_or(what, ToString::to_string))
+        }
+        Stage::RollingOut => {
+            (UpdateState::RollingOut, "the members are being restarted one at a time".to_owned())
+        }
     };
-    UpdateStatus {
-        state,
-        release: RELEASE.to_owned(),
-        message,
-    }
+    UpdateStatus { state, release: RELEASE.to_owned(), message }
 }
 
 /// Notices about settings that are allowed but not recommended, about certificates, and about a
@@ -338,10 +306,7 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
         ));
     }
     let ignores_denial = |id: &ServerId| {
-        let report = observed
-            .reports
-            .get(id)
-            .and_then(|report| report.as_ref().ok());
+        let report = observed.reports.get(id).and_then(|report| report.as_ref().ok());
         report.is_some_and(|report| report.plaintext_clients.is_none())
     };
     let has_older_server = plan.ensemble.serving.iter().any(ignores_denial);
@@ -388,26 +353,19 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
 fn all_members(cluster: &ValidCluster, plan: &Plan) -> Vec<Member> {
     let mut all = cluster.members.clone();
     let more = plan.roster.members.iter();
-    all.extend(
-        more.filter(|m| usize::from(m.ordinal) >= cluster.members.len())
-            .cloned(),
-    );
+    all.extend(more.filter(|m| usize::from(m.ordinal) >= cluster.members.len()).cloned());
     all
 }
 
 fn serves(cluster: &ValidCluster, observed: &Observed, plan: &Plan, id: ServerId) -> bool {
     plan.ensemble.serving.contains(&id)
-        && cluster
-            .member_with_id(id)
-            .is_some_and(|member| is_ready(observed, &member.pod))
+        && cluster.member_with_id(id).is_some_and(|member| is_ready(observed, &member.pod))
 }
 
 /// The number of serving members and of all members that the spec asks for.
 fn count_serving(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> (usize, usize) {
     let members = &cluster.members;
-    let ready = members
-        .iter()
-        .filter(|member| serves(cluster, observed, plan, member.id));
+    let ready = members.iter().filter(|member| serves(cluster, observed, plan, member.id));
     (ready.count(), members.len())
 }
 
@@ -432,10 +390,7 @@ fn last_known<'a>(observed: &'a Observed, member: &Member) -> Option<&'a MemberS
 }
 
 fn member_status(observed: &Observed, plan: &Plan, member: &Member) -> MemberStatus {
-    let report = observed
-        .reports
-        .get(&member.id)
-        .and_then(|report| report.as_ref().ok());
+    let report = observed.reports.get(&member.id).and_then(|report| report.as_ref().ok());
     let known = last_known(observed, member);
     let role = match &plan.ensemble.membership {
         Some(membership) => membership.roles.get(&member.id).copied(),
@@ -445,9 +400,7 @@ fn member_status(observed: &Observed, plan: &Plan, member: &Member) -> MemberSta
         pod: member.pod.clone(),
         id: i32::from(member.id.0),
         role: role.map_or("joining", Role::as_str).to_owned(),
-        mode: report
-            .map_or("unknown", |report| report.state.as_str())
-            .to_owned(),
+        mode: report.map_or("unknown", |report| report.state.as_str()).to_owned(),
         // The last known values show what is lost with a member that no longer answers.
         zxid: report.map_or_else(
             || known.and_then(|known| known.zxid.clone()),
@@ -477,10 +430,7 @@ fn plaintext_clients(observed: &Observed, plan: &Plan) -> Option<i32> {
 
 fn oldest_version(observed: &Observed) -> Option<String> {
     let numbers = |version: &str| -> Vec<u64> {
-        version
-            .split(|c: char| !c.is_ascii_digit())
-            .filter_map(|part| part.parse().ok())
-            .collect()
+        version.split(|c: char| !c.is_ascii_digit()).filter_map(|part| part.parse().ok()).collect()
     };
     observed
         .reports
@@ -500,10 +450,8 @@ fn evaluate_conditions(
     let degraded = worst_problem(cluster, observed, plan);
     let (progressing, reason, message) = match &plan.action {
         Action::Wait(Waiting::Members(pods)) if is_restoring(cluster, observed) => {
-            let message = format!(
-                "{} restores the archive; then the other members join",
-                pods.join(", ")
-            );
+            let message =
+                format!("{} restores the archive; then the other members join", pods.join(", "));
             (true, Reason::Restoring, message)
         }
         _ => progress(plan),
@@ -551,12 +499,7 @@ fn evaluate_conditions(
                 "spec.paused is set: the operator changes nothing",
             )
         } else {
-            condition_state(
-                "Paused",
-                false,
-                Reason::NotPaused,
-                "the operator applies changes",
-            )
+            condition_state("Paused", false, Reason::NotPaused, "the operator applies changes")
         },
     ];
     if cluster.backup.is_some() {
@@ -567,11 +510,8 @@ fn evaluate_conditions(
 
 fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> ConditionState {
     let ensemble = &plan.ensemble;
-    let (synced, voters, majority) = (
-        ensemble.synced_voters.len(),
-        ensemble.voters.len(),
-        ensemble.majority(),
-    );
+    let (synced, voters, majority) =
+        (ensemble.synced_voters.len(), ensemble.voters.len(), ensemble.majority());
     if ensemble.has_quorum() {
         let leader = ensemble
             .leader
@@ -638,24 +578,18 @@ fn merge_conditions(
     generation: Option<i64>,
     now: Timestamp,
 ) -> Vec<Condition> {
-    let mut conditions = previous
-        .and_then(|status| status.conditions.clone())
-        .unwrap_or_default();
+    let mut conditions = previous.and_then(|status| status.conditions.clone()).unwrap_or_default();
     for judgement in judged {
         let status = match judgement.status {
             Some(true) => "True",
             Some(false) => "False",
             None => "Unknown",
         };
-        let old = conditions
-            .iter()
-            .position(|condition| condition.type_ == judgement.type_);
+        let old = conditions.iter().position(|condition| condition.type_ == judgement.type_);
         let since = old
             .map(|index| &conditions[index])
             .filter(|condition| condition.status == status)
-            .map_or(Time(whole_seconds(now)), |condition| {
-                condition.last_transition_time.clone()
-            });
+            .map_or(Time(whole_seconds(now)), |condition| condition.last_transition_time.clone());
         let new = Condition {
             type_: judgement.type_.to_owned(),
             status: status.to_owned(),

@@ -131,9 +131,7 @@ fn quorum_lost(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Opti
         // A missing pod counts as gone forever.
         Some(pod.map_or(SignedDuration::MAX, |pod| {
             let since = pod.unready_since.or(node_lost_since(observed, &member));
-            since.map_or(SignedDuration::ZERO, |since| {
-                observed.now.duration_since(since)
-            })
+            since.map_or(SignedDuration::ZERO, |since| observed.now.duration_since(since))
         }))
     };
     let long_gone = ensemble
@@ -163,10 +161,10 @@ fn quorum_lost(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Opti
     } else {
         let serve = ensemble.synced_voters.len();
         let reports =
-            { ensemble.voters.iter() }.filter_map(|id| observed.reports.get(id)?.as_ref().ok());
-        let (damaged, emptied): (Vec<_>, Vec<_>) =
-            { reports.filter(|report| report.has_no_vote()) }
-                .partition(|report| report.fault.is_some());
+            ensemble.voters.iter().filter_map(|id| observed.reports.get(id)?.as_ref().ok());
+        let (damaged, emptied): (Vec<_>, Vec<_>) = reports
+            .filter(|report| report.has_no_vote())
+            .partition(|report| report.fault.is_some());
         let remedy = match emptied.len() {
             all if !damaged.is_empty() && all + damaged.len() == voters => {
                 "No voter has a complete history. Keep the volumes: damaged disks still have most of it. Each \
@@ -205,7 +203,7 @@ fn describe_loss(cluster: &ValidCluster, observed: &Observed, loss: &Loss) -> St
         let disk = if is_damaged { "a damaged" } else { "an empty" };
         format!("{} has {disk} disk", member.pod)
     });
-    let absent = { loss.absent.iter() }.map(|member| {
+    let absent = loss.absent.iter().map(|member| {
         let known = last_known(observed, member);
         let known = known.and_then(|known| Some((known.zxid.as_ref()?, known.last_seen.as_ref()?)));
         let known = known.map_or("its data is unknown".to_owned(), |(zxid, seen)| {
@@ -246,7 +244,9 @@ fn describe_loss(cluster: &ValidCluster, observed: &Observed, loss: &Loss) -> St
 fn is_undisturbed_and_unready(observed: &Observed) -> bool {
     let set = observed.objects.get(&Kind::StatefulSet);
     let managers = set.and_then(|set| set["metadata"]["managedFields"].as_array());
-    let mut changes = { managers.into_iter().flatten() }
+    let mut changes = managers
+        .into_iter()
+        .flatten()
         .filter(|manager| manager["subresource"].is_null())
         .filter_map(|manager| manager["time"].as_str()?.parse().ok());
     let is_long_ago = |time| observed.now.duration_since(time) > SERVE_TIMEOUT;
@@ -255,12 +255,7 @@ fn is_undisturbed_and_unready(observed: &Observed) -> bool {
 
 fn restore_failed(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
     let pod = &cluster.members.first()?.pod;
-    let wanted = cluster
-        .restore_from
-        .as_ref()?
-        .at
-        .as_deref()
-        .unwrap_or("latest");
+    let wanted = cluster.restore_from.as_ref()?.at.as_deref().unwrap_or("latest");
     // `init` checks this, too, but not after the archive's volume is released.
     if let Some(restored) = archive::restored_from(cluster, observed).filter(|it| it.at != wanted) {
         let message = format!(
@@ -278,10 +273,7 @@ fn restore_failed(cluster: &ValidCluster, observed: &Observed) -> Option<Problem
         RestoreView::OutOfMemory => "it ran out of memory. Increase its memory limit".to_owned(),
         _ => return None,
     };
-    Some((
-        Reason::RestoreFailed,
-        format!("{pod} cannot restore the archive: {error}"),
-    ))
+    Some((Reason::RestoreFailed, format!("{pod} cannot restore the archive: {error}")))
 }
 
 /// The ensemble may serve, but not the data that the spec asks for.
@@ -290,12 +282,7 @@ fn restore_skipped(cluster: &ValidCluster, observed: &Observed) -> Option<Proble
     let mut claims = older_claims(cluster, observed);
     if archive::restored_from(cluster, observed).is_some() {
         // A backup tool has copied a restored cluster. Any other volume reports an earlier restore.
-        claims.retain(|name| {
-            !observed
-                .claims
-                .get(name)
-                .is_some_and(|it| it.has_data_source)
-        });
+        claims.retain(|name| !observed.claims.get(name).is_some_and(|it| it.has_data_source));
     }
     let claims = claims.join(", ");
     (!claims.is_empty()).then(|| {
@@ -408,15 +395,14 @@ fn member_fault(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> 
     observed.reports.iter().find_map(|(id, report)| {
         let fault = report.as_ref().ok()?.fault.as_ref()?;
         let pod = cluster.member_with_id(*id)?.pod;
-        Some((
-            Reason::MemberFault,
-            format!("{pod} does not serve: {fault}"),
-        ))
+        Some((Reason::MemberFault, format!("{pod} does not serve: {fault}")))
     })
 }
 
 fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Problem> {
-    let claims: Vec<String> = { plan.roster.listed_members() }
+    let claims: Vec<String> = plan
+        .roster
+        .listed_members()
         .filter_map(|member| observed.claim_kept_by(&member.pod))
         .collect();
     (!claims.is_empty()).then(|| {
@@ -475,13 +461,16 @@ fn members_unreachable(
         .filter(|member| is_ready_but_unreachable(observed, member))
         .map(|member| member.pod.as_str())
         .collect();
-    let why = { observed.reports.values() }
+    let why = observed
+        .reports
+        .values()
         .filter_map(|report| report.as_ref().err())
         .find(|silence| matches!(silence, ReportError::Unreachable(_)));
-    let from = { cluster.settings.operator_namespace.as_ref() }
-        .map_or("the operator".to_owned(), |name| {
-            format!("the namespace {name}")
-        });
+    let from = cluster
+        .settings
+        .operator_namespace
+        .as_ref()
+        .map_or("the operator".to_owned(), |name| format!("the namespace {name}"));
     (!pods.is_empty()).then(|| {
         (
             Reason::MembersUnreachable,
@@ -519,14 +508,12 @@ fn member_does_not_serve(
         let since = pod.unready_since?;
         // If a sidecar is unready, too, Kubernetes does not report since when the server has been.
         // The best estimate is the time at which the cluster stopped being Ready.
-        let since = { observed.false_since("Ready").zip(pod.partly_unready_since) }
+        let since = observed
+            .false_since("Ready")
+            .zip(pod.partly_unready_since)
             .map_or(since, |(cluster, pod)| since.min(cluster.max(pod)));
         // A large archive takes long.
-        let since = match pod
-            .restore
-            .as_ref()
-            .filter(|_| is_restoring(cluster, observed))
-        {
+        let since = match pod.restore.as_ref().filter(|_| is_restoring(cluster, observed)) {
             Some(RestoreView::Running) => observed.now,
             Some(RestoreView::Finished(Some(end), _)) => *end,
             _ => since,
@@ -541,10 +528,7 @@ fn member_does_not_serve(
         };
         Some((
             Reason::MemberNotServing,
-            format!(
-                "{} does not serve: {said}. Check its log and its Events",
-                member.pod
-            ),
+            format!("{} does not serve: {said}. Check its log and its Events", member.pod),
         ))
     })
 }
@@ -564,16 +548,13 @@ fn member_lags(observed: &Observed, plan: &Plan) -> Option<Problem> {
 }
 
 fn wrong_member(observed: &Observed) -> Option<Problem> {
-    observed
-        .reports
-        .iter()
-        .find_map(|(id, report)| match report {
-            Err(ReportError::WrongMember(found)) => {
-                let message = format!("server {id}: {found}. Give the pod its own volume back");
-                Some((Reason::MemberIdentityMismatch, message))
-            }
-            _ => None,
-        })
+    observed.reports.iter().find_map(|(id, report)| match report {
+        Err(ReportError::WrongMember(found)) => {
+            let message = format!("server {id}: {found}. Give the pod its own volume back");
+            Some((Reason::MemberIdentityMismatch, message))
+        }
+        _ => None,
+    })
 }
 
 /// A container other than the server fails. The quorum is not affected, but clients may be.
@@ -607,7 +588,7 @@ fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Problem> {
 
 /// The DNS domain of the members' names, if it is not the operator's cluster domain.
 fn members_domain(cluster: &ValidCluster, observed: &Observed) -> Option<String> {
-    let reports = { observed.reports.values() }.filter_map(|report| report.as_ref().ok());
+    let reports = observed.reports.values().filter_map(|report| report.as_ref().ok());
     let known = reported_membership(reports)?;
     let renamed = renamed_members(cluster, &known).next()?;
     domain_of(&renamed.old_host).map(str::to_owned)
@@ -631,10 +612,9 @@ fn wrong_cluster_domain(cluster: &ValidCluster, observed: &Observed) -> Option<P
 
 /// The ensemble serves, but a part of the spec cannot be applied.
 fn spec_not_applied(plan: &Plan) -> Option<Problem> {
-    let is_update =
-        { plan.update.as_ref() }.is_some_and(|update| update.stage == Stage::Unsupported);
+    let is_update = plan.update.as_ref().is_some_and(|update| update.stage == Stage::Unsupported);
     // An unsupported version of the operator's release is no problem until the cluster is updated.
-    if let Some(unsupported) = { plan.unsupported.as_ref() }.filter(|u| u.by_spec || is_update) {
+    if let Some(unsupported) = plan.unsupported.as_ref().filter(|u| u.by_spec || is_update) {
         return Some((Reason::UnsupportedVersionChange, unsupported.to_string()));
     }
     if let Some(fixed) = &plan.not_expandable {
@@ -679,10 +659,7 @@ fn secret_missing(plan: &Plan) -> Option<Problem> {
             ),
         })
         .collect();
-    let more = plan
-        .unavailable_passwords
-        .len()
-        .saturating_sub(NAMED_OBJECTS_MAX);
+    let more = plan.unavailable_passwords.len().saturating_sub(NAMED_OBJECTS_MAX);
     if more > 0 {
         found.push(format!("and {more} more"));
     }

@@ -7,11 +7,7 @@ use crate::valid::PeerTls;
 
 /// The step of a change between plaintext and TLS.
 fn tls_step((now, wanted): (PeerTls, PeerTls)) -> String {
-    let when = if now == wanted {
-        "after this last step"
-    } else {
-        "until the next step"
-    };
+    let when = if now == wanted { "after this last step" } else { "until the next step" };
     let now = match now {
         PeerTls::Off => "without TLS",
         PeerTls::Accepted => "without TLS, and accept TLS",
@@ -35,11 +31,7 @@ pub(super) fn progress(plan: &Plan) -> (bool, Reason, String) {
         )
     };
     let changes_left = || {
-        let pods: Vec<&str> = plan
-            .membership_changes
-            .iter()
-            .map(|(m, _)| m.pod.as_str())
-            .collect();
+        let pods: Vec<&str> = plan.membership_changes.iter().map(|(m, _)| m.pod.as_str()).collect();
         format!("still to change: {}", pods.join(", "))
     };
     let blocked = || {
@@ -129,7 +121,7 @@ pub(super) fn progress(plan: &Plan) -> (bool, Reason, String) {
         ),
         Action::Wait(Waiting::ForeignObjects) => {
             let all: Vec<String> = plan.foreign.iter().map(ToString::to_string).collect();
-            let leaving = { plan.foreign.iter() }.all(|other| other.owner == ForeignOwner::DeletedCluster);
+            let leaving = plan.foreign.iter().all(|other| other.owner == ForeignOwner::DeletedCluster);
             if leaving {
                 let message = format!(
                     "waiting for the deletion of {} of the deleted ZooKeeperCluster with this name",

@@ -20,10 +20,9 @@ pub fn user_status(
             status.path = Some(grant.nodes.path());
             let name = grant.user.secret.clone();
             let mut message = format!("clients connect with the files in the Secret {name}");
-            for (limit, unit) in [
-                (grant.nodes.nodes_max, "nodes"),
-                (grant.nodes.bytes_max, "bytes"),
-            ] {
+            for (limit, unit) in
+                [(grant.nodes.nodes_max, "nodes"), (grant.nodes.bytes_max, "bytes")]
+            {
                 message.extend(limit.map(|limit| format!("; the quota allows {limit} {unit}")));
             }
             status.binding = Some(Binding { name });
@@ -35,7 +34,7 @@ pub fn user_status(
         // `check_members` does not check the members' settings while `path` is set.
         status.path = None;
     }
-    let old = { status.conditions.iter().flatten() }.find(|condition| condition.status == state);
+    let old = status.conditions.iter().flatten().find(|condition| condition.status == state);
     let since = old.map_or_else(
         || Time(whole_seconds(now)),
         |condition| condition.last_transition_time.clone(),

@@ -33,9 +33,7 @@ impl ValidCluster {
             ("volume claim ", claim),
             (" with the key in Secret ", key),
         ];
-        let parts = parts
-            .into_iter()
-            .filter_map(|(label, value)| Some([label, value?]));
+        let parts = parts.into_iter().filter_map(|(label, value)| Some([label, value?]));
         Some(parts.flatten().collect())
     }
 }
@@ -111,15 +109,9 @@ fn check_location(field: &str, location: &ArchiveLocation) -> Result<(), Invalid
     let names = [credentials_secret, encryption_key_secret, volume_claim];
     let problem = if !has_one_store {
         URL_OR_VOLUME_CLAIM
-    } else if !url
-        .iter()
-        .all(|url| is_url(url, &["s3", "gs", "az"], "._-"))
-    {
+    } else if !url.iter().all(|url| is_url(url, &["s3", "gs", "az"], "._-")) {
         ARCHIVE_URL
-    } else if !endpoint
-        .iter()
-        .all(|url| is_url(url, &["http", "https"], "._-:[]"))
-    {
+    } else if !endpoint.iter().all(|url| is_url(url, &["http", "https"], "._-:[]")) {
         "write endpoint as https://host:port; credentials belong in credentialsSecret"
     } else if !region.iter().all(|region| is_word(region, "._-")) {
         "write region with letters, digits, '.', '_' and '-'"

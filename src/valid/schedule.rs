@@ -15,9 +15,7 @@ pub struct Schedule(Cron);
 
 impl Schedule {
     pub(super) fn parse(text: &str) -> Result<Self, CronError> {
-        let parser = CronParser::builder()
-            .seconds(Seconds::Disallowed)
-            .year(Year::Disallowed);
+        let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed);
         let cron = parser.build().parse(text)?;
         // Fails for a day that does not exist, such as 30 February.
         cron.find_next_occurrence(&Utc(Offset::UTC.to_datetime(Timestamp::UNIX_EPOCH)), true)?;

@@ -24,11 +24,7 @@ async fn in_a_terminating_namespace_the_operator_tries_only_once_to_recreate_obj
         let delay = cluster.reconcile().await.expect("the pass succeeds");
         assert_eq!(delay.as_secs(), 30);
         let now = requests(&cluster);
-        assert_eq!(
-            *first.get_or_insert(now),
-            now,
-            "only the first pass sends requests"
-        );
+        assert_eq!(*first.get_or_insert(now), now, "only the first pass sends requests");
         cluster.state().objects.remove(&pod_path(ordinal));
     }
     let writes = cluster.state().writes.clone();

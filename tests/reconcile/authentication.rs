@@ -33,15 +33,9 @@ async fn with_users() -> TestCluster {
 #[tokio::test]
 async fn members_get_users_and_new_passwords_without_a_restart() {
     let mut cluster = with_users().await;
-    assert_eq!(
-        users(&cluster),
-        [r"alice=her \\ secret", "bob@EXAMPLE==his:secret #1"]
-    );
+    assert_eq!(users(&cluster), [r"alice=her \\ secret", "bob@EXAMPLE==his:secret #1"]);
     let config = cluster.config_file("zoo.cfg");
-    assert!(
-        config.contains("\nsasl.usersFile=/auth/users\n"),
-        "{config}"
-    );
+    assert!(config.contains("\nsasl.usersFile=/auth/users\n"), "{config}");
     assert!(!config.contains("enforce.auth"), "{config}");
     // The operator does not watch Secrets, but reads them in each pass.
     cluster.put_secret("alice-zk", "password", "another");
@@ -70,7 +64,9 @@ async fn passwords_are_written_only_to_secrets() {
     cluster.run(2).await;
     cluster.assert_degraded("PasswordUnavailable");
     let state = cluster.state();
-    let objects = { state.objects.iter() }
+    let objects = state
+        .objects
+        .iter()
         .filter(|(path, _)| !path.contains("/secrets/"))
         .map(|(_, object)| object.to_string());
     for text in objects.chain(state.events.iter().map(|event| format!("{event:?}"))) {
@@ -117,11 +113,7 @@ async fn a_missing_or_invalid_password_of_the_superuser_is_reported_and_used_onc
     assert!(message.contains("line break"), "{message}");
     cluster.put_secret("mine", "password", "secret");
     cluster.settle_ready().await;
-    assert!(
-        cluster
-            .secret("demo-auth", "superDigest")
-            .starts_with("super:")
-    );
+    assert!(cluster.secret("demo-auth", "superDigest").starts_with("super:"));
     assert!(cluster.object(&path("secrets", "demo-superuser")).is_null());
 }
 
@@ -168,10 +160,7 @@ async fn required_authentication_admits_the_superuser_and_is_refused_without_use
     cluster.set("auth", json!({}));
     cluster.settle().await;
     let config = cluster.config_file("zoo.cfg");
-    assert!(
-        !config.contains("sasl") && !config.contains("enforce.auth"),
-        "{config}"
-    );
+    assert!(!config.contains("sasl") && !config.contains("enforce.auth"), "{config}");
     assert_eq!(cluster.secret("demo-auth", "users"), "");
 }
 

@@ -19,9 +19,7 @@ async fn archived(voters: i32, observers: i32) -> TestCluster {
 
 fn active(cluster: &TestCluster) -> Vec<u8> {
     let archivers = cluster.state().archivers.clone().into_iter();
-    archivers
-        .filter_map(|(id, report)| (report["active"] == true).then_some(id))
-        .collect()
+    archivers.filter_map(|(id, report)| (report["active"] == true).then_some(id)).collect()
 }
 
 fn report(cluster: &TestCluster, id: u8, field: &str, value: Value) {
@@ -46,9 +44,7 @@ fn edit_backups(cluster: &TestCluster, id: u8, edit: impl FnOnce(&mut Value)) {
 
 fn requested_backups(cluster: &TestCluster) -> usize {
     let writes = cluster.state().writes.clone().into_iter();
-    writes
-        .filter(|write| write.starts_with("archive Backup"))
-        .count()
+    writes.filter(|write| write.starts_with("archive Backup")).count()
 }
 
 #[tokio::test]
@@ -57,10 +53,7 @@ async fn an_observer_archives_before_a_follower_and_a_leader_only_if_it_is_alone
         let cluster = archived(voters, observers).await;
         assert_eq!(active(&cluster), [id]);
         assert!(cluster.is_true("ContinuousArchiving"));
-        assert_eq!(
-            cluster.status().backup.unwrap().member,
-            Some(format!("demo-{}", id - 1))
-        );
+        assert_eq!(cluster.status().backup.unwrap().member, Some(format!("demo-{}", id - 1)));
     }
 }
 
@@ -112,12 +105,7 @@ async fn a_failure_of_every_archiver_causes_few_changes_and_leaves_the_ensemble_
             cluster.state().now += SignedDuration::from_mins(2);
         }
         assert_eq!(changes, expected, "{cause}");
-        assert!(
-            cluster
-                .condition("ContinuousArchiving")
-                .message
-                .ends_with("it broke")
-        );
+        assert!(cluster.condition("ContinuousArchiving").message.ends_with("it broke"));
         cluster.assert_ready();
     }
 }
@@ -134,10 +122,7 @@ async fn the_archiver_stays_until_another_member_can_reach_and_continue_the_arch
         cluster.state().now += SignedDuration::from_hours(2);
         cluster.run(1).await;
         assert_eq!(active(&cluster), [1], "{cause}");
-        cluster
-            .state()
-            .archivers
-            .insert(2, json!({"canContinue": true}));
+        cluster.state().archivers.insert(2, json!({"canContinue": true}));
         cluster.run(1).await;
         assert_eq!(active(&cluster), [2], "{cause}");
     }
@@ -178,10 +163,7 @@ async fn a_paused_cluster_gets_no_other_archiver() {
     cluster.set("paused", json!(true));
     cluster.state().unreachable = [1].into();
     cluster.run(2).await;
-    assert_eq!(
-        (active(&cluster), reason(&cluster).as_str()),
-        (vec![1], "NoArchiver")
-    );
+    assert_eq!((active(&cluster), reason(&cluster).as_str()), (vec![1], "NoArchiver"));
     assert!(cluster.status().backup.unwrap().restorable_from.is_some());
 }
 
@@ -237,11 +219,7 @@ async fn an_idle_cluster_gets_one_scheduled_snapshot_and_another_if_it_fails() {
 /// Reconciles the ZooKeeperBackup and returns its status.
 async fn reconcile_backup(cluster: &TestCluster) -> Value {
     let resource = serde_json::from_value(cluster.object(BACKUP)).expect("a ZooKeeperBackup");
-    cluster
-        .operator
-        .reconcile_backup(&resource)
-        .await
-        .expect("the pass succeeds");
+    cluster.operator.reconcile_backup(&resource).await.expect("the pass succeeds");
     cluster.object(BACKUP)["status"].clone()
 }
 
@@ -328,11 +306,9 @@ async fn archiving_is_unknown_only_while_the_operator_does_not_query_the_members
     unread.state().hides_pods = true;
     unwritten.state().creation_forbidden = true;
     unwritten.state().remove_objects("/services/");
-    for (cluster, fails, status) in [
-        (invalid, false, "Unknown"),
-        (unread, true, "Unknown"),
-        (unwritten, true, "True"),
-    ] {
+    for (cluster, fails, status) in
+        [(invalid, false, "Unknown"), (unread, true, "Unknown"), (unwritten, true, "True")]
+    {
         assert_eq!(cluster.reconcile().await.is_err(), fails);
         assert_eq!(cluster.condition("ContinuousArchiving").status, status);
     }
@@ -346,10 +322,7 @@ async fn a_failed_expiry_is_only_a_warning() {
     cluster.settle_ready().await;
     assert!(cluster.status().warnings.unwrap()[0].ends_with("access denied"));
     assert_eq!(reason(&cluster), "Archiving");
-    assert_eq!(
-        (active(&cluster), requested_backups(&cluster)),
-        (vec![1], 1)
-    );
+    assert_eq!((active(&cluster), requested_backups(&cluster)), (vec![1], 1));
 }
 
 #[tokio::test]
@@ -372,12 +345,7 @@ async fn one_member_whose_logs_cover_a_new_gap_gets_the_chance_to_fill_it() {
     for (from, expected) in [("0x1", 1), ("0x100000001", 2), ("0x100000001", 2)] {
         for id in [1, 2] {
             report(&cluster, id, "canContinue", json!(true));
-            report(
-                &cluster,
-                id,
-                "gaps",
-                json!([{"from": at(from, "00:01:00"), "until": until}]),
-            );
+            report(&cluster, id, "gaps", json!([{"from": at(from, "00:01:00"), "until": until}]));
         }
         cluster.settle().await;
         assert_eq!(active(&cluster), [expected]);

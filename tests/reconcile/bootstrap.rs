@@ -65,7 +65,7 @@ async fn resizing_before_the_first_quorum_starts_a_new_ensemble_once_the_old_pod
             assert_eq!(cluster.pod_count(), 0);
             // The old pods terminate slowly.
             let mut state = cluster.state();
-            let pods = { state.objects.iter_mut() }.filter(|(path, _)| path.contains("/pods/"));
+            let pods = state.objects.iter_mut().filter(|(path, _)| path.contains("/pods/"));
             pods.for_each(|(_, pod)| pod["metadata"]["deletionTimestamp"] = json!(CREATED));
         }
         cluster.run(8).await;
@@ -85,10 +85,7 @@ async fn the_first_quorum_is_detected_and_reported_even_if_the_operator_cannot_r
     cluster.run(4).await;
     assert_eq!(cluster.empty_disk_voters(), "false");
     let quorum = cluster.condition("QuorumAvailable");
-    assert_eq!(
-        (quorum.status.as_str(), quorum.reason.as_str()),
-        ("True", "ReadyMajority")
-    );
+    assert_eq!((quorum.status.as_str(), quorum.reason.as_str()), ("True", "ReadyMajority"));
     // At first, the cause may also be a node that has just failed.
     assert!(!cluster.is_true("Degraded"));
     cluster.run(70).await;

@@ -15,10 +15,7 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 fn files(cluster: &TestCluster) -> CertificateFiles {
     let secret = |name: &str| cluster.object(&path("secrets", name));
-    certificate_files(
-        Some(&secret("demo-authorities")),
-        Some(&secret("demo-certificates")),
-    )
+    certificate_files(Some(&secret("demo-authorities")), Some(&secret("demo-certificates")))
 }
 
 /// Whether members connect with TLS, and whether they accept plaintext.
@@ -52,10 +49,7 @@ pub(crate) fn remove_tls(cluster: &TestCluster) {
             .iter();
             !keys.any(|key| line.starts_with(key))
         });
-        lines
-            .map(|line| format!("{line}\n"))
-            .collect::<String>()
-            .replace("x509,", "")
+        lines.map(|line| format!("{line}\n")).collect::<String>().replace("x509,", "")
     };
     let make_older = |template: &mut Value| {
         let volumes = template["spec"]["volumes"].as_array_mut().expect("volumes");
@@ -122,10 +116,7 @@ async fn an_ensemble_of_an_older_release_gets_new_pods_and_then_tls_in_three_rol
         }
     }
     let step = cluster.condition("Progressing").message;
-    assert!(
-        step.contains("last step, members connect to each other with TLS only"),
-        "{step}"
-    );
+    assert!(step.contains("last step, members connect to each other with TLS only"), "{step}");
     cluster.settle_ready().await;
     assert_eq!(tls(&cluster), (true, false));
     assert!(cluster.config_file("zoo.cfg").contains("audit.enable=true"));
@@ -172,11 +163,7 @@ async fn the_admin_server_knows_the_operator_by_the_subject_of_its_certificate()
     let issuer = files.issuer(CertificateUse::Members).expect("an authority");
     let own = issue_for_operator(issuer, cluster.state().now).expect("a certificate");
     let subject = CertificateFacts::of(&own).expect("valid").subject;
-    assert!(
-        cluster
-            .config_file("zoo.cfg")
-            .contains(&format!("admin.superUser={subject}\n"))
-    );
+    assert!(cluster.config_file("zoo.cfg").contains(&format!("admin.superUser={subject}\n")));
 }
 
 #[tokio::test]
@@ -250,21 +237,12 @@ async fn certificates_and_authorities_are_renewed_in_time_without_a_restart() {
     }
     // After two years, there are new authorities. Clients get half a year to learn of theirs.
     let replaced = wait(670).await;
-    assert_ne!(
-        replaced.issuer(CertificateUse::Members),
-        created.issuer(CertificateUse::Members)
-    );
+    assert_ne!(replaced.issuer(CertificateUse::Members), created.issuer(CertificateUse::Members));
     assert_eq!(replaced.trusted(CertificateUse::Members).len(), 1);
-    assert_eq!(
-        replaced.issuer(CertificateUse::Clients),
-        created.issuer(CertificateUse::Clients)
-    );
+    assert_eq!(replaced.issuer(CertificateUse::Clients), created.issuer(CertificateUse::Clients));
     assert_eq!(replaced.trusted(CertificateUse::Clients).len(), 2);
     let replaced = wait(190).await;
-    assert_ne!(
-        replaced.issuer(CertificateUse::Clients),
-        created.issuer(CertificateUse::Clients)
-    );
+    assert_ne!(replaced.issuer(CertificateUse::Clients), created.issuer(CertificateUse::Clients));
 }
 
 #[tokio::test]
@@ -295,10 +273,7 @@ async fn members_keep_their_certificates_until_they_trust_the_successor_of_a_los
     let mut cluster = TestCluster::ready(size(3, 0)).await;
     let created = files(&cluster);
     cluster.state().unreachable = [2].into();
-    cluster
-        .state()
-        .objects
-        .remove(&path("secrets", "demo-authorities"));
+    cluster.state().objects.remove(&path("secrets", "demo-authorities"));
     cluster.touch();
     cluster.run(10).await;
     let waiting = files(&cluster);
@@ -347,11 +322,7 @@ async fn clients_without_tls_are_counted_and_can_be_denied_and_allowed_again() {
     cluster.run(60).await;
     cluster.assert_ready();
     cluster.assert_restarts(3);
-    assert!(
-        cluster
-            .config_file("zoo.cfg")
-            .contains("client.requireTls=true\n")
-    );
+    assert!(cluster.config_file("zoo.cfg").contains("client.requireTls=true\n"));
     for service in ["demo-client", "demo-headless"] {
         assert_eq!(ports(service), [2281]);
     }

@@ -41,11 +41,7 @@ impl Authority {
 }
 
 fn put_tls_secret(cluster: &TestCluster, name: &str, [key, certificate]: &[String; 2], ca: &str) {
-    let data = [
-        ("tls.key", key.as_str()),
-        ("tls.crt", certificate),
-        ("ca.crt", ca),
-    ];
+    let data = [("tls.key", key.as_str()), ("tls.crt", certificate), ("ca.crt", ca)];
     let data = data.map(|(file, text)| (file.to_owned(), json!(STANDARD.encode(text))));
     let secret = json!({
         "metadata": {"name": name, "annotations": {"cert-manager.io/certificate-name": name}},
@@ -90,22 +86,13 @@ async fn an_issuer_of_cert_manager_replaces_the_operators_certificate_and_back_w
     cluster.set("tls", json!({"issuerRef": {"name": "corp"}}));
     cluster.run(5).await;
     let ready = cluster.condition("Ready");
-    assert_eq!(
-        (ready.status.as_str(), ready.reason.as_str()),
-        ("False", "WaitingForSecret")
-    );
-    assert_eq!(
-        (in_use(&cluster), authority_in_binding(&cluster)),
-        (own, own_authority)
-    );
+    assert_eq!((ready.status.as_str(), ready.reason.as_str()), ("False", "WaitingForSecret"));
+    assert_eq!((in_use(&cluster), authority_in_binding(&cluster)), (own, own_authority));
     let spec = cluster.object(CERTIFICATE)["spec"].clone();
     let issuer = json!({"name": "corp", "kind": "Issuer", "group": "cert-manager.io"});
     assert_eq!(spec["issuerRef"], issuer);
     let names = spec["dnsNames"].to_string();
-    assert!(
-        names.contains("\"demo-client.default.svc.cluster.local\""),
-        "{names}"
-    );
+    assert!(names.contains("\"demo-client.default.svc.cluster.local\""), "{names}");
     assert!(!names.contains("\"member\""), "{names}");
 
     let authority = Authority::new();
@@ -133,10 +120,7 @@ async fn an_issuer_of_cert_manager_replaces_the_operators_certificate_and_back_w
 #[tokio::test]
 async fn a_certificate_that_cert_manager_does_not_issue_is_reported_and_the_old_one_stays() {
     let cluster = TestCluster::new(size(3, 0));
-    cluster.set(
-        "tls",
-        json!({"issuerRef": {"name": "corp", "kind": "ClusterIssuer"}}),
-    );
+    cluster.set("tls", json!({"issuerRef": {"name": "corp", "kind": "ClusterIssuer"}}));
     cluster.state().has_no_cert_manager = true;
     cluster.run(8).await;
     let message = cluster.assert_degraded("CertificateUnavailable");
@@ -147,9 +131,7 @@ async fn a_certificate_that_cert_manager_does_not_issue_is_reported_and_the_old_
 
     cluster.state().has_no_cert_manager = false;
     let foreign = json!({"metadata": {"name": "demo-tls"}});
-    cluster
-        .state()
-        .insert(&path("secrets", "demo-tls"), foreign);
+    cluster.state().insert(&path("secrets", "demo-tls"), foreign);
     cluster.run(3).await;
     let message = cluster.assert_degraded("CertificateUnavailable");
     assert!(message.contains("delete or rename it"), "{message}");
@@ -167,10 +149,7 @@ async fn a_certificate_that_cert_manager_does_not_issue_is_reported_and_the_old_
     cluster.run(2).await;
     let message = cluster.assert_degraded("CertificateUnavailable");
     assert!(message.contains("(the issuer says no)"), "{message}");
-    assert!(
-        message.contains("`kubectl describe ClusterIssuer corp`"),
-        "{message}"
-    );
+    assert!(message.contains("`kubectl describe ClusterIssuer corp`"), "{message}");
     assert_eq!(in_use(&cluster), own);
     // The spec still takes effect.
     cluster.set("replicas", json!(5));
@@ -185,10 +164,7 @@ async fn a_broken_certificate_of_ones_own_is_reported_and_the_last_valid_one_sta
     cluster.set("tls", json!({"secretName": "company"}));
     cluster.run(3).await;
     let message = cluster.assert_degraded("CertificateUnavailable");
-    assert!(
-        message.contains("Secret company does not exist"),
-        "{message}"
-    );
+    assert!(message.contains("Secret company does not exist"), "{message}");
     assert_eq!(in_use(&cluster), own);
 
     let (authority, now) = (Authority::new(), cluster.state().now);
@@ -198,36 +174,18 @@ async fn a_broken_certificate_of_ones_own_is_reported_and_the_last_valid_one_sta
     cluster.settle_ready().await;
     assert_eq!(in_use(&cluster), valid.concat());
     // The authority is not in the Secret, and may be one that all systems know.
-    assert_eq!(
-        cluster.object(&path("secrets", "demo-binding"))["data"]["ca.crt"],
-        Value::Null
-    );
+    assert_eq!(cluster.object(&path("secrets", "demo-binding"))["data"]["ca.crt"], Value::Null);
     let warnings = cluster.status().warnings.expect("a warning");
     let start = "the certificate for clients does not name demo-client.default.svc.cluster.local:";
-    assert!(
-        matches!(&warnings[..], [one] if one.starts_with(start)),
-        "{warnings:?}"
-    );
+    assert!(matches!(&warnings[..], [one] if one.starts_with(start)), "{warnings:?}");
 
     let other = authority.issue(&hosts, now - DAY, DAY * 60);
     let [key, certificate] = valid.clone();
     for (broken, why) in [
         ([other[0].clone(), certificate.clone()], "does not belong"),
-        (
-            authority.issue(&hosts, now - DAY * 9, DAY * 8),
-            "it expired at",
-        ),
-        (
-            authority.issue(&hosts, now + DAY, DAY * 8),
-            "it is not valid before",
-        ),
-        (
-            [
-                key.replace("BEGIN PRIVATE", "BEGIN ENCRYPTED PRIVATE"),
-                certificate,
-            ],
-            "encrypted",
-        ),
+        (authority.issue(&hosts, now - DAY * 9, DAY * 8), "it expired at"),
+        (authority.issue(&hosts, now + DAY, DAY * 8), "it is not valid before"),
+        ([key.replace("BEGIN PRIVATE", "BEGIN ENCRYPTED PRIVATE"), certificate], "encrypted"),
         ([key, String::new()], "no valid certificate"),
     ] {
         put_tls_secret(&cluster, "company", &broken, "");
@@ -246,9 +204,6 @@ async fn a_broken_certificate_of_ones_own_is_reported_and_the_last_valid_one_sta
     cluster.settle_ready().await;
     let warnings = cluster.status().warnings.expect("warnings");
     let end = "put a new one into the Secret company";
-    assert!(
-        warnings.iter().any(|warning| warning.ends_with(end)),
-        "{warnings:?}"
-    );
+    assert!(warnings.iter().any(|warning| warning.ends_with(end)), "{warnings:?}");
     cluster.assert_restarts(0);
 }

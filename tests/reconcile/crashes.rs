@@ -186,10 +186,7 @@ async fn crash_before_each_write(phase: Phase) {
         "{phase:?} takes {passes} passes, but {slowest} after a crash"
     );
     println!("{phase:?}: the operator crashed before each of {writes} writes");
-    assert!(
-        writes >= phase.writes_min(),
-        "{phase:?} has only {writes} writes"
-    );
+    assert!(writes >= phase.writes_min(), "{phase:?} has only {writes} writes");
 }
 
 #[tokio::test]
@@ -244,10 +241,7 @@ async fn every_phase_completes_although_the_operator_crashes_after_every_few_wri
         for phase in PHASES {
             phase.start(&mut cluster);
             for turn in 0.. {
-                assert!(
-                    turn < 50,
-                    "{phase:?} does not end with crashes after {writes} writes"
-                );
+                assert!(turn < 50, "{phase:?} does not end with crashes after {writes} writes");
                 cluster.state().writes_left = Some(writes);
                 let result = cluster.reconcile().await;
                 if result.is_err() {

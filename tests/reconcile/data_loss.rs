@@ -11,10 +11,7 @@ async fn a_lost_majority_of_disks_is_reported_and_recovered_only_with_consent() 
     cluster.run(2).await;
     cluster.assert_degraded("QuorumLost");
     let quorum = cluster.condition("QuorumAvailable");
-    assert_eq!(
-        (quorum.status.as_str(), quorum.reason.as_str()),
-        ("False", "NoLeader")
-    );
+    assert_eq!((quorum.status.as_str(), quorum.reason.as_str()), ("False", "NoLeader"));
     assert_eq!(cluster.empty_disk_voters(), "false");
     let consent = cluster.requested_consent().expect("a request for consent");
     cluster.annotate("recover-quorum", &consent);
@@ -66,11 +63,7 @@ async fn a_consent_names_the_lost_members_and_is_valid_for_that_loss_only() {
     lose_disks();
     cluster.annotate("recover-quorum", "accept-data-loss");
     cluster.run(3).await;
-    assert_eq!(
-        cluster.empty_disk_voters(),
-        "false",
-        "the consent names no member"
-    );
+    assert_eq!(cluster.empty_disk_voters(), "false", "the consent names no member");
     let message = cluster.condition("Degraded").message;
     for part in [
         "demo-0 has an empty disk; demo-1 does not answer (last seen 2026-",
@@ -106,10 +99,7 @@ async fn an_ensemble_that_lost_every_disk_does_not_start_empty_and_reports_what_
     assert_eq!(cluster.empty_disk_voters(), "false");
     assert!(!cluster.is_true("QuorumAvailable"));
     let message = cluster.assert_degraded("QuorumLost");
-    assert!(
-        message.contains("does not start empty by itself"),
-        "{message}"
-    );
+    assert!(message.contains("does not start empty by itself"), "{message}");
     cluster.assert_restarts(0);
 }
 

@@ -19,10 +19,7 @@ async fn the_undo_range_and_the_forecast_are_written_only_after_large_changes() 
         cluster.replace_operator();
         cluster.run(1).await;
         let status = json!(cluster.status());
-        assert_eq!(
-            json!([status["undoFrom"], status["diskFullAt"]]),
-            json!(expected.map(time))
-        );
+        assert_eq!(json!([status["undoFrom"], status["diskFullAt"]]), json!(expected.map(time)));
     }
     assert!(cluster.status().warnings.unwrap()[0].contains("demo-0 will run out within a day"));
     cluster.assert_ready();
@@ -33,10 +30,7 @@ async fn refused_writes_a_low_disk_and_unrepaired_damage_need_a_person() {
     let mut cluster = TestCluster::ready(size(1, 0)).await;
     let damage = |repaired| json!({"lastDamage": {"problem": "checksum", "repaired": repaired}});
     for (disk, reason) in [
-        (
-            json!({"low": true, "refusingWrites": true}),
-            "WritesRefused",
-        ),
+        (json!({"low": true, "refusingWrites": true}), "WritesRefused"),
         (json!({"low": true}), "DiskLow"),
         (damage(false), "FileDamaged"),
     ] {

@@ -33,10 +33,7 @@ fn renew_lease(cluster: &TestCluster, namespace: &str) {
 async fn reconcile_by_both(cluster: &TestCluster, other: &Operator) {
     let resource = cluster.resource();
     for operator in [other, &cluster.operator] {
-        operator
-            .reconcile(&resource)
-            .await
-            .expect("the pass succeeds");
+        operator.reconcile(&resource).await.expect("the pass succeeds");
     }
 }
 
@@ -72,10 +69,7 @@ async fn one_of_two_operators_ignores_the_cluster_until_the_lease_of_the_other_e
     // The responsible operator is uninstalled. During an upgrade, too, its Lease is not renewed for
     // a moment.
     for second in 0..120 {
-        other
-            .reconcile(&cluster.resource())
-            .await
-            .expect("the pass succeeds");
+        other.reconcile(&cluster.resource()).await.expect("the pass succeeds");
         cluster.tick();
         let is_unchanged = responsible_operator(&cluster) == "operators";
         assert!(second > 50 || is_unchanged, "after {second} s");
@@ -104,10 +98,8 @@ async fn two_operators_at_once_restart_and_change_one_member_at_a_time() {
     for _ in 0..60 {
         let resource = cluster.resource();
         // A pass may fail with a conflict, because the other operator has changed an object.
-        let _results = tokio::join!(
-            cluster.operator.reconcile(&resource),
-            other.reconcile(&resource)
-        );
+        let _results =
+            tokio::join!(cluster.operator.reconcile(&resource), other.reconcile(&resource));
         cluster.tick();
     }
     cluster.settle_ready().await;

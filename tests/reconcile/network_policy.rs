@@ -39,7 +39,7 @@ fn opened(cluster: &TestCluster) -> Option<Vec<(String, Vec<i64>)>> {
 }
 
 fn rules(rules: &[(&str, &[i64])]) -> Option<Vec<(String, Vec<i64>)>> {
-    let rules = { rules.iter() }.map(|(who, ports)| ((*who).to_owned(), ports.to_vec()));
+    let rules = rules.iter().map(|(who, ports)| ((*who).to_owned(), ports.to_vec()));
     Some(rules.collect())
 }
 
@@ -53,10 +53,7 @@ async fn a_policy_exists_only_while_others_isolate_the_members() {
     isolate(&cluster, &json!({"app": "another"}));
     cluster.settle_ready().await;
     assert_eq!(opened(&cluster), None);
-    for labels in [
-        json!({}),
-        json!({"statefulset.kubernetes.io/pod-name": "demo-1"}),
-    ] {
+    for labels in [json!({}), json!({"statefulset.kubernetes.io/pod-name": "demo-1"})] {
         isolate(&cluster, &labels);
         cluster.settle_ready().await;
         assert_eq!(opened(&cluster), rules(&[MEMBERS, OPERATOR]));
@@ -80,10 +77,7 @@ async fn a_list_restricts_clients_and_an_empty_one_excludes_them() {
     cluster.settle_ready().await;
     let clients = ("listed", &[2181, 2281][..]);
     let metrics = ("everybody", &[7000][..]);
-    assert_eq!(
-        opened(&cluster),
-        rules(&[MEMBERS, OPERATOR, clients, metrics])
-    );
+    assert_eq!(opened(&cluster), rules(&[MEMBERS, OPERATOR, clients, metrics]));
     isolate(&cluster, &json!({}));
     cluster.settle_ready().await;
     assert_eq!(opened(&cluster), rules(&[MEMBERS, OPERATOR, clients]));
@@ -155,10 +149,9 @@ async fn an_update_removes_the_policy_of_the_last_release_but_no_foreign_one_of_
 async fn a_change_of_the_spec_replaces_the_policy_of_the_last_release_at_once() {
     let operator = ("operator", &[8080, 2281, 2181][..]);
     let restricted = rules(&[MEMBERS, operator, ("everybody", &[7000])]);
-    for (options, policy) in [
-        (json!({"clients": []}), restricted),
-        (json!({"enabled": false}), None),
-    ] {
+    for (options, policy) in
+        [(json!({"clients": []}), restricted), (json!({"enabled": false}), None)]
+    {
         let mut cluster = cluster_of_the_last_release().await;
         cluster.set("networkPolicy", options);
         cluster.settle_ready().await;

@@ -12,10 +12,7 @@ async fn a_new_cluster_becomes_ready_and_reports_its_leader_and_its_address() {
     let cluster = TestCluster::new(size(3, 0));
     cluster.run(6).await;
     let ready = cluster.condition("Ready");
-    assert_eq!(
-        (ready.status.as_str(), ready.reason.as_str()),
-        ("True", "AllMembersServing")
-    );
+    assert_eq!((ready.status.as_str(), ready.reason.as_str()), ("True", "AllMembersServing"));
     assert!(cluster.is_true("QuorumAvailable"));
     let status = cluster.status();
     assert_eq!(status.ready.as_deref(), Some("3/3"));
@@ -70,13 +67,8 @@ async fn overrides_add_a_sidecar_and_members_get_services_of_their_own() {
     }))
     .await;
     let template = cluster.object(STATEFUL_SET)["spec"]["template"].clone();
-    let containers = template["spec"]["containers"]
-        .as_array()
-        .expect("containers");
-    let names: Vec<&Value> = containers
-        .iter()
-        .map(|container| &container["name"])
-        .collect();
+    let containers = template["spec"]["containers"].as_array().expect("containers");
+    let names: Vec<&Value> = containers.iter().map(|container| &container["name"]).collect();
     assert_eq!(names, ["zookeeper", "exporter"]);
     let labels = &template["metadata"]["labels"];
     assert_eq!(labels["zookeeper.ensemble.dev/cluster"], "demo");
@@ -86,10 +78,7 @@ async fn overrides_add_a_sidecar_and_members_get_services_of_their_own() {
     assert_eq!(selector["statefulset.kubernetes.io/pod-name"], "demo-2");
     assert_eq!(service("demo-1")["metadata"]["annotations"]["dns"], "1");
     let observer = cluster.status().members.expect("members").remove(2);
-    assert_eq!(
-        observer.client_address.as_deref(),
-        Some("demo-2.example.com:2181")
-    );
+    assert_eq!(observer.client_address.as_deref(), Some("demo-2.example.com:2181"));
     assert_eq!(observer.role, "observer");
     assert_ne!(cluster.secret("demo-binding", "externalConnectString"), "");
     cluster.set("services", Value::Null);
@@ -120,14 +109,10 @@ async fn addresses_for_clients_outside_of_kubernetes_can_be_ipv6() {
         cluster.secret("demo-binding", "externalConnectString"),
         "[2001:db8::]:2181,[2001:db8::1]:2181,[2001:db8::2]:2181"
     );
-    let files = certificate_files(
-        None,
-        Some(&cluster.object(&path("secrets", "demo-certificates"))),
-    );
+    let files =
+        certificate_files(None, Some(&cluster.object(&path("secrets", "demo-certificates"))));
     let certificate = files.certificate(CertificateUse::Clients);
-    let facts = certificate
-        .and_then(CertificateFacts::of)
-        .expect("a certificate");
+    let facts = certificate.and_then(CertificateFacts::of).expect("a certificate");
     assert!(facts.hosts.contains("2001:db8::2"), "{:?}", facts.hosts);
 }
 
@@ -162,10 +147,7 @@ async fn on_openshift_the_pods_comply_with_its_default_constraints() {
     ] {
         assert!(!text.contains(refused), "{refused}: {text}");
     }
-    assert_eq!(
-        pod["securityContext"]["seccompProfile"]["type"],
-        "RuntimeDefault"
-    );
+    assert_eq!(pod["securityContext"]["seccompProfile"]["type"], "RuntimeDefault");
     for list in ["initContainers", "containers"] {
         for container in pod[list].as_array().expect("containers") {
             let context = &container["securityContext"];
@@ -202,10 +184,7 @@ async fn applications_find_all_members_by_a_secret_and_a_config_map_also_after_s
         assert_eq!(cluster.secret(&binding.name, "connectString"), hosts);
         let variables = json!({"ZOOKEEPER": hosts, "ZOOKEEPER_HOSTS": hosts,
             "ZOOKEEPER_CLIENT_PORT": "2181", "ZOOKEEPER_CHROOT": "/"});
-        assert_eq!(
-            cluster.object(&path("configmaps", "demo"))["data"],
-            variables
-        );
+        assert_eq!(cluster.object(&path("configmaps", "demo"))["data"], variables);
     }
 }
 

@@ -48,10 +48,7 @@ async fn a_foreign_object_of_any_kind_is_reported_and_never_changed() {
         cluster.run(4).await;
         assert_eq!(content(&cluster), before, "{path}");
         let message = cluster.assert_degraded("NameConflict");
-        assert!(
-            message.contains(&format!(" {} ", name_of(&path))),
-            "{path}: {message}"
-        );
+        assert!(message.contains(&format!(" {} ", name_of(&path))), "{path}: {message}");
         cluster.assert_only_status_written_since(0);
         let events = cluster.state().events.clone();
         assert_eq!(events.len(), 1, "{events:?}");
@@ -63,18 +60,14 @@ async fn a_foreign_object_of_any_kind_is_reported_and_never_changed() {
 #[tokio::test]
 async fn a_foreign_object_that_is_created_after_the_operators_read_is_not_changed() {
     // The operator does not create volume claims.
-    for path in { needed_paths().into_iter() }.filter(|path| *path != claim_path(1)) {
+    for path in needed_paths().into_iter().filter(|path| *path != claim_path(1)) {
         println!("{path}");
         let cluster = TestCluster::new(with_every_object());
         cluster.state().concurrent_write = Some((path.clone(), foreign_object(&path)));
         cluster.run(6).await;
         let is_created = cluster.state().concurrent_write.is_none();
         assert!(is_created, "the operator never wrote {path}");
-        assert_eq!(
-            cluster.object(&path)["spec"],
-            json!({"foreign": true}),
-            "{path}"
-        );
+        assert_eq!(cluster.object(&path)["spec"], json!({"foreign": true}), "{path}");
         cluster.assert_degraded("NameConflict");
     }
 }
@@ -126,10 +119,7 @@ async fn a_recreated_cluster_waits_until_its_old_objects_are_deleted_and_uses_it
         cluster.reconcile().await.expect("the pass succeeds");
     }
     cluster.assert_only_status_written_since(writes);
-    assert_eq!(
-        cluster.condition("Progressing").reason,
-        "WaitingForDeletion"
-    );
+    assert_eq!(cluster.condition("Progressing").reason, "WaitingForDeletion");
     // The old members still serve, but do not belong to the new cluster.
     assert!(!cluster.is_true("QuorumAvailable"));
     assert_eq!(cluster.status().cluster_id, None);
@@ -178,10 +168,7 @@ async fn objects_that_have_lost_their_owner_are_to_be_adopted_and_not_deleted() 
     assert!(message.contains("kubectl annotate"), "{message}");
     assert!(!message.contains("delete or rename"), "{message}");
     assert_eq!(cluster.condition("QuorumAvailable").status, "Unknown");
-    set_metadata(
-        "annotations",
-        json!({"zookeeper.ensemble.dev/adopt": "demo"}),
-    );
+    set_metadata("annotations", json!({"zookeeper.ensemble.dev/adopt": "demo"}));
     cluster.settle_ready().await;
     cluster.assert_restarts(0);
 }

@@ -37,10 +37,7 @@ async fn one_member_restores_and_the_ensemble_is_ready_only_at_full_size() {
     cluster.set_spec(size(3, 1));
     cluster.settle_ready().await;
     let history = cluster.state().ensemble.history.clone();
-    assert!(
-        history.iter().map(|roles| roles.len()).eq(1..=4),
-        "{history:?}"
-    );
+    assert!(history.iter().map(|roles| roles.len()).eq(1..=4), "{history:?}");
 }
 
 /// A cluster whose first pod is ten minutes old, and whose container `init` has these states.
@@ -65,11 +62,7 @@ async fn only_a_running_first_attempt_may_take_long() {
     unmounted.assert_degraded("MemberNotServing");
     let killed = json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}});
     let retrying = with_init(json!({"running": {}}), killed.clone()).await;
-    assert!(
-        retrying
-            .assert_degraded("RestoreFailed")
-            .contains("memory limit")
-    );
+    assert!(retrying.assert_degraded("RestoreFailed").contains("memory limit"));
     let finished = with_init(
         json!({"terminated": {"exitCode": 0, "finishedAt": "2026-01-01T00:09:00Z"}}),
         killed,
@@ -139,11 +132,7 @@ async fn the_result_of_a_restore_outlives_its_pod_and_has_to_match_the_spec() {
 
     corrected.edit(|resource| resource["spec"]["restoreFrom"]["at"] = json!("0x10"));
     corrected.run(14).await;
-    assert!(
-        corrected
-            .assert_degraded("RestoreFailed")
-            .contains("at latest")
-    );
+    assert!(corrected.assert_degraded("RestoreFailed").contains("at latest"));
     corrected.set_spec(size(3, 1));
     corrected.settle_ready().await;
 }
@@ -163,10 +152,7 @@ async fn a_failed_restore_shows_its_error_and_can_be_corrected() {
     )
     .await;
     let message = cluster.assert_degraded("RestoreFailed");
-    assert!(
-        message.contains("the archive: there is no archive."),
-        "{message}"
-    );
+    assert!(message.contains("the archive: there is no archive."), "{message}");
     assert_eq!(cluster.pod_count(), 1);
     cluster.state().failing_pods.clear();
     cluster.set("restoreFrom", source("s3://bucket/old"));
@@ -177,12 +163,7 @@ async fn a_failed_restore_shows_its_error_and_can_be_corrected() {
 #[tokio::test]
 async fn the_volume_of_a_restored_archive_is_released_before_other_members_start() {
     let cluster = restoring(json!({"archive": {"volumeClaim": "old-archive"}}));
-    let mounts = |ordinal| {
-        cluster
-            .object(&pod_path(ordinal))
-            .to_string()
-            .contains("old-archive")
-    };
+    let mounts = |ordinal| cluster.object(&pod_path(ordinal)).to_string().contains("old-archive");
     cluster.run(3).await;
     assert!(mounts(0));
     for _ in 0..14 {
@@ -210,28 +191,14 @@ async fn a_restore_never_replaces_existing_data() {
     let mut formed = TestCluster::ready(size(3, 0)).await;
     formed.set("restoreFrom", source("s3://bucket/old"));
     formed.run(1).await;
-    assert_eq!(
-        (formed.pod_count(), formed.empty_disk_voters().as_str()),
-        (3, "false")
-    );
+    assert_eq!((formed.pod_count(), formed.empty_disk_voters().as_str()), (3, "false"));
     formed.settle_ready().await;
 
-    for source in [
-        source("s3://bucket/old"),
-        json!({"archive": {"volumeClaim": "old"}}),
-    ] {
+    for source in [source("s3://bucket/old"), json!({"archive": {"volumeClaim": "old"}})] {
         let cluster = with_older_claim(source).await;
         assert_eq!(cluster.status().cluster_id, None);
-        assert_eq!(
-            (cluster.pod_count(), cluster.empty_disk_voters().as_str()),
-            (4, "false")
-        );
-        assert!(
-            cluster
-                .object(&pod_path(0))
-                .to_string()
-                .contains("--restore-from")
-        );
+        assert_eq!((cluster.pod_count(), cluster.empty_disk_voters().as_str()), (4, "false"));
+        assert!(cluster.object(&pod_path(0)).to_string().contains("--restore-from"));
     }
 }
 

@@ -36,10 +36,7 @@ async fn a_roll_stops_at_a_member_that_does_not_serve_again_and_reports_it() {
     cluster.assert_degraded("MemberCannotRun");
     assert!(cluster.is_true("QuorumAvailable"));
     let blocked = cluster.blocked_by();
-    assert!(
-        blocked.iter().any(|by| by == "RestartedMembersAreBack"),
-        "{blocked:?}"
-    );
+    assert!(blocked.iter().any(|by| by == "RestartedMembersAreBack"), "{blocked:?}");
     // The failed member restarts again, although the others are a bare majority.
     cluster.set_spec(size(3, 0));
     cluster.run(20).await;
@@ -60,10 +57,7 @@ async fn a_member_that_stops_because_its_pod_is_deleted_does_not_degrade_the_clu
     cluster.run(1).await;
     assert!(!cluster.is_true("Ready"));
     let degraded = cluster.condition("Degraded");
-    assert_eq!(
-        (degraded.status.as_str(), degraded.reason.as_str()),
-        ("False", "AsExpected")
-    );
+    assert_eq!((degraded.status.as_str(), degraded.reason.as_str()), ("False", "AsExpected"));
 }
 
 #[tokio::test]
@@ -231,10 +225,7 @@ async fn a_pod_that_kubernetes_does_not_create_is_reported_after_five_minutes() 
     cluster.state().now += SignedDuration::from_mins(6);
     cluster.reconcile().await.expect("the pass succeeds");
     let message = cluster.assert_degraded("MemberCannotRun");
-    assert!(
-        message.contains("does not create the pod demo-1"),
-        "{message}"
-    );
+    assert!(message.contains("does not create the pod demo-1"), "{message}");
 }
 
 #[tokio::test]
@@ -299,13 +290,7 @@ async fn pods_on_dead_nodes_do_not_serve_although_their_containers_stay_ready() 
         (1, None, 310, "NodeUnresponsive", "its node worker"),
         (2, None, 40, "QuorumLost", "its node worker"),
         (3, None, 40, "QuorumLost", "its node worker"),
-        (
-            3,
-            Some("ReadinessGatesNotReady"),
-            70,
-            "MembersUnreachable",
-            "NetworkPolicies",
-        ),
+        (3, Some("ReadinessGatesNotReady"), 70, "MembersUnreachable", "NetworkPolicies"),
     ] {
         let cluster = TestCluster::ready(size(3, 0)).await;
         let now = cluster.state().now.to_string();
@@ -364,11 +349,7 @@ async fn a_crash_loop_is_also_reported_between_its_back_offs() {
             cluster.touch();
             cluster.reconcile().await.unwrap();
             let message = cluster.condition("Degraded").message;
-            assert_eq!(
-                message.contains("memory limit"),
-                is_loop,
-                "{state}: {message}"
-            );
+            assert_eq!(message.contains("memory limit"), is_loop, "{state}: {message}");
         }
     }
 }

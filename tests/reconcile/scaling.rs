@@ -38,11 +38,7 @@ async fn shrinking_removes_the_member_before_its_pod_and_keeps_its_volume_if_the
         assert_eq!(cluster.pod_count(), 3);
         // The leader hands over before it loses its vote.
         assert_eq!(cluster.state().ensemble.handed_over, [5]);
-        assert_eq!(
-            cluster.object(&claim_path(4)).is_object(),
-            keeps_volume,
-            "{retention}"
-        );
+        assert_eq!(cluster.object(&claim_path(4)).is_object(), keeps_volume, "{retention}");
     }
 }
 
@@ -77,10 +73,7 @@ async fn a_new_cluster_domain_is_used_for_members_and_clients_only_once_dns_reso
     let assert_hosts_in = |cluster: &TestCluster, domain: &str| {
         let hosts = cluster.state().ensemble.hosts.clone();
         assert_eq!(hosts.len(), 5);
-        assert!(
-            hosts.values().all(|host| host.ends_with(domain)),
-            "{hosts:?}"
-        );
+        assert!(hosts.values().all(|host| host.ends_with(domain)), "{hosts:?}");
     };
     assert_hosts_in(&cluster, ".default.svc.cluster.local");
     assert_eq!(cluster.state().ensemble.version, 2);
@@ -105,10 +98,7 @@ async fn a_change_that_would_lose_the_quorum_is_refused_and_reported() {
     cluster.set_spec(size(1, 0));
     cluster.run(30).await;
     let blocked = cluster.blocked_by();
-    assert!(
-        blocked.iter().any(|by| by == "NewVotersAreQuorum"),
-        "{blocked:?}"
-    );
+    assert!(blocked.iter().any(|by| by == "NewVotersAreQuorum"), "{blocked:?}");
     // Of the two remaining voters, only one would be in sync.
     assert_eq!(cluster.state().ensemble.roles.len(), 3);
     assert!(cluster.is_true("QuorumAvailable"));
@@ -135,10 +125,7 @@ async fn a_member_that_is_added_again_waits_until_its_old_volume_is_deleted() {
 async fn even_sizes_are_warned_about() {
     let cluster = TestCluster::ready(size(4, 0)).await;
     let warnings = cluster.status().warnings.expect("a warning");
-    assert!(
-        warnings[0].contains("tolerate the loss of 1, just like 3"),
-        "{warnings:?}"
-    );
+    assert!(warnings[0].contains("tolerate the loss of 1, just like 3"), "{warnings:?}");
 }
 
 #[tokio::test]

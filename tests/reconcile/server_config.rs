@@ -21,7 +21,8 @@ fn pod_volumes(cluster: &TestCluster, id: i64) -> TempDir {
         fs::create_dir_all(path.parent().expect("a directory")).expect("a new directory");
         fs::write(path, content).expect("a new file");
     };
-    let config = { cluster.config_file("zoo.cfg") }
+    let config = cluster
+        .config_file("zoo.cfg")
         .replace("=/data", &format!("={root}/data"))
         .replace("=/auth", &format!("={root}/auth"));
     write("conf/zoo.cfg", &config);
@@ -100,7 +101,8 @@ async fn the_server_accepts_every_configuration_that_the_operator_writes_without
         let first = number("firstServerId").max(1);
         let first_observer = first + number("replicas");
         let ids = first..first_observer + number("observers");
-        let roles: BTreeMap<i64, Role> = { ids.clone() }
+        let roles: BTreeMap<i64, Role> = ids
+            .clone()
             .map(|id| match id < first_observer {
                 true => (id, Role::Participant),
                 false => (id, Role::Observer),
@@ -118,11 +120,7 @@ async fn the_server_accepts_every_configuration_that_the_operator_writes_without
             assert_eq!(config.server_id.map(|own| own.0), Some(id), "{spec}");
             assert_eq!(config.data_dir, volumes.path().join("data"), "{spec}");
             let has_log_volume = spec["storage"]["log"].is_object();
-            assert_eq!(
-                config.data_log_dir != config.data_dir,
-                has_log_volume,
-                "{spec}"
-            );
+            assert_eq!(config.data_log_dir != config.data_dir, has_log_volume, "{spec}");
         }
     }
 }

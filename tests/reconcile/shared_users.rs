@@ -63,10 +63,7 @@ fn secret(cluster: &TestCluster, key: &str) -> String {
 
 fn has_login(cluster: &TestCluster) -> bool {
     let users = cluster.secret("demo-auth", "users");
-    users.contains(&format!(
-        "\nteam-a.orders={}\n",
-        secret(cluster, "password")
-    ))
+    users.contains(&format!("\nteam-a.orders={}\n", secret(cluster, "password")))
 }
 
 #[tokio::test]
@@ -75,19 +72,13 @@ async fn another_namespace_gets_a_login_with_nodes_and_a_quota() {
     provide_login(&mut cluster).await;
     assert!(has_login(&cluster));
     for key in ["connectString", "secureConnectString", "uri"] {
-        assert!(
-            secret(&cluster, key).ends_with(&format!("1{PATH}")),
-            "{key}"
-        );
+        assert!(secret(&cluster, key).ends_with(&format!("1{PATH}")), "{key}");
     }
     assert_ne!(secret(&cluster, "keystore.pem"), "");
     assert_eq!(cluster.object(USER)["status"]["path"], PATH);
     let nodes = cluster.state().user_nodes[PATH].clone();
     assert_eq!(nodes.user, "team-a.orders");
-    assert_eq!(
-        (nodes.nodes_max, nodes.bytes_max),
-        (Some(100), Some(1 << 20))
-    );
+    assert_eq!((nodes.nodes_max, nodes.bytes_max), (Some(100), Some(1 << 20)));
     cluster.assert_restarts(0);
     let writes = cluster.state().writes.len();
     reconcile_user(&cluster).await;
@@ -110,10 +101,7 @@ async fn a_deleted_user_and_one_whose_namespace_is_no_longer_allowed_lose_the_lo
     cluster.state().objects.remove(SECRET);
     cluster.settle_ready().await;
     assert!(!cluster.secret("demo-auth", "users").contains("team-a"));
-    assert!(
-        cluster.state().user_nodes.contains_key(PATH),
-        "the nodes stay"
-    );
+    assert!(cluster.state().user_nodes.contains_key(PATH), "the nodes stay");
     cluster.state().insert(USER, resource);
     provide_login(&mut cluster).await;
     cluster.set("auth", Value::Null);
@@ -121,10 +109,7 @@ async fn a_deleted_user_and_one_whose_namespace_is_no_longer_allowed_lose_the_lo
     assert!(!cluster.secret("demo-auth", "users").contains("team-a"));
     let (reason, message) = reconcile_user(&cluster).await;
     assert_eq!(reason, "NotAllowed");
-    assert!(
-        message.contains("add team-a to spec.auth.userNamespaces"),
-        "{message}"
-    );
+    assert!(message.contains("add team-a to spec.auth.userNamespaces"), "{message}");
 }
 
 #[tokio::test]
@@ -144,18 +129,12 @@ async fn a_foreign_secret_and_a_user_of_the_clusters_owner_are_not_changed() {
     cluster.state().objects.remove(SECRET);
     provide_login(&mut cluster).await;
     let users = json!([{"name": "team-a.orders"}]);
-    cluster.set(
-        "auth",
-        json!({"users": users, "userNamespaces": ["team-a"]}),
-    );
+    cluster.set("auth", json!({"users": users, "userNamespaces": ["team-a"]}));
     cluster.settle_ready().await;
     assert_eq!(reconcile_user(&cluster).await.0, "UserExists");
     let owners = cluster.secret("demo-user-team-a.orders", "password");
     let users = cluster.secret("demo-auth", "users");
-    assert!(
-        users.contains(&owners) && !owners.is_empty() && !has_login(&cluster),
-        "{users}"
-    );
+    assert!(users.contains(&owners) && !owners.is_empty() && !has_login(&cluster), "{users}");
 }
 
 #[tokio::test]
@@ -198,9 +177,7 @@ async fn a_namespace_that_the_operator_may_not_read_keeps_its_logins_and_stops_n
     assert_eq!(cluster.secret("demo-auth", "users"), users);
     let warnings = cluster.status().warnings.unwrap_or_default();
     assert!(
-        warnings
-            .iter()
-            .any(|text| text.contains("the ZooKeeperUsers in team-a")),
+        warnings.iter().any(|text| text.contains("the ZooKeeperUsers in team-a")),
         "{warnings:?}"
     );
 }
@@ -278,10 +255,7 @@ async fn the_owners_quota_replaces_a_larger_and_a_missing_one() {
         let (_, message) = reconcile_user(&cluster).await;
         assert!(message.contains("1024 bytes"), "{message}");
         let nodes = cluster.state().user_nodes[PATH].clone();
-        assert_eq!(
-            (nodes.nodes_max, nodes.bytes_max),
-            (Some(nodes_max), Some(1024))
-        );
+        assert_eq!((nodes.nodes_max, nodes.bytes_max), (Some(nodes_max), Some(1024)));
     }
     cluster.assert_restarts(0);
 }

@@ -72,11 +72,7 @@ impl TestCluster {
     }
 
     fn with_new_operator(api: FakeApi, settings: Settings) -> Self {
-        Self {
-            operator: new_operator(&api, settings.clone(), Arc::default()),
-            api,
-            settings,
-        }
+        Self { operator: new_operator(&api, settings.clone(), Arc::default()), api, settings }
     }
 
     /// Replaces the operator by one without any state in memory.
@@ -88,10 +84,7 @@ impl TestCluster {
     pub(crate) async fn sets_gauge(&self, name: &str) -> bool {
         let metrics = Arc::new(Metrics::default());
         let operator = new_operator(&self.api, self.settings.clone(), metrics.clone());
-        operator
-            .reconcile(&self.resource())
-            .await
-            .expect("the pass succeeds");
+        operator.reconcile(&self.resource()).await.expect("the pass succeeds");
         let line = format!("cluster_{name}{{namespace=\"default\",name=\"demo\"}} 1");
         metrics.encode().contains(&line)
     }

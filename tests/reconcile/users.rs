@@ -38,10 +38,7 @@ async fn a_user_needs_only_a_name_and_finds_everything_in_one_secret() {
     let certificate = certificate(&cluster);
     assert_eq!(certificate.subject, "CN=alice");
     assert_eq!(certificate.issuer, issuer(&cluster).subject);
-    assert_eq!(
-        secret("keystore.pem"),
-        secret("tls.key") + &secret("tls.crt")
-    );
+    assert_eq!(secret("keystore.pem"), secret("tls.key") + &secret("tls.crt"));
     let binding = cluster.object(&path("secrets", "demo-binding"));
     let of_alice = cluster.object(&path("secrets", SECRET));
     for (file, value) in binding["data"].as_object().expect("files") {
@@ -92,11 +89,7 @@ async fn a_removed_user_loses_the_login_and_the_secret() {
     cluster.set("auth", json!({"users": named}));
     cluster.settle_ready().await;
     assert!(cluster.object(&path("secrets", SECRET)).is_null());
-    assert!(
-        cluster
-            .secret("demo-auth", "users")
-            .contains("\nalice=her own\nbob=")
-    );
+    assert!(cluster.secret("demo-auth", "users").contains("\nalice=her own\nbob="));
     cluster.set("auth", Value::Null);
     cluster.settle_ready().await;
     assert!(cluster.object(&path("secrets", "demo-user-bob")).is_null());
@@ -109,23 +102,14 @@ async fn a_foreign_secret_with_the_name_of_a_users_is_reported_and_never_used() 
     let mut cluster = TestCluster::new(json!({"replicas": 3}));
     cluster.put_secret(SECRET, "password", "foreign");
     let before = cluster.object(&path("secrets", SECRET));
-    cluster.set(
-        "auth",
-        json!({"users": [{"name": "alice"}, {"name": "bob"}]}),
-    );
+    cluster.set("auth", json!({"users": [{"name": "alice"}, {"name": "bob"}]}));
     cluster.run(8).await;
     let message = cluster.assert_degraded("PasswordUnavailable");
-    assert!(
-        message.contains("the operator did not create this Secret"),
-        "{message}"
-    );
+    assert!(message.contains("the operator did not create this Secret"), "{message}");
     assert!(cluster.is_true("QuorumAvailable"));
     assert_eq!(cluster.object(&path("secrets", SECRET)), before);
     let users = cluster.secret("demo-auth", "users");
-    assert!(
-        !users.contains("alice") && users.contains("bob="),
-        "{users}"
-    );
+    assert!(!users.contains("alice") && users.contains("bob="), "{users}");
     // The owner removes it.
     cluster.state().objects.remove(&path("secrets", SECRET));
     cluster.settle_ready().await;

@@ -42,7 +42,7 @@ async fn a_user_without_a_secret_needs_a_name_that_a_secret_can_have() {
         (json!({"name": "alice", "key": "hers"}), "remove key"),
     ] {
         let error = validation_error("auth", &json!({"users": [user]})).await;
-        let is_explained = { error.as_ref() }.is_some_and(|text| text.contains(setting));
+        let is_explained = error.as_ref().is_some_and(|text| text.contains(setting));
         assert!(is_explained, "{user}: {error:?}");
     }
     let valid = json!({"users": [{"name": "team-a.alice-2"}]});
@@ -60,10 +60,7 @@ async fn keys_in_config_that_another_field_or_the_operator_sets_are_refused() {
         ("Server.1", "the operator"),
     ] {
         let error = validation_error("config", &json!({key: "1"})).await;
-        assert!(
-            error.as_ref().is_some_and(|text| text.contains(place)),
-            "{key}: {error:?}"
-        );
+        assert!(error.as_ref().is_some_and(|text| text.contains(place)), "{key}: {error:?}");
     }
 }
 
@@ -72,10 +69,7 @@ async fn a_setting_that_disables_a_protection_is_refused_in_every_spelling() {
     let config = |key: &str, value: &str| ("config", json!({key: value}));
     let command_line = |part: &str, words: &[&str]| {
         let server = json!({"name": "zookeeper", part: words});
-        (
-            "pod",
-            json!({"overrides": {"spec": {"containers": [server]}}}),
-        )
+        ("pod", json!({"overrides": {"spec": {"containers": [server]}}}))
     };
     for ((field, value), setting) in [
         (config("skipACL", "yes"), "skipACL"),
@@ -85,20 +79,11 @@ async fn a_setting_that_disables_a_protection_is_refused_in_every_spelling() {
         (config("allowSaslFailedClients", "true"), "Sasl"),
         (config("zookeeper.skipACL", "yes"), "skipACL"),
         (command_line("args", &["-DskipACL=yes"]), "skipACL"),
-        (
-            command_line("args", &["-D", "zookeeper.skipACL=yes"]),
-            "skipACL",
-        ),
-        (
-            command_line("command", &["/zookeeper-server", "run", "-D=forceSync=no"]),
-            "forceSync",
-        ),
+        (command_line("args", &["-D", "zookeeper.skipACL=yes"]), "skipACL"),
+        (command_line("command", &["/zookeeper-server", "run", "-D=forceSync=no"]), "forceSync"),
     ] {
         let error = validation_error(field, &value).await;
-        assert!(
-            error.as_ref().is_some_and(|text| text.contains(setting)),
-            "{value}: {error:?}"
-        );
+        assert!(error.as_ref().is_some_and(|text| text.contains(setting)), "{value}: {error:?}");
     }
     for (field, value) in [
         config("skipACL", "no"),
@@ -115,10 +100,7 @@ async fn a_name_that_would_change_the_url_of_a_request_is_refused() {
     for (field, value) in [
         ("auth", json!({"userNamespaces": [name]})),
         ("auth", json!({"superuser": {"secretName": name}})),
-        (
-            "auth",
-            json!({"users": [{"name": "a", "secretName": name}]}),
-        ),
+        ("auth", json!({"users": [{"name": "a", "secretName": name}]})),
         ("tls", json!({"secretName": name})),
     ] {
         let error = validation_error(field, &value).await;
@@ -129,28 +111,16 @@ async fn a_name_that_would_change_the_url_of_a_request_is_refused() {
 #[tokio::test]
 async fn archives_that_cannot_work_or_would_inject_settings_are_refused() {
     for (field, value, advice) in [
-        (
-            "/backup/destination/url",
-            "s3://b\nskipACL=yes",
-            "write url",
-        ),
+        ("/backup/destination/url", "s3://b\nskipACL=yes", "write url"),
         ("/backup/destination/url", "file:///data", "write url"),
         ("/backup/destination/url", "s3://b/./old", "write url"),
         ("/backup/destination/url", "s3://b/old/", "other than"),
-        (
-            "/backup/destination/endpoint",
-            "http://a:pw@s3",
-            "write endpoint",
-        ),
+        ("/backup/destination/endpoint", "http://a:pw@s3", "write endpoint"),
         ("/backup/destination/region", "eu\\", "write region"),
         ("/backup/destination/volumeClaim", "too", "either url or"),
         ("/backup/schedule", "* * * * * *", "backup.schedule"),
         ("/backup/schedule", "0 0 30 2 *", "backup.schedule"),
-        (
-            "/restoreFrom/archive/credentialsSecret",
-            "A",
-            "names of Secrets",
-        ),
+        ("/restoreFrom/archive/credentialsSecret", "A", "names of Secrets"),
         ("/restoreFrom/at", "2026-12-17T10:00:00", "with its zone"),
         ("/tls/members", "Disabled", "only with TLS"),
         ("/config/archive.standby", "false", "the operator sets it"),

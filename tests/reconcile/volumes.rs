@@ -47,11 +47,7 @@ async fn a_storage_class_that_does_not_allow_expansion_is_reported() {
     assert!(cluster.is_true("QuorumAvailable"));
     cluster.state().disks.insert(1, json!({"low": true}));
     cluster.run(1).await;
-    assert!(
-        cluster
-            .assert_degraded("DiskLow")
-            .contains("allowVolumeExpansion")
-    );
+    assert!(cluster.assert_degraded("DiskLow").contains("allowVolumeExpansion"));
     cluster.state().disks.remove(&1);
     cluster.set_spec(with_size("1Gi"));
     cluster.settle_ready().await;
@@ -138,9 +134,7 @@ async fn an_unbound_claim_grows_once_it_is_bound_and_blocks_no_restart() {
     cluster.set_spec(with_size("2Gi"));
     cluster.set("config", json!({"snapCount": 5000}));
     for (phase, size) in [("Pending", "1Gi"), ("Bound", "2Gi")] {
-        cluster.edit_object(&claim_path(0), |claim| {
-            claim["status"]["phase"] = json!(phase)
-        });
+        cluster.edit_object(&claim_path(0), |claim| claim["status"]["phase"] = json!(phase));
         cluster.touch();
         cluster.settle_ready().await;
         cluster.assert_restarts(3);
@@ -160,9 +154,7 @@ async fn a_change_to_retain_protects_the_volumes_of_a_paused_cluster() {
 }
 
 fn delete_used_claim(cluster: &TestCluster, ordinal: u64) {
-    cluster.edit_object(&pod_path(ordinal), |pod| {
-        pod["spec"]["nodeName"] = json!("worker")
-    });
+    cluster.edit_object(&pod_path(ordinal), |pod| pod["spec"]["nodeName"] = json!("worker"));
     cluster.edit_object(&claim_path(ordinal), |claim| {
         claim["metadata"]["deletionTimestamp"] = json!(CREATED);
     });
@@ -201,10 +193,7 @@ async fn a_recovery_gives_up_a_deleted_claim_only_if_its_disk_is_empty() {
         cluster.annotate("recover-quorum", &consent);
         cluster.run(3).await;
         let restarts = cluster.restarts();
-        let pods: Vec<_> = restarts
-            .iter()
-            .filter_map(|it| it.split(' ').next())
-            .collect();
+        let pods: Vec<_> = restarts.iter().filter_map(|it| it.split(' ').next()).collect();
         assert_eq!(pods, restarted.as_slice());
     }
 }

@@ -19,9 +19,8 @@ pub(crate) fn bench(project: &Project, progress: &Progress, arguments: &[OsStrin
     let log = project.logs().join("bench.log");
     let mut build = cargo::command(project, &["build", "--release", "--locked"]);
     build.args(["--package", "benchmark", "--package", "zookeeper-server"]);
-    progress.step("Build the server and the benchmark", |step| {
-        cargo::build(&mut build, &log, step)
-    })?;
+    progress
+        .step("Build the server and the benchmark", |step| cargo::build(&mut build, &log, step))?;
     let programs = project.target.join("release");
     let mut benchmark = Command::new(programs.join("benchmark"));
     benchmark

@@ -19,10 +19,7 @@ const FRESH_WITHIN: Duration = Duration::from_secs(2);
 /// Cargo in this repository.
 pub(crate) fn command(project: &Project, arguments: &[&str]) -> Command {
     let mut cargo = command::cargo();
-    cargo
-        .args(arguments)
-        .current_dir(&project.root)
-        .env("CARGO_TARGET_DIR", &project.target);
+    cargo.args(arguments).current_dir(&project.root).env("CARGO_TARGET_DIR", &project.target);
     cargo
 }
 
@@ -42,16 +39,8 @@ pub(crate) fn build(cargo: &mut Command, log: &Path, step: &Step) -> Result<()> 
             fresh = done;
         }
         // If only large units are left, their number says nothing about the time.
-        let known_work = if 2 * fresh < total {
-            work(done, total)
-        } else {
-            0
-        };
-        step.estimate(
-            &format!("{done} of {total} crates"),
-            known_work,
-            work(total, total),
-        );
+        let known_work = if 2 * fresh < total { work(done, total) } else { 0 };
+        step.estimate(&format!("{done} of {total} crates"), known_work, work(total, total));
     })
 }
 

@@ -8,19 +8,11 @@ use anyhow::{Context, Result, bail, ensure};
 use local_cluster::command;
 
 /// The parts of the value `monitoring`, which are off by default.
-const MONITORING: [&str; 4] = [
-    "serviceMonitor",
-    "podMonitor",
-    "prometheusRule",
-    "dashboard",
-];
+const MONITORING: [&str; 4] = ["serviceMonitor", "podMonitor", "prometheusRule", "dashboard"];
 
 /// Lints the chart and renders it with different values.
 pub(crate) fn check(helm: &Path, chart: &Path, log: &Path) -> Result<()> {
-    command::run_logged(
-        Command::new(helm).args(["lint", "--strict"]).arg(chart),
-        log,
-    )?;
+    command::run_logged(Command::new(helm).args(["lint", "--strict"]).arg(chart), log)?;
     let template = |values: &[String]| {
         let mut command = Command::new(helm);
         command
@@ -47,18 +39,12 @@ pub(crate) fn check(helm: &Path, chart: &Path, log: &Path) -> Result<()> {
         (vec![r#"watchNamespace="one""#], vec!["one"]),
         (vec![r#"watchNamespaces=["two","one"]"#], vec!["one", "two"]),
         (
-            vec![
-                r#"watchNamespace="one""#,
-                r#"watchNamespaces=["three","one"]"#,
-            ],
+            vec![r#"watchNamespace="one""#, r#"watchNamespaces=["three","one"]"#],
             vec!["one", "three"],
         ),
     ] {
-        let values: Vec<String> = values
-            .into_iter()
-            .map(str::to_owned)
-            .chain(monitoring.clone())
-            .collect();
+        let values: Vec<String> =
+            values.into_iter().map(str::to_owned).chain(monitoring.clone()).collect();
         check_namespaces(&template(&values)?, &namespaces)
             .with_context(|| format!("with {values:?}"))?;
     }
@@ -95,16 +81,11 @@ fn check_namespaces(rendered: &str, namespaces: &[&str]) -> Result<()> {
         ensure!(found == expected, "{kind}s are in {found:?}");
     }
     let value = format!("value: {:?}", namespaces.join(","));
-    ensure!(
-        rendered.contains(&value),
-        "the Deployment does not contain `{value}`"
-    );
+    ensure!(rendered.contains(&value), "the Deployment does not contain `{value}`");
     ensure!(has_kind(rendered, "PodMonitor"), "there is no PodMonitor");
     for monitor in documents(rendered, "PodMonitor") {
         ensure!(
-            namespaces
-                .iter()
-                .all(|namespace| monitor.contains(&format!("- {namespace}\n"))),
+            namespaces.iter().all(|namespace| monitor.contains(&format!("- {namespace}\n"))),
             "the PodMonitor selects other namespaces: {monitor}"
         );
     }

@@ -15,15 +15,8 @@ use local_cluster::progress::Progress;
 use local_cluster::project::{Project, create_empty_dir};
 
 /// The binaries in `server/fuzz/Cargo.toml`.
-const TARGETS: [&str; 7] = [
-    "requests",
-    "transactions",
-    "quorum",
-    "snapshots",
-    "logs",
-    "credentials",
-    "configuration",
-];
+const TARGETS: [&str; 7] =
+    ["requests", "transactions", "quorum", "snapshots", "logs", "credentials", "configuration"];
 
 /// The flags of `cargo fuzz build --sanitizer none`.
 const FLAGS: [&str; 8] = [
@@ -64,9 +57,7 @@ pub(crate) fn fuzz(project: &Project, progress: &Progress, options: &FuzzOptions
         if options.target.as_deref().is_some_and(|only| only != target) {
             continue;
         }
-        progress.step(&format!("Fuzz {target}"), |_| {
-            fuzz.search(target, options.seconds, &log)
-        })?;
+        progress.step(&format!("Fuzz {target}"), |_| fuzz.search(target, options.seconds, &log))?;
         if options.merge {
             fuzz.merge(target, &log)?;
         }
@@ -77,9 +68,7 @@ pub(crate) fn fuzz(project: &Project, progress: &Progress, options: &FuzzOptions
 /// Runs the targets with the same inputs each time, for continuous integration.
 pub(crate) fn check(project: &Project, progress: &Progress, log: &Path) -> Result<()> {
     let fuzz = Fuzz::build(project, progress, log)?;
-    TARGETS
-        .into_iter()
-        .try_for_each(|target| fuzz.check(target, log))
+    TARGETS.into_iter().try_for_each(|target| fuzz.check(target, log))
 }
 
 /// The built targets.
@@ -106,11 +95,7 @@ impl Fuzz {
             .env("CARGO_TARGET_DIR", &work)
             .env("CARGO_ENCODED_RUSTFLAGS", FLAGS.join("\x1f"));
         command::run_logged(&mut cargo, log)?;
-        Ok(Fuzz {
-            programs: work.join(host).join("release"),
-            package,
-            work,
-        })
+        Ok(Fuzz { programs: work.join(host).join("release"), package, work })
     }
 
     /// Searches for new inputs, starting from all known ones.

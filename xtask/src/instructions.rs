@@ -65,9 +65,7 @@ pub(crate) fn instructions(project: &Project, progress: &Progress, check: bool) 
 
 /// The smallest of three counts. Single counts vary by about 2 %, which is most of the tolerance.
 fn least_count(program: &Path, dir: &Path, step: &str, repeats: u64) -> Result<u64> {
-    (0..3).try_fold(u64::MAX, |least, _| {
-        Ok(least.min(count(program, dir, step, repeats)?))
-    })
+    (0..3).try_fold(u64::MAX, |least, _| Ok(least.min(count(program, dir, step, repeats)?)))
 }
 
 /// Runs a step `repeats` times, and returns the instructions of the whole process.
@@ -82,9 +80,7 @@ fn count(program: &Path, dir: &Path, step: &str, repeats: u64) -> Result<u64> {
         .args(step.split(' '))
         .arg(repeats.to_string());
     let output = command::output(&mut valgrind)?;
-    let total = output
-        .lines()
-        .find_map(|line| line.split_once("Collected : "));
+    let total = output.lines().find_map(|line| line.split_once("Collected : "));
     let (_, total) = total.with_context(|| format!("valgrind printed no total:\n{output}"))?;
     Ok(total.trim().parse()?)
 }
@@ -128,10 +124,7 @@ mod tests {
         compare(recorded, "create log 1030\ncreate apply 900\n").unwrap();
         let error = compare(recorded, "create log 1031\ncreate apply 900\n").unwrap_err();
         let error = error.to_string();
-        assert!(
-            error.contains("create log: 1000") && !error.contains("apply"),
-            "{error}"
-        );
+        assert!(error.contains("create log: 1000") && !error.contains("apply"), "{error}");
         assert!(compare(recorded, "getData serve 1\n").is_err());
     }
 }

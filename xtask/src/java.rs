@@ -13,12 +13,7 @@ use local_cluster::project::Project;
 
 /// The class path of Apache ZooKeeper's server.
 pub(crate) fn classpath(project: &Project, progress: &Progress) -> Result<OsString> {
-    let jars = jars(
-        project,
-        progress,
-        "tests/interop/pom.xml",
-        "Apache ZooKeeper",
-    )?;
+    let jars = jars(project, progress, "tests/interop/pom.xml", "Apache ZooKeeper")?;
     Ok(jars.join("*").into_os_string())
 }
 

@@ -14,10 +14,8 @@ const TARGET: &str = "aarch64-apple-darwin";
 
 /// Runs clippy for macOS. On other systems, zig compiles the C code of the dependencies.
 pub(crate) fn check(project: &Project, progress: &Progress, log: &Path) -> Result<()> {
-    let mut cargo = cargo::command(
-        project,
-        &["clippy", "--workspace", "--all-targets", "--locked"],
-    );
+    let mut cargo =
+        cargo::command(project, &["clippy", "--workspace", "--all-targets", "--locked"]);
     // These packages work only on Linux.
     cargo.args(["--exclude=benchmark", "--exclude=slow-disk"]);
     // In the common directory, it would block the builds of other stages.

@@ -27,11 +27,8 @@ enum Source {
 }
 
 /// For a program that uses the CPU for a few seconds, an optimised build would only cost time.
-const SHORT_BUILD: Source = Source::Crate(&[
-    "--no-default-features",
-    "--debug",
-    "--config=profile.dev.debug=false",
-]);
+const SHORT_BUILD: Source =
+    Source::Crate(&["--no-default-features", "--debug", "--config=profile.dev.debug=false"]);
 
 pub(crate) const NEXTEST: Program = Program {
     name: "cargo-nextest",
@@ -40,12 +37,8 @@ pub(crate) const NEXTEST: Program = Program {
     avoidable_minutes: Some(3),
 };
 
-pub(crate) const MDBOOK: Program = Program {
-    name: "mdbook",
-    version: "0.5.2",
-    source: SHORT_BUILD,
-    avoidable_minutes: Some(1),
-};
+pub(crate) const MDBOOK: Program =
+    Program { name: "mdbook", version: "0.5.2", source: SHORT_BUILD, avoidable_minutes: Some(1) };
 
 pub(crate) const CARGO_DENY: Program = Program {
     name: "cargo-deny",
@@ -88,10 +81,7 @@ impl Program {
 
     fn build(&self, project: &Project, progress: &Progress, package: &str) -> Result<PathBuf> {
         let Program { name, version, .. } = self;
-        let (title, log) = (
-            format!("Build {name}"),
-            project.logs().join(format!("{name}.log")),
-        );
+        let (title, log) = (format!("Build {name}"), project.logs().join(format!("{name}.log")));
         project.cached(name, package.as_bytes(), |root| match self.source {
             Source::Crate(options) => {
                 let mut install = command::cargo();

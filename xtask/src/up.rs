@@ -75,12 +75,8 @@ pub(crate) fn up(
     let (target, image) = match &options.context {
         Some(name) => {
             let target = Target::context(project, progress, name)?;
-            let server = load_images(
-                progress,
-                name,
-                options.registry.as_deref(),
-                &build_images()?,
-            )?;
+            let server =
+                load_images(progress, name, options.registry.as_deref(), &build_images()?)?;
             Target::save_context(project, instance, name)?;
             (target, server)
         }
@@ -157,9 +153,7 @@ fn load_images(
             format!("{}/{name}", registry.trim_end_matches('/'))
         });
         for (local, remote) in references.iter().zip(&remote) {
-            progress.step(&format!("Push {remote}"), |_| {
-                push(&images.tar, local, remote)
-            })?;
+            progress.step(&format!("Push {remote}"), |_| push(&images.tar, local, remote))?;
         }
         let [server, _] = remote;
         return Ok(server);
@@ -202,9 +196,8 @@ fn push(tar: &Path, local: &str, remote: &str) -> Result<()> {
         let to = format!("docker://{remote}");
         return command::run(Command::new("skopeo").args(["copy", &from, &to]));
     }
-    let Some(engine) = ["docker", "podman"]
-        .into_iter()
-        .find(|engine| command::find(engine).is_some())
+    let Some(engine) =
+        ["docker", "podman"].into_iter().find(|engine| command::find(engine).is_some())
     else {
         bail!("install skopeo, docker or podman to push the images");
     };
@@ -249,16 +242,9 @@ fn apply_example(
     image: &str,
 ) -> Result<()> {
     progress.step("Apply the example", |_| {
-        command::run(
-            target
-                .kubectl()
-                .args(["apply", "--filename"])
-                .arg(project.root.join(EXAMPLE)),
-        )
+        command::run(target.kubectl().args(["apply", "--filename"]).arg(project.root.join(EXAMPLE)))
     })?;
-    progress.step("Wait until the ensemble is Ready", |step| {
-        wait_until_ready(target, image, step)
-    })
+    progress.step("Wait until the ensemble is Ready", |step| wait_until_ready(target, image, step))
 }
 
 fn wait_until_ready(target: &Target, image: &str, step: &Step) -> Result<()> {
@@ -418,10 +404,7 @@ mod tests {
             load("k3d-dev").as_deref(),
             Some("k3d image import /t/zookeeper.tar --cluster=dev")
         );
-        assert_eq!(
-            load("minikube").as_deref(),
-            Some("minikube image load /t/zookeeper.tar")
-        );
+        assert_eq!(load("minikube").as_deref(), Some("minikube image load /t/zookeeper.tar"));
         assert_eq!(load("production"), None);
     }
 

@@ -102,9 +102,7 @@ impl Cluster {
         let started = std::time::Instant::now();
         progress.step("Start the control plane", |_| cluster.start_control())?;
         progress.step(&format!("Start {NODES} nodes"), |_| cluster.start_nodes())?;
-        progress.step("Wait until all nodes are Ready", |step| {
-            cluster.wait_for_nodes(step)
-        })?;
+        progress.step("Wait until all nodes are Ready", |step| cluster.wait_for_nodes(step))?;
         let seconds = started.elapsed().as_secs_f32();
         progress.note(&format!("the cluster was ready after {seconds:.1} s"));
         Ok(cluster)
@@ -143,9 +141,8 @@ impl Cluster {
             bail!("only root can delete a local cluster");
         }
         let _lock = project.lock(instance)?;
-        progress.step(&format!("Delete the local cluster {instance}"), |_| {
-            delete(project, instance)
-        })?;
+        progress
+            .step(&format!("Delete the local cluster {instance}"), |_| delete(project, instance))?;
         // These fail if there are other instances.
         let _ = fs::remove_dir(&project.state);
         let _ = fs::remove_dir(MEMORY);
@@ -190,9 +187,7 @@ impl Cluster {
                 .map(|node| scope.spawn(move || self.import_images_on(node, tar)))
                 .collect();
             imports.into_iter().try_for_each(|import| {
-                import
-                    .join()
-                    .unwrap_or_else(|_| bail!("an import thread panicked"))
+                import.join().unwrap_or_else(|_| bail!("an import thread panicked"))
             })
         })
     }
@@ -202,19 +197,15 @@ impl Cluster {
         let ctr = command::find("ctr").context("ctr is missing: install containerd")?;
         process::run_on(
             &self.holder(node)?,
-            Command::new(ctr)
-                .args(["--namespace=k8s.io", "images", "import"])
-                .arg(&tar),
+            Command::new(ctr).args(["--namespace=k8s.io", "images", "import"]).arg(&tar),
         )
         .with_context(|| format!("import {} on node{node}", tar.display()))
     }
 
     fn holder(&self, node: u8) -> Result<Process> {
-        self.records
-            .running(&format!("node{node}-holder"))
-            .with_context(|| {
-                format!("node{node} is stopped: start it with `cargo xtask node start {node}`")
-            })
+        self.records.running(&format!("node{node}-holder")).with_context(|| {
+            format!("node{node} is stopped: start it with `cargo xtask node start {node}`")
+        })
     }
 
     /// Kills all processes of a node at once, like a power failure.
@@ -234,9 +225,7 @@ fn is_intact(link: &Path, instance: &str) -> bool {
         return false;
     };
     Network::new(instance, addresses).exists()
-        && Records::new(link.join("pids"))
-            .running("control-holder")
-            .is_some()
+        && Records::new(link.join("pids")).running("control-holder").is_some()
 }
 
 /// Creates the data directory of an instance. For an instance in memory, `link` becomes a symbolic link.
@@ -281,11 +270,8 @@ fn allocate_index(project: &Project, instance: &str) -> Result<u8> {
 
 /// Returns whether any instance has this index, including the instances of other users.
 fn host_link_exists(index: u8) -> bool {
-    Addresses::new(index).is_some_and(|addresses| {
-        Path::new("/sys/class/net")
-            .join(addresses.host_link())
-            .exists()
-    })
+    Addresses::new(index)
+        .is_some_and(|addresses| Path::new("/sys/class/net").join(addresses.host_link()).exists())
 }
 
 fn delete(project: &Project, instance: &str) -> Result<()> {
@@ -320,15 +306,7 @@ mod tests {
         for valid in ["main", "test", "a-1"] {
             assert!(parse_instance_name(valid).is_ok(), "{valid}");
         }
-        for invalid in [
-            "",
-            "..",
-            "a/b",
-            "A",
-            "1a",
-            "-a",
-            "a-very-long-name-of-an-instance",
-        ] {
+        for invalid in ["", "..", "a/b", "A", "1a", "-a", "a-very-long-name-of-an-instance"] {
             assert!(parse_instance_name(invalid).is_err(), "{invalid}");
         }
     }

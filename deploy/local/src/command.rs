@@ -35,10 +35,7 @@ pub fn go(module: &Path, arguments: &[&str]) -> Command {
         .current_dir(module)
         .env("CGO_ENABLED", "0")
         // The compiler otherwise generates debug information even if the linker drops it.
-        .env(
-            "GOFLAGS",
-            "-trimpath -mod=readonly -gcflags=all=-dwarf=false",
-        )
+        .env("GOFLAGS", "-trimpath -mod=readonly -gcflags=all=-dwarf=false")
         .env("GOWORK", "off")
         // The compiler collects garbage less often, unless it needs much memory.
         .envs([("GOGC", "400"), ("GOMEMLIMIT", "2GiB")]);
@@ -84,9 +81,8 @@ pub fn run_with_input(command: &mut Command, input: &str) -> Result<()> {
     // The write fails when the program has ended early. Then the program's own message comes first.
     let written = stdin.write_all(input.as_bytes());
     drop(stdin);
-    let output = child
-        .wait_with_output()
-        .with_context(|| format!("wait for {}", display(command)))?;
+    let output =
+        child.wait_with_output().with_context(|| format!("wait for {}", display(command)))?;
     check_status(command, output.status, &output.stderr)?;
     written.with_context(|| format!("write to {}", display(command)))
 }
@@ -147,11 +143,7 @@ pub fn run_observed(
 fn check_logged_status(command: &Command, status: ExitStatus, log: &Path) -> Result<()> {
     if !status.success() {
         let text = tail(&String::from_utf8_lossy(&fs::read(log)?), TAIL_LINES * 2);
-        bail!(
-            "{} failed with {status}; the end of {}:\n{text}",
-            display(command),
-            log.display()
-        );
+        bail!("{} failed with {status}; the end of {}:\n{text}", display(command), log.display());
     }
     Ok(())
 }
@@ -203,10 +195,7 @@ mod tests {
         let failure = run(Command::new("sh").args(["-c", "echo the cause >&2; exit 3"]))
             .expect_err("the program fails");
         let text = failure.to_string();
-        assert!(
-            text.contains("the cause") && text.contains("exit status: 3"),
-            "{text}"
-        );
+        assert!(text.contains("the cause") && text.contains("exit status: 3"), "{text}");
     }
 
     #[test]

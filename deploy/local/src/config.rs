@@ -21,10 +21,7 @@ pub(crate) const VOLUMES: &str = "/tmp/hostpath_pv";
 const TOLERATION_SECONDS: u32 = 30;
 
 fn owned(arguments: &[&str]) -> Vec<String> {
-    arguments
-        .iter()
-        .map(|argument| (*argument).to_owned())
-        .collect()
+    arguments.iter().map(|argument| (*argument).to_owned()).collect()
 }
 
 /// The flags of etcd. It keeps its data in memory, because the cluster does not survive a reboot anyway.
@@ -51,22 +48,13 @@ pub(crate) fn apiserver(addresses: Addresses, pki: &Pki) -> Vec<String> {
         format!("--tls-private-key-file={}", pki.file("apiserver.key")),
         format!("--client-ca-file={}", pki.file("ca.crt")),
         format!("--token-auth-file={}", pki.file("tokens.csv")),
-        format!(
-            "--kubelet-client-certificate={}",
-            pki.file("kubelet-client.crt")
-        ),
+        format!("--kubelet-client-certificate={}", pki.file("kubelet-client.crt")),
         format!("--kubelet-client-key={}", pki.file("kubelet-client.key")),
         // The DNS can't resolve the names of nodes.
         "--kubelet-preferred-address-types=InternalIP".into(),
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local".into(),
-        format!(
-            "--service-account-key-file={}",
-            pki.file("service-accounts.crt")
-        ),
-        format!(
-            "--service-account-signing-key-file={}",
-            pki.file("service-accounts.key")
-        ),
+        format!("--service-account-key-file={}", pki.file("service-accounts.crt")),
+        format!("--service-account-signing-key-file={}", pki.file("service-accounts.key")),
         "--authorization-mode=Node,RBAC".into(),
         "--enable-admission-plugins=NodeRestriction".into(),
         "--allow-privileged=true".into(),
@@ -80,10 +68,7 @@ pub(crate) fn apiserver(addresses: Addresses, pki: &Pki) -> Vec<String> {
 pub(crate) fn controller_manager(pki: &Pki) -> Vec<String> {
     vec![
         format!("--kubeconfig={}", pki.kubeconfig("controller-manager")),
-        format!(
-            "--service-account-private-key-file={}",
-            pki.file("service-accounts.key")
-        ),
+        format!("--service-account-private-key-file={}", pki.file("service-accounts.key")),
         format!("--root-ca-file={}", pki.file("ca.crt")),
         "--enable-hostpath-provisioner=true".into(),
         "--leader-elect=false".into(),

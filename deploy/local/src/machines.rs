@@ -36,11 +36,8 @@ const KERNEL_SETTINGS: [(&str, &str); 6] = [
 
 /// Directories that kubelet and containerd use whatever their settings say. Each node has its own in their place.
 /// Otherwise the kubelets would compete for the socket in `device-plugins`, and one of them could fail to start.
-const FIXED_DIRECTORIES: [&str; 3] = [
-    "var/lib/kubelet/device-plugins",
-    "var/lib/cni",
-    "var/log/containers",
-];
+const FIXED_DIRECTORIES: [&str; 3] =
+    ["var/lib/kubelet/device-plugins", "var/lib/cni", "var/log/containers"];
 
 impl Cluster {
     /// Starts all programs of the control plane that do not run, and the nodes' container runtimes. Waits until the
@@ -87,9 +84,7 @@ impl Cluster {
                 command::run_with_input(kubectl.args(["apply", "--filename=-"]), &manifests)
             });
             (1..=NODES).try_for_each(|node| self.start_node(node))?;
-            applied
-                .join()
-                .unwrap_or_else(|_| bail!("the thread that applies manifests panicked"))
+            applied.join().unwrap_or_else(|_| bail!("the thread that applies manifests panicked"))
         })
     }
 
@@ -108,10 +103,7 @@ impl Cluster {
             fs::write(&imported, "")?;
         }
         for (program, flags) in [
-            (
-                "kubelet",
-                config::kubelet_flags(self.addresses, &self.pki, node, &paths),
-            ),
+            ("kubelet", config::kubelet_flags(self.addresses, &self.pki, node, &paths)),
             ("kube-proxy", config::proxy(self.addresses, &self.pki, node)),
         ] {
             let name = format!("node{node}-{program}");
@@ -125,25 +117,13 @@ impl Cluster {
         let paths = self.node_paths(node);
         let dir = PathBuf::from(&paths.dir);
         cgroups::create(&paths.cgroup)?;
-        for name in [
-            "containerd",
-            "kubelet",
-            "kubelet-pki",
-            "pod-logs",
-            "volume-plugins",
-        ] {
+        for name in ["containerd", "kubelet", "kubelet-pki", "pod-logs", "volume-plugins"] {
             fs::create_dir_all(dir.join(name))?;
         }
         for (name, text) in [
             ("containerd.toml", config::containerd(&paths)),
-            (
-                "kubelet.json",
-                config::kubelet(self.addresses, &self.pki, &paths),
-            ),
-            (
-                "cni/net.d/10-pods.conflist",
-                config::cni(self.addresses, node, &paths),
-            ),
+            ("kubelet.json", config::kubelet(self.addresses, &self.pki, &paths)),
+            ("cni/net.d/10-pods.conflist", config::cni(self.addresses, node, &paths)),
             ("resolv.conf", String::new()),
         ] {
             write(&dir.join(name), &text)?;
@@ -240,9 +220,7 @@ impl Cluster {
     fn wait(&self, name: &str, required: &[&str], is_ready: impl Fn() -> bool) -> Result<()> {
         let deadline = Instant::now() + PROGRAM_TIMEOUT;
         while !is_ready() {
-            required
-                .iter()
-                .try_for_each(|program| self.check_running(program))?;
+            required.iter().try_for_each(|program| self.check_running(program))?;
             if Instant::now() > deadline {
                 let seconds = PROGRAM_TIMEOUT.as_secs();
                 let log = self.log_tail(name);

@@ -21,10 +21,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn new(instance: &str, addresses: Addresses) -> Network {
-        Network {
-            instance: instance.to_owned(),
-            addresses,
-        }
+        Network { instance: instance.to_owned(), addresses }
     }
 
     /// The path of the control plane's namespace, from which nodes, pods and services are reachable.
@@ -107,10 +104,7 @@ impl Network {
     /// Connects a node to the other machines, or disconnects it.
     pub(crate) fn set_connected(&self, node: u8, connected: bool) -> Result<()> {
         let state = if connected { "up" } else { "down" };
-        ip_batch(
-            Some(&self.control_name()),
-            &format!("link set node{node} {state}\n"),
-        )
+        ip_batch(Some(&self.control_name()), &format!("link set node{node} {state}\n"))
     }
 }
 
@@ -133,11 +127,9 @@ pub(crate) fn existing(instance: &str) -> Vec<PathBuf> {
 /// Returns whether a namespace belongs to the instance: `zookeeper-a-b-node1` belongs to `a-b` and not to `a`.
 fn belongs_to(namespace: &str, instance: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    namespace
-        .strip_prefix(&prefix(instance))
-        .is_some_and(|machine| {
-            machine == "control" || machine.strip_prefix("node").is_some_and(is_number)
-        })
+    namespace.strip_prefix(&prefix(instance)).is_some_and(|machine| {
+        machine == "control" || machine.strip_prefix("node").is_some_and(is_number)
+    })
 }
 
 /// Deletes the instance's namespaces, and with them the veth pairs.
@@ -212,9 +204,6 @@ mod tests {
         let commands = node_commands(addresses, 1);
         assert!(commands.contains("route add 10.210.2.0/24 via 198.18.2.12"));
         assert!(commands.contains("route add 10.210.3.0/24 via 198.18.2.13"));
-        assert!(
-            !commands.contains("10.210.1.0/24"),
-            "the node's own pods are on its own bridge"
-        );
+        assert!(!commands.contains("10.210.1.0/24"), "the node's own pods are on its own bridge");
     }
 }

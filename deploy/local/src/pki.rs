@@ -18,24 +18,17 @@ use crate::command;
 fn clients() -> Vec<(String, String, &'static str)> {
     let mut clients: Vec<_> = [
         ("admin", "admin", "system:masters"),
-        (
-            "controller-manager",
-            "system:kube-controller-manager",
-            "system:masters",
-        ),
+        ("controller-manager", "system:kube-controller-manager", "system:masters"),
         ("scheduler", "system:kube-scheduler", ""),
         ("proxy", "system:kube-proxy", "system:node-proxier"),
         ("dns", "system:coredns", ""),
     ]
     .map(|(name, user, group)| (name.to_owned(), user.to_owned(), group))
     .into();
-    clients.extend((1..=NODES).map(|node| {
-        (
-            format!("node{node}"),
-            format!("system:node:node{node}"),
-            "system:nodes",
-        )
-    }));
+    clients
+        .extend((1..=NODES).map(|node| {
+            (format!("node{node}"), format!("system:node:node{node}"), "system:nodes")
+        }));
     clients
 }
 
@@ -70,11 +63,7 @@ impl Pki {
         self.write("openssl.cnf", &openssl_config(addresses))?;
         self.create_certificate("ca", "/CN=local-cluster", false)?;
         self.create_certificate("apiserver", "/CN=kube-apiserver", true)?;
-        self.create_certificate(
-            "kubelet-client",
-            "/O=system:masters/CN=kube-apiserver",
-            true,
-        )?;
+        self.create_certificate("kubelet-client", "/O=system:masters/CN=kube-apiserver", true)?;
         self.create_certificate("service-accounts", "/CN=service-accounts", true)?;
         let authority = fs::read(self.dir.join("ca.crt"))?;
         let server = format!("https://{}:6443", addresses.control());
@@ -93,10 +82,7 @@ impl Pki {
     fn write(&self, name: &str, text: &str) -> Result<()> {
         let path = self.dir.join(name);
         fs::write(&path, text)?;
-        Ok(fs::set_permissions(
-            &path,
-            PermissionsExt::from_mode(0o600),
-        )?)
+        Ok(fs::set_permissions(&path, PermissionsExt::from_mode(0o600))?)
     }
 
     fn create_certificate(&self, name: &str, subject: &str, signed: bool) -> Result<()> {
@@ -171,14 +157,8 @@ mod tests {
     #[test]
     fn a_kubeconfig_names_its_server_and_is_valid_json() {
         let kubeconfig = example_kubeconfig();
-        assert_eq!(
-            kubeconfig["clusters"][0]["cluster"]["server"],
-            "https://198.18.0.1:6443"
-        );
-        assert_eq!(
-            kubeconfig["current-context"],
-            kubeconfig["contexts"][0]["name"]
-        );
+        assert_eq!(kubeconfig["clusters"][0]["cluster"]["server"], "https://198.18.0.1:6443");
+        assert_eq!(kubeconfig["current-context"], kubeconfig["contexts"][0]["name"]);
     }
 
     #[test]
@@ -188,13 +168,6 @@ mod tests {
             .filter(|client| client.2 == "system:nodes")
             .map(|client| client.1)
             .collect();
-        assert_eq!(
-            nodes,
-            [
-                "system:node:node1",
-                "system:node:node2",
-                "system:node:node3"
-            ]
-        );
+        assert_eq!(nodes, ["system:node:node1", "system:node:node2", "system:node:node3"]);
     }
 }

@@ -47,9 +47,7 @@ impl Prerequisite {
     }
 
     fn missing_message(&self) -> String {
-        let Prerequisite {
-            program, advice, ..
-        } = self;
+        let Prerequisite { program, advice, .. } = self;
         match self.package {
             Some(package) => format!("{program} is missing: {advice} (Debian: {package})"),
             None => format!("{program} is missing: {advice}"),

@@ -36,11 +36,7 @@ pub(crate) struct Process {
 impl Process {
     fn find(pid: i32) -> Result<Process> {
         let (_, started) = stat(pid).with_context(|| format!("process {pid} has ended"))?;
-        Ok(Process {
-            pid,
-            started,
-            boot: boot_id()?,
-        })
+        Ok(Process { pid, started, boot: boot_id()? })
     }
 
     /// The id in the host's PID namespace.
@@ -131,10 +127,7 @@ pub(crate) fn kill_all(processes: &[Process]) -> Result<()> {
     while let Some(process) = processes.iter().find(|process| process.is_running()) {
         if Instant::now() > deadline {
             let seconds = KILL_TIMEOUT.as_secs();
-            bail!(
-                "process {} still runs {seconds} s after SIGKILL",
-                process.pid
-            );
+            bail!("process {} still runs {seconds} s after SIGKILL", process.pid);
         }
         thread::sleep(Duration::from_millis(20));
     }
@@ -183,10 +176,7 @@ pub(crate) fn start(
     log: &Path,
 ) -> Result<Process> {
     let log = command::open_log(log)?;
-    command
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log);
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     let pid = namespaces::spawn_on(holder, command).with_context(|| format!("start {name}"))?;
     records.add(name, pid)
 }
@@ -208,11 +198,7 @@ mod tests {
 
     #[test]
     fn a_process_can_be_read_from_its_record() {
-        let process = Process {
-            pid: 7,
-            started: 99,
-            boot: "b".into(),
-        };
+        let process = Process { pid: 7, started: 99, boot: "b".into() };
         assert_eq!(Process::from_line(&process.to_line()), Some(process));
         assert_eq!(Process::from_line("7 x"), None);
     }
@@ -227,15 +213,9 @@ mod tests {
     fn a_later_process_with_the_same_id_is_another_process() {
         let process = Process::find(std::process::id() as i32).expect("this process");
         assert!(process.is_running());
-        let later = Process {
-            started: process.started + 1,
-            ..process.clone()
-        };
+        let later = Process { started: process.started + 1, ..process.clone() };
         assert!(!later.is_running());
-        let before_reboot = Process {
-            boot: "another".into(),
-            ..process
-        };
+        let before_reboot = Process { boot: "another".into(), ..process };
         assert!(!before_reboot.is_running());
     }
 }

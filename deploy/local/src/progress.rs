@@ -107,10 +107,7 @@ impl Step {
         if self.bar.is_some() {
             return self.detail(&text);
         }
-        let mut last_line_at = self
-            .last_line_at
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut last_line_at = self.last_line_at.lock().unwrap_or_else(PoisonError::into_inner);
         if last_line_at.elapsed() >= LINE_INTERVAL {
             *last_line_at = Instant::now();
             print_line(&format!("  {}: {text}", self.name));

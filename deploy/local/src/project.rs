@@ -73,11 +73,7 @@ impl Project {
     /// The content of files of the repository, one after the other, as inputs of [`Project::cached`].
     pub fn read_all(&self, dir: &str, files: &[&str]) -> Result<Vec<u8>> {
         let read = |file| fs::read(self.root.join(dir).join(file));
-        Ok(files
-            .iter()
-            .map(read)
-            .collect::<Result<Vec<_>, _>>()?
-            .concat())
+        Ok(files.iter().map(read).collect::<Result<Vec<_>, _>>()?.concat())
     }
 
     /// Waits for an exclusive lock, which is held until the returned file is dropped.
@@ -94,9 +90,7 @@ impl Project {
 /// `$variable/zookeeper-ensemble`, or `$HOME/<fallback>/zookeeper-ensemble`.
 fn base_dir(variable: &str, fallback: &str) -> Result<PathBuf> {
     // The XDG specification says that relative paths are to be ignored.
-    let base = env::var_os(variable)
-        .map(PathBuf::from)
-        .filter(|path| path.is_absolute());
+    let base = env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
     let base = match (base, env::var_os("HOME")) {
         (Some(base), _) => base,
         (None, Some(home)) => PathBuf::from(home).join(fallback),

@@ -69,9 +69,7 @@ fn build(project: &Project, bin: &Path, step: &Step) -> Result<()> {
     let module = project.root.join(MODULE);
     let version = kubernetes_version(&module.join("go.mod"))?;
     let mut go = command::go(&module, &["build", "-v", "-ldflags"]);
-    go.arg(linker_flags(&version))
-        .arg("-o")
-        .args([bin, Path::new("tool")]);
+    go.arg(linker_flags(&version)).arg("-o").args([bin, Path::new("tool")]);
     let mut compiled = 0;
     command::run_observed(&mut go, &project.logs().join("tools.log"), |line| {
         compiled += usize::from(!line.starts_with("go: "));

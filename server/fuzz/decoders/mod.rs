@@ -206,9 +206,7 @@ thread_local! {
 fn with_file(name: &str, bytes: &[u8], read: impl FnOnce(&std::path::Path)) {
     SCRATCH.with_borrow_mut(|scratch| {
         let dir = scratch.get_or_insert_with(|| {
-            tempfile::TempDir::new_in("/dev/shm")
-                .or_else(|_| tempfile::TempDir::new())
-                .unwrap()
+            tempfile::TempDir::new_in("/dev/shm").or_else(|_| tempfile::TempDir::new()).unwrap()
         });
         let path = dir.path().join(name);
         let mut file = std::fs::File::create(&path).unwrap();
@@ -271,19 +269,14 @@ pub(crate) fn credentials(input: &[u8]) {
             let first = exchange.respond(&users, &[]);
             assert!(matches!(first, Ok(Reply::Challenge(_))));
             drop(exchange.respond(&users, bytes));
-            assert!(
-                exchange.respond(&users, bytes).is_err(),
-                "the exchange has ended"
-            );
+            assert!(exchange.respond(&users, bytes).is_err(), "the exchange has ended");
         }
         1 => drop(jaas::parse(&text)),
         2 => drop(x509::is_name(&text)),
         // Other crates decode the other formats, some with as many hash rounds as the file demands.
         _ if bytes.starts_with(&[0xfe, 0xed, 0xfe, 0xed]) => {
             let kind = StoreKind::JksOrPkcs12;
-            drop(zookeeper_server::net::tls::store::parse(
-                bytes, kind, "password",
-            ));
+            drop(zookeeper_server::net::tls::store::parse(bytes, kind, "password"));
         }
         _ => {}
     }

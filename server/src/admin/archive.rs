@@ -27,10 +27,7 @@ pub(super) async fn run(
     }
     let argument = |key: &str| arguments.get(key).map_or("", String::as_str);
     let outcome = match admin.service.archiver.get() {
-        None => Err((
-            StatusCode::CONFLICT,
-            "this member has no archive; set archive.url".into(),
-        )),
+        None => Err((StatusCode::CONFLICT, "this member has no archive; set archive.url".into())),
         Some(archiver) if name == "backup" => request_backup(archiver, argument("name")),
         Some(archiver) => set_active(Arc::clone(archiver), argument("active")).await,
     };
@@ -46,9 +43,7 @@ fn request_backup(archiver: &Archiver, name: &str) -> Outcome {
         let text = "add ?name=NAME to the URL, with up to 253 letters, digits and ._-";
         return Err((StatusCode::BAD_REQUEST, text.into()));
     }
-    archiver
-        .request_backup(name)
-        .map_err(|text| (StatusCode::CONFLICT, text.into()))
+    archiver.request_backup(name).map_err(|text| (StatusCode::CONFLICT, text.into()))
 }
 
 async fn set_active(archiver: Arc<Archiver>, active: &str) -> Outcome {

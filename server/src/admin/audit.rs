@@ -25,15 +25,9 @@ struct AuditedRequest {
 
 impl Drop for AuditedRequest {
     fn drop(&mut self) {
-        let superuser = self
-            .is_by_superuser
-            .load(Relaxed)
-            .then(|| Id::new("super", ""));
+        let superuser = self.is_by_superuser.load(Relaxed).then(|| Id::new("super", ""));
         let status = self.status.take();
-        let is_refused = matches!(
-            status,
-            Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
-        );
+        let is_refused = matches!(status, Some(StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN));
         if superuser.is_none() && !is_refused {
             return;
         }

@@ -52,11 +52,7 @@ struct RateLimiter {
 
 impl RateLimiter {
     fn new(interval: Duration, refusals: &'static Number) -> Self {
-        RateLimiter {
-            refusals,
-            interval,
-            last: Mutex::new(None),
-        }
+        RateLimiter { refusals, interval, last: Mutex::new(None) }
     }
 
     fn try_acquire(&self, now: Instant) -> bool {
@@ -142,11 +138,7 @@ pub(super) fn refuse(asked: &str, from: SocketAddr, Refusal(code, text): Refusal
 
 /// Responds with 503. Apache's server responds with 200, which a script would take for a backup.
 fn unavailable(asked: &str) -> Response {
-    page(
-        StatusCode::SERVICE_UNAVAILABLE,
-        asked,
-        error_body(NOT_SERVING),
-    )
+    page(StatusCode::SERVICE_UNAVAILABLE, asked, error_body(NOT_SERVING))
 }
 
 /// Takes a snapshot and sends it, unless the query has `streaming=false`.
@@ -170,9 +162,8 @@ pub(super) async fn snapshot(
     let taken = tokio::task::spawn_blocking(move || maintenance.take_snapshot(&frozen)).await;
     let problem = match taken {
         Ok(Ok(taken)) => {
-            let streaming = arguments
-                .get("streaming")
-                .is_none_or(|text| text.eq_ignore_ascii_case("true"));
+            let streaming =
+                arguments.get("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
             let mut response = if streaming {
                 let file = tokio::fs::File::from_std(taken.file);
                 let (service, mut sent) = (Arc::clone(&admin.service), 0);
@@ -205,11 +196,7 @@ pub(super) async fn snapshot(
     };
     METRICS.snapshot_error_count.add(1);
     warn!(problem, "failed to take a snapshot");
-    page(
-        StatusCode::INTERNAL_SERVER_ERROR,
-        "snapshot",
-        error_body(&problem),
-    )
+    page(StatusCode::INTERNAL_SERVER_ERROR, "snapshot", error_body(&problem))
 }
 
 /// Restores the snapshot in the request's body.
@@ -234,10 +221,7 @@ pub(super) async fn restore(
     const PIECES_MAX: usize = 4;
     let (pieces, received) = mpsc::channel(PIECES_MAX);
     let restored = tokio::task::spawn_blocking(move || {
-        let mut sent = BodyReader {
-            pieces: received,
-            piece: Bytes::new(),
-        };
+        let mut sent = BodyReader { pieces: received, piece: Bytes::new() };
         maintenance.restore(&mut sent)
     });
     send_body(body, pieces).await;
@@ -262,10 +246,7 @@ async fn send_body(body: Body, pieces: mpsc::Sender<io::Result<Bytes>>) {
     const STALL_TIMEOUT: Duration = Duration::from_secs(60);
     let mut body = body.into_data_stream().map_err(io::Error::other);
     let stalled = |_| Some(Err(io::Error::other("the upload has stalled")));
-    while let Some(piece) = timeout(STALL_TIMEOUT, body.next())
-        .await
-        .unwrap_or_else(stalled)
-    {
+    while let Some(piece) = timeout(STALL_TIMEOUT, body.next()).await.unwrap_or_else(stalled) {
         let has_failed = piece.is_err();
         if pieces.send(piece).await.is_err() || has_failed {
             return;
@@ -299,10 +280,8 @@ mod tests {
 
     #[test]
     fn one_request_per_interval_is_allowed() {
-        let limiter = RateLimiter::new(
-            Duration::from_secs(300),
-            &METRICS.restore_rate_limited_count,
-        );
+        let limiter =
+            RateLimiter::new(Duration::from_secs(300), &METRICS.restore_rate_limited_count);
         let start = Instant::now();
         assert!(limiter.try_acquire(start));
         assert!(!limiter.try_acquire(start + Duration::from_secs(299)));

@@ -55,9 +55,8 @@ pub(crate) async fn send(
     bytes_max: usize,
 ) -> io::Result<Response> {
     let invalid = |error| io::Error::new(ErrorKind::InvalidData, error);
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(io::Error::other)?;
+    let (mut sender, connection) =
+        http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     let response = async move {
         let response = sender.send_request(request).await.map_err(invalid)?;
         let status = response.status().as_u16();
@@ -82,10 +81,8 @@ mod tests {
     /// The result of a request to a server that sends `response` and closes the connection.
     async fn exchange(response: Vec<u8>) -> io::Result<Response> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let at = HostPort {
-            host: "127.0.0.1".to_owned(),
-            port: listener.local_addr().unwrap().port(),
-        };
+        let at =
+            HostPort { host: "127.0.0.1".to_owned(), port: listener.local_addr().unwrap().port() };
         let server = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let _request = stream.read(&mut [0; 1024]).await.unwrap();
@@ -102,10 +99,7 @@ mod tests {
         let response = exchange(page(100_000)).await.unwrap();
         assert_eq!((response.status, response.body.len()), (503, 100_000));
         for bad in [page((1 << 20) + 1), b"hello\r\n\r\n".to_vec(), Vec::new()] {
-            assert_eq!(
-                exchange(bad).await.unwrap_err().kind(),
-                ErrorKind::InvalidData
-            );
+            assert_eq!(exchange(bad).await.unwrap_err().kind(), ErrorKind::InvalidData);
         }
     }
 }

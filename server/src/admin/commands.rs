@@ -56,10 +56,7 @@ pub(super) fn full_name(asked: &str) -> Option<&'static str> {
 
 /// Whether the page's length depends on the number of sessions, connections or watches.
 pub(super) fn is_listing(name: &str) -> bool {
-    matches!(
-        name,
-        "connections" | "dump" | "stats" | "watches" | "watches_by_path"
-    )
+    matches!(name, "connections" | "dump" | "stats" | "watches" | "watches_by_path")
 }
 
 /// Whether a short page may wait for the disk or the engine.
@@ -122,16 +119,12 @@ pub(super) fn run_command(service: &Service, asked: &CommandRequest) -> Map<Stri
         }
         "observers" => observers(service),
         "observer_connection_stat_reset" => {
-            let reset = service
-                .maintenance()
-                .and_then(|node| node.reset_learner_connections());
+            let reset = service.maintenance().and_then(|node| node.reset_learner_connections());
             reset.map(|()| Map::new()).ok_or(ENGINE_BUSY.to_owned())
         }
         "voting_view" => Ok(voting_view(service)),
         "zabstate" => Ok(zabstate(service)),
-        "get_trace_mask" => Ok(object(
-            json!({"tracemask": service.status.read().trace_mask}),
-        )),
+        "get_trace_mask" => Ok(object(json!({"tracemask": service.status.read().trace_mask}))),
         "set_trace_mask" => set_trace_mask(service, asked.trace_mask.as_deref()),
         // `ruok`.
         _ => Ok(Map::new()),
@@ -142,25 +135,20 @@ pub(super) fn run_command(service: &Service, asked: &CommandRequest) -> Map<Stri
 fn set_trace_mask(service: &Service, argument: Option<&str>) -> PageResult {
     const WANTED: &str = "setTraceMask requires long traceMask argument";
     let text = argument.ok_or(WANTED)?;
-    let value = text
-        .parse::<i64>()
-        .map_err(|_| format!("{WANTED}, got {text}"))?;
+    let value = text.parse::<i64>().map_err(|_| format!("{WANTED}, got {text}"))?;
     service.status.write().trace_mask = value;
     Ok(object(json!({"tracemask": value})))
 }
 
 fn string_fields(pairs: Vec<(&'static str, String)>) -> Map<String, Value> {
     let pairs = pairs.into_iter();
-    pairs
-        .map(|(key, value)| (key.to_owned(), Value::from(value)))
-        .collect()
+    pairs.map(|(key, value)| (key.to_owned(), Value::from(value))).collect()
 }
 
 fn system_properties(service: &Service) -> Map<String, Value> {
     let mut page = string_fields(environment());
     for (key, value) in &service.settings.properties {
-        page.entry(format!("zookeeper.{key}"))
-            .or_insert(json!(value));
+        page.entry(format!("zookeeper.{key}")).or_insert(json!(value));
     }
     page
 }
@@ -225,10 +213,7 @@ fn stats(service: &Service, clients: bool) -> PageResult {
         "node_count": nodes,
     }));
     if serving == Serving::Leader {
-        page.insert(
-            "proposal_stats".to_owned(),
-            buffer_stats(PROPOSAL_SIZES.get()),
-        );
+        page.insert("proposal_stats".to_owned(), buffer_stats(PROPOSAL_SIZES.get()));
     }
     if clients {
         page.insert(CONNECTIONS.to_owned(), Value::Null);
@@ -255,10 +240,7 @@ fn configuration(service: &Service) -> Map<String, Value> {
         .iter()
         .map(|(key, value)| {
             let number = value.parse::<i64>().map(Value::from);
-            (
-                snake_case(key),
-                number.unwrap_or_else(|_| Value::from(value.as_str())),
-            )
+            (snake_case(key), number.unwrap_or_else(|_| Value::from(value.as_str())))
         })
         .collect();
     let text = service.status.read().config_text.clone();
@@ -314,12 +296,9 @@ fn dump(service: &Service) -> PageResult {
     }
     // Only the leader knows when sessions expire, but every member knows their timeouts.
     let timeouts = frozen.sessions().iter();
-    let timeouts: Map<String, Value> = timeouts
-        .map(|(session, timeout_ms)| (session.0.to_string(), json!(timeout_ms)))
-        .collect();
-    let expiries = service
-        .maintenance()
-        .map(|node| node.session_expiries().ok_or(ENGINE_BUSY));
+    let timeouts: Map<String, Value> =
+        timeouts.map(|(session, timeout_ms)| (session.0.to_string(), json!(timeout_ms))).collect();
+    let expiries = service.maintenance().map(|node| node.session_expiries().ok_or(ENGINE_BUSY));
     Ok(object(json!({
         "expiry_time_to_session_ids": expiries.transpose()?,
         "session_id_to_timeout_ms": timeouts,
@@ -345,9 +324,7 @@ pub(super) fn directory_sizes(service: &Service) -> Result<crate::service::Direc
 
 fn dirs(service: &Service) -> PageResult {
     let sizes = directory_sizes(service)?;
-    Ok(object(
-        json!({"datadir_size": sizes.data, "logdir_size": sizes.log}),
-    ))
+    Ok(object(json!({"datadir_size": sizes.data, "logdir_size": sizes.log})))
 }
 
 fn watch_summary(service: &Service) -> Map<String, Value> {
@@ -360,7 +337,8 @@ fn watch_summary(service: &Service) -> Map<String, Value> {
 }
 
 fn watches(service: &Service) -> PageResult {
-    let map: Map<_, _> = { values::watched_paths_by_session(service)?.into_iter() }
+    let map: Map<_, _> = values::watched_paths_by_session(service)?
+        .into_iter()
         .map(|(session, paths)| (session.0.to_string(), Value::from(paths)))
         .collect();
     Ok(object(json!({"session_id_to_watched_paths": map})))
@@ -386,9 +364,7 @@ fn watches_by_path(service: &Service) -> PageResult {
 }
 
 fn observers(service: &Service) -> PageResult {
-    let connections = service
-        .maintenance()
-        .and_then(|node| node.learner_connections());
+    let connections = service.maintenance().and_then(|node| node.learner_connections());
     let mut synced = connections.ok_or(ENGINE_BUSY)?;
     let status = service.status.read();
     synced.retain(|connection| {
@@ -397,25 +373,17 @@ fn observers(service: &Service) -> PageResult {
             learner.id.0 == connection.sid && learner.role == Role::Observer && learner.synced
         })
     });
-    Ok(object(
-        json!({"synced_observers": synced.len(), "observers": synced}),
-    ))
+    Ok(object(json!({"synced_observers": synced.len(), "observers": synced})))
 }
 
 fn voting_view(service: &Service) -> Map<String, Value> {
     let ensemble = Ensemble::parse(&service.status.read().config_text).unwrap_or_default();
-    let voters = ensemble
-        .voters()
-        .map(|voter| (voter.id.to_string(), voter_view(voter)));
+    let voters = ensemble.voters().map(|voter| (voter.id.to_string(), voter_view(voter)));
     object(json!({"current_config": voters.collect::<Map<_, _>>()}))
 }
 
 fn addresses(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Vec<String> {
-    member
-        .addresses
-        .iter()
-        .map(|address| port(address).to_string())
-        .collect()
+    member.addresses.iter().map(|address| port(address).to_string()).collect()
 }
 
 fn voter_view(voter: &Member) -> Value {
@@ -454,8 +422,7 @@ fn zabstate(service: &Service) -> Map<String, Value> {
     let ensemble = Ensemble::parse(&status.config_text).unwrap_or_default();
     let own = ensemble.members.get(&status.server_id);
     let client =
-        own.and_then(|own| own.client.as_ref())
-            .or(service.settings.client.address.as_ref());
+        own.and_then(|own| own.client.as_ref()).or(service.settings.client.address.as_ref());
     object(json!({
         "myid": status.server_id.0,
         "quorum_address": own.map(|own| addresses_view(own, PeerAddress::quorum)),
@@ -506,10 +473,7 @@ mod tests {
 
     #[test]
     fn fields_are_written_as_java_writes_them() {
-        assert_eq!(
-            snake_case("clientPortListenBacklog"),
-            "client_port_listen_backlog"
-        );
+        assert_eq!(snake_case("clientPortListenBacklog"), "client_port_listen_backlog");
         assert_eq!(snake_case("tickTime"), "tick_time");
     }
 }

@@ -54,10 +54,7 @@ impl AdminSecurity {
                 (Either::Right(stream), None)
             }
         };
-        let origin = Origin {
-            subject,
-            is_over_loopback,
-        };
+        let origin = Origin { subject, is_over_loopback };
         Ok((stream, origin))
     }
 

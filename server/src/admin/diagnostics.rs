@@ -72,13 +72,8 @@ async fn resolve_members(admin: Arc<AdminState>) -> Vec<Lookup> {
         return lookups.clone();
     }
     let ensemble = Ensemble::parse(&admin.service.status.read().config_text).unwrap_or_default();
-    let hosts = ensemble
-        .members
-        .values()
-        .map(|member| member.address().host.clone());
-    let names: BTreeSet<_> = hosts
-        .filter(|host| host.parse::<IpAddr>().is_err())
-        .collect();
+    let hosts = ensemble.members.values().map(|member| member.address().host.clone());
+    let names: BTreeSet<_> = hosts.filter(|host| host.parse::<IpAddr>().is_err()).collect();
     let tasks: JoinSet<_> = names.into_iter().map(resolve).collect();
     let lookups = tasks.join_all().await;
     *recent = Some((Instant::now(), lookups.clone()));
@@ -163,10 +158,6 @@ pub(super) async fn largest_nodes(
     });
     match found.await {
         Ok(nodes) => page(StatusCode::OK, NAME, object(json!(nodes))),
-        Err(error) => page(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            NAME,
-            error_body(&error.to_string()),
-        ),
+        Err(error) => page(StatusCode::INTERNAL_SERVER_ERROR, NAME, error_body(&error.to_string())),
     }
 }

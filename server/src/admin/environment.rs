@@ -42,12 +42,10 @@ pub(super) fn environment() -> Vec<(&'static str, String)> {
 fn user_and_home() -> Option<(String, String)> {
     let own = rustix::process::getuid().as_raw().to_string();
     let users = fs::read_to_string("/etc/passwd").ok()?;
-    users
-        .lines()
-        .find_map(|line| match line.split(':').collect::<Vec<_>>()[..] {
-            [name, _, id, _, _, home, ..] if id == own => Some((name.to_owned(), home.to_owned())),
-            _ => None,
-        })
+    users.lines().find_map(|line| match line.split(':').collect::<Vec<_>>()[..] {
+        [name, _, id, _, _, home, ..] if id == own => Some((name.to_owned(), home.to_owned())),
+        _ => None,
+    })
 }
 
 fn resident_bytes() -> Option<u64> {

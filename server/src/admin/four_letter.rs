@@ -130,10 +130,7 @@ pub fn execute(service: &Service, word: &str, argument: &[u8]) -> String {
         }
         "hash" => {
             let digests: Vec<_> = service.database.read().digest_log().collect();
-            digests
-                .into_iter()
-                .map(|(zxid, digest)| format!("{:x}: {digest}\n", zxid.0))
-                .collect()
+            digests.into_iter().map(|(zxid, digest)| format!("{:x}: {digest}\n", zxid.0)).collect()
         }
         _ => format!("{word} is not implemented.\n"),
     }
@@ -258,10 +255,7 @@ fn dump(service: &Service) -> Listing {
     let mut page = PageLimit::new(service);
     let mut out = String::from("SessionTracker dump:\n");
     let frozen = service.database.read().freeze();
-    let expires_sessions = matches!(
-        service.serving(),
-        Some(Serving::Leader | Serving::Standalone)
-    );
+    let expires_sessions = matches!(service.serving(), Some(Serving::Leader | Serving::Standalone));
     let node = service.maintenance().filter(|_| expires_sessions);
     if let Some(expiries) = node.and_then(|node| node.session_expiries()) {
         let count: usize = expiries.values().map(Vec::len).sum();

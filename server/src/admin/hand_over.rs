@@ -58,8 +58,6 @@ pub(super) async fn hand_over(admin: &AdminState, request: &Parts, from: SocketA
 /// The leader that this member follows, once it serves clients again.
 fn next_leader(admin: &AdminState) -> Option<ServerId> {
     let status = admin.service.status.read();
-    let follows = status
-        .leader_id
-        .filter(|leader| *leader != status.server_id);
+    let follows = status.leader_id.filter(|leader| *leader != status.server_id);
     follows.filter(|_| admin.service.serving().is_some())
 }

@@ -50,19 +50,12 @@ pub(super) fn has_session(
     if let Err(refusal) = require_superuser(admin, request, from.ip()) {
         return refuse(name, from, refusal);
     }
-    let (service, id) = (
-        &admin.service,
-        arguments.get("id").and_then(|id| id.parse().ok()),
-    );
+    let (service, id) = (&admin.service, arguments.get("id").and_then(|id| id.parse().ok()));
     // A local session has only its connection.
     let exists = id.map(SessionId).is_some_and(|id| {
         service.has_session(id) || service.database.read().sessions().contains_key(&id)
     });
-    page(
-        StatusCode::OK,
-        name,
-        Map::from_iter([("exists".to_owned(), exists.into())]),
-    )
+    page(StatusCode::OK, name, Map::from_iter([("exists".to_owned(), exists.into())]))
 }
 
 /// Responds with what `read` sends from a low-priority thread.
@@ -86,11 +79,8 @@ pub(super) fn stream(
         };
         let runtime = Handle::current();
         let started = background::spawn("history", move || {
-            let sink = BodySink {
-                pieces,
-                piece: RefCell::default(),
-                reported: Instant::now().into(),
-            };
+            let sink =
+                BodySink { pieces, piece: RefCell::default(), reported: Instant::now().into() };
             let error = read(&service, &runtime, &uri, &sink).err();
             sink.send(&Item::End(error.map(|error| error.to_string())));
             sink.flush();

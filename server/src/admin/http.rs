@@ -56,10 +56,7 @@ impl Certificates {
     /// None: no port uses TLS. Must be called on a Tokio runtime.
     #[must_use]
     pub fn none() -> Self {
-        Certificates {
-            clients: None,
-            members: PeerSecurity::plain(),
-        }
+        Certificates { clients: None, members: PeerSecurity::plain() }
     }
 }
 
@@ -134,9 +131,7 @@ impl AdminServer {
     /// # Errors
     /// The system's error, for example if the port is in use.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
-        Ok(AdminServer {
-            socket: listen_on(address, BACKLOG)?,
-        })
+        Ok(AdminServer { socket: listen_on(address, BACKLOG)? })
     }
 
     /// The address it is bound to.
@@ -208,10 +203,8 @@ async fn require_certificate(
 async fn live(State(admin): Shared) -> Response {
     let age = admin.service.status.read().heartbeat.elapsed();
     if age > HEARTBEAT_MAX && !admin.service.is_writing_log() {
-        let text = format!(
-            "the engine loop has not updated its heartbeat for {} s\n",
-            age.as_secs()
-        );
+        let text =
+            format!("the engine loop has not updated its heartbeat for {} s\n", age.as_secs());
         return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();
     }
     (StatusCode::OK, "live\n").into_response()
@@ -339,20 +332,11 @@ async fn get_command(
         }
         name => {
             let service = Arc::clone(&admin.service);
-            let asked = CommandRequest {
-                name,
-                trace_mask: arguments.get("traceMask").cloned(),
-            };
+            let asked = CommandRequest { name, trace_mask: arguments.get("traceMask").cloned() };
             let turn = if commands::is_listing(name) {
-                Arc::clone(&admin.listing_permits)
-                    .acquire_owned()
-                    .await
-                    .ok()
+                Arc::clone(&admin.listing_permits).acquire_owned().await.ok()
             } else if commands::is_slow(name) {
-                Arc::clone(&admin.slow_page_permits)
-                    .acquire_owned()
-                    .await
-                    .ok()
+                Arc::clone(&admin.slow_page_permits).acquire_owned().await.ok()
             } else {
                 None
             };
@@ -367,11 +351,7 @@ async fn get_command(
                 Ok(Err(problem)) => problem.to_string(),
                 Err(problem) => problem.to_string(),
             };
-            page(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                name,
-                error_body(&problem),
-            )
+            page(StatusCode::INTERNAL_SERVER_ERROR, name, error_body(&problem))
         }
     }
 }
@@ -410,10 +390,7 @@ fn json_response(bytes: Vec<u8>, turn: Option<OwnedSemaphorePermit>) -> Response
             &self.bytes
         }
     }
-    let text = Bytes::from_owner(Text {
-        bytes,
-        _permit: turn,
-    });
+    let text = Bytes::from_owner(Text { bytes, _permit: turn });
     ([(CONTENT_TYPE, "application/json")], text).into_response()
 }
 

@@ -130,10 +130,9 @@ async fn request_permission(admin: &AdminState) -> LeaveResponse {
             MemberState::Leading => None,
             // It has no vote, and the member that it learns from may not be the leader.
             MemberState::Observing => return Verdict::Exempt(Exemption::NoVote).into(),
-            MemberState::Following => Some((
-                status.server_id,
-                leader_admin_server(&status, admin.address.port()),
-            )),
+            MemberState::Following => {
+                Some((status.server_id, leader_admin_server(&status, admin.address.port())))
+            }
         }
     };
     match leader {
@@ -213,10 +212,7 @@ fn decide(
     };
     let membership = ensemble.membership();
     let serving = serving_voters(&status);
-    let present = QuorumView {
-        membership: &membership,
-        serving: &serving,
-    };
+    let present = QuorumView { membership: &membership, serving: &serving };
     let mut permissions = status.shutdown_permissions.clone();
     // A member that is back has completed its earlier shutdown, even if it lags.
     let mut heard = heard.clone();
@@ -234,7 +230,9 @@ fn decide(
 
 /// The leader and its followers that are in sync.
 fn serving_voters(status: &NodeStatus) -> BTreeSet<ServerId> {
-    { status.learners.iter() }
+    status
+        .learners
+        .iter()
         .filter(|learner| status.is_in_sync(learner) && learner.role == Role::Participant)
         .map(|learner| learner.id)
         .chain([status.server_id])
@@ -276,10 +274,7 @@ fn record_response(admin: &AdminState, response: &LeaveResponse) {
             LeavePermission::Hold => "must keep running",
             LeavePermission::Unknown => "got no decision",
         };
-        info!(
-            reason = response.because,
-            "shutdown requested: this member {answer}"
-        );
+        info!(reason = response.because, "shutdown requested: this member {answer}");
     }
     // An unknown answer lists no stopping members: the previous ones are kept.
     if response.answer != LeavePermission::Unknown {
@@ -320,12 +315,7 @@ impl LeaveState {
         let since = now.saturating_duration_since(*response);
         let leaving = leaving.iter();
         leaving
-            .map(|(id, ago)| {
-                (
-                    ServerId(*id),
-                    Duration::from_millis(*ago).saturating_add(since),
-                )
-            })
+            .map(|(id, ago)| (ServerId(*id), Duration::from_millis(*ago).saturating_add(since)))
             .collect()
     }
 }
@@ -362,13 +352,7 @@ mod tests {
             status.learners = [2, 3].map(learner).into();
         }
         let address = SocketAddr::from(([10, 0, 0, 1], 8080));
-        AdminState::new(
-            service,
-            AdminConfig::default(),
-            Certificates::none(),
-            false,
-            address,
-        )
+        AdminState::new(service, AdminConfig::default(), Certificates::none(), false, address)
     }
 
     #[tokio::test]
@@ -447,29 +431,18 @@ mod tests {
     #[test]
     fn the_age_of_stored_shutdown_requests_increases() {
         let begun = Instant::now();
-        let account = LeaveState {
-            last_response: None,
-            leaving: Some((BTreeMap::from([(1, 500)]), begun)),
-        };
+        let account =
+            LeaveState { last_response: None, leaving: Some((BTreeMap::from([(1, 500)]), begun)) };
         let later = account.leaving(begun + Duration::from_secs(2));
-        assert_eq!(
-            later,
-            StopRequestAges::from([(ServerId(1), Duration::from_millis(2_500))])
-        );
+        assert_eq!(later, StopRequestAges::from([(ServerId(1), Duration::from_millis(2_500))]));
     }
 
     #[test]
     fn a_response_is_parsed_and_anything_else_is_an_error() {
-        let answer = |status, body: &str| client::Response {
-            status,
-            body: body.to_owned(),
-        };
+        let answer = |status, body: &str| client::Response { status, body: body.to_owned() };
         let good = answer(200, "{\"answer\":\"hold\",\"because\":\"b\"}");
         let response = parse_response(&good).unwrap();
-        assert_eq!(
-            (response.answer, response.because.as_str()),
-            (LeavePermission::Hold, "b")
-        );
+        assert_eq!((response.answer, response.because.as_str()), (LeavePermission::Hold, "b"));
         for bad in [answer(404, "{}"), answer(200, "{\"answer\":\"perhaps\"}")] {
             assert!(parse_response(&bad).is_err());
         }

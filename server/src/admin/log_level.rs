@@ -39,14 +39,8 @@ pub(crate) fn parse(text: &str) -> Result<EnvFilter, String> {
 }
 
 pub(super) fn show() -> Response {
-    let level = FILTER
-        .get()
-        .and_then(|filter| filter.with_current(ToString::to_string).ok());
-    page(
-        StatusCode::OK,
-        NAME,
-        Map::from_iter([("level".to_owned(), json!(level))]),
-    )
+    let level = FILTER.get().and_then(|filter| filter.with_current(ToString::to_string).ok());
+    page(StatusCode::OK, NAME, Map::from_iter([("level".to_owned(), json!(level))]))
 }
 
 /// Only for the superuser: a level can hide what happens, or fill a disk.

@@ -19,10 +19,7 @@ pub(super) fn monitor_values(service: &Service) -> Vec<(String, Value)> {
     let serving = service.serving();
     let mut values = vec![
         ("version".to_owned(), full_version().into()),
-        (
-            "server_state".to_owned(),
-            serving.map(Serving::as_str).into(),
-        ),
+        ("server_state".to_owned(), serving.map(Serving::as_str).into()),
     ];
     let peer_state = match serving {
         Some(Serving::Leader) => Some("leading - broadcast"),
@@ -39,11 +36,7 @@ pub(super) fn monitor_values(service: &Service) -> Vec<(String, Value)> {
 /// May wait for the disk, so the caller must not hold a lock.
 pub(super) fn refresh_slow_metrics(service: &Service) {
     service.slow_metrics.refresh(|| {
-        let mut report = service
-            .node_metrics
-            .get()
-            .map(|read| read())
-            .unwrap_or_default();
+        let mut report = service.node_metrics.get().map(|read| read()).unwrap_or_default();
         add_process(&mut report);
         add_unsent_replies(&mut report, service);
         add_quotas(&mut report, service);
@@ -59,18 +52,12 @@ pub(super) fn report(service: &Service) -> Report {
     add_memory(&mut report, service);
     add_ensemble(&mut report, service);
     if let Some(archiver) = service.archiver.get() {
-        archiver
-            .status
-            .lock()
-            .report(service.applied(), &mut report);
+        archiver.status.lock().report(service.applied(), &mut report);
     }
     let db = service.database.read();
     report.set(&METRICS.znode_count, java_node_count(&db));
     report.set(&METRICS.ephemerals_count, db.tree.ephemerals_count());
-    report.set(
-        &METRICS.approximate_data_size,
-        db.tree.approximate_data_size(),
-    );
+    report.set(&METRICS.approximate_data_size, db.tree.approximate_data_size());
     report.set(&METRICS.global_sessions, db.sessions().len());
     report.set(&METRICS.digest_mismatches_count, db.digest_mismatches());
     let shows_namespaces = service.settings.show_namespaces;
@@ -119,14 +106,8 @@ fn add_clients(report: &mut Report, service: &Service) {
 fn add_memory(report: &mut Report, service: &Service) {
     let (memory, limits) = (&service.memory, &service.settings.client);
     report.set(&METRICS.connection_memory_bytes, memory.held_bytes());
-    report.set(
-        &METRICS.connection_memory_limit_bytes,
-        limits.connection_bytes_max,
-    );
-    report.set(
-        &METRICS.connections_closed_for_memory,
-        memory.closed_connections(),
-    );
+    report.set(&METRICS.connection_memory_limit_bytes, limits.connection_bytes_max);
+    report.set(&METRICS.connections_closed_for_memory, memory.closed_connections());
     report.set(&METRICS.identity_bytes, memory.identity_bytes());
     report.set(&METRICS.watch_memory_limit_bytes, limits.watch_bytes_max);
     let watches = service.watches.lock();
@@ -142,10 +123,7 @@ fn add_unsent_replies(report: &mut Report, service: &Service) {
     });
     report.set(&METRICS.unsent_reply_bytes, sum);
     report.set(&METRICS.unsent_reply_max_bytes, max);
-    report.set(
-        &METRICS.unsent_reply_limit_bytes,
-        service.settings.output_bytes_max,
-    );
+    report.set(&METRICS.unsent_reply_limit_bytes, service.settings.output_bytes_max);
 }
 
 fn add_ensemble(report: &mut Report, service: &Service) {
@@ -169,12 +147,7 @@ fn add_ensemble(report: &mut Report, service: &Service) {
         report.set_labelled(&METRICS.learner_lag_transactions, &id, lag.transactions);
         report.set_labelled(&METRICS.learner_lag_ms, &id, lag.ms);
     }
-    let synced = |role| {
-        status
-            .learners
-            .iter()
-            .filter(move |it| it.synced && it.role == role)
-    };
+    let synced = |role| status.learners.iter().filter(move |it| it.synced && it.role == role);
     if matches!(serving, Some(Serving::Leader | Serving::Follower)) {
         report.set(&METRICS.synced_observers, synced(Role::Observer).count());
     }
@@ -207,16 +180,8 @@ fn add_quotas(report: &mut Report, service: &Service) {
         (&METRICS.quota_bytes_limit_per_namespace, LIMIT_NODE, |it| {
             limit(it.byte_hard_limit(), it.bytes())
         }),
-        (
-            &METRICS.quota_count_usage_per_namespace,
-            STAT_NODE,
-            StatsTrack::count,
-        ),
-        (
-            &METRICS.quota_bytes_usage_per_namespace,
-            STAT_NODE,
-            StatsTrack::bytes,
-        ),
+        (&METRICS.quota_count_usage_per_namespace, STAT_NODE, StatsTrack::count),
+        (&METRICS.quota_bytes_usage_per_namespace, STAT_NODE, StatsTrack::bytes),
     ];
     // Clients choose the text of quotas, so it is parsed without the lock.
     let (view, root) = {
@@ -268,10 +233,7 @@ fn add_process(report: &mut Report) {
         (&METRICS.process_resident_memory_bytes, "VmRSS:"),
         (&METRICS.process_virtual_memory_bytes, "VmSize:"),
     ] {
-        let value = status
-            .split_whitespace()
-            .skip_while(|word| *word != key)
-            .nth(1);
+        let value = status.split_whitespace().skip_while(|word| *word != key).nth(1);
         if let Some(Ok(kib)) = value.map(str::parse::<u64>) {
             report.set(metric, kib << 10);
         }

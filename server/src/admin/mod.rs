@@ -34,8 +34,5 @@ pub const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));
 pub fn full_version() -> String {
     let seconds = env!("BUILD_TIME").parse().unwrap_or_default();
     let built = jiff::Timestamp::from_second(seconds).unwrap_or_default();
-    format!(
-        "{VERSION}, built on {}",
-        built.strftime("%m/%d/%Y %H:%M GMT")
-    )
+    format!("{VERSION}, built on {}", built.strftime("%m/%d/%Y %H:%M GMT"))
 }

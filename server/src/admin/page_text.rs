@@ -148,10 +148,7 @@ mod tests {
         let first = first.replace("TIME", &established.to_string());
         let text_of_page = std::str::from_utf8(&text).unwrap();
         assert!(text_of_page.starts_with(&first), "{text_of_page}");
-        assert!(
-            text_of_page.ends_with(r#"}],"error":null}"#),
-            "{text_of_page}"
-        );
+        assert!(text_of_page.ends_with(r#"}],"error":null}"#), "{text_of_page}");
         let page: Value = serde_json::from_slice(&text).unwrap();
         assert_eq!(page[CONNECTIONS].as_array().unwrap().len(), 50);
         assert!(text.capacity() <= 50 * CONNECTION_BYTES, "{}", text.len());

@@ -25,9 +25,7 @@ type Pages = Arc<Mutex<[Option<(Instant, Bytes)>; 2]>>;
 
 /// Serves until dropped.
 pub(crate) async fn serve_metrics(socket: TcpListener, service: Arc<Service>) {
-    let app = Router::new()
-        .route("/metrics", get(metrics))
-        .with_state((service, Pages::default()));
+    let app = Router::new().route("/metrics", get(metrics)).with_state((service, Pages::default()));
     serve(socket, app, AdminSecurity::default()).await;
 }
 
@@ -40,15 +38,9 @@ async fn metrics(
     // Prometheus prefers OpenMetrics, where counters can't have the names that dashboards know.
     let (format, content_type) =
         if accepts("application/openmetrics-text") && !accepts("text/plain") {
-            (
-                Format::OpenMetrics,
-                "application/openmetrics-text; version=1.0.0; charset=utf-8",
-            )
+            (Format::OpenMetrics, "application/openmetrics-text; version=1.0.0; charset=utf-8")
         } else {
-            (
-                Format::Prometheus,
-                "text/plain; version=0.0.4; charset=utf-8",
-            )
+            (Format::Prometheus, "text/plain; version=0.0.4; charset=utf-8")
         };
     // Before the lock, so that a stalled disk blocks only this request.
     let refreshed = Arc::clone(&service);

@@ -55,9 +55,7 @@ async fn serve_connection(
     if let Err(error) = &accepted
         && error.is_about_certificate()
     {
-        security
-            .refusals
-            .report("a client of the AdminServer", peer, error);
+        security.refusals.report("a client of the AdminServer", peer, error);
     }
     let (stream, origin) = accepted.map_err(io::Error::other)?;
     let app = app.layer(Extension(origin));
@@ -85,10 +83,7 @@ mod tests {
         let mut strangers = Vec::new();
         for _ in 0..2 * CONNECTIONS_MAX {
             let mut stranger = TcpStream::connect(address).await.unwrap();
-            stranger
-                .write_all(b"GET /live HTTP/1.1\r\nX: ")
-                .await
-                .unwrap();
+            stranger.write_all(b"GET /live HTTP/1.1\r\nX: ").await.unwrap();
             strangers.push(stranger);
         }
         let mut probe = TcpStream::connect(address).await.unwrap();

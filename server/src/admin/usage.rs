@@ -57,11 +57,7 @@ pub(super) async fn usage(
     let service = Arc::clone(&admin.service);
     match tokio::task::spawn_blocking(move || json!(service.usage.report(window))).await {
         Ok(report) => page(StatusCode::OK, NAME, object(report)),
-        Err(error) => page(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            NAME,
-            error_body(&error.to_string()),
-        ),
+        Err(error) => page(StatusCode::INTERNAL_SERVER_ERROR, NAME, error_body(&error.to_string())),
     }
 }
 
@@ -80,13 +76,8 @@ mod tests {
         settings.auth.super_digest = Some(settings.auth.digest_algorithm.id_of("super:secret"));
         let service = Service::new(settings, Database::new(), 0);
         let from = SocketAddr::from(([10, 0, 0, 1], 1));
-        let admin = AdminState::new(
-            service,
-            AdminConfig::default(),
-            Certificates::none(),
-            true,
-            from,
-        );
+        let admin =
+            AdminState::new(service, AdminConfig::default(), Certificates::none(), true, from);
         for (login, window, status) in [
             ("", "hour", 401),
             ("digest super:guess", "hour", 403),
@@ -94,15 +85,9 @@ mod tests {
             ("digest super:secret", "day", 400),
         ] {
             let request = Request::builder().extension(Origin::default());
-            let (request, ()) = request
-                .header("Authorization", login)
-                .body(())
-                .unwrap()
-                .into_parts();
-            assert_eq!(
-                usage(&admin, Some(window), &request, from).await.status(),
-                status
-            );
+            let (request, ()) =
+                request.header("Authorization", login).body(()).unwrap().into_parts();
+            assert_eq!(usage(&admin, Some(window), &request, from).await.status(), status);
         }
     }
 }

@@ -18,11 +18,7 @@ pub(super) fn java_address(peer: SocketAddr) -> String {
     match ip {
         std::net::IpAddr::V4(ip) => format!("{ip}:{}", peer.port()),
         std::net::IpAddr::V6(ip) => {
-            let parts: Vec<String> = ip
-                .segments()
-                .iter()
-                .map(|part| format!("{part:x}"))
-                .collect();
+            let parts: Vec<String> = ip.segments().iter().map(|part| format!("{part:x}")).collect();
             format!("[{}]:{}", parts.join(":"), peer.port())
         }
     }
@@ -78,9 +74,7 @@ pub(super) struct PageLimit {
 
 impl PageLimit {
     pub(super) fn new(service: &Service) -> Self {
-        PageLimit {
-            remaining: service.settings.output_bytes_max,
-        }
+        PageLimit { remaining: service.settings.output_bytes_max }
     }
 
     /// Counts a path or session. Fails with [`TOO_LONG`] once the page exceeds its limit.

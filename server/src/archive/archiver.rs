@@ -141,9 +141,7 @@ impl Archiver {
     /// The last archived transaction, while this member archives; `ZERO` until it has read the archive.
     pub(crate) fn archived(&self) -> Option<Zxid> {
         let status = self.status.lock();
-        status
-            .is_active
-            .then(|| status.archived.unwrap_or(Zxid::ZERO))
+        status.is_active.then(|| status.archived.unwrap_or(Zxid::ZERO))
     }
 
     /// Starts or stops shipping; durable on return.
@@ -203,10 +201,7 @@ impl Archiver {
         self.sync()?;
         let (committed, tree) = self.member.freeze().ok_or_else(not_serving)?;
         Ok(LocalSnapshot {
-            at: Position {
-                zxid: tree.last_processed(),
-                time: now(),
-            },
+            at: Position { zxid: tree.last_processed(), time: now() },
             serving_since: committed.serving_since,
             started,
             file: self.member.save(&tree)?,

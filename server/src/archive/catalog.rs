@@ -69,10 +69,7 @@ impl Object {
     }
 
     pub(super) fn end(&self) -> Position {
-        Position {
-            zxid: self.last,
-            time: self.time,
-        }
+        Position { zxid: self.last, time: self.time }
     }
 }
 
@@ -129,8 +126,7 @@ impl Catalog {
     /// The last position that was ever archived, even if its object is lost.
     pub(super) fn end(&self) -> Option<Position> {
         let ends = self.objects().chain(&self.damaged).map(Object::end);
-        ends.chain(self.heartbeat)
-            .max_by_key(|end| (end.zxid, end.time))
+        ends.chain(self.heartbeat).max_by_key(|end| (end.zxid, end.time))
     }
 
     /// The last transaction that was ever archived, even if it can't be restored.
@@ -162,10 +158,7 @@ impl Catalog {
     pub fn ranges(&self) -> Vec<Range> {
         let mut ranges: Vec<Range> = Vec::new();
         for from in self.snapshots.iter().map(Object::end) {
-            if ranges
-                .last()
-                .is_some_and(|range| from.zxid <= range.to.zxid)
-            {
+            if ranges.last().is_some_and(|range| from.zxid <= range.to.zxid) {
                 continue;
             }
             let mut to = self.chain(from.zxid).last().map_or(from, Object::end);
@@ -183,15 +176,8 @@ impl Catalog {
     #[must_use]
     pub fn gaps(&self) -> Vec<Range> {
         let ranges = self.ranges();
-        let ends = ranges
-            .iter()
-            .skip(1)
-            .map(|next| next.from)
-            .chain(self.end());
-        let gaps = ranges
-            .iter()
-            .zip(ends)
-            .map(|(range, to)| Range { from: range.to, to });
+        let ends = ranges.iter().skip(1).map(|next| next.from).chain(self.end());
+        let gaps = ranges.iter().zip(ends).map(|(range, to)| Range { from: range.to, to });
         gaps.filter(|gap| gap.from.zxid < gap.to.zxid).collect()
     }
 
@@ -207,10 +193,7 @@ impl Catalog {
             return true;
         };
         let log = || self.chain(newest.last);
-        let log_bytes_max = newest
-            .bytes
-            .saturating_mul(4)
-            .max(LOG_BYTES_PER_SNAPSHOT_MIN);
+        let log_bytes_max = newest.bytes.saturating_mul(4).max(LOG_BYTES_PER_SNAPSHOT_MIN);
         let is_newer = |object: &Object| (object.last, object.time) > (newest.last, newest.time);
         now.0.saturating_sub(newest.time.0) >= DAY_MS
             || total_bytes(log()) > log_bytes_max
@@ -231,11 +214,7 @@ impl Catalog {
         // A segment that ends at the base stays: members compare their logs with it.
         let others = self.segments.iter().chain(&self.damaged);
         let others = others.filter(|object| object.last < base.last);
-        self.snapshots
-            .range(..base)
-            .chain(others)
-            .copied()
-            .collect()
+        self.snapshots.range(..base).chain(others).copied().collect()
     }
 }
 
@@ -256,11 +235,7 @@ mod tests {
             time: WallMs(last),
             bytes: 1,
             checksum: 0xabc,
-            kind: if after == last {
-                Kind::Snapshot
-            } else {
-                Kind::Segment
-            },
+            kind: if after == last { Kind::Snapshot } else { Kind::Segment },
         }
     }
 
@@ -273,18 +248,12 @@ mod tests {
     }
 
     fn zxids(ranges: &[Range]) -> Vec<(i64, i64)> {
-        ranges
-            .iter()
-            .map(|range| (range.from.zxid.0, range.to.zxid.0))
-            .collect()
+        ranges.iter().map(|range| (range.from.zxid.0, range.to.zxid.0)).collect()
     }
 
     #[test]
     fn only_exact_names_are_objects() {
-        let packed = Object {
-            kind: Kind::GzipSnapshot,
-            ..object(7, 7)
-        };
+        let packed = Object { kind: Kind::GzipSnapshot, ..object(7, 7) };
         for object in [object(1, 1 << 32), object(0, 0), packed] {
             assert_eq!(Object::parse(&object.name(), 1), Some(object));
             assert_eq!(Object::parse(&(object.name() + DAMAGED_SUFFIX), 1), None);
@@ -295,16 +264,7 @@ mod tests {
 
     #[test]
     fn overlapping_segments_are_one_range_and_a_gap_lasts_until_the_next_snapshot() {
-        let catalog = catalog(&[
-            (0, 0),
-            (0, 4),
-            (1, 2),
-            (3, 6),
-            (5, 5),
-            (7, 12),
-            (9, 9),
-            (13, 14),
-        ]);
+        let catalog = catalog(&[(0, 0), (0, 4), (1, 2), (3, 6), (5, 5), (7, 12), (9, 9), (13, 14)]);
         assert_eq!(zxids(&catalog.ranges()), [(0, 6), (9, 12)]);
         assert_eq!(zxids(&catalog.gaps()), [(6, 9), (12, 14)]);
     }
@@ -312,10 +272,7 @@ mod tests {
     #[test]
     fn the_heartbeat_extends_a_range_in_time_and_reveals_a_lost_last_segment() {
         let mut catalog = catalog(&[(0, 0), (0, 4), (4, 6)]);
-        catalog.heartbeat = Some(Position {
-            zxid: Zxid(6),
-            time: WallMs(99),
-        });
+        catalog.heartbeat = Some(Position { zxid: Zxid(6), time: WallMs(99) });
         assert_eq!(catalog.ranges()[0].to.time, WallMs(99));
         catalog.remove(&object(4, 6));
         assert_eq!(catalog.ranges()[0].to.time, WallMs(4));
@@ -329,10 +286,7 @@ mod tests {
         let mut damaged = long.clone();
         assert!(!long.needs_snapshot(WallMs(DAY_MS - 1)));
         assert!(long.needs_snapshot(WallMs(DAY_MS)));
-        long.insert(Object {
-            bytes: LOG_BYTES_PER_SNAPSHOT_MIN,
-            ..object(4, 5)
-        });
+        long.insert(Object { bytes: LOG_BYTES_PER_SNAPSHOT_MIN, ..object(4, 5) });
         assert!(long.needs_snapshot(WallMs(9)));
         damaged.mark_damaged(object(3, 3));
         assert!(damaged.needs_snapshot(WallMs(9)));
@@ -349,19 +303,13 @@ mod tests {
         assert_eq!(expired(8, 99, 2), before_4);
         assert_eq!(expired(4, 99, 1), before_4);
         assert_eq!(expired(8, 99, 4), []);
-        assert_eq!(
-            expired(8, 99, 1),
-            [object(0, 0), object(4, 4), object(0, 2), object(2, 5)]
-        );
+        assert_eq!(expired(8, 99, 1), [object(0, 0), object(4, 4), object(0, 2), object(2, 5)]);
     }
 
     #[test]
     fn a_slow_clock_neither_backdates_a_snapshot_nor_expires_recent_ones() {
         let mut catalog = catalog(&[(5, 5), (5, 6), (6, 8), (8, 9)]);
-        let slow = Object {
-            time: WallMs(1),
-            ..object(7, 7)
-        };
+        let slow = Object { time: WallMs(1), ..object(7, 7) };
         assert_eq!(catalog.snapshot_time(slow.end()), WallMs(8));
         catalog.insert(slow);
         assert_eq!(catalog.expired(&slow, WallMs(3), 1), []);

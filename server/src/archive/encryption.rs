@@ -22,9 +22,7 @@ pub(super) fn read_key(path: &Path) -> Result<Vec<u8>> {
         Err(error) => error.to_string(),
     };
     let path = path.display();
-    Err(ArchiveError::InvalidSettings(format!(
-        "can't use the encryption key {path}: {problem}"
-    )))
+    Err(ArchiveError::InvalidSettings(format!("can't use the encryption key {path}: {problem}")))
 }
 
 pub(super) fn random<T: rand::RandomlyConstructable>() -> Result<T> {
@@ -42,13 +40,8 @@ impl Cipher {
     pub(super) fn new(key: &[u8], salt: &[u8], name: &str) -> Result<Self> {
         let key = hkdf::Salt::new(hkdf::HKDF_SHA256, salt).extract(key);
         let info = [name.as_bytes()];
-        let key = key
-            .expand(&info, &AES_256_GCM)
-            .map_err(ArchiveError::local)?;
-        Ok(Cipher {
-            key: LessSafeKey::new(key.into()),
-            chunks: 0,
-        })
+        let key = key.expand(&info, &AES_256_GCM).map_err(ArchiveError::local)?;
+        Ok(Cipher { key: LessSafeKey::new(key.into()), chunks: 0 })
     }
 
     fn next_nonce(&mut self) -> Nonce {
@@ -60,9 +53,7 @@ impl Cipher {
 
     pub(super) fn encrypt(&mut self, chunk: &mut Vec<u8>) -> Result<()> {
         let nonce = self.next_nonce();
-        let sealed = self
-            .key
-            .seal_in_place_append_tag(nonce, Aad::empty(), chunk);
+        let sealed = self.key.seal_in_place_append_tag(nonce, Aad::empty(), chunk);
         sealed.map_err(ArchiveError::local)
     }
 

@@ -66,10 +66,7 @@ impl ArchiveError {
     }
 
     pub(super) fn damaged(name: &str, problem: impl Display) -> Self {
-        ArchiveError::Damaged {
-            name: name.to_owned(),
-            problem: problem.to_string(),
-        }
+        ArchiveError::Damaged { name: name.to_owned(), problem: problem.to_string() }
     }
 
     /// The `reason` in `/member`.

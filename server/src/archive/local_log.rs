@@ -30,10 +30,7 @@ pub(super) fn find_overlap(
     committed: Zxid,
 ) -> Result<Overlap> {
     let gaps = list_gaps(snapshots)?;
-    let snapshots: Vec<Zxid> = list_snapshots(snapshots)?
-        .iter()
-        .map(|file| file.zxid)
-        .collect();
+    let snapshots: Vec<Zxid> = list_snapshots(snapshots)?.iter().map(|file| file.zxid).collect();
     // Where a new epoch starts, only the leader's snapshot or its gap file shows a hole.
     let known = [&snapshots[..], &gaps].concat();
     let read = |reader: &mut LogReader| match reader.next().transpose() {
@@ -46,9 +43,7 @@ pub(super) fn find_overlap(
     match read(&mut reader)? {
         Some((zxid, record)) if zxid == head => overlap.record = Some(record),
         Some((zxid, _)) if head < committed => {
-            let passes = reader
-                .last_skipped()
-                .is_some_and(|before| is_next(before, zxid, &known));
+            let passes = reader.last_skipped().is_some_and(|before| is_next(before, zxid, &known));
             overlap.has_forked = passes && head.counter() > 0;
             // Otherwise, purged files may have had the rest of the epoch.
             let starts_here = zxid == head.next() || snapshots.contains(&head);
@@ -84,11 +79,7 @@ pub(super) struct Tail {
 
 impl Tail {
     pub(super) fn after(last: Zxid, epoch_ends: &[Zxid]) -> Self {
-        Tail {
-            last,
-            reader: None,
-            epoch_ends: epoch_ends.to_vec(),
-        }
+        Tail { last, reader: None, epoch_ends: epoch_ends.to_vec() }
     }
 
     pub(super) fn read_until(
@@ -101,9 +92,7 @@ impl Tail {
             Some(reader) => reader.refresh(logs)?,
             None => self.reader = Some(read_log(logs, self.last.next())?),
         }
-        Ok(iter::from_fn(move || {
-            (self.last < until).then(|| self.read_next())
-        }))
+        Ok(iter::from_fn(move || (self.last < until).then(|| self.read_next())))
     }
 
     fn read_next(&mut self) -> Result<Transaction> {
@@ -138,11 +127,7 @@ mod tests {
         fs::write(dir.join(format!("snapshot.{:x}", zxid(snapshot))), "").unwrap();
         for zxid in log.iter().copied().map(zxid) {
             let mut file = file_header().to_vec();
-            write_record(
-                &mut file,
-                &[&[0; 12][..], &zxid.to_be_bytes(), &[0; 12]].concat(),
-                32,
-            );
+            write_record(&mut file, &[&[0; 12][..], &zxid.to_be_bytes(), &[0; 12]].concat(), 32);
             fs::write(dir.join(format!("log.{zxid:x}")), file).unwrap();
         }
         temp

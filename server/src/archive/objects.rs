@@ -49,21 +49,13 @@ pub(super) struct Connection {
 impl Connection {
     /// Reads the credentials and the key. Reuses `previous` if the credentials are the same.
     pub(super) fn new(location: &Location, previous: Option<Self>) -> Result<Self> {
-        let key = location
-            .encryption_key_file
-            .as_deref()
-            .map(read_key)
-            .transpose()?;
+        let key = location.encryption_key_file.as_deref().map(read_key).transpose()?;
         let credentials = location.read_credentials()?;
         let store = match previous {
             Some(previous) if previous.credentials == credentials => previous.store,
             _ => Store::new(location, &credentials)?,
         };
-        Ok(Connection {
-            store,
-            credentials,
-            key,
-        })
+        Ok(Connection { store, credentials, key })
     }
 
     /// The objects that the manifest names; `None` if there is no manifest.
@@ -76,9 +68,7 @@ impl Connection {
             manifest.format == FORMAT && u64::from_str_radix(&manifest.history, 16).is_ok()
         });
         let unknown = || ArchiveError::damaged(MANIFEST, "this release does not know its format");
-        let Manifest {
-            history, key_check, ..
-        } = manifest.ok_or_else(unknown)?;
+        let Manifest { history, key_check, .. } = manifest.ok_or_else(unknown)?;
         let objects = self.objects(history);
         let problem = match (key_check, objects.key_check()) {
             (stored, given) if stored == given => return Ok(Some(objects)),
@@ -97,11 +87,7 @@ impl Connection {
     }
 
     pub(super) fn objects(&self, history: String) -> Objects {
-        Objects {
-            store: self.store.clone(),
-            key: self.key.clone(),
-            history,
-        }
+        Objects { store: self.store.clone(), key: self.key.clone(), history }
     }
 }
 
@@ -129,11 +115,8 @@ impl Objects {
     }
 
     pub(super) fn put_manifest(&self) -> Result<()> {
-        let manifest = Manifest {
-            format: FORMAT,
-            history: self.history.clone(),
-            key_check: self.key_check(),
-        };
+        let manifest =
+            Manifest { format: FORMAT, history: self.history.clone(), key_check: self.key_check() };
         self.store.put(MANIFEST, |out| {
             serde_json::to_writer(out, &manifest).map_err(ArchiveError::local)?;
             Ok(false)
@@ -161,10 +144,7 @@ impl Objects {
     }
 
     pub(super) fn put_heartbeat(&self, at: Position) -> Result<()> {
-        let heartbeat = Heartbeat {
-            zxid: at.zxid.0,
-            time_ms: at.time.0,
-        };
+        let heartbeat = Heartbeat { zxid: at.zxid.0, time_ms: at.time.0 };
         let text = serde_json::to_vec(&heartbeat).map_err(ArchiveError::local)?;
         self.put(HEARTBEAT, &text[..]).map(drop)
     }
@@ -206,8 +186,7 @@ impl Objects {
             }
         }
         let hasher = self.hasher().chain_update(&file);
-        end.map(|end| self.put_object(Kind::Segment, after, end, hasher, &file[..]))
-            .transpose()
+        end.map(|end| self.put_object(Kind::Segment, after, end, hasher, &file[..])).transpose()
     }
 
     fn put_object(
@@ -231,8 +210,7 @@ impl Objects {
     }
 
     pub(super) fn delete(&self, names: impl IntoIterator<Item = String>) -> Result<()> {
-        self.store
-            .delete(names.into_iter().map(|name| self.path(&name)))
+        self.store.delete(names.into_iter().map(|name| self.path(&name)))
     }
 
     /// A small object; `None` if it is missing or damaged.
@@ -249,9 +227,7 @@ impl Objects {
 
     pub(super) fn get(&self, object: &Object) -> Result<Download> {
         let name = self.path(&object.name());
-        let missing = self
-            .store
-            .error("read", format!("{name} was deleted meanwhile"));
+        let missing = self.store.error("read", format!("{name} was deleted meanwhile"));
         let mut download =
             Download::start(&self.store.patient(), name, self.key.as_deref())?.ok_or(missing)?;
         download.expected = Some((self.hasher(), object.checksum));
@@ -269,10 +245,7 @@ impl Objects {
         // The listing of a directory has no order: it can miss a new segment and have a newer one.
         if let Some(gap) = catalog.lost_end() {
             let again = self.list_from(Some(gap.from.zxid), Catalog::default())?;
-            let missed = again
-                .segments
-                .into_iter()
-                .filter(|it| it.after < gap.to.zxid);
+            let missed = again.segments.into_iter().filter(|it| it.after < gap.to.zxid);
             catalog.segments.extend(missed);
         }
         Ok(catalog)
@@ -297,35 +270,22 @@ impl Objects {
         // In the opposite order of uploads, so that a concurrent upload does not look like a gap.
         let heartbeat = self.get_optional(HEARTBEAT)?.unwrap_or_default();
         let heartbeat = serde_json::from_slice::<Heartbeat>(&heartbeat).ok();
-        catalog.heartbeat = heartbeat.map(|at| Position {
-            zxid: Zxid(at.zxid),
-            time: WallMs(at.time_ms),
-        });
+        catalog.heartbeat =
+            heartbeat.map(|at| Position { zxid: Zxid(at.zxid), time: WallMs(at.time_ms) });
         let offset = first.map(|zxid| format!("{:016x}", zxid.0));
         let mut markers = BTreeSet::new();
         for dir in ["snapshots", "logs"] {
-            self.store
-                .list(&self.path(dir), offset.as_deref(), |file, meta| {
-                    let name = format!("{dir}/{file}");
-                    if let Some(name) = name.strip_suffix(DAMAGED_SUFFIX) {
-                        markers.extend(Object::parse(name, 0));
-                    } else if let Some(object) = Object::parse(&name, meta.size) {
-                        catalog.insert(object);
-                    }
-                })?;
+            self.store.list(&self.path(dir), offset.as_deref(), |file, meta| {
+                let name = format!("{dir}/{file}");
+                if let Some(name) = name.strip_suffix(DAMAGED_SUFFIX) {
+                    markers.extend(Object::parse(name, 0));
+                } else if let Some(object) = Object::parse(&name, meta.size) {
+                    catalog.insert(object);
+                }
+            })?;
         }
-        let is_marked = |object: &Object| {
-            markers.contains(&Object {
-                bytes: 0,
-                ..*object
-            })
-        };
-        for object in catalog
-            .objects()
-            .copied()
-            .filter(is_marked)
-            .collect::<Vec<_>>()
-        {
+        let is_marked = |object: &Object| markers.contains(&Object { bytes: 0, ..*object });
+        for object in catalog.objects().copied().filter(is_marked).collect::<Vec<_>>() {
             catalog.mark_damaged(object);
         }
         Ok(catalog)
@@ -334,11 +294,10 @@ impl Objects {
     /// The names of the session journals, with the times of their uploads.
     pub(super) fn list_journals(&self) -> Result<BTreeSet<(String, WallMs)>> {
         let mut journals = BTreeSet::new();
-        self.store
-            .list(&self.path("sessions"), None, |file, meta| {
-                let uploaded = WallMs(meta.last_modified.timestamp_millis());
-                journals.insert((format!("sessions/{file}"), uploaded));
-            })?;
+        self.store.list(&self.path("sessions"), None, |file, meta| {
+            let uploaded = WallMs(meta.last_modified.timestamp_millis());
+            journals.insert((format!("sessions/{file}"), uploaded));
+        })?;
         Ok(journals)
     }
 }
@@ -352,9 +311,9 @@ fn read_chunk(file: impl Read) -> Result<Vec<u8>> {
     let mut chunk = Vec::with_capacity(CHUNK_BYTES + TAG_BYTES);
     match file.take(CHUNK_BYTES as u64).read_to_end(&mut chunk) {
         Ok(_) => Ok(chunk),
-        Err(error) => Err(ArchiveError::Local(format!(
-            "can't read a file for the archive: {error}"
-        ))),
+        Err(error) => {
+            Err(ArchiveError::Local(format!("can't read a file for the archive: {error}")))
+        }
     }
 }
 
@@ -424,18 +383,12 @@ impl Download {
 
     /// The error of a parser that has read from here: damage, unless the download itself failed.
     pub(super) fn error(&self, problem: &str) -> ArchiveError {
-        self.failure
-            .clone()
-            .unwrap_or_else(|| ArchiveError::damaged(&self.name, problem))
+        self.failure.clone().unwrap_or_else(|| ArchiveError::damaged(&self.name, problem))
     }
 
     pub(super) fn into_vec(mut self) -> Result<Vec<u8>> {
         let mut content = Vec::new();
-        match self
-            .by_ref()
-            .take(OBJECT_BYTES_MAX)
-            .read_to_end(&mut content)
-        {
+        match self.by_ref().take(OBJECT_BYTES_MAX).read_to_end(&mut content) {
             Ok(_) if self.is_last_chunk => Ok(content),
             _ => Err(self.error("it is too large")),
         }
@@ -478,13 +431,7 @@ mod tests {
         for key in [None, KEY] {
             let objects = connect(dir.path(), key).create().unwrap();
             for len in [1, CHUNK_BYTES, CHUNK_BYTES + 1, 8 << 20] {
-                let (content, at) = (
-                    vec![7; len],
-                    Position {
-                        zxid: Zxid(1),
-                        time: WallMs(1),
-                    },
-                );
+                let (content, at) = (vec![7; len], Position { zxid: Zxid(1), time: WallMs(1) });
                 let object = objects.put_snapshot(at, || Ok(&content[..])).unwrap();
                 let read = || objects.get(&object).unwrap().into_vec();
                 assert!(read().unwrap() == content);
@@ -512,10 +459,7 @@ mod tests {
         assert!(is_accepted("a", stored.len()));
         assert!(!is_accepted("b", stored.len()));
         for chunks in 0..=2 {
-            assert!(!is_accepted(
-                "a",
-                SALT_BYTES + chunks * (CHUNK_BYTES + TAG_BYTES)
-            ));
+            assert!(!is_accepted("a", SALT_BYTES + chunks * (CHUNK_BYTES + TAG_BYTES)));
         }
     }
 
@@ -523,19 +467,11 @@ mod tests {
     fn a_wrong_missing_or_needless_key_is_named() {
         let dir = tempfile::tempdir().unwrap();
         for (written, read, expected) in [
-            (
-                KEY,
-                Some("another key with at least 32 bytes"),
-                "with another key",
-            ),
+            (KEY, Some("another key with at least 32 bytes"), "with another key"),
             (KEY, None, "add its encryption key"),
             (None, KEY, "is not encrypted"),
         ] {
-            connect(dir.path(), written)
-                .create()
-                .unwrap()
-                .put_manifest()
-                .unwrap();
+            connect(dir.path(), written).create().unwrap().put_manifest().unwrap();
             let error = connect(dir.path(), read).open().err().unwrap();
             assert!(error.to_string().contains(expected), "{error}");
         }
@@ -546,10 +482,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let objects = connect(dir.path(), None).create().unwrap();
         for at in 1..=3 {
-            let at = Position {
-                zxid: Zxid(at),
-                time: WallMs(at),
-            };
+            let at = Position { zxid: Zxid(at), time: WallMs(at) };
             objects.put_snapshot(at, || Ok(io::empty())).unwrap();
         }
         let listed = |time| objects.list_since(WallMs(time)).unwrap().snapshots.len();
@@ -561,9 +494,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let objects = connect(dir.path(), None).create().unwrap();
         let add = |name: String| {
-            let path = dir
-                .path()
-                .join(objects.path(&format!("{name}-0-{:016x}", 0)));
+            let path = dir.path().join(objects.path(&format!("{name}-0-{:016x}", 0)));
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, "").unwrap();
         };

@@ -112,18 +112,10 @@ impl Archive {
         };
         let (snapshots, segments): (Vec<_>, Vec<_>) = match scope {
             Scope::Newest => (vec![newest], catalog.chain(newest.last).collect()),
-            Scope::After(zxid) => (
-                vec![newest],
-                catalog
-                    .segments
-                    .iter()
-                    .filter(|it| it.last > zxid)
-                    .collect(),
-            ),
-            Scope::All => (
-                catalog.snapshots.iter().collect(),
-                catalog.segments.iter().collect(),
-            ),
+            Scope::After(zxid) => {
+                (vec![newest], catalog.segments.iter().filter(|it| it.last > zxid).collect())
+            }
+            Scope::All => (catalog.snapshots.iter().collect(), catalog.segments.iter().collect()),
         };
         let total = total_bytes(snapshots.iter().chain(&segments).copied());
         let mut done = 0_u64;
@@ -174,9 +166,7 @@ impl Objects {
         let mut download = self.get(snapshot)?;
         let mut secret = None;
         let checked = scan_parts(&mut download, snapshot.last, &mut |part| {
-            if let SnapshotPart::Node {
-                path, data, stat, ..
-            } = part
+            if let SnapshotPart::Node { path, data, stat, .. } = part
                 && path == SECRET_NODE.as_bytes()
             {
                 secret = data.map(|data| (Bytes::copy_from_slice(data), stat.mtime));
@@ -213,10 +203,7 @@ impl Objects {
             }
             let (segment, task) = started.pop_front()?;
             let result = runtime.block_on(task);
-            Some((
-                segment,
-                result.unwrap_or_else(|error| Err(ArchiveError::local(error))),
-            ))
+            Some((segment, result.unwrap_or_else(|error| Err(ArchiveError::local(error)))))
         })
     }
 }
@@ -227,9 +214,7 @@ fn parse_segment(segment: &Object, file: &Bytes) -> std::result::Result<Vec<Tran
         (&file[FILE_HEADER_LEN..], segment.after, Vec::new());
     loop {
         match parse_record(rest) {
-            Parsed::Record {
-                zxid, payload, len, ..
-            } if follows(last, zxid) => {
+            Parsed::Record { zxid, payload, len, .. } if follows(last, zxid) => {
                 let transaction = Transaction::new(file.slice_ref(payload));
                 transactions.push(transaction.map_err(|error| error.to_string())?);
                 (rest, last) = (&rest[len..], zxid);
@@ -263,10 +248,8 @@ impl Source for Archive {
 
     fn transactions(&self, mut after: Zxid) -> HistoryResult<Transactions<'_>> {
         let mut segments = self.objects.prefetch(self.catalog.chain(after));
-        let (mut current, mut end) = (
-            Vec::<Transaction>::new().into_iter(),
-            self.catalog.highest_zxid(),
-        );
+        let (mut current, mut end) =
+            (Vec::<Transaction>::new().into_iter(), self.catalog.highest_zxid());
         Ok(Box::new(iter::from_fn(move || {
             while after < end {
                 if let Some(next) = current.find(|next| next.zxid > after) {

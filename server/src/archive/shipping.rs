@@ -43,9 +43,8 @@ pub(super) fn run(archiver: &Archiver) {
         // A member that is behind still ships what it has.
         shipper.synced_at = is_active.then(|| archiver.sync().ok()).flatten();
         let committed = archiver.committed();
-        let result = committed
-            .clone()
-            .and_then(|committed| shipper.run_round(committed, is_active));
+        let result =
+            committed.clone().and_then(|committed| shipper.run_round(committed, is_active));
         if let Err(error) = &result {
             (shipper.tail, *archiver.shipped.lock()) = (None, None);
             if !matches!(error, ArchiveError::Storage { .. }) {
@@ -124,10 +123,7 @@ impl Shipper<'_> {
             return Ok(None);
         };
         if !self.is_proved(&objects)? {
-            let Some(head) = self
-                .find_head(&objects)?
-                .filter(|head| head.last > Zxid::ZERO)
-            else {
+            let Some(head) = self.find_head(&objects)?.filter(|head| head.last > Zxid::ZERO) else {
                 return Ok(None);
             };
             self.prove(&objects, &head)?;
@@ -144,20 +140,13 @@ impl Shipper<'_> {
     ) -> Result<Option<Objects>> {
         let archiver = self.archiver;
         let serving_since = committed.serving_since;
-        let previous = self
-            .proved
-            .take()
-            .filter(|it| it.serving_since == serving_since);
-        self.snapshot
-            .take_if(|it| it.serving_since != serving_since);
+        let previous = self.proved.take().filter(|it| it.serving_since == serving_since);
+        self.snapshot.take_if(|it| it.serving_since != serving_since);
         let (objects, mut tail) = match (found, previous, self.tail.take()) {
             (Some(objects), Some(previous), tail)
                 if objects.history == previous.objects.history =>
             {
-                (
-                    objects,
-                    tail.unwrap_or_else(|| Tail::after(previous.last, &self.epoch_ends)),
-                )
+                (objects, tail.unwrap_or_else(|| Tail::after(previous.last, &self.epoch_ends)))
             }
             (found, ..) => {
                 *archiver.shipped.lock() = None;
@@ -231,8 +220,7 @@ impl Shipper<'_> {
                 self.archiver.status.lock().current_at =
                     catalog.end().map_or(head.time, |end| end.time);
             });
-            self.snapshot
-                .take_if(|snapshot| continues || snapshot.at.zxid <= head.last);
+            self.snapshot.take_if(|snapshot| continues || snapshot.at.zxid <= head.last);
             if continues {
                 let start = self.find_fillable_gap()?.unwrap_or(head.last);
                 return Ok(Some((objects, start)));
@@ -240,8 +228,7 @@ impl Shipper<'_> {
         }
         let snapshot = self.upload_snapshot(&objects)?;
         warn!(until = %snapshot.last, "the archive has a gap: this member's log does not reach back to its end");
-        self.archiver
-            .update_catalog(&objects, |catalog| catalog.insert(snapshot));
+        self.archiver.update_catalog(&objects, |catalog| catalog.insert(snapshot));
         Ok(Some((objects, snapshot.last)))
     }
 
@@ -258,10 +245,7 @@ impl Shipper<'_> {
             return Ok(None);
         };
         let (start, durable) = (gap.from.zxid, self.archiver.committed()?.durable);
-        Ok(self
-            .read_backlog(start, durable)?
-            .continues
-            .then_some(start))
+        Ok(self.read_backlog(start, durable)?.continues.then_some(start))
     }
 
     fn read_backlog(&mut self, head: Zxid, durable: Zxid) -> Result<Overlap> {
@@ -311,16 +295,12 @@ impl Shipper<'_> {
         self.note_proved(&objects)?;
         objects.put_manifest()?;
         *self.archiver.catalog.lock() = (objects.history.clone(), Catalog::default());
-        self.archiver
-            .update_catalog(&objects, |catalog| catalog.insert(snapshot));
+        self.archiver.update_catalog(&objects, |catalog| catalog.insert(snapshot));
         Ok(Some((objects, snapshot.last)))
     }
 
     fn upload_snapshot(&mut self, objects: &Objects) -> Result<Object> {
-        let local = self
-            .snapshot
-            .take()
-            .map_or_else(|| self.archiver.take_snapshot(), Ok)?;
+        let local = self.snapshot.take().map_or_else(|| self.archiver.take_snapshot(), Ok)?;
         let snapshot = self.snapshot.insert(local).upload(objects)?;
         self.snapshot = None;
         Ok(snapshot)
@@ -409,18 +389,14 @@ impl Shipper<'_> {
         // The directory may not exist yet, and old files are deleted at any time.
         let entries = fs::read_dir(self.archiver.data_dir.join("sessions"));
         for entry in entries.into_iter().flatten().flatten() {
-            if let Some(start) = entry
-                .file_name()
-                .to_str()
-                .and_then(|it| it.strip_suffix(".jsonl"))
+            if let Some(start) = entry.file_name().to_str().and_then(|it| it.strip_suffix(".jsonl"))
                 && let Ok(meta) = entry.metadata()
             {
                 let name = format!("sessions/{start}-{}.jsonl", self.archiver.server_id);
                 journals.insert(objects.path(&name), (name, entry.path(), meta.len()));
             }
         }
-        self.journal_sizes
-            .retain(|key, _| journals.contains_key(key));
+        self.journal_sizes.retain(|key, _| journals.contains_key(key));
         journals.retain(|key, (.., size)| self.journal_sizes.get(key) != Some(size));
         for (key, (name, path, size)) in journals.into_iter().rev().take(UPLOADS_MAX) {
             if let Ok(file) = File::open(path) {
@@ -446,11 +422,7 @@ fn compare(
     }
     let digest_of = |record: &[u8]| Some(TxnEntry::from_slice(record).ok()?.digest?.tree_digest);
     let tree_digest = (committed.position.zxid == head.last).then_some(committed.digest);
-    let own = overlap
-        .record
-        .as_deref()
-        .and_then(digest_of)
-        .or(tree_digest);
+    let own = overlap.record.as_deref().and_then(digest_of).or(tree_digest);
     let mut is_unique = own != Some(Database::new().digest());
     let archived = if head.kind == Kind::Segment {
         let record = objects.read_segment(head)?.pop().map(|last| last.payload);

@@ -111,12 +111,8 @@ impl Status {
             return Ok(());
         }
         if self.backups.len() == BACKUPS_MAX {
-            let oldest = self
-                .backups
-                .iter()
-                .position(|backup| backup.outcome.is_some());
-            self.backups
-                .remove(oldest.ok_or("too many backups are running; try again later")?);
+            let oldest = self.backups.iter().position(|backup| backup.outcome.is_some());
+            self.backups.remove(oldest.ok_or("too many backups are running; try again later")?);
         }
         self.backups.push(Backup {
             name: name.to_owned(),
@@ -133,11 +129,7 @@ impl Status {
 
     pub(super) fn complete_backups(&mut self, requested_until: Instant, snapshot: &Object) {
         let to = snapshot.end();
-        let mut starts = self
-            .summary
-            .iter()
-            .flat_map(|it| &it.ranges)
-            .map(|range| range.from);
+        let mut starts = self.summary.iter().flat_map(|it| &it.ranges).map(|range| range.from);
         let from = starts.rfind(|from| from.zxid <= to.zxid).unwrap_or(to);
         for backup in &mut self.backups {
             if backup.requested <= requested_until {
@@ -151,26 +143,17 @@ impl Status {
     }
 
     fn lag_seconds(&self, applied: Zxid) -> f64 {
-        if self.archived >= Some(applied) {
-            0.0
-        } else {
-            seconds_since(self.current_at)
-        }
+        if self.archived >= Some(applied) { 0.0 } else { seconds_since(self.current_at) }
     }
 
     /// The field `archive` of `/member`. `applied` is the tree's last transaction.
     pub(crate) fn page(&self, applied: Zxid) -> Value {
         let span = |range: &Range| json!({"from": range.from, "until": range.to});
         let summary = self.summary.as_ref();
-        let gaps = summary.map_or(&[][..], |it| {
-            &it.gaps[it.gaps.len().saturating_sub(GAPS_SHOWN)..]
-        });
-        let restorable = summary.and_then(|it| {
-            Some(Range {
-                from: it.ranges.first()?.from,
-                to: it.ranges.last()?.to,
-            })
-        });
+        let gaps =
+            summary.map_or(&[][..], |it| &it.gaps[it.gaps.len().saturating_sub(GAPS_SHOWN)..]);
+        let restorable = summary
+            .and_then(|it| Some(Range { from: it.ranges.first()?.from, to: it.ranges.last()?.to }));
         let backups = self.backups.iter().map(|backup| {
             let (state, done, error) = match &backup.outcome {
                 None => ("running", None, None),
@@ -216,29 +199,17 @@ impl Status {
             return;
         }
         report.set(&METRICS.archive_lag_seconds, self.lag_seconds(applied));
-        report.set(
-            &METRICS.archive_failing,
-            u8::from(self.errors.iter().any(Option::is_some)),
-        );
+        report.set(&METRICS.archive_failing, u8::from(self.errors.iter().any(Option::is_some)));
         if let Some(summary) = &self.summary {
             report.set(&METRICS.archive_gaps, summary.gaps.len());
             report.set(&METRICS.archive_size_bytes, summary.bytes);
             if let Some(newest) = summary.newest_snapshot {
-                report.set(
-                    &METRICS.archive_snapshot_age_seconds,
-                    seconds_since(newest.time),
-                );
+                report.set(&METRICS.archive_snapshot_age_seconds, seconds_since(newest.time));
             }
         }
         if let Some((time, result)) = &self.verification {
-            report.set(
-                &METRICS.archive_verification_failed,
-                u8::from(result.is_err()),
-            );
-            report.set(
-                &METRICS.archive_verification_age_seconds,
-                seconds_since(*time),
-            );
+            report.set(&METRICS.archive_verification_failed, u8::from(result.is_err()));
+            report.set(&METRICS.archive_verification_age_seconds, seconds_since(*time));
         }
     }
 }

@@ -30,11 +30,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Separate from the runtimes that serve clients. Its threads inherit the first user's priority.
 static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
     let mut builder = runtime::Builder::new_multi_thread();
-    builder
-        .worker_threads(1)
-        .thread_name("archive-io")
-        .enable_all()
-        .build()
+    builder.worker_threads(1).thread_name("archive-io").enable_all().build()
 });
 
 /// Where an archive is, and what gives access to it.
@@ -98,9 +94,7 @@ impl Location {
 }
 
 fn is_setting(name: &str) -> bool {
-    ["aws_", "google_", "azure_"]
-        .iter()
-        .any(|prefix| name.starts_with(prefix))
+    ["aws_", "google_", "azure_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// The objects below a URL.
@@ -127,10 +121,7 @@ impl Store {
                 ))
             })
         };
-        let (client, root) = build(RetryConfig {
-            max_retries: 3,
-            ..RetryConfig::default()
-        })?;
+        let (client, root) = build(RetryConfig { max_retries: 3, ..RetryConfig::default() })?;
         let (patient_client, _) = build(RetryConfig {
             max_retries: 10,
             // A broken download is resumed only this long after its start.
@@ -151,10 +142,7 @@ impl Store {
 
     /// The same store, with more retries for all requests.
     pub(super) fn patient(&self) -> Self {
-        Store {
-            client: Arc::clone(&self.patient_client),
-            ..self.clone()
-        }
+        Store { client: Arc::clone(&self.patient_client), ..self.clone() }
     }
 
     fn path(&self, name: &str) -> Path {
@@ -163,11 +151,7 @@ impl Store {
 
     pub(super) fn error(&self, doing: &'static str, problem: String) -> ArchiveError {
         let url = self.url.clone();
-        ArchiveError::Storage {
-            doing,
-            url,
-            problem,
-        }
+        ArchiveError::Storage { doing, url, problem }
     }
 
     fn wait<T>(
@@ -176,9 +160,7 @@ impl Store {
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T> {
         // `object_store` panics if a setting does not fit into a URI or a header.
-        let result = self
-            .runtime
-            .block_on(AssertUnwindSafe(request).catch_unwind());
+        let result = self.runtime.block_on(AssertUnwindSafe(request).catch_unwind());
         let result = result.map_err(|_| self.error(doing, "a setting is invalid".into()))?;
         result.map_err(|error| self.error(doing, summarize(&error)))
     }
@@ -242,9 +224,9 @@ impl Store {
         let dir = self.path(dir);
         self.wait("list", async {
             let mut objects = match offset {
-                Some(offset) => self
-                    .patient_client
-                    .list_with_offset(Some(&dir), &dir.clone().join(offset)),
+                Some(offset) => {
+                    self.patient_client.list_with_offset(Some(&dir), &dir.clone().join(offset))
+                }
                 None => self.patient_client.list(Some(&dir)),
             };
             while let Some(object) = objects.try_next().await? {
@@ -258,9 +240,7 @@ impl Store {
     pub(super) fn delete(&self, names: impl Iterator<Item = String>) -> Result<()> {
         let paths: Vec<_> = names.map(|name| self.path(&name)).collect();
         self.wait("delete from", async {
-            let mut results = self
-                .client
-                .delete_stream(stream::iter(paths).map(Ok).boxed());
+            let mut results = self.client.delete_stream(stream::iter(paths).map(Ok).boxed());
             while let Some(result) = results.next().await {
                 unless_missing(result)?;
             }
@@ -293,35 +273,21 @@ fn build_client(
         return Ok((Arc::new(LocalFileSystem::new().with_fsync(true)), root));
     }
 
-    let mut names = url
-        .host_str()
-        .into_iter()
-        .chain(location.region.as_deref())
-        .flat_map(str::chars);
+    let mut names =
+        url.host_str().into_iter().chain(location.region.as_deref()).flat_map(str::chars);
     if !names.all(|letter| letter.is_ascii_alphanumeric() || "._-".contains(letter)) {
         return Err("bucket and region may have only letters, digits and ._-".into());
     }
     let variables = std::env::vars_os().filter_map(|(name, value)| {
-        Some((
-            name.to_str()?.to_ascii_lowercase(),
-            value.into_string().ok()?,
-        ))
+        Some((name.to_str()?.to_ascii_lowercase(), value.into_string().ok()?))
     });
     let mut settings: Vec<_> = variables.filter(|(name, _)| is_setting(name)).collect();
     settings.extend(credentials.clone());
-    settings.extend(
-        location
-            .region
-            .clone()
-            .map(|region| ("aws_region".into(), region)),
-    );
+    settings.extend(location.region.clone().map(|region| ("aws_region".into(), region)));
     if let Some(endpoint) = &location.endpoint {
         let endpoint = parse(endpoint).filter(|url| matches!(url.scheme(), "http" | "https"));
         let endpoint = endpoint.ok_or("the endpoint must be https://HOST or http://HOST")?;
-        settings.push((
-            "allow_http".into(),
-            (endpoint.scheme() == "http").to_string(),
-        ));
+        settings.push(("allow_http".into(), (endpoint.scheme() == "http").to_string()));
         for name in ["aws_endpoint_url_s3", "google_base_url", "azure_endpoint"] {
             settings.push((name.into(), endpoint.as_str().trim_end_matches('/').into()));
         }
@@ -360,9 +326,7 @@ fn client_options(credentials: &Credentials) -> object_store::Result<ClientOptio
         .with_no_system_certificates(true)
         .with_timeout_disabled()
         .with_read_timeout(RESPONSE_TIMEOUT);
-    Ok(roots
-        .into_iter()
-        .fold(options, ClientOptions::with_root_certificate))
+    Ok(roots.into_iter().fold(options, ClientOptions::with_root_certificate))
 }
 
 /// The root cause, with only the error code of a response's body: S3 repeats tokens in the rest.
@@ -372,14 +336,9 @@ fn summarize(mut error: &dyn Error) -> String {
     }
     let text = error.to_string();
     let start = text.split(['<', '{', '?', '"']).next().unwrap_or_default();
-    let code = text
-        .split_once("<Code>")
-        .and_then(|(_, rest)| rest.split('<').next());
+    let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split('<').next());
     let summary = start.chars().chain(code.unwrap_or_default().chars());
-    summary
-        .filter(|letter| !letter.is_control())
-        .take(200)
-        .collect()
+    summary.filter(|letter| !letter.is_control()).take(200).collect()
 }
 
 #[cfg(test)]
@@ -394,31 +353,17 @@ mod tests {
 
     #[test]
     fn a_setting_that_no_request_can_have_is_an_error() {
-        let names = [
-            "aws_access_key_id",
-            "aws_secret_access_key",
-            "aws_endpoint_url_s3",
-        ];
+        let names = ["aws_access_key_id", "aws_secret_access_key", "aws_endpoint_url_s3"];
         let credentials = names.map(|name| (name.into(), "a b".into())).into();
-        let location = Location {
-            url: "s3://b".into(),
-            ..Location::default()
-        };
-        assert!(
-            Store::new(&location, &credentials)
-                .and_then(|store| store.get("a"))
-                .is_err()
-        );
+        let location = Location { url: "s3://b".into(), ..Location::default() };
+        assert!(Store::new(&location, &credentials).and_then(|store| store.get("a")).is_err());
     }
 
     #[test]
     fn only_the_four_kinds_of_urls_are_accepted_and_none_with_a_password() {
         let credentials = [("azure_storage_account_name".into(), "account".into())].into();
         let error = |url: &str| {
-            let location = Location {
-                url: url.into(),
-                ..Location::default()
-            };
+            let location = Location { url: url.into(), ..Location::default() };
             Store::new(&location, &credentials).err()
         };
         for url in ["s3://b", "gs://b/p", "az://b/p/", "file:///p"] {

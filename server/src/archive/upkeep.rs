@@ -40,17 +40,11 @@ fn upload_snapshot_if_due(archiver: &Archiver, pending: &mut Option<LocalSnapsho
     }
     pending.take_if(|local| local.serving_since != shipped.serving_since);
     // The log goes first. Otherwise, the next archiver would continue after a gap.
-    if let Some(local) = pending
-        .as_mut()
-        .filter(|local| local.at.zxid <= shipped.last)
-    {
+    if let Some(local) = pending.as_mut().filter(|local| local.at.zxid <= shipped.last) {
         local.at.time = archiver.catalog.lock().1.snapshot_time(local.at);
         let snapshot = local.upload(&shipped.objects)?;
         archiver.update_catalog(&shipped.objects, |catalog| catalog.insert(snapshot));
-        archiver
-            .status
-            .lock()
-            .complete_backups(local.started, &snapshot);
+        archiver.status.lock().complete_backups(local.started, &snapshot);
         *pending = None;
     }
     Ok(())
@@ -71,21 +65,14 @@ pub(super) fn run_verification(archiver: &Archiver) {
             continue;
         }
         let result = verify(archiver, shipped.objects, verified).map(|found| {
-            let Verified {
-                archive,
-                expired,
-                deletion,
-            } = found;
-            let expiry = expired
-                .and_then(|expired| expire(archiver, &archive, &expired))
-                .inspect_err(
+            let Verified { archive, expired, deletion } = found;
+            let expiry =
+                expired.and_then(|expired| expire(archiver, &archive, &expired)).inspect_err(
                     |error| warn!(%error, "expired objects stay until the next verification"),
                 );
             archiver.status.lock().expiry_error = expiry.err();
-            (verified, due) = (
-                archive.catalog.snapshots.last().copied(),
-                Instant::now() + VERIFICATION_INTERVAL,
-            );
+            (verified, due) =
+                (archive.catalog.snapshots.last().copied(), Instant::now() + VERIFICATION_INTERVAL);
             deletion
         });
         archiver.status.lock().verification = Some((now(), result.clone().flatten()));
@@ -110,10 +97,7 @@ struct Verified {
 fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Result<Verified> {
     let before = archiver.catalog.lock().1.clone();
     let archive = Archive::list(objects)?;
-    let Archive {
-        objects,
-        catalog: listed,
-    } = &archive;
+    let Archive { objects, catalog: listed } = &archive;
     check_no_other_ensemble(archiver, listed)?;
     let deletion = check_no_early_deletion(archiver, &before, listed)
         .inspect_err(|error| warn!(%error, "older moments can't be restored any more"));
@@ -134,18 +118,12 @@ fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Re
         }
     });
     if let Err(ArchiveError::Damaged { name, .. }) = &result
-        && let Some(object) = listed
-            .objects()
-            .find(|object| name.ends_with(&object.name()))
+        && let Some(object) = listed.objects().find(|object| name.ends_with(&object.name()))
     {
         objects.put(&(object.name() + DAMAGED_SUFFIX), io::empty())?;
         archiver.update_catalog(objects, |catalog| catalog.mark_damaged(*object));
     }
-    Ok(Verified {
-        expired: result?,
-        archive,
-        deletion,
-    })
+    Ok(Verified { expired: result?, archive, deletion })
 }
 
 /// A copy of the ensemble's disks passes the proof of the history, and continues in a later epoch.
@@ -224,17 +202,12 @@ fn expire(
     for group in expired.chunk_by(|a, b| a.kind == b.kind) {
         objects.delete(group.iter().map(Object::name))?;
     }
-    let marked = expired
-        .iter()
-        .filter(|object| catalog.damaged.contains(object));
+    let marked = expired.iter().filter(|object| catalog.damaged.contains(object));
     objects.delete(marked.map(|object| object.name() + DAMAGED_SUFFIX))?;
     archiver.update_catalog(objects, |catalog| {
         expired.iter().for_each(|object| catalog.remove(object))
     });
-    info!(
-        objects = expired.len(),
-        "deleted expired objects from the archive"
-    );
+    info!(objects = expired.len(), "deleted expired objects from the archive");
 
     let mut journals = objects.list_journals()?;
     journals.retain(|(_, uploaded)| uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS);

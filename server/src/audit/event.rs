@@ -47,10 +47,7 @@ pub(crate) struct Login {
 impl Login {
     /// `scheme` is empty if the request was refused without decoding it.
     pub(crate) fn new(scheme: &str, outcome: Outcome) -> Self {
-        Login {
-            scheme: cut(scheme),
-            outcome,
-        }
+        Login { scheme: cut(scheme), outcome }
     }
 }
 
@@ -88,12 +85,7 @@ impl Event {
 
     /// A request that was refused before it reached the ensemble.
     pub(crate) fn refused(self, op: OpCode, znode: Option<String>, err: ErrorCode) -> Self {
-        Event {
-            operation: operation_name(op),
-            znode,
-            outcome: err.into(),
-            ..self
-        }
+        Event { operation: operation_name(op), znode, outcome: err.into(), ..self }
     }
 
     /// The memory that the event takes in the queue, without `user`.
@@ -102,22 +94,15 @@ impl Event {
             Outcome::Failure(reason) => reason.len(),
             Outcome::Success | Outcome::Invoked => 0,
         };
-        let texts = [&self.scheme, &self.request, &self.znode]
-            .into_iter()
-            .flatten();
-        let acl = self
-            .acl
-            .iter()
-            .flatten()
-            .map(|entry| size_of::<String>() + entry.len());
+        let texts = [&self.scheme, &self.request, &self.znode].into_iter().flatten();
+        let acl = self.acl.iter().flatten().map(|entry| size_of::<String>() + entry.len());
         size_of::<Self>() + error + texts.map(String::len).chain(acl).sum::<usize>()
     }
 
     /// The memory of `user`, which the events of a connection share.
     pub(super) fn user_bytes(&self) -> usize {
         let ids = self.user.iter();
-        ids.map(|id| size_of::<Id>() + id.scheme.len() + id.id.len())
-            .sum()
+        ids.map(|id| size_of::<Id>() + id.scheme.len() + id.id.len()).sum()
     }
 }
 
@@ -186,37 +171,21 @@ fn from_request(client: Event, request: &Request, part: Option<usize>, outcome: 
             // The list has no effect, so it is enough to decode what can fit into a line.
             count = count.min(TEXT_BYTES_MAX);
         }
-        let acl: Vec<_> = (0..count)
-            .map_while(|_| Acl::read(&mut input).ok())
-            .collect();
+        let acl: Vec<_> = (0..count).map_while(|_| Acl::read(&mut input).ok()).collect();
         acl_texts(&acl)
     });
     let znode = match part {
-        Some(part) => parts_of_multi(&request.body)
-            .nth(part)
-            .and_then(|(_, path)| path),
+        Some(part) => parts_of_multi(&request.body).nth(part).and_then(|(_, path)| path),
         None => path_in_request(request.op, &request.body),
     };
-    Event {
-        operation: operation_name(request.op),
-        znode,
-        acl,
-        outcome,
-        ..client
-    }
+    Event { operation: operation_name(request.op), znode, acl, outcome, ..client }
 }
 
 /// A successful change. `None` for a version check, which changes nothing.
 fn from_txn(client: Event, op: OpCode, txn: &Txn) -> Option<Event> {
     let (znode, znode_type) = match txn {
-        Txn::Create {
-            path, ephemeral, ..
-        } => {
-            let kind = if *ephemeral {
-                "ephemeral"
-            } else {
-                "persistent"
-            };
+        Txn::Create { path, ephemeral, .. } => {
+            let kind = if *ephemeral { "ephemeral" } else { "persistent" };
             (Some(path), Some(kind))
         }
         Txn::CreateContainer { path, .. } => (Some(path), Some("container")),
@@ -298,9 +267,7 @@ pub(crate) fn path_in_request(op: OpCode, body: &[u8]) -> Option<String> {
 fn parts_of_multi(body: &[u8]) -> impl Iterator<Item = (OpCode, Option<String>)> {
     let mut input = Reader::new(body);
     iter::from_fn(move || {
-        let header = MultiHeader::read(&mut input)
-            .ok()
-            .filter(|header| !header.done)?;
+        let header = MultiHeader::read(&mut input).ok().filter(|header| !header.done)?;
         let path = read_path(&mut input.clone()).ok().map(|path| cut(&path));
         skip_multi_op(header.op, &mut input).ok()?;
         Some((header.op, path))
@@ -309,15 +276,9 @@ fn parts_of_multi(body: &[u8]) -> impl Iterator<Item = (OpCode, Option<String>)>
 
 /// Everybody's permissions come first and only once, so that no other entries push them out of the line.
 pub(crate) fn acl_texts(acl: &[Acl]) -> Vec<String> {
-    let (everybody, others) = acl
-        .iter()
-        .partition::<Vec<_>, _>(|acl| acl.id.scheme == "world");
+    let (everybody, others) = acl.iter().partition::<Vec<_>, _>(|acl| acl.id.scheme == "world");
     let everybody: BTreeSet<_> = everybody.into_iter().map(entry_text).collect();
-    cut_list(
-        everybody
-            .into_iter()
-            .chain(others.into_iter().map(entry_text)),
-    )
+    cut_list(everybody.into_iter().chain(others.into_iter().map(entry_text)))
 }
 
 /// An identity without secrets: the hash in a `digest` would help to guess the password.
@@ -363,12 +324,7 @@ mod tests {
         let mut body = Writer::new();
         for path in ["/a", "/b", "/c"] {
             let op = OpCode::DELETE;
-            MultiHeader {
-                op,
-                done: false,
-                err: -1,
-            }
-            .write(&mut body);
+            MultiHeader { op, done: false, err: -1 }.write(&mut body);
             body.string(path);
             body.int(-1);
         }
@@ -379,9 +335,7 @@ mod tests {
     #[test]
     fn a_client_that_disconnects_can_not_hide_the_paths_of_a_multi() {
         let recorded = events(&multi_of_three_deletes(), None, true);
-        let recorded = recorded
-            .iter()
-            .map(|it| (it.operation, it.znode.as_deref(), &it.outcome));
+        let recorded = recorded.iter().map(|it| (it.operation, it.znode.as_deref(), &it.outcome));
         let expected = ["/a", "/b", "/c"].map(|path| ("delete", Some(path), &Outcome::Invoked));
         assert_eq!(recorded.collect::<Vec<_>>(), expected);
     }
@@ -393,12 +347,7 @@ mod tests {
         let error = |err| (OpCode::ERROR, Txn::Error { err });
         let refused = |err| Txn::Multi {
             txns: vec![
-                (
-                    OpCode::DELETE,
-                    Txn::Delete {
-                        path: path.clone().into(),
-                    },
-                ),
+                (OpCode::DELETE, Txn::Delete { path: path.clone().into() }),
                 error(err),
                 error(ErrorCode::RUNTIME_INCONSISTENCY),
             ],
@@ -417,10 +366,7 @@ mod tests {
     fn a_client_that_disconnects_can_not_hide_a_new_access_list() {
         let mut body = Writer::new();
         body.string("/a");
-        let entry = |perms, scheme, id| Acl {
-            perms,
-            id: Id::new(scheme, id),
-        };
+        let entry = |perms, scheme, id| Acl { perms, id: Id::new(scheme, id) };
         let mut acl = vec![entry(Perms::ALL, "digest", "bob:hash"); 2_000];
         acl.extend(vec![entry(Perms::READ, "world", "anyone"); 2_000]);
         acl.push(entry(Perms::WRITE, "world", "anyone"));

@@ -80,11 +80,8 @@ impl QueueMemory {
         }
         let free = QUEUE_BYTES_MAX.saturating_sub(self.bytes + size);
         let is_change = event.operation != LOGIN && !matches!(event.outcome, Outcome::Failure(_));
-        let share = if is_change {
-            free * 2
-        } else {
-            free.saturating_sub(BYTES_RESERVED_FOR_CHANGES) / 2
-        };
+        let share =
+            if is_change { free * 2 } else { free.saturating_sub(BYTES_RESERVED_FOR_CHANGES) / 2 };
         let used = self.bytes_by_ip.get(&event.ip).unwrap_or(&0) + size;
         if used > share {
             return false;
@@ -102,11 +99,7 @@ impl QueueState {
             self.note_dropped();
             return;
         }
-        self.entries.push(Entry {
-            event,
-            time,
-            dropped_before: mem::take(&mut self.dropped),
-        });
+        self.entries.push(Entry { event, time, dropped_before: mem::take(&mut self.dropped) });
     }
 
     fn note_dropped(&mut self) {
@@ -121,20 +114,12 @@ impl AuditLog {
     /// # Errors
     /// The system's error, for example if `audit.file` can't be written.
     pub(crate) fn start(config: &AuditConfig) -> io::Result<Self> {
-        let output = Output {
-            file: config.file.clone(),
-            ends_in_partial_line: false,
-        };
+        let output = Output { file: config.file.clone(), ends_in_partial_line: false };
         output.open()?;
         let queue = Arc::new(Queue::default());
         let shared = Arc::clone(&queue);
-        thread::Builder::new()
-            .name("audit".into())
-            .spawn(move || shared.write_to(output))?;
-        Ok(AuditLog {
-            includes_writes: config.includes_writes,
-            queue,
-        })
+        thread::Builder::new().name("audit".into()).spawn(move || shared.write_to(output))?;
+        Ok(AuditLog { includes_writes: config.includes_writes, queue })
     }
 
     /// Queues events. Takes no other lock.
@@ -228,11 +213,7 @@ impl Output {
         let Some(path) = &self.file else {
             return Ok(Box::new(io::stdout()));
         };
-        let file = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .mode(0o640)
-            .open(path);
+        let file = OpenOptions::new().create(true).append(true).mode(0o640).open(path);
         match file {
             Ok(file) => Ok(Box::new(file)),
             Err(error) => {
@@ -254,8 +235,7 @@ impl Output {
                 line.insert(0, '\n');
             }
             self.ends_in_partial_line = true;
-            out.write_all(line.as_bytes())
-                .map_err(|error| (entries.len() - written, error))?;
+            out.write_all(line.as_bytes()).map_err(|error| (entries.len() - written, error))?;
             self.ends_in_partial_line = false;
         }
         Ok(())
@@ -268,10 +248,7 @@ mod tests {
     use crate::proto::Id;
 
     fn event(znode: &str) -> Event {
-        Event {
-            znode: Some(znode.to_owned()),
-            ..Event::default()
-        }
+        Event { znode: Some(znode.to_owned()), ..Event::default() }
     }
 
     #[test]
@@ -292,10 +269,7 @@ mod tests {
     fn lines_after_a_rename_go_to_a_new_file() {
         let dir = tempfile::tempdir().unwrap();
         let (file, renamed) = (dir.path().join("audit.log"), dir.path().join("old"));
-        let config = AuditConfig {
-            file: Some(file.clone()),
-            ..AuditConfig::default()
-        };
+        let config = AuditConfig { file: Some(file.clone()), ..AuditConfig::default() };
         let log = AuditLog::start(&config).unwrap();
         for znode in ["/a", "/b"] {
             log.record([event(znode)]);
@@ -314,10 +288,7 @@ mod tests {
     #[test]
     fn the_largest_multi_fits_also_with_a_long_identity() {
         const SHORTEST_SET_DATA_BYTES: usize = 22;
-        let part = Event {
-            user: [Id::new("digest", "x".repeat(15_000))].into(),
-            ..event("/")
-        };
+        let part = Event { user: [Id::new("digest", "x".repeat(15_000))].into(), ..event("/") };
         let mut memory = QueueMemory::default();
         assert!((0..(1 << 20) / SHORTEST_SET_DATA_BYTES).all(|_| memory.try_reserve(&part)));
     }
@@ -327,14 +298,8 @@ mod tests {
         let mut memory = QueueMemory::default();
         let mut flood = |host, operation| {
             let ip = Some(IpAddr::from([10, 0, 0, host]));
-            let event = Event {
-                ip,
-                operation,
-                ..event(&"x".repeat(500))
-            };
-            (0..100_000)
-                .take_while(|_| memory.try_reserve(&event))
-                .count()
+            let event = Event { ip, operation, ..event(&"x".repeat(500)) };
+            (0..100_000).take_while(|_| memory.try_reserve(&event)).count()
         };
         for (host, operation) in [(1, LOGIN), (1, "setAcl"), (2, LOGIN)] {
             assert!(flood(host, operation) > 1_000, "{host} {operation}");
@@ -348,10 +313,7 @@ mod tests {
     fn the_first_line_after_a_failure_counts_all_missing_lines() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("audit.log");
-        let config = AuditConfig {
-            file: Some(file.clone()),
-            ..AuditConfig::default()
-        };
+        let config = AuditConfig { file: Some(file.clone()), ..AuditConfig::default() };
         let log = AuditLog::start(&config).unwrap();
         let write = || {
             log.record([event("/")]);

@@ -108,10 +108,7 @@ impl Token {
 /// # Errors
 /// [`JaasError`] if the syntax is invalid.
 pub fn parse(text: &str) -> Result<Vec<Section>, JaasError> {
-    let mut parser = Parser {
-        tokens: tokenise(text)?.into_iter().peekable(),
-        line: 1,
-    };
+    let mut parser = Parser { tokens: tokenise(text)?.into_iter().peekable(), line: 1 };
     let mut sections: Vec<Section> = Vec::new();
     while parser.tokens.peek().is_some() {
         let section = parser.parse_section()?;
@@ -130,10 +127,7 @@ struct Parser<I: Iterator<Item = (usize, Token)>> {
 
 impl<I: Iterator<Item = (usize, Token)>> Parser<I> {
     fn error(&self, problem: impl Into<String>) -> JaasError {
-        JaasError {
-            line: self.line,
-            problem: problem.into(),
-        }
+        JaasError { line: self.line, problem: problem.into() }
     }
 
     fn next(&mut self, wanted: &str) -> Result<Token, JaasError> {
@@ -260,10 +254,7 @@ fn skip_comment(chars: &mut Peekable<CharIndices<'_>>, line: &mut usize) -> Resu
         star = c == '*';
         *line += usize::from(c == '\n');
     }
-    Err(JaasError {
-        line: began,
-        problem: "the comment that starts here is not closed".to_owned(),
-    })
+    Err(JaasError { line: began, problem: "the comment that starts here is not closed".to_owned() })
 }
 
 /// Reads up to the closing quote, which must be on the same line. Supports the escapes of C.
@@ -323,10 +314,9 @@ mod tests {
 
     #[test]
     fn options_with_the_prefix_user_are_users() {
-        let section = one(
-            "Server {\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n\
-             user_super=\"adminsecret\"\n user_a.b-c=plain2;\n};\n",
-        );
+        let section =
+            one("Server {\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n\
+             user_super=\"adminsecret\"\n user_a.b-c=plain2;\n};\n");
         let users = section.users();
         assert_eq!(section.name, "Server");
         assert_eq!(users.password("super"), Some("adminsecret"));

@@ -68,10 +68,7 @@ mod tests {
     fn ids_are_those_that_java_makes() {
         for (name, id) in [
             ("SHA1", "user:smGaoVKd/cQkjm7b88GyorAUz20="),
-            (
-                "SHA-256",
-                "user:70yRTFkWmLJo2zxkFj6v2nIJpjDyNuvw7r8EVGDfcjo=",
-            ),
+            ("SHA-256", "user:70yRTFkWmLJo2zxkFj6v2nIJpjDyNuvw7r8EVGDfcjo="),
         ] {
             let hash = PasswordHash::from_name(name).expect(name);
             assert_eq!(hash.id_of("user:pass"), id, "{name}");

@@ -186,10 +186,7 @@ fn is_attribute_value(value: &str) -> bool {
             '<' | '>' | '"' => return false,
             '\\' => match chars.next() {
                 Some(first) if first.is_ascii_hexdigit() => {
-                    if !chars
-                        .next()
-                        .is_some_and(|second| second.is_ascii_hexdigit())
-                    {
+                    if !chars.next().is_some_and(|second| second.is_ascii_hexdigit()) {
                         return false;
                     }
                 }
@@ -210,9 +207,7 @@ fn is_der_in_hex(hex: &str) -> bool {
         .chunks(2)
         .map(|pair| {
             let pair = std::str::from_utf8(pair).ok()?;
-            (pair.len() == 2)
-                .then(|| u8::from_str_radix(pair, 16).ok())
-                .flatten()
+            (pair.len() == 2).then(|| u8::from_str_radix(pair, 16).ok()).flatten()
         })
         .collect();
     match bytes.as_deref() {
@@ -248,10 +243,7 @@ mod tests {
                 "CN=a\\,b\\+c\\\"d\\\\e\\<f\\>g\\;h\\=i#j",
             ),
             ("300e310c300a06035504031303206120", "CN=\\ a\\ "),
-            (
-                "3019310a3008060355040a130179310b300906035504030c022378",
-                "CN=\\#x,O=y",
-            ),
+            ("3019310a3008060355040a130179310b300906035504030c022378", "CN=\\#x,O=y"),
             (
                 "30433111300f060a0992268993f22c6401191601793111300f060a0992268993f22c640119160178\
                  311b30080603550403130163300f060a0992268993f22c640101130175",
@@ -267,10 +259,7 @@ mod tests {
                 "2.5.4.12=#130174,ST=s,STREET=x,CN=\u{e9}\u{4e2d}",
             ),
             ("300f310d300b0603550403130461202062", "CN=a  b"),
-            (
-                "3018310a30080603550403130161310a300806032a030413017a",
-                "1.2.3.4=#13017a,CN=a",
-            ),
+            ("3018310a30080603550403130161310a300806032a030413017a", "1.2.3.4=#13017a,CN=a"),
             ("300b3109300706035504031300", "CN="),
             ("300c310a30080603550403140161", "CN=a"),
             ("300d310b3009060355040a1e020061", "O=\\00a"),

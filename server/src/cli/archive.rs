@@ -186,12 +186,7 @@ fn write_content(
         )?;
     } else {
         for snapshot in snapshots {
-            writeln!(
-                out,
-                "snapshot    {}, {}",
-                snapshot.position(),
-                format_bytes(snapshot.bytes)
-            )?;
+            writeln!(out, "snapshot    {}, {}", snapshot.position(), format_bytes(snapshot.bytes))?;
         }
         write_ranges(&ranges, out)?;
         if let Some(gap) = source.lost_end() {
@@ -217,11 +212,7 @@ fn write_ranges(ranges: &[Range], out: &mut dyn Write) -> std::io::Result<()> {
 impl Verify {
     fn run(self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let archive = Archive::open(&self.access.at(self.url))?;
-        let scope = if self.latest {
-            Scope::Newest
-        } else {
-            Scope::All
-        };
+        let scope = if self.latest { Scope::Newest } else { Scope::All };
         let (mut progress, mut bytes) = (None, 0);
         let verified = archive.verify(scope, &mut |done, total| {
             let progress = progress.get_or_insert_with(|| Progress::new("verifying", total));

@@ -135,11 +135,7 @@ fn compare_sessions(
     right: &Database,
     found: &mut dyn FnMut(&str, Difference) -> io::Result<()>,
 ) -> io::Result<()> {
-    let ids: BTreeSet<_> = left
-        .sessions()
-        .keys()
-        .chain(right.sessions().keys())
-        .collect();
+    let ids: BTreeSet<_> = left.sessions().keys().chain(right.sessions().keys()).collect();
     for id in ids {
         let difference = match (left.sessions().get(id), right.sessions().get(id)) {
             (Some(_), None) => Difference::OnlyLeft,

@@ -32,12 +32,8 @@ struct Side {
 
 impl Side {
     fn open(path: &Path) -> Result<Self, StorageError> {
-        let mut side = Side {
-            reader: open_log(path, Zxid(i64::MIN))?,
-            next: None,
-            first: None,
-            last: None,
-        };
+        let mut side =
+            Side { reader: open_log(path, Zxid(i64::MIN))?, next: None, first: None, last: None };
         side.advance()?;
         side.first = side.next_zxid();
         Ok(side)
@@ -55,10 +51,7 @@ impl Side {
     }
 
     fn range(&self) -> (Zxid, Zxid) {
-        (
-            self.first.unwrap_or_default(),
-            self.last.unwrap_or_default(),
-        )
+        (self.first.unwrap_or_default(), self.last.unwrap_or_default())
     }
 }
 

@@ -21,12 +21,8 @@ use std::process::{Command, ExitCode};
 use std::{env, fs, io};
 
 /// The directories of zoo.cfg in the official image and in images that unpack Apache's release.
-const CONFIG_DIRS: [&str; 4] = [
-    "/conf",
-    "/usr/local/zookeeper/conf",
-    "/opt/zookeeper/conf",
-    "/etc/zookeeper/conf",
-];
+const CONFIG_DIRS: [&str; 4] =
+    ["/conf", "/usr/local/zookeeper/conf", "/opt/zookeeper/conf", "/etc/zookeeper/conf"];
 
 /// The official image's volume for transaction logs.
 const LOG_VOLUME: &str = "/datalog";
@@ -70,11 +66,7 @@ pub(super) enum ContainerError {
     )]
     LogMissing { data: String },
     #[error("can't {action} {}: {source}", path.display())]
-    Io {
-        action: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    Io { action: &'static str, path: PathBuf, source: io::Error },
     #[error(
         "can't {action} {}: the user of the container has no permission; start it as the owner of the \
          directory, for example with `user: \"{USER}:{USER}\"`",
@@ -90,11 +82,7 @@ impl ContainerError {
         let path = path.to_owned();
         move |source| match source.kind() {
             ErrorKind::PermissionDenied => ContainerError::Denied { action, path },
-            _ => ContainerError::Io {
-                action,
-                path,
-                source,
-            },
+            _ => ContainerError::Io { action, path, source },
         }
     }
 }
@@ -177,13 +165,10 @@ impl Container {
         let mut define = jvm_properties();
         define.extend(self.define);
         match prepare(&define) {
-            Ok(config) => Run {
-                config: Some(config),
-                define,
-                exit_with_stdin: false,
-                logging: self.logging,
+            Ok(config) => {
+                Run { config: Some(config), define, exit_with_stdin: false, logging: self.logging }
+                    .execute()
             }
-            .execute(),
             Err(error) => match error {
                 ContainerError::Config(_)
                 | ContainerError::Id(_)
@@ -223,9 +208,7 @@ fn prepare(define: &[(String, String)]) -> Result<PathBuf> {
         return Ok(file);
     }
     for dir in [&config.data_dir, &config.data_log_dir] {
-        let dir = dir
-            .canonicalize()
-            .map_err(ContainerError::io("find", dir))?;
+        let dir = dir.canonicalize().map_err(ContainerError::io("find", dir))?;
         change_owner_recursively(&dir)?;
     }
     if config.reconfig_enabled

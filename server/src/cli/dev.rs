@@ -123,14 +123,10 @@ impl Dev {
             members: Vec::new(),
         };
         for id in 1..=MEMBERS {
-            self.write_config(id, dir, &ensemble.password)
-                .map_err(unwritable)?;
+            self.write_config(id, dir, &ensemble.password).map_err(unwritable)?;
             members.push(Member::start(id, &program, dir).map_err(system("start a member"))?);
             let [client_port, admin_port, ..] = self.ports(id);
-            ensemble.members.push(DevMember {
-                client_port,
-                admin_port,
-            });
+            ensemble.members.push(DevMember { client_port, admin_port });
         }
         let leader = tokio::select! {
             (index, status) = wait_for_exit(members) => return Err(members[index].start_error(status?)),
@@ -138,13 +134,7 @@ impl Dev {
         };
         let record = ensemble.publish();
         let leader_pid = members[usize::from(leader - 1)].pid;
-        print(&introduction(
-            &ensemble,
-            &program,
-            dir,
-            leader_pid,
-            record.as_ref().err(),
-        ));
+        print(&introduction(&ensemble, &program, dir, leader_pid, record.as_ref().err()));
         while !members.is_empty() {
             let (index, status) = wait_for_exit(members).await;
             let (Member { id, log, .. }, status) = (members.remove(index), status?);
@@ -223,21 +213,12 @@ impl Member {
             .spawn()?;
         let _stdin = process.stdin.take();
         let pid = process.id().ok_or(ErrorKind::NotFound)?;
-        Ok(Member {
-            id,
-            pid,
-            log,
-            process,
-            _stdin,
-        })
+        Ok(Member { id, pid, log, process, _stdin })
     }
 
     fn start_error(&self, status: ExitStatus) -> DevError {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
-        let error = log
-            .lines()
-            .rev()
-            .find_map(|line| line.strip_prefix("zookeeper-server: "));
+        let error = log.lines().rev().find_map(|line| line.strip_prefix("zookeeper-server: "));
         let reason = error.map_or_else(|| status.to_string(), str::to_owned);
         DevError::Start(self.id, reason, self.log.clone())
     }
@@ -261,11 +242,7 @@ async fn wait_for_exit(members: &mut [Member]) -> (usize, Outcome<ExitStatus>) {
 fn lock_directory(dir: &Path) -> Outcome<File> {
     let unwritable = |error| DevError::Directory(dir.to_owned(), error);
     let mut builder = fs::DirBuilder::new();
-    builder
-        .recursive(true)
-        .mode(0o700)
-        .create(dir)
-        .map_err(unwritable)?;
+    builder.recursive(true).mode(0o700).create(dir).map_err(unwritable)?;
     // Another user could have left a password there, or a link to one of this user's files.
     let metadata = fs::metadata(dir).map_err(unwritable)?;
     if metadata.uid() != rustix::process::geteuid().as_raw() || metadata.mode() & 0o002 != 0 {

@@ -68,22 +68,14 @@ impl DataDirs {
                 )));
             }
         }
-        Ok(DiskSettings {
-            data_dir,
-            log_dir,
-            purge,
-        })
+        Ok(DiskSettings { data_dir, log_dir, purge })
     }
 }
 
 /// Accepts a dataDir or its `version-2`, and returns the latter.
 pub(super) fn version_dir(dir: &Path) -> PathBuf {
     let inner = dir.join(VERSION_DIR);
-    if inner.is_dir() {
-        inner
-    } else {
-        dir.to_owned()
-    }
+    if inner.is_dir() { inner } else { dir.to_owned() }
 }
 
 pub(super) fn snapshot_at(path: &Path) -> Result<SnapshotFile, PrintError> {

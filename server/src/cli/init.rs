@@ -38,12 +38,7 @@ pub(super) struct Init {
     #[arg(long, conflicts_with = "id")]
     id_from_hostname: bool,
     /// The server id of the host with number 0.
-    #[arg(
-        long,
-        value_name = "ID",
-        default_value_t = 1,
-        requires = "id_from_hostname"
-    )]
+    #[arg(long, value_name = "ID", default_value_t = 1, requires = "id_from_hostname")]
     first_server_id: u8,
     /// The cluster's id. The command fails if the disk belongs to another cluster.
     #[arg(long, value_name = "ID")]
@@ -111,10 +106,7 @@ enum InitError {
     #[error("number {ordinal} with --first-server-id {first} gives no server id from 1 to 255")]
     TooLarge { ordinal: u64, first: u8 },
     #[error("can't read the bootstrap file {path}: {source}")]
-    BootstrapFile {
-        path: PathBuf,
-        source: std::io::Error,
-    },
+    BootstrapFile { path: PathBuf, source: std::io::Error },
     #[error(
         "the bootstrap file {path} contains `{found}`; it must contain true, false or server ids"
     )]
@@ -249,10 +241,7 @@ impl Init {
         };
         for (key, wanted) in self.restore_request() {
             if record[key].as_str() != wanted {
-                return Err(InitError::AlreadyRestored(format!(
-                    "{key}: {}",
-                    record[key]
-                )));
+                return Err(InitError::AlreadyRestored(format!("{key}: {}", record[key])));
             }
         }
         self.report(&record);
@@ -271,10 +260,7 @@ impl Init {
         if let Some(id) = self.id {
             return Ok(ServerId(i64::from(id)));
         }
-        let name = rustix::system::uname()
-            .nodename()
-            .to_string_lossy()
-            .into_owned();
+        let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
         from_hostname(&name, self.first_server_id)
     }
 
@@ -297,10 +283,7 @@ impl Init {
                 },
             },
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Bootstrap::No),
-            Err(source) => Err(InitError::BootstrapFile {
-                path: path.clone(),
-                source,
-            }),
+            Err(source) => Err(InitError::BootstrapFile { path: path.clone(), source }),
         }
     }
 }

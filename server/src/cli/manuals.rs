@@ -8,11 +8,7 @@ use std::process::ExitCode;
 
 /// The commands that the program has under its current name.
 fn definition() -> Command {
-    if is_plugin() {
-        Plugin::command()
-    } else {
-        Cli::command()
-    }
+    if is_plugin() { Plugin::command() } else { Cli::command() }
 }
 
 pub(super) fn print_completions(shell: clap_complete::Shell) -> ExitCode {
@@ -48,17 +44,13 @@ pub(super) fn complete_for_kubectl() -> ExitCode {
 /// The subcommands or options that may follow `before` and begin with `prefix`.
 pub(super) fn candidates(mut root: Command, before: &[&str], prefix: &str) -> Vec<String> {
     root.build();
-    let command = before.iter().fold(&root, |command, word| {
-        command.find_subcommand(word).unwrap_or(command)
-    });
+    let command =
+        before.iter().fold(&root, |command, word| command.find_subcommand(word).unwrap_or(command));
     let options = command.get_arguments().filter(|_| prefix.starts_with('-'));
     let options = options.filter_map(|option| match option.get_long() {
         Some(long) => Some(format!("--{long}")),
         None => option.get_short().map(|short| format!("-{short}")),
     });
     let commands = command.get_subcommands().map(Command::to_string);
-    commands
-        .chain(options)
-        .filter(|name| name.starts_with(prefix))
-        .collect()
+    commands.chain(options).filter(|name| name.starts_with(prefix)).collect()
 }

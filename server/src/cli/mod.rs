@@ -197,11 +197,7 @@ fn is_plugin() -> bool {
 
 /// Prints the error as one line on standard error, and returns the exit code.
 fn fail(code: u8, error: impl Display) -> ExitCode {
-    let name = if is_plugin() {
-        "kubectl zk"
-    } else {
-        "zookeeper-server"
-    };
+    let name = if is_plugin() { "kubectl zk" } else { "zookeeper-server" };
     let _closed = stderr::Lines.write_all(format!("{name}: {error}\n").as_bytes());
     ExitCode::from(code)
 }

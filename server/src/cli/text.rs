@@ -2,10 +2,7 @@
 
 /// The text as one word of a POSIX shell, for a person to copy.
 pub(super) fn shell_quoted(text: &str) -> String {
-    if text
-        .chars()
-        .all(|c| c.is_alphanumeric() || "/-_.".contains(c))
-    {
+    if text.chars().all(|c| c.is_alphanumeric() || "/-_.".contains(c)) {
         return text.to_owned();
     }
     format!("'{}'", printable(text).replace('\'', r"'\''"))

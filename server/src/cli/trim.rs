@@ -43,10 +43,7 @@ struct KeptPart {
 impl Trim {
     /// Always returns true: a log that can't be trimmed is an error.
     pub(super) fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
-        let _lock = self
-            .in_place
-            .then(|| lock_directory_of(&self.file))
-            .transpose()?;
+        let _lock = self.in_place.then(|| lock_directory_of(&self.file)).transpose()?;
         let front = find_kept_part(&self.file, self.to)?;
         if let Some(to) = self.to
             && front.last != to
@@ -131,9 +128,7 @@ fn find_kept_part(file: &Path, to: Option<Zxid>) -> Result<KeptPart, StorageErro
                 front.transactions += 1;
                 front.bytes = reader.position().map_or(front.bytes, |(_, end)| end);
             }
-            Err(StorageError::LogDamaged {
-                offset, problem, ..
-            }) => {
+            Err(StorageError::LogDamaged { offset, problem, .. }) => {
                 front.problem = Some(format!("from byte {offset} on: {problem}"));
                 return Ok(front);
             }

@@ -57,11 +57,7 @@ impl TxnLog {
 }
 
 pub(super) fn open_log(path: &Path, from: Zxid) -> Result<LogReader, StorageError> {
-    if path.is_dir() {
-        read_log(&version_dir(path), from)
-    } else {
-        Ok(read_log_file(path))
-    }
+    if path.is_dir() { read_log(&version_dir(path), from) } else { Ok(read_log_file(path)) }
 }
 
 impl Dump {
@@ -152,9 +148,7 @@ fn add_details(txn: &Txn, line: &mut Value) {
         line["path"] = path.into();
     }
     match txn {
-        Txn::Create {
-            data, ephemeral, ..
-        } => {
+        Txn::Create { data, ephemeral, .. } => {
             line["dataLength"] = data.as_ref().map(|data| data.len()).into();
             line["ephemeral"] = (*ephemeral).into();
         }
@@ -220,9 +214,8 @@ impl Verify {
                         && zxid.epoch() == last.epoch()
                         && zxid != last.next()
                     {
-                        problems.push(format!(
-                            "transactions between {last} and {zxid} are missing"
-                        ));
+                        problems
+                            .push(format!("transactions between {last} and {zxid} are missing"));
                     }
                     if let Err(error) = TxnEntry::from_slice(&payload) {
                         problems.push(format!("{zxid} can't be read: {error}"));

@@ -109,12 +109,7 @@ pub(super) fn read_metrics(settings: &mut Settings) -> Result<MetricsConfig, Con
         settings.warn("metricsProvider.className", problem);
     }
     // These configure the JVM. Any other key gets a warning: it may be a misspelled one.
-    for key in [
-        "exportJvmInfo",
-        "numWorkerThreads",
-        "maxQueueSize",
-        "workerShutdownTimeoutMs",
-    ] {
+    for key in ["exportJvmInfo", "numWorkerThreads", "maxQueueSize", "workerShutdownTimeoutMs"] {
         settings.take_prefix(&format!("metricsProvider.{key}"));
     }
     Ok(metrics)

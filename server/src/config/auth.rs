@@ -147,11 +147,7 @@ fn providers(settings: &mut Settings) -> Vec<String> {
     let mut classes = Vec::new();
     for (_, Setting { place, key, value }) in settings.take_prefix("authProvider.") {
         let known = [SASL_PROVIDER, ENSEMBLE_PROVIDER, X509_PROVIDER];
-        if !known
-            .iter()
-            .chain(&OTHER_PROVIDERS)
-            .any(|class| *class == value)
-        {
+        if !known.iter().chain(&OTHER_PROVIDERS).any(|class| *class == value) {
             settings.warnings.push(format!(
                 "{place}: {key}: `{value}` is a Java class that does not exist here; nobody can log in by its scheme"
             ));
@@ -244,9 +240,6 @@ fn check_users_file(settings: &mut Settings, auth: &AuthConfig) -> Result<()> {
         Err(error) => return Err(error),
     };
     let path = path.display();
-    settings.warn(
-        "sasl.usersFile",
-        format!("{path} {problem}: none of its users can log in yet"),
-    );
+    settings.warn("sasl.usersFile", format!("{path} {problem}: none of its users can log in yet"));
     Ok(())
 }

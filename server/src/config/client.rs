@@ -158,18 +158,8 @@ pub(super) fn read(settings: &mut Settings, tick_time_ms: i32) -> Result<ClientC
     client.limits = super::limits::read(settings)?;
     client.connection_throttle = connection_throttle(settings, client.local_sessions_enabled)?;
     for (port, port_key, address, address_key) in [
-        (
-            ports.port,
-            "clientPort",
-            &ports.address,
-            "clientPortAddress",
-        ),
-        (
-            ports.secure_port,
-            "secureClientPort",
-            &ports.secure_address,
-            "secureClientPortAddress",
-        ),
+        (ports.port, "clientPort", &ports.address, "clientPortAddress"),
+        (ports.secure_port, "secureClientPort", &ports.secure_address, "secureClientPortAddress"),
     ] {
         if port.is_none() && address.is_some() {
             return Err(settings.wrong(address_key, format!("is set but {port_key} is not")));
@@ -199,10 +189,9 @@ impl ClientConfig {
     /// Sets the session timeouts that the configuration does not set: to 2 and 20 ticks.
     #[must_use]
     pub fn with_tick(mut self, tick_time_ms: i32) -> Self {
-        for (timeout_ms, ticks) in [
-            (&mut self.min_session_timeout_ms, 2),
-            (&mut self.max_session_timeout_ms, 20),
-        ] {
+        for (timeout_ms, ticks) in
+            [(&mut self.min_session_timeout_ms, 2), (&mut self.max_session_timeout_ms, 20)]
+        {
             if *timeout_ms == -1 {
                 *timeout_ms = tick_time_ms * ticks;
             }
@@ -248,11 +237,8 @@ fn connection_throttle(
         throttle.tokens_max = throttle.tokens_max.saturating_mul(corrected.global);
         throttle.fill_count = throttle.fill_count.saturating_mul(corrected.global);
         throttle.renewed_session_weight = corrected.renewed;
-        throttle.new_session_weight = if local_sessions {
-            corrected.local
-        } else {
-            corrected.global
-        };
+        throttle.new_session_weight =
+            if local_sessions { corrected.local } else { corrected.global };
     }
     Ok(throttle)
 }
@@ -261,11 +247,7 @@ impl SessionWeights {
     /// As Java corrects them: no weight is less than 1, and none less than a local session's.
     fn corrected(&self) -> Self {
         let at_least = |weight: i32, default: i32| {
-            if weight <= 0 {
-                default
-            } else {
-                weight.max(self.local)
-            }
+            if weight <= 0 { default } else { weight.max(self.local) }
         };
         SessionWeights {
             enabled: self.enabled,
@@ -283,13 +265,7 @@ mod tests {
     #[test]
     fn weights_below_one_or_below_a_local_sessions_are_corrected_as_by_java() {
         let corrected = |global, local, renewed| {
-            let weights = SessionWeights {
-                enabled: true,
-                global,
-                local,
-                renewed,
-            }
-            .corrected();
+            let weights = SessionWeights { enabled: true, global, local, renewed }.corrected();
             (weights.global, weights.local, weights.renewed)
         };
         assert_eq!(corrected(3, 1, 2), (3, 1, 2));

@@ -89,14 +89,10 @@ pub(super) fn ensemble(s: &mut Settings, file: Option<&Path>, multi: bool) -> Re
             inline.push((format!("{prefix}{rest}"), setting));
         }
     }
-    let DynamicKeys {
-        file: named,
-        version,
-    } = DynamicKeys::read(s)?;
+    let DynamicKeys { file: named, version } = DynamicKeys::read(s)?;
     let mut seed = Ensemble::default();
     for (key, setting) in &inline {
-        seed.add_property(key, &setting.value, multi)
-            .map_err(|problem| setting.wrong(problem))?;
+        seed.add_property(key, &setting.value, multi).map_err(|problem| setting.wrong(problem))?;
     }
     if let (None, Some(version)) = (&named, version) {
         seed.add_property("version", &version, multi)
@@ -107,22 +103,11 @@ pub(super) fn ensemble(s: &mut Settings, file: Option<&Path>, multi: bool) -> Re
         let stem = file.map(|file| with_suffix(file, ".dynamic"));
         let ignored = stem.as_deref().and_then(|stem| newest(stem).ok()?);
         let dynamic = DynamicConfig { stem };
-        return Ok(Listed {
-            ignored,
-            ensemble: seed.clone(),
-            next: None,
-            seed,
-            dynamic,
-        });
+        return Ok(Listed { ignored, ensemble: seed.clone(), next: None, seed, dynamic });
     };
     let exact = DynamicConfig::version_of(&named).is_some();
-    let dynamic = DynamicConfig {
-        stem: Some(if exact {
-            named.with_extension("")
-        } else {
-            named.clone()
-        }),
-    };
+    let dynamic =
+        DynamicConfig { stem: Some(if exact { named.with_extension("") } else { named.clone() }) };
     let current = if exact {
         Some(named)
     } else {
@@ -199,9 +184,7 @@ fn read(path: &Path, multi: bool) -> Result<Ensemble> {
             .add_property(&property.key, &setting.value, multi)
             .map_err(|problem| setting.wrong(problem))?;
     }
-    ensemble
-        .check_groups()
-        .map_err(|problem| whole(path, problem))?;
+    ensemble.check_groups().map_err(|problem| whole(path, problem))?;
     ensemble.version = DynamicConfig::version_of(path).unwrap_or(0);
     Ok(ensemble)
 }
@@ -215,15 +198,10 @@ fn read_next(path: &Path, multi: bool) -> Result<Ensemble> {
             .add_property(&property.key, &property.value, multi)
             .map_err(|problem| whole(path, problem))?;
     }
-    ensemble
-        .check_groups()
-        .map_err(|problem| whole(path, problem))?;
+    ensemble.check_groups().map_err(|problem| whole(path, problem))?;
     Ok(ensemble)
 }
 
 fn whole(path: &Path, problem: String) -> ConfigError {
-    ConfigError::Whole {
-        place: path.display().to_string(),
-        problem,
-    }
+    ConfigError::Whole { place: path.display().to_string(), problem }
 }

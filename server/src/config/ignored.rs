@@ -41,10 +41,7 @@ impl IgnoredKey {
     }
 
     fn accepts(&self, value: &str) -> bool {
-        let mut accepted = self
-            .accepted
-            .split(", ")
-            .filter(|accepted| !accepted.is_empty());
+        let mut accepted = self.accepted.split(", ").filter(|accepted| !accepted.is_empty());
         accepted.any(|accepted| accepted == "any" || accepted.eq_ignore_ascii_case(value))
     }
 }

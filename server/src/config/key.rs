@@ -70,10 +70,7 @@ impl<T: 'static> Key<T> {
             "" => Err("must not be empty".to_owned()),
             text => parse(text),
         };
-        Key {
-            parse: Box::new(parse),
-            ..self
-        }
+        Key { parse: Box::new(parse), ..self }
     }
 
     /// Describes a default that depends on other keys or on the machine.
@@ -84,18 +81,9 @@ impl<T: 'static> Key<T> {
 
     /// Makes the field an [`Option`], which is `None` if the key is not set.
     pub(super) fn optional(self) -> Key<Option<T>> {
-        let Self {
-            name,
-            parse,
-            values,
-            only_here,
-            ..
-        } = self;
+        let Self { name, parse, values, only_here, .. } = self;
         let parse = move |text: &str| parse(text).map(|value| value.map(Some));
-        Key {
-            only_here,
-            ..Key::new(name, None, "", values, parse)
-        }
+        Key { only_here, ..Key::new(name, None, "", values, parse) }
     }
 
     /// The key's entry in the reference page. `None` for a field that is computed from other keys.
@@ -135,8 +123,7 @@ where
     };
     Key::new(name, default, default, values, move |text| {
         // Apache's manual writes `jute.maxbuffer` in hexadecimal, which `Integer.getInteger` accepts.
-        let hexadecimal =
-            { text.strip_prefix("0x") }.and_then(|hex| u64::from_str_radix(hex, 16).ok());
+        let hexadecimal = text.strip_prefix("0x").and_then(|hex| u64::from_str_radix(hex, 16).ok());
         let text = hexadecimal.map_or_else(|| text.to_owned(), |number| number.to_string());
         let number = text.parse().ok().filter(|n| (low..=high).contains(n));
         let number = number.ok_or_else(|| format!("must be a whole number from {low} to {high}"));
@@ -169,20 +156,14 @@ pub(super) fn fraction(name: &'static str, low: f64, high: f64, default: f64) ->
 pub(super) fn flag(name: &'static str, default: bool) -> Key<bool> {
     Key::new(name, default, default, "true, false", |text| {
         let value = text.to_ascii_lowercase().parse();
-        value
-            .map(Some)
-            .map_err(|_| "must be true or false".to_owned())
+        value.map(Some).map_err(|_| "must be true or false".to_owned())
     })
 }
 
 /// `yes` or `no`, which some old keys use. Apache's server keeps the default for every spelling but
 /// the exact other word. So `skipACL=true` in its configuration must not turn off a protection here.
 pub(super) fn yes_no(name: &'static str, default: bool) -> Key<bool> {
-    let (shown, other) = if default {
-        ("yes", "no")
-    } else {
-        ("no", "yes")
-    };
+    let (shown, other) = if default { ("yes", "no") } else { ("no", "yes") };
     Key::new(name, default, shown, "yes, no", move |text| {
         let value = match text.to_ascii_lowercase().as_str() {
             "yes" | "true" => true,
@@ -205,9 +186,7 @@ pub(super) fn text(name: &'static str, default: &str) -> Key<String> {
 
 /// The path of a file or directory.
 pub(super) fn path(name: &'static str) -> Key<PathBuf> {
-    Key::new(name, PathBuf::new(), "", "path", |text| {
-        Ok((!text.is_empty()).then(|| text.into()))
-    })
+    Key::new(name, PathBuf::new(), "", "path", |text| Ok((!text.is_empty()).then(|| text.into())))
 }
 
 /// The path of a node.
@@ -222,19 +201,10 @@ pub(super) fn node_path(name: &'static str) -> Key<String> {
 pub(super) fn words(name: &'static str, default: &[&str]) -> Key<Vec<String>> {
     let owned = default.iter().map(|&word| word.to_owned()).collect();
     let split = |text: &str| {
-        let words = text
-            .split(',')
-            .map(str::trim)
-            .filter(|word| !word.is_empty());
+        let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
         Ok(Some(words.map(str::to_owned).collect()))
     };
-    Key::new(
-        name,
-        owned,
-        default.join(","),
-        "words between commas",
-        split,
-    )
+    Key::new(name, owned, default.join(","), "words between commas", split)
 }
 
 /// One of a few words, in any case; the first is the default.
@@ -246,9 +216,7 @@ pub(super) fn choice<T: Copy + 'static>(
     let mut words: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
     words.retain(|word| !word.is_empty());
     Key::new(name, default, shown, words.join(", "), move |text| {
-        let found = choices
-            .iter()
-            .find(|(word, _)| word.eq_ignore_ascii_case(text));
+        let found = choices.iter().find(|(word, _)| word.eq_ignore_ascii_case(text));
         let found = found.map(|(_, value)| Some(*value));
         found.ok_or_else(|| format!("must be {}", words.join(" or ")))
     })

@@ -15,26 +15,17 @@ pub(super) const KEYS: &[(&str, &str)] = &[
         "limit.NAME.user",
         "The clients that [the limit](../operate/load.md#limit-a-user-or-a-subtree) `NAME` applies to, such as `alice`, `digest:bob` or `ip:10.0.0.0/8`. Default: all but the superuser. Limits exist only in this server.",
     ),
-    (
-        "limit.NAME.path",
-        "The subtree that it applies to. Default: `/`.",
-    ),
+    ("limit.NAME.path", "The subtree that it applies to. Default: `/`."),
     (
         "limit.NAME.requestsPerSecond",
         "Requests that each member accepts from these clients together.",
     ),
-    (
-        "limit.NAME.bytesPerSecond",
-        "The same for the bytes of requests and of replies to reads.",
-    ),
+    ("limit.NAME.bytesPerSecond", "The same for the bytes of requests and of replies to reads."),
     (
         "limit.NAME.perSession",
         "`true`: each session has these two rates for itself. Default: `false`.",
     ),
-    (
-        "limit.NAME.watchesPerSession",
-        "Watches that each session may have in the subtree.",
-    ),
+    ("limit.NAME.watchesPerSession", "Watches that each session may have in the subtree."),
     (
         "limit.NAME.children",
         "Children of a node in the subtree, beyond which these clients can't create more.",
@@ -52,12 +43,8 @@ pub(super) fn read(settings: &mut Settings) -> Result<Vec<Limit>, ConfigError> {
         });
         let value = &setting.value;
         let must_be = |what| setting.wrong(format!("`{value}` must be {what}"));
-        let number = || {
-            value
-                .parse()
-                .map(Some)
-                .map_err(|_| must_be("a whole number of at least 1"))
-        };
+        let number =
+            || value.parse().map(Some).map_err(|_| must_be("a whole number of at least 1"));
         match field {
             "user" => {
                 let forms = "NAME, sasl:NAME, digest:NAME, x509:SUBJECT or ip:ADDRESS[/BITS]";
@@ -84,11 +71,7 @@ pub(super) fn read(settings: &mut Settings) -> Result<Vec<Limit>, ConfigError> {
     }
     for (name, limit) in &limits {
         let rate = limit.requests_per_second.or(limit.bytes_per_second);
-        if rate
-            .or(limit.watches_per_session)
-            .or(limit.children)
-            .is_none()
-        {
+        if rate.or(limit.watches_per_session).or(limit.children).is_none() {
             let problem = "limits nothing; set its requestsPerSecond, bytesPerSecond, watchesPerSession or children";
             return Err(settings.wrong(&format!("limit.{name}"), problem));
         }
@@ -106,11 +89,7 @@ fn identities(user: &str) -> Option<Vec<Id>> {
         let both = vec![Id::new("sasl", user), Id::new("x509", format!("CN={user}"))];
         return (!user.is_empty()).then_some(both);
     };
-    let all = Schemes {
-        sasl: true,
-        x509: true,
-        digest: true,
-    };
+    let all = Schemes { sasl: true, x509: true, digest: true };
     let is_valid = !id.is_empty() && (scheme == "digest" || all.is_valid(scheme, id));
     is_valid.then(|| vec![Id::new(scheme, id)])
 }
@@ -120,11 +99,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Vec<Limit>, ConfigError> {
-        read(&mut Settings::parse(
-            "zoo.cfg".as_ref(),
-            text.as_bytes(),
-            &[],
-        )?)
+        read(&mut Settings::parse("zoo.cfg".as_ref(), text.as_bytes(), &[])?)
     }
 
     #[test]
@@ -141,11 +116,7 @@ mod tests {
             ("ip:10.0.0.0/8", "ip", "11.1.2.3", false),
         ] {
             let limits = parse(&format!("limit.a.user={user}\nlimit.a.children=1")).unwrap();
-            assert_eq!(
-                limits[0].applies_to(&[Id::new(scheme, id)]),
-                applies,
-                "{user} {id}"
-            );
+            assert_eq!(limits[0].applies_to(&[Id::new(scheme, id)]), applies, "{user} {id}");
         }
     }
 
@@ -159,10 +130,7 @@ mod tests {
             ("limit.a.user=ip:host", "must be NAME,"),
             ("limit.a.path=/app/", "must be the path"),
             ("limit.a.children=0", "at least 1"),
-            (
-                "limit.a.children=1\nlimit.a.perSession=true",
-                "needs requestsPerSecond",
-            ),
+            ("limit.a.children=1\nlimit.a.perSession=true", "needs requestsPerSecond"),
         ] {
             let error = parse(text).unwrap_err().to_string();
             assert!(error.contains(problem), "{error}");

@@ -57,10 +57,7 @@ mod tests {
         let limit = |groups| smallest_limit(root.path(), groups);
         assert_eq!(limit("0::/pods/zk\n"), Some(512 << 20));
         assert_eq!(limit("0::/\n"), None);
-        assert_eq!(
-            limit("5:cpu:/\n4:hugetlb,memory:/docker/1\n"),
-            Some(1 << 30)
-        );
+        assert_eq!(limit("5:cpu:/\n4:hugetlb,memory:/docker/1\n"), Some(1 << 30));
         assert_eq!(limit(""), None);
     }
 }

@@ -33,10 +33,7 @@ const PATTERNS: [(&str, &[(&str, &str)]); 3] = [
     (
         "Authentication",
         &[
-            (
-                "sasl.user.NAME",
-                "Password of the SASL user `NAME`. Only in this server.",
-            ),
+            ("sasl.user.NAME", "Password of the SASL user `NAME`. Only in this server."),
             ("superUser.X", "Another SASL user who is a superuser."),
             (
                 "authProvider.N",
@@ -48,10 +45,7 @@ const PATTERNS: [(&str, &[(&str, &str)]); 3] = [
 
 fn sections() -> [(&'static str, Vec<KeyInfo>); 15] {
     [
-        (
-            "Server and ensemble",
-            [ServerConfig::keys(), DynamicKeys::keys()].concat(),
-        ),
+        ("Server and ensemble", [ServerConfig::keys(), DynamicKeys::keys()].concat()),
         ("Members", QuorumConfig::keys()),
         ("Clients and sessions", client::keys()),
         ("Limit on new sessions", client::throttle_keys()),
@@ -97,14 +91,7 @@ fn write(page: &mut String) -> fmt::Result {
             page,
             "\n## {heading}\n\n| key | default | values | effect |\n| --- | --- | --- | --- |"
         )?;
-        for KeyInfo {
-            name,
-            text,
-            values,
-            default,
-            only_here,
-        } in keys
-        {
+        for KeyInfo { name, text, values, default, only_here } in keys {
             let mark = if only_here { " *" } else { "" };
             let text = text.replace('|', "\\|");
             writeln!(page, "| `{name}`{mark} | {default} | {values} | {text} |")?;
@@ -122,11 +109,7 @@ fn write(page: &mut String) -> fmt::Result {
     )?;
     for key in ignored::all() {
         let mark = if key.is_refused { " !" } else { "" };
-        writeln!(
-            page,
-            "| `{}`{mark} | {} | {} |",
-            key.name, key.accepted, key.reason
-        )?;
+        writeln!(page, "| `{}`{mark} | {} | {} |", key.name, key.accepted, key.reason)?;
     }
     Ok(())
 }
@@ -145,11 +128,7 @@ mod tests {
             assert!(key.text.ends_with('.'), "{}: {}", key.name, key.text);
         }
         for key in ignored::all() {
-            assert!(
-                names.insert(key.name),
-                "{} is defined and ignored",
-                key.name
-            );
+            assert!(names.insert(key.name), "{} is defined and ignored", key.name);
             assert!(!key.reason.is_empty(), "{}", key.name);
         }
         assert!(names.len() > 190, "{}", names.len());

@@ -312,9 +312,7 @@ fn warn(s: &mut Settings, config: &ServerConfig) {
         warn("with two voters, the ensemble stops when either fails; use three".to_owned());
     } else if config.is_distributed() && voters > 2 && voters.is_multiple_of(2) {
         let fewer = voters - 1;
-        warn(format!(
-            "{voters} voters tolerate no more failures than {fewer}; use an odd number"
-        ));
+        warn(format!("{voters} voters tolerate no more failures than {fewer}; use an odd number"));
     }
     if config.client.address.is_none() && config.client.secure_address.is_none() {
         warn("clientPort is not set; no client can connect".to_owned());
@@ -322,28 +320,18 @@ fn warn(s: &mut Settings, config: &ServerConfig) {
     for member in config.ensemble.members.values() {
         if member.addresses.len() > 1 {
             let used = member.address().quorum();
-            warn(format!(
-                "server.{}: only the first of its addresses is used, {used}",
-                member.id
-            ));
+            warn(format!("server.{}: only the first of its addresses is used, {used}", member.id));
         }
     }
     for id in config.ensemble.members.keys().chain(&config.server_id) {
         if id.0 > 255 {
-            warn(format!(
-                "server id {id} is above 255; session ids of such servers can collide"
-            ));
+            warn(format!("server id {id} is above 255; session ids of such servers can collide"));
         }
     }
-    for (key, path) in [
-        ("dataDir", &config.data_dir),
-        ("dataLogDir", &config.data_log_dir),
-    ] {
+    for (key, path) in [("dataDir", &config.data_dir), ("dataLogDir", &config.data_log_dir)] {
         if config.file.is_some() && path.is_relative() {
             let path = path.display();
-            warn(format!(
-                "{key}: `{path}` is relative to the working directory"
-            ));
+            warn(format!("{key}: `{path}` is relative to the working directory"));
         }
     }
 }

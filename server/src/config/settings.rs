@@ -75,11 +75,8 @@ impl Settings {
         bytes: &[u8],
         overrides: &[(String, String)],
     ) -> Result<Self, ConfigError> {
-        let settings = Settings {
-            file: file.to_owned(),
-            by_key: BTreeMap::new(),
-            warnings: Vec::new(),
-        };
+        let settings =
+            Settings { file: file.to_owned(), by_key: BTreeMap::new(), warnings: Vec::new() };
         let mut settings = settings.overridden(overrides);
         for property in properties::parse(bytes) {
             let mut setting = Setting {
@@ -146,11 +143,7 @@ impl Settings {
     pub(super) fn without_secrets(&self) -> Vec<(String, String)> {
         let known = self.by_key.iter().filter(|(_, (_, is_known))| *is_known);
         let pairs = known.map(|(key, (setting, _))| {
-            let value = if is_secret(key) {
-                "***"
-            } else {
-                &setting.value
-            };
+            let value = if is_secret(key) { "***" } else { &setting.value };
             (key.clone(), value.to_owned())
         });
         pairs.collect()
@@ -163,20 +156,13 @@ impl Settings {
 
     /// An error about the configuration as a whole.
     pub(super) fn invalid(&self, problem: impl Display) -> ConfigError {
-        ConfigError::Whole {
-            place: self.file.display().to_string(),
-            problem: problem.to_string(),
-        }
+        ConfigError::Whole { place: self.file.display().to_string(), problem: problem.to_string() }
     }
 
     /// An error about a key, at the place where it is set.
     pub(super) fn wrong(&self, key: &str, problem: impl Display) -> ConfigError {
         let (place, key) = self.locate(key);
-        ConfigError::Key {
-            place,
-            key,
-            problem: problem.to_string(),
-        }
+        ConfigError::Key { place, key, problem: problem.to_string() }
     }
 
     /// Warns about a key.
@@ -227,10 +213,7 @@ impl Settings {
 /// Reads a small file. A configuration of more than a megabyte is surely a wrong path.
 pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, ConfigError> {
     const CONFIG_BYTES_MAX: u64 = 1 << 20;
-    let unreadable = |source| ConfigError::Unreadable {
-        path: path.to_owned(),
-        source,
-    };
+    let unreadable = |source| ConfigError::Unreadable { path: path.to_owned(), source };
     let meta = std::fs::metadata(path).map_err(unreadable)?;
     if meta.len() > CONFIG_BYTES_MAX {
         return Err(ConfigError::Whole {

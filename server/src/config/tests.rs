@@ -43,9 +43,7 @@ const ENSEMBLE: &str = "dataDir=DIR\nclientPort=2181\ninitLimit=10\nsyncLimit=5\
 
 #[test]
 fn a_plain_standalone_configuration_has_javas_defaults() {
-    let config = ConfigDir::new()
-        .read("tickTime=2000\ndataDir=DIR\nclientPort=2181\n")
-        .unwrap();
+    let config = ConfigDir::new().read("tickTime=2000\ndataDir=DIR\nclientPort=2181\n").unwrap();
     assert!(!config.is_distributed());
     assert_eq!(config.server_id, None);
     assert_eq!(config.data_dir, config.data_log_dir);
@@ -71,9 +69,7 @@ fn a_plain_standalone_configuration_has_javas_defaults() {
 fn a_member_gets_its_id_from_myid_and_its_client_port_from_server_n_or_client_port() {
     let dir = ConfigDir::new();
     dir.write("myid", "3\n");
-    let config = dir
-        .read(&ENSEMBLE.replace("clientPort=2181\n", ""))
-        .unwrap();
+    let config = dir.read(&ENSEMBLE.replace("clientPort=2181\n", "")).unwrap();
     assert!(config.is_distributed());
     assert_eq!(config.server_id, Some(ServerId(3)));
     assert_eq!(config.client.address, Some(HostPort::new("0.0.0.0", 2182)));
@@ -119,9 +115,7 @@ fn zoo_cfg_takes_precedence_over_overrides_and_overrides_over_defaults() {
     assert!(config.client.read_only_mode);
     let invalid = [("zookeeper.preAllocSize".to_owned(), "x".to_owned())];
     assert_eq!(
-        read_config(&cfg, &invalid, IdNeed::Required)
-            .unwrap_err()
-            .to_string(),
+        read_config(&cfg, &invalid, IdNeed::Required).unwrap_err().to_string(),
         "command line: zookeeper.preAllocSize: `x` must be a whole number from 0 to 16777216"
     );
 }
@@ -130,18 +124,12 @@ fn zoo_cfg_takes_precedence_over_overrides_and_overrides_over_defaults() {
 fn without_zoo_cfg_the_server_is_standalone_and_listens_on_loopback() {
     let config = ServerConfig::without_file(&[]).unwrap();
     assert_eq!(config.data_dir, Path::new("./zookeeper-data"));
-    assert_eq!(
-        config.client.address,
-        Some(HostPort::new("127.0.0.1", 2181))
-    );
+    assert_eq!(config.client.address, Some(HostPort::new("127.0.0.1", 2181)));
     assert_eq!(config.admin.address, "127.0.0.1");
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
     let overrides = [("clientPort".to_owned(), "2999".to_owned())];
     let config = ServerConfig::without_file(&overrides).unwrap();
-    assert_eq!(
-        config.client.address,
-        Some(HostPort::new("127.0.0.1", 2999))
-    );
+    assert_eq!(config.client.address, Some(HostPort::new("127.0.0.1", 2999)));
 }
 
 #[test]
@@ -159,18 +147,12 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
             "java.security.auth.login.config=",
             "DIR/zoo.cfg:2: java.security.auth.login.config: `` must not be empty",
         ),
-        (
-            "clientPort=x",
-            "DIR/zoo.cfg:2: clientPort: `x` must be a whole number from 0 to 65535",
-        ),
+        ("clientPort=x", "DIR/zoo.cfg:2: clientPort: `x` must be a whole number from 0 to 65535"),
         (
             "clientPort=70000",
             "DIR/zoo.cfg:2: clientPort: `70000` must be a whole number from 0 to 65535",
         ),
-        (
-            "clientPort=-1",
-            "DIR/zoo.cfg:2: clientPort: `-1` must be a whole number from 0 to 65535",
-        ),
+        ("clientPort=-1", "DIR/zoo.cfg:2: clientPort: `-1` must be a whole number from 0 to 65535"),
         (
             "clientPortAddress=1.2.3.4",
             "DIR/zoo.cfg:2: clientPortAddress: is set but clientPort is not",
@@ -179,26 +161,14 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
             "secureClientPortAddress=h",
             "DIR/zoo.cfg:2: secureClientPortAddress: is set but secureClientPort is not",
         ),
-        (
-            "tickTime=0",
-            "DIR/zoo.cfg:2: tickTime: `0` must be a whole number from 1 to 3600000",
-        ),
-        (
-            "tickTime=2 s",
-            "DIR/zoo.cfg:2: tickTime: `2 s` must be a whole number from 1 to 3600000",
-        ),
+        ("tickTime=0", "DIR/zoo.cfg:2: tickTime: `0` must be a whole number from 1 to 3600000"),
+        ("tickTime=2 s", "DIR/zoo.cfg:2: tickTime: `2 s` must be a whole number from 1 to 3600000"),
         (
             "maxClientCnxns=99999999999",
             "DIR/zoo.cfg:2: maxClientCnxns: `99999999999` must be a whole number from 0 to 2147483647",
         ),
-        (
-            "standaloneEnabled=yes",
-            "DIR/zoo.cfg:2: standaloneEnabled: `yes` must be true or false",
-        ),
-        (
-            "reconfigEnabled=",
-            "DIR/zoo.cfg:2: reconfigEnabled: `` must be true or false",
-        ),
+        ("standaloneEnabled=yes", "DIR/zoo.cfg:2: standaloneEnabled: `yes` must be true or false"),
+        ("reconfigEnabled=", "DIR/zoo.cfg:2: reconfigEnabled: `` must be true or false"),
         (
             "forceSync=false",
             "DIR/zoo.cfg:2: forceSync: `false` means yes to Apache's server: write yes or no",
@@ -215,26 +185,14 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
             "zookeeper.skipACL=yes",
             "DIR/zoo.cfg:2: zookeeper.skipACL: has no effect on Apache's server: remove the line, or write only skipACL=yes",
         ),
-        (
-            "forceSync=maybe",
-            "DIR/zoo.cfg:2: forceSync: `maybe` must be yes or no",
-        ),
-        (
-            "electionAlg=1",
-            "DIR/zoo.cfg:2: electionAlg: must be 3, the only algorithm",
-        ),
-        (
-            "peerType=voter",
-            "DIR/zoo.cfg:2: peerType: `voter` must be participant or observer",
-        ),
+        ("forceSync=maybe", "DIR/zoo.cfg:2: forceSync: `maybe` must be yes or no"),
+        ("electionAlg=1", "DIR/zoo.cfg:2: electionAlg: must be 3, the only algorithm"),
+        ("peerType=voter", "DIR/zoo.cfg:2: peerType: `voter` must be participant or observer"),
         (
             "snapshot.compression.method=zip",
             "DIR/zoo.cfg:2: snapshot.compression.method: `zip` must be gz or snappy",
         ),
-        (
-            "snapshotSizeFactor=big",
-            "DIR/zoo.cfg:2: snapshotSizeFactor: `big` must be a number",
-        ),
+        ("snapshotSizeFactor=big", "DIR/zoo.cfg:2: snapshotSizeFactor: `big` must be a number"),
         (
             "minSessionTimeout=9\nmaxSessionTimeout=8",
             "DIR/zoo.cfg:2: minSessionTimeout: 9 ms must not be more than maxSessionTimeout, 8 ms",
@@ -361,11 +319,7 @@ fn unknown_repeated_and_ineffective_keys_cause_warnings() {
         .read("dataDir=DIR\nclientPort=1\nclientport=2\nnio.numWorkerThreads=4\nsnapCount=5\nsnapCount=6\n")
         .unwrap();
     assert_eq!(
-        config
-            .warnings
-            .iter()
-            .map(|warning| dir.mask_path(warning))
-            .collect::<Vec<_>>(),
+        config.warnings.iter().map(|warning| dir.mask_path(warning)).collect::<Vec<_>>(),
         [
             "DIR/zoo.cfg:6: snapCount: replaces the value set at DIR/zoo.cfg:5, as in Java",
             "DIR/zoo.cfg:3: clientport: is unknown and ignored; did you mean clientPort?",
@@ -422,9 +376,7 @@ fn a_stored_ensemble_that_zoo_cfg_does_not_name_causes_a_warning() {
     assert!(!warns(&cfg));
     dir.write("zoo.cfg.dynamic.10000000a", list);
     assert!(warns(&cfg));
-    assert!(!warns(&format!(
-        "{cfg}dynamicConfigFile=DIR/zoo.cfg.dynamic\n"
-    )));
+    assert!(!warns(&format!("{cfg}dynamicConfigFile=DIR/zoo.cfg.dynamic\n")));
 }
 
 #[test]
@@ -470,10 +422,7 @@ fn members_log_in_with_the_names_and_passwords_of_the_jaas_file() {
     assert!(!format!("{config:?}").contains("secret"));
     dir.write("jaas.conf", &jaas.replacen("Digest", "Krb5", 1));
     let refused = dir.read_error(start);
-    assert!(
-        refused.contains("section QuorumServer uses Kerberos"),
-        "{refused}"
-    );
+    assert!(refused.contains("section QuorumServer uses Kerberos"), "{refused}");
 }
 
 #[test]
@@ -481,28 +430,16 @@ fn a_key_without_effect_causes_a_warning_unless_it_has_its_default_value() {
     let dir = ConfigDir::new();
     let start = "dataDir=DIR\nclientPort=1\n";
     let defaults = "flushDelay=0\nleaderServes=yes\nsyncEnabled=TRUE\n";
-    assert_eq!(
-        dir.read(&format!("{start}{defaults}")).unwrap().warnings,
-        Vec::<String>::new()
-    );
+    assert_eq!(dir.read(&format!("{start}{defaults}")).unwrap().warnings, Vec::<String>::new());
     for (line, reason) in [
-        (
-            "leaderServes=no",
-            "has no effect: the leader serves clients like every other member",
-        ),
-        (
-            "nio.numWorkerThreads=9",
-            "has no effect: this server has no thread pools to size",
-        ),
+        ("leaderServes=no", "has no effect: the leader serves clients like every other member"),
+        ("nio.numWorkerThreads=9", "has no effect: this server has no thread pools to size"),
         ("nonsense=9", "is unknown and ignored"),
     ] {
         let warnings = dir.read(&format!("{start}{line}\n")).unwrap().warnings;
         let key = line.split('=').next().unwrap();
         assert_eq!(warnings.len(), 1, "{warnings:?}");
-        assert!(
-            warnings[0].ends_with(&format!("zoo.cfg:3: {key}: {reason}")),
-            "{warnings:?}"
-        );
+        assert!(warnings[0].ends_with(&format!("zoo.cfg:3: {key}: {reason}")), "{warnings:?}");
     }
 }
 
@@ -511,10 +448,7 @@ fn a_removed_member_takes_its_client_port_and_role_from_zoo_cfg() {
     let dir = ConfigDir::new();
     dir.write("myid", "2\n");
     // The newest configuration on disk no longer contains server 2.
-    dir.write(
-        "zoo.cfg.dynamic.10000000a",
-        "server.1=a:2888:3888:participant;0.0.0.0:2181\n",
-    );
+    dir.write("zoo.cfg.dynamic.10000000a", "server.1=a:2888:3888:participant;0.0.0.0:2181\n");
     let config = dir
         .read(
             "dataDir=DIR\ninitLimit=1\nsyncLimit=1\nreconfigEnabled=true\nstandaloneEnabled=false\n\

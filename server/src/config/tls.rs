@@ -208,10 +208,9 @@ pub(super) fn read(settings: &mut Settings, secure_port: bool) -> Result<TlsConf
     if tls.handshakes_max <= 0 {
         tls.handshakes_max = HANDSHAKES_MAX;
     }
-    for (is_wanted, key) in [
-        (secure_port, "secureClientPort"),
-        (tls.client_port_unification, "client.portUnification"),
-    ] {
+    for (is_wanted, key) in
+        [(secure_port, "secureClientPort"), (tls.client_port_unification, "client.portUnification")]
+    {
         if is_wanted && tls.files.key_store.is_none() {
             return Err(settings.wrong(key, "needs ssl.keyStore.location, the server's own key"));
         }
@@ -275,10 +274,10 @@ fn protocols(
     let has = |name: &str| names.iter().any(|known| known == name);
     match (has("TLSv1.2"), has("TLSv1.3")) {
         (false, false) if *names == ["TLS"] => Ok((true, true)),
-        (false, false) => Err(settings.wrong(
-            &key,
-            format!("`{}` must contain TLSv1.2 or TLSv1.3", names.join(",")),
-        )),
+        (false, false) => {
+            Err(settings
+                .wrong(&key, format!("`{}` must contain TLSv1.2 or TLSv1.3", names.join(","))))
+        }
         versions => Ok(versions),
     }
 }

@@ -14,23 +14,13 @@ const KEYS: [(&str, &str, &str); 8] = [
     ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns", "60"),
     ("ZOO_STANDALONE_ENABLED", "standaloneEnabled", "true"),
     ("ZOO_ADMINSERVER_ENABLED", "admin.enableServer", "true"),
-    (
-        "ZOO_AUTOPURGE_SNAPRETAINCOUNT",
-        "autopurge.snapRetainCount",
-        "3",
-    ),
-    (
-        "ZOO_AUTOPURGE_PURGEINTERVAL",
-        "autopurge.purgeInterval",
-        "24",
-    ),
+    ("ZOO_AUTOPURGE_SNAPRETAINCOUNT", "autopurge.snapRetainCount", "3"),
+    ("ZOO_AUTOPURGE_PURGEINTERVAL", "autopurge.purgeInterval", "24"),
 ];
 
 /// Variables without a default value. If one is not set, its key is left out of zoo.cfg.
-const OPTIONAL_KEYS: [(&str, &str); 2] = [
-    ("ZOO_DATA_LOG_DIR", "dataLogDir"),
-    ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist"),
-];
+const OPTIONAL_KEYS: [(&str, &str); 2] =
+    [("ZOO_DATA_LOG_DIR", "dataLogDir"), ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist")];
 
 /// dataDir when `ZOO_DATA_DIR` is not set.
 const DATA_DIR: &str = "/data";
@@ -81,7 +71,7 @@ pub(crate) fn generate(variable: impl Fn(&str) -> Option<String>) -> Generated {
     lines.extend(servers.iter().map(ToString::to_string));
     let extra = variable("ZOO_CFG_EXTRA").unwrap_or_default();
     let has_secure_port =
-        { extra.split_whitespace() }.any(|line| line.starts_with("secureClientPort="));
+        extra.split_whitespace().any(|line| line.starts_with("secureClientPort="));
     // Lists of ZooKeeper 3.4 have no client port. Newer lists omit it to accept only TLS.
     let may_be_tls_only = has_secure_port && variable("ZOO_SERVERS").is_some();
     if !may_be_tls_only && !servers.iter().any(|server| server.contains(';')) {
@@ -112,7 +102,8 @@ pub(crate) fn system_properties(jvm_flags: &str) -> Vec<(String, String)> {
 /// The names of the ZooKeeper and JAAS properties that a script sets, except those for Java's logging.
 pub(crate) fn script_properties(script: &str) -> Vec<String> {
     let has_prefix = |key: &str, prefixes: &[&str]| prefixes.iter().any(|it| key.starts_with(it));
-    { script.lines() }
+    script
+        .lines()
         .filter(|line| !line.trim_start().starts_with('#'))
         .flat_map(|line| system_properties(&line.replace(['"', '\'', '='], " ")))
         .map(|(key, _)| key)
@@ -178,10 +169,8 @@ mod tests {
 
     #[test]
     fn a_list_without_client_ports_gets_the_usual_one() {
-        let config = read(&generated(&[(
-            "ZOO_SERVERS",
-            "server.1=a:2888:3888 server.2=b:2888:3888",
-        )]));
+        let config =
+            read(&generated(&[("ZOO_SERVERS", "server.1=a:2888:3888 server.2=b:2888:3888")]));
         assert_eq!(config.client.address.unwrap().port, 2181);
     }
 

@@ -18,10 +18,7 @@ impl HostPort {
     /// `host` at `port`.
     #[must_use]
     pub fn new(host: impl Into<String>, port: u16) -> Self {
-        HostPort {
-            host: host.into(),
-            port,
-        }
+        HostPort { host: host.into(), port }
     }
 }
 
@@ -36,11 +33,7 @@ struct Bracketed<'a>(&'a str);
 
 impl fmt::Display for Bracketed<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0.contains(':') {
-            write!(f, "[{}]", self.0)
-        } else {
-            f.write_str(self.0)
-        }
+        if self.0.contains(':') { write!(f, "[{}]", self.0) } else { f.write_str(self.0) }
     }
 }
 
@@ -189,19 +182,14 @@ fn parse_host<'a>(whole: &str, text: &'a str) -> Result<&'a str, String> {
     } else if text.chars().all(is_allowed) {
         Ok(text)
     } else {
-        Err(format!(
-            "`{text}` in `{whole}` is not a host name or an IP address"
-        ))
+        Err(format!("`{text}` in `{whole}` is not a host name or an IP address"))
     }
 }
 
 fn parse_client(whole: &str, text: &str) -> Result<HostPort, String> {
     match split_fields(whole, text)?.as_slice() {
         [number] => Ok(HostPort::new("0.0.0.0", parse_port(whole, number)?)),
-        [name, number] => Ok(HostPort::new(
-            parse_host(whole, name)?,
-            parse_port(whole, number)?,
-        )),
+        [name, number] => Ok(HostPort::new(parse_host(whole, name)?, parse_port(whole, number)?)),
         _ => Err(bad_form(whole)),
     }
 }
@@ -228,9 +216,7 @@ fn parse_peer(whole: &str, text: &str) -> Result<(PeerAddress, Option<Role>), St
         Some("participant") => Some(Role::Participant),
         Some("observer") => Some(Role::Observer),
         Some(other) => {
-            return Err(format!(
-                "`{other}` in `{whole}` must be participant or observer"
-            ));
+            return Err(format!("`{other}` in `{whole}` must be participant or observer"));
         }
     };
     Ok((address, role))
@@ -278,14 +264,8 @@ mod tests {
             ("h:2888:3888:OBSERVER", "h:2888:3888:observer"),
             ("h:2888:3888;2181", "h:2888:3888:participant;0.0.0.0:2181"),
             ("h:2888:3888;", "h:2888:3888:participant"),
-            (
-                "h:2888:3888:participant;c:2181",
-                "h:2888:3888:participant;c:2181",
-            ),
-            (
-                "[2001:db8::1]:2888:3888;[::]:2181",
-                "[2001:db8::1]:2888:3888:participant;[::]:2181",
-            ),
+            ("h:2888:3888:participant;c:2181", "h:2888:3888:participant;c:2181"),
+            ("[2001:db8::1]:2888:3888;[::]:2181", "[2001:db8::1]:2888:3888:participant;[::]:2181"),
         ] {
             assert_eq!(member(text).unwrap().to_string(), written, "{text}");
         }
@@ -302,31 +282,16 @@ mod tests {
             ("h:1:2:observer:x", format!("`h:1:2:observer:x` {FORM}")),
             ("h:1:2;3;4", format!("`h:1:2;3;4` {FORM}")),
             ("h:1:2;a:b:c", format!("`h:1:2;a:b:c` {FORM}")),
-            (
-                "[ ]:1:2",
-                "` ` in `[ ]:1:2` is not a host name or an IP address".to_owned(),
-            ),
-            (
-                "a b:1:2",
-                "`a b` in `a b:1:2` is not a host name or an IP address".to_owned(),
-            ),
+            ("[ ]:1:2", "` ` in `[ ]:1:2` is not a host name or an IP address".to_owned()),
+            ("a b:1:2", "`a b` in `a b:1:2` is not a host name or an IP address".to_owned()),
             (
                 "a:1:2;[\0]:3",
                 "`\0` in `a:1:2;[\0]:3` is not a host name or an IP address".to_owned(),
             ),
-            (
-                "a:1:2;[[]:3",
-                "`[` in `a:1:2;[[]:3` is not a host name or an IP address".to_owned(),
-            ),
-            (
-                "a\\b:1:2",
-                "`a\\b` in `a\\b:1:2` is not a host name or an IP address".to_owned(),
-            ),
+            ("a:1:2;[[]:3", "`[` in `a:1:2;[[]:3` is not a host name or an IP address".to_owned()),
+            ("a\\b:1:2", "`a\\b` in `a\\b:1:2` is not a host name or an IP address".to_owned()),
             ("[::1]", format!("`[::1]` {FORM}")),
-            (
-                "[::1:1:2",
-                "`[::1:1:2` has an opening bracket without a closing one".into(),
-            ),
+            ("[::1:1:2", "`[::1:1:2` has an opening bracket without a closing one".into()),
             (
                 "h:99999:2",
                 "`99999` in `h:99999:2` is not a port; a port is a number up to 65535".into(),
@@ -335,10 +300,7 @@ mod tests {
                 "h:1:1",
                 "`h:1:1` has 1 for both the quorum and the election port; they must differ".into(),
             ),
-            (
-                "h:1:2:voter",
-                "`voter` in `h:1:2:voter` must be participant or observer".into(),
-            ),
+            ("h:1:2:voter", "`voter` in `h:1:2:voter` must be participant or observer".into()),
             (
                 "a:1:2|b:1:2",
                 "`a:1:2|b:1:2` has 2 addresses; more than one requires multiAddress.enabled=true"

@@ -32,16 +32,12 @@ pub struct Ensemble {
 impl Ensemble {
     /// Members with a vote.
     pub fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.members
-            .values()
-            .filter(|member| member.role == Role::Participant)
+        self.members.values().filter(|member| member.role == Role::Participant)
     }
 
     /// Members without a vote.
     pub fn observers(&self) -> impl Iterator<Item = &Member> {
-        self.members
-            .values()
-            .filter(|member| member.role == Role::Observer)
+        self.members.values().filter(|member| member.role == Role::Observer)
     }
 
     /// Whether votes count by groups and weights.
@@ -73,9 +69,7 @@ impl Ensemble {
     pub fn parse_strictly(text: &str) -> Result<Self, String> {
         for property in properties::parse(text.as_bytes()) {
             let key = property.key.as_str();
-            let known = ["server.", "group", "weight"]
-                .iter()
-                .any(|prefix| key.starts_with(prefix));
+            let known = ["server.", "group", "weight"].iter().any(|prefix| key.starts_with(prefix));
             if !known && key != "version" {
                 return Err(format!("`{key}` is not a setting of the members"));
             }
@@ -111,9 +105,8 @@ impl Ensemble {
             self.members.insert(id, member);
         } else if key.starts_with("group") {
             let group = key.split_once('.').map_or("", |(_, number)| number);
-            let group = group
-                .parse()
-                .map_err(|_| format!("`{key}` must be group.N with a number N"))?;
+            let group =
+                group.parse().map_err(|_| format!("`{key}` must be group.N with a number N"))?;
             let mut ids = Vec::new();
             for text in value.split(':') {
                 ids.push(parse_id(value, text)?);
@@ -121,13 +114,10 @@ impl Ensemble {
             self.groups.insert(group, ids);
         } else if key.starts_with("weight") {
             let id = parse_id(key, key.split_once('.').map_or("", |(_, number)| number))?;
-            let weight: i64 = value
-                .parse()
-                .ok()
-                .filter(|weight| (0..=WEIGHT_MAX).contains(weight))
-                .ok_or_else(|| {
-                    format!("`{value}` is not a weight; use a number from 0 to {WEIGHT_MAX}")
-                })?;
+            let weight: i64 =
+                value.parse().ok().filter(|weight| (0..=WEIGHT_MAX).contains(weight)).ok_or_else(
+                    || format!("`{value}` is not a weight; use a number from 0 to {WEIGHT_MAX}"),
+                )?;
             self.weights.insert(id, weight);
         } else if key == "version" {
             self.version = i64::from_str_radix(value, 16)
@@ -213,14 +203,8 @@ mod tests {
     #[test]
     fn with_groups_every_voter_must_be_in_exactly_one() {
         let one_missing = "server.1=a:1:2\nserver.2=b:1:2\ngroup.1=1";
-        assert_eq!(
-            Ensemble::parse(one_missing).unwrap_err(),
-            "server 2 is in no group"
-        );
+        assert_eq!(Ensemble::parse(one_missing).unwrap_err(), "server 2 is in no group");
         let twice = "server.1=a:1:2\ngroup.1=1\ngroup.2=1";
-        assert_eq!(
-            Ensemble::parse(twice).unwrap_err(),
-            "server 1 is in several groups"
-        );
+        assert_eq!(Ensemble::parse(twice).unwrap_err(), "server 1 is in several groups");
     }
 }

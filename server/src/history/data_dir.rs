@@ -28,11 +28,7 @@ impl DataDir {
     /// durable transaction of a running member. Without it, the history ends where the log does.
     #[must_use]
     pub fn new(snapshots: PathBuf, logs: PathBuf, committed: Option<Zxid>) -> Self {
-        DataDir {
-            snapshots,
-            logs,
-            committed,
-        }
+        DataDir { snapshots, logs, committed }
     }
 
     fn end(&self) -> Zxid {
@@ -70,9 +66,7 @@ impl DataDir {
         };
         let scanned = snapshot::scan(input, witness.zxid, &mut |_, stat| {
             let zxids = [stat.czxid, stat.mzxid, stat.pzxid].into_iter();
-            proven = zxids
-                .filter(|it| it.epoch() == epoch)
-                .fold(proven, Zxid::max);
+            proven = zxids.filter(|it| it.epoch() == epoch).fold(proven, Zxid::max);
         });
         Ok(Some(scanned.map_or(known, |_| proven)))
     }
@@ -99,19 +93,13 @@ impl DataDir {
             last = Some(payload);
         }
         let digest_of = |file| Some(snapshot::check(file).ok()?.digest?.1);
-        for file in later
-            .iter()
-            .take_while(|it| next.is_none_or(|next| it.zxid < next))
-        {
+        for file in later.iter().take_while(|it| next.is_none_or(|next| it.zxid < next)) {
             if file.zxid.counter() != 0 {
                 return Ok(false);
             }
             // The start of an epoch is no transaction. Only digests show whether any are missing.
             let before = match last.clone() {
-                Some(last) => Transaction::new(last)?
-                    .decode()?
-                    .digest
-                    .map(|it| it.tree_digest),
+                Some(last) => Transaction::new(last)?.decode()?.digest.map(|it| it.tree_digest),
                 None if file.zxid == Epoch(1).start() && digest_of(file).is_none() => continue,
                 None => earlier.last().and_then(digest_of),
             };
@@ -144,11 +132,7 @@ impl Source for DataDir {
                 name: file.path.display().to_string(),
             })
         };
-        Ok(self
-            .snapshot_files()?
-            .into_iter()
-            .filter_map(describe)
-            .collect())
+        Ok(self.snapshot_files()?.into_iter().filter_map(describe).collect())
     }
 
     fn open_snapshot(&self, snapshot: &Snapshot) -> Result<Box<dyn Read + '_>, HistoryError> {

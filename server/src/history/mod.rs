@@ -86,11 +86,7 @@ impl Transaction {
     pub fn new(payload: Bytes) -> Result<Self, HistoryError> {
         let TxnHeader { zxid, time, .. } = TxnHeader::read(&mut Reader::new(&payload))
             .map_err(|error| HistoryError::damaged("a transaction", error))?;
-        Ok(Transaction {
-            zxid,
-            time,
-            payload,
-        })
+        Ok(Transaction { zxid, time, payload })
     }
 
     /// Decodes all of it.
@@ -143,10 +139,7 @@ pub enum HistoryError {
 impl HistoryError {
     /// [`HistoryError::Damaged`].
     pub fn damaged(name: impl Into<String>, problem: impl Display) -> Self {
-        HistoryError::Damaged {
-            name: name.into(),
-            problem: problem.to_string(),
-        }
+        HistoryError::Damaged { name: name.into(), problem: problem.to_string() }
     }
 
     /// Whether a part of the history is missing or damaged. Other parts may still be readable.
@@ -208,11 +201,7 @@ pub fn transactions_until<'a>(
             (Ok(None) | Err(HistoryError::Gap { .. }), Moment::Zxid(_)) => false,
             (Err(error), _) => return Err(error),
         };
-        if is_reached {
-            Ok(None)
-        } else {
-            Err(not_covered(source, moment))
-        }
+        if is_reached { Ok(None) } else { Err(not_covered(source, moment)) }
     }))
 }
 

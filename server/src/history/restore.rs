@@ -96,12 +96,7 @@ pub fn restore(
         }
     }
     let snapshots = source.snapshots()?;
-    let restore = Restore {
-        source,
-        snapshots,
-        ignores_digest,
-        warn,
-    };
+    let restore = Restore { source, snapshots, ignores_digest, warn };
     let (mut database, position) = restore.rebuild(moment)?;
     // The counter 0 is the start of an epoch, not a transaction.
     if let Moment::Zxid(zxid) = moment
@@ -127,12 +122,7 @@ pub fn restore(
     // Last, because a high epoch without the data would win elections. After a crash here, a server
     // derives the files from the snapshot's name.
     EpochFiles::open(&dir, start)?;
-    Ok(Restored {
-        position,
-        start,
-        nodes: frozen.node_count(),
-        closed_sessions,
-    })
+    Ok(Restored { position, start, nodes: frozen.node_count(), closed_sessions })
 }
 
 struct Restore<'a> {
@@ -168,10 +158,7 @@ impl Restore<'_> {
             if until <= position.zxid {
                 return Ok((loaded.database, position));
             }
-            unusable = Some(RestoreError::Fuzzy {
-                name: base.name,
-                until,
-            });
+            unusable = Some(RestoreError::Fuzzy { name: base.name, until });
         }
         Err(unusable.unwrap_or_else(|| super::not_covered(self.source, moment).into()))
     }
@@ -190,15 +177,10 @@ impl Restore<'_> {
         parse: impl FnOnce(&mut dyn Read) -> Result<T, String>,
     ) -> Result<T, HistoryError> {
         let progress = Progress::new(format!("reading snapshot {}", file.zxid), file.bytes);
-        let mut download = Download {
-            input: self.source.open_snapshot(file)?,
-            failure: None,
-        };
+        let mut download = Download { input: self.source.open_snapshot(file)?, failure: None };
         let parsed = parse(&mut progress.reader(&mut download));
         parsed.map_err(|problem| {
-            download
-                .failure
-                .unwrap_or_else(|| HistoryError::damaged(&file.name, problem))
+            download.failure.unwrap_or_else(|| HistoryError::damaged(&file.name, problem))
         })
     }
 
@@ -214,9 +196,7 @@ impl Restore<'_> {
         let transactions = transactions_until(self.source, base, moment)?;
         for transaction in self.show("applying transactions", last.time, moment, transactions) {
             let transaction = transaction?;
-            let applied = loaded
-                .database
-                .apply(&transaction.decode()?, &mut fired, &mut watches);
+            let applied = loaded.database.apply(&transaction.decode()?, &mut fired, &mut watches);
             match applied.digest {
                 DigestCheck::NotCompared => {}
                 DigestCheck::Match => (matched, last_match) = (true, Some(transaction.zxid)),
@@ -278,12 +258,9 @@ impl Restore<'_> {
         last: &mut Position,
     ) -> Result<(), HistoryError> {
         let transactions = self.source.transactions(last.zxid)?;
-        for transaction in self.show(
-            "reading sequence counters",
-            last.time,
-            Moment::Latest,
-            transactions,
-        ) {
+        for transaction in
+            self.show("reading sequence counters", last.time, Moment::Latest, transactions)
+        {
             let transaction = transaction?;
             raise_from_transaction(database, &transaction.decode()?.txn);
             *last = transaction.position();
@@ -363,14 +340,12 @@ struct Download<'a> {
 
 impl Read for Download<'_> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        self.input
-            .read(out)
-            .map_err(|error| match error.downcast() {
-                Ok(failure) => {
-                    self.failure = Some(failure);
-                    io::ErrorKind::Other.into()
-                }
-                Err(error) => error,
-            })
+        self.input.read(out).map_err(|error| match error.downcast() {
+            Ok(failure) => {
+                self.failure = Some(failure);
+                io::ErrorKind::Other.into()
+            }
+            Err(error) => error,
+        })
     }
 }

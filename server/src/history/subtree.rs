@@ -77,10 +77,7 @@ impl SubtreeReader<'_> {
             // A file's time is not from the leader's clock, so a snapshot may be later than it seems.
             // Prefer one whose next transaction shows that it is not.
             let is_proven = |base: &Snapshot| {
-                let next = source
-                    .transactions(base.zxid)
-                    .ok()
-                    .and_then(|mut all| all.next()?.ok());
+                let next = source.transactions(base.zxid).ok().and_then(|mut all| all.next()?.ok());
                 next.is_some_and(|next| since.includes(next.position()))
             };
             if matches!(since, Moment::Time(_)) && self.archive.is_none() {
@@ -130,18 +127,12 @@ impl SubtreeReader<'_> {
         let mut lists = HashMap::from([(OPEN_UNSAFE_ID, open_unsafe())]);
         let checked = scan_parts(input, base.zxid, &mut |part| match part {
             SnapshotPart::Acl(id, entry) => lists.entry(id).or_default().push(entry),
-            SnapshotPart::Node {
-                path,
-                data,
-                acl,
-                stat,
-            } => {
+            SnapshotPart::Node { path, data, acl, stat } => {
                 let path = text(if path.is_empty() { b"/" } else { path });
                 if self.selects(&path) {
                     let acl = lists.get(&acl).map(Vec::as_slice).unwrap_or_default();
                     let kind = EphemeralKind::of(stat.ephemeral_owner, self.extended_types);
-                    self.sink
-                        .send(&Item::Node(path.into(), Node::new(data, acl, kind, stat)));
+                    self.sink.send(&Item::Node(path.into(), Node::new(data, acl, kind, stat)));
                 }
             }
         });
@@ -175,8 +166,7 @@ impl SubtreeReader<'_> {
         if reached.zxid < fuzzy_until {
             return Err(SubtreeError::Fuzzy(fuzzy_until));
         }
-        self.sink
-            .send(&Item::Reached(reached, next.unwrap_or_default()));
+        self.sink.send(&Item::Reached(reached, next.unwrap_or_default()));
         Ok(())
     }
 
@@ -236,19 +226,14 @@ impl SubtreeReader<'_> {
                     _ => header.op,
                 };
                 let (header, digest) = (TxnHeader { op, ..header }, None);
-                self.sink.send(&Item::Change(TxnEntry {
-                    header,
-                    txn: txn.into_owned(),
-                    digest,
-                }));
+                self.sink.send(&Item::Change(TxnEntry { header, txn: txn.into_owned(), digest }));
             }
             txn => {
                 if self.is_restore
                     && let Some((path, cversion)) = txn.created()
                     && self.selects(parent(path))
                 {
-                    self.sink
-                        .send(&Item::Counter(parent(path).to_owned(), cversion));
+                    self.sink.send(&Item::Counter(parent(path).to_owned(), cversion));
                 }
             }
         }
@@ -274,8 +259,7 @@ impl SubtreeReader<'_> {
         let total = top.subtree().count() as f64;
         top.subtree().enumerate().try_for_each(|(done, node)| {
             send(&node);
-            self.sink
-                .report("reading the current nodes", done as f64 / total)
+            self.sink.report("reading the current nodes", done as f64 / total)
         })
     }
 }
@@ -289,8 +273,7 @@ struct ReportingReader<'a, R> {
 
 impl<R: Read> Read for ReportingReader<'_, R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        self.sink
-            .report("reading a snapshot", self.done as f64 / self.total as f64)?;
+        self.sink.report("reading a snapshot", self.done as f64 / self.total as f64)?;
         self.input.read(out).inspect(|bytes| self.done += bytes)
     }
 }

@@ -40,20 +40,14 @@ impl<'a> Reader<'a> {
     /// A cursor at the start of `bytes`.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
-        Reader {
-            rest: bytes,
-            shared: None,
-        }
+        Reader { rest: bytes, shared: None }
     }
 
     /// A cursor whose [`Reader::bytes_or_null`] does not copy. Each such value keeps all of `bytes`
     /// in memory.
     #[must_use]
     pub fn sharing(bytes: &'a Bytes) -> Self {
-        Reader {
-            rest: bytes,
-            shared: Some(bytes),
-        }
+        Reader { rest: bytes, shared: Some(bytes) }
     }
 
     /// The bytes not read yet.
@@ -75,10 +69,7 @@ impl<'a> Reader<'a> {
     #[inline]
     pub fn take(&mut self, len: usize) -> Result<&'a [u8], JuteError> {
         let Some((head, rest)) = self.rest.split_at_checked(len) else {
-            return Err(JuteError::EndOfInput {
-                wanted: len,
-                left: self.rest.len(),
-            });
+            return Err(JuteError::EndOfInput { wanted: len, left: self.rest.len() });
         };
         self.rest = rest;
         Ok(head)
@@ -144,9 +135,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// As [`Reader::buffer_or_null`].
     pub fn bytes_or_null(&mut self) -> Result<Option<Bytes>, JuteError> {
-        Ok(self
-            .buffer_or_null()?
-            .map(|bytes| self.share_or_copy(bytes)))
+        Ok(self.buffer_or_null()?.map(|bytes| self.share_or_copy(bytes)))
     }
 
     /// As [`Reader::take`], without a copy if the reader is [`Reader::sharing`].

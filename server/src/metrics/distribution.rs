@@ -23,11 +23,7 @@ pub(super) struct Distribution {
 
 impl Distribution {
     pub(super) fn add(&mut self, value: f64, weight: u64, bounds: &[f64], second: u32) {
-        self.min = if self.count == 0 {
-            value
-        } else {
-            self.min.min(value)
-        };
+        self.min = if self.count == 0 { value } else { self.min.min(value) };
         self.max = self.max.max(value);
         self.count += weight;
         self.sum += value * weight as f64;

@@ -137,11 +137,7 @@ impl Series {
             _ => &[],
         };
         let mut all = self.1.lock();
-        let new_label = if all.len() < LABELS_MAX {
-            label
-        } else {
-            OTHER_LABEL
-        };
+        let new_label = if all.len() < LABELS_MAX { label } else { OTHER_LABEL };
         let values = match all.get_mut(label) {
             Some(values) => values,
             None => all.entry(new_label.to_owned()).or_default(),
@@ -179,11 +175,7 @@ pub(crate) struct Sizes {
 
 impl Sizes {
     const fn new() -> Self {
-        Sizes {
-            last: AtomicI64::new(-1),
-            min: AtomicI64::new(i64::MAX),
-            max: AtomicI64::new(-1),
-        }
+        Sizes { last: AtomicI64::new(-1), min: AtomicI64::new(i64::MAX), max: AtomicI64::new(-1) }
     }
 
     /// Writes only samples and new extremes, so that threads seldom compete for the cache line.
@@ -200,11 +192,7 @@ impl Sizes {
     /// The last, smallest and largest size; -1 before the first.
     pub(crate) fn get(&self) -> (i64, i64, i64) {
         let max = self.max.load(Relaxed);
-        (
-            self.last.load(Relaxed),
-            self.min.load(Relaxed).min(max),
-            max,
-        )
+        (self.last.load(Relaxed), self.min.load(Relaxed).min(max), max)
     }
 
     pub(crate) fn reset(&self) {

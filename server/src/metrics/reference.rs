@@ -6,10 +6,7 @@ use std::fmt::Write as _;
 /// All metrics and exceptions as Markdown.
 pub(crate) fn reference() -> String {
     let mut out = include_str!("introduction.txt").to_owned();
-    for section in METRICS
-        .definitions()
-        .chunk_by(|a, b| a.section == b.section)
-    {
+    for section in METRICS.definitions().chunk_by(|a, b| a.section == b.section) {
         let _ = writeln!(out, "\n## {}\n", section[0].section);
         out.push_str("| metric | type | value |\n| --- | --- | --- |\n");
         for metric in section {
@@ -17,12 +14,7 @@ pub(crate) fn reference() -> String {
                 "" => metric.name.to_owned(),
                 label => format!("{}{{{label}}}", metric.name),
             };
-            let _ = writeln!(
-                out,
-                "| `{name}` | {} | {} |",
-                metric.kind.as_str(),
-                metric.help
-            );
+            let _ = writeln!(out, "| `{name}` | {} | {} |", metric.kind.as_str(), metric.help);
         }
     }
     out.push_str("\n## Apache's metrics that do not exist here\n\n");

@@ -70,13 +70,7 @@ impl Report {
     pub(crate) fn render(&self, format: Format) -> String {
         let mut out = String::new();
         for (definition, values) in self.0.values() {
-            let Definition {
-                name,
-                kind,
-                label,
-                help,
-                ..
-            } = **definition;
+            let Definition { name, kind, label, help, .. } = **definition;
             let (name, number_suffix) = match (format, kind) {
                 (Format::OpenMetrics, Kind::Counter) => (name.trim_end_matches("_total"), "_total"),
                 _ => (name, ""),
@@ -109,9 +103,7 @@ fn statistics(kind: Kind, values: &Distribution) -> Vec<(&'static str, Json)> {
     // Scripts parse Java's values as integers, except the mean with its four decimals.
     let (mean, number): (f64, fn(f64) -> Json) = match kind {
         Kind::Histogram(_) => (mean, Json::from),
-        _ => ((mean * 1e4).round() / 1e4, |value| {
-            json!(value.round() as u64)
-        }),
+        _ => ((mean * 1e4).round() / 1e4, |value| json!(value.round() as u64)),
     };
     let mut parts = vec![
         ("avg", json!(mean)),
@@ -198,9 +190,7 @@ mod tests {
     #[test]
     fn a_bucket_counts_all_values_up_to_its_bound() {
         let report = report_of(&METRICS.fsync_batch_transactions, |series| {
-            [1.0, 2.0, 3.0, 1e6]
-                .into_iter()
-                .for_each(|it| series.add(it));
+            [1.0, 2.0, 3.0, 1e6].into_iter().for_each(|it| series.add(it));
         });
         let page = report.render(Format::Prometheus);
         for (bound, count) in [("1", 1), ("2", 2), ("4", 3), ("4096", 3), ("+Inf", 4)] {
@@ -211,27 +201,19 @@ mod tests {
 
     #[test]
     fn mntr_has_whole_milliseconds_and_prometheus_their_fractions() {
-        let report = report_of(&METRICS.ack_latency, |series| {
-            series.add_labelled("2", 3, 0.75)
-        });
+        let report = report_of(&METRICS.ack_latency, |series| series.add_labelled("2", 3, 0.75));
         let flat = BTreeMap::from_iter(report.flatten());
         assert_eq!(flat["sum_2_ack_latency"].to_string(), "2");
         assert_eq!(flat["avg_2_ack_latency"].to_string(), "0.75");
         let page = report.render(Format::Prometheus);
-        assert!(
-            page.ends_with("\nack_latency_sum{key=\"2\"} 2.25\n"),
-            "{page}"
-        );
+        assert!(page.ends_with("\nack_latency_sum{key=\"2\"} 2.25\n"), "{page}");
     }
 
     #[test]
     fn clients_can_neither_forge_lines_nor_add_labels_without_limit() {
         let report = report_of(&METRICS.quota_exceeded_error_per_namespace, |series| {
             let hostile = ["/a\"} 1".to_owned(), format!("/{}", "a".repeat(65))];
-            for path in hostile
-                .into_iter()
-                .chain((0..1_000).map(|it| format!("/n{it}/a")))
-            {
+            for path in hostile.into_iter().chain((0..1_000).map(|it| format!("/n{it}/a"))) {
                 series.add_labelled(namespace(&path).unwrap(), 1, 1.0);
             }
         });

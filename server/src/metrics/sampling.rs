@@ -108,8 +108,7 @@ impl Sampler {
         };
         self.events_in_second.set(events);
         // With a fixed distance, a client that alternates two requests would show only one.
-        self.random
-            .update(|it| it.wrapping_mul(1_664_525).wrapping_add(1_013_904_223));
+        self.random.update(|it| it.wrapping_mul(1_664_525).wrapping_add(1_013_904_223));
         let longest = (events / EVENTS_PER_STEP).clamp(1, DISTANCE_MAX);
         self.distance.set(1 + (self.random.get() >> 16) % longest);
         self.remaining.set(self.distance.get());

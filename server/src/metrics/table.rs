@@ -9,9 +9,7 @@ const SECONDS: &[f64] = &[
     1e-5, 2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25,
     0.5, 1.0, 2.5, 5.0, 10.0,
 ];
-const COUNTS: &[f64] = &[
-    1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 4096.0,
-];
+const COUNTS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 4096.0];
 
 /// Each entry is `name: HowItIsRecorded(Type, "label") "Help"`.
 macro_rules! metrics {
@@ -410,8 +408,5 @@ pub(super) const EXCEPTIONS: &[(&str, &str)] = &[
         "observer_master_id",
         "An observer knows its master only by address. See the master's `learner_lag_ms`.",
     ),
-    (
-        "jvm_*",
-        "There is no JVM, so `exportJvmInfo` has no effect. See `process_*`.",
-    ),
+    ("jvm_*", "There is no JVM, so `exportJvmInfo` has no effect. See `process_*`."),
 ];

@@ -16,10 +16,7 @@ pub(crate) struct BoundedTasks {
 
 impl BoundedTasks {
     pub(crate) fn new(max: usize) -> Self {
-        BoundedTasks {
-            max,
-            tasks: Vec::new(),
-        }
+        BoundedTasks { max, tasks: Vec::new() }
     }
 
     pub(crate) fn spawn<F>(&mut self, from: IpAddr, task: F)
@@ -43,9 +40,7 @@ impl BoundedTasks {
             *counts.entry(address).or_default() += 1;
         }
         let most = counts.values().max();
-        self.tasks
-            .iter()
-            .position(|(address, _)| counts.get(address) == most)
+        self.tasks.iter().position(|(address, _)| counts.get(address) == most)
     }
 }
 

@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 /// Whether a connection was made over the loopback interface. Both ends count: a service mesh's proxy
 /// passes on others' connections from a loopback address, but to the pod's own address.
 pub(crate) fn is_over_loopback(stream: &TcpStream) -> bool {
-    { [stream.peer_addr(), stream.local_addr()].into_iter() }
+    [stream.peer_addr(), stream.local_addr()]
+        .into_iter()
         .all(|end| end.is_ok_and(|end| end.ip().to_canonical().is_loopback()))
 }

@@ -27,8 +27,6 @@ impl Clock {
 
 /// The wall-clock time, for transaction headers.
 pub(super) fn wall_now() -> WallMs {
-    let since = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     WallMs(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

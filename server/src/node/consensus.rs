@@ -140,8 +140,7 @@ impl Mode {
 
     /// Takes the permits of the leader's transactions that are passed to the log next.
     pub(super) fn take_read_ahead(&mut self) -> Vec<ReadAheadPermit> {
-        self.member_mut()
-            .map_or_else(Vec::new, |member| std::mem::take(&mut member.read_ahead))
+        self.member_mut().map_or_else(Vec::new, |member| std::mem::take(&mut member.read_ahead))
     }
 
     pub(super) fn send_queued(&self) {

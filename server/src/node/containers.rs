@@ -49,11 +49,7 @@ impl Containers {
 
     /// When to call [`Containers::next_deletion`] next.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        if self.candidates.is_empty() {
-            self.next_check
-        } else {
-            Some(self.next_delete)
-        }
+        if self.candidates.is_empty() { self.next_check } else { Some(self.next_delete) }
     }
 
     /// Starts a search for unused nodes when one is due, and returns the request that deletes the
@@ -134,10 +130,7 @@ fn find_unused(
 ) -> Vec<String> {
     let nodes = frozen.containers().chain(frozen.ttls());
     let unused = nodes.filter(|node| is_unused(node, now, never_used_max_ms));
-    unused
-        .map(|node| node.path())
-        .take(candidates_max)
-        .collect()
+    unused.map(|node| node.path()).take(candidates_max).collect()
 }
 
 /// Whether the node is to be deleted. A container that never had a child stays for
@@ -185,11 +178,7 @@ mod tests {
                 time: WallMs(zxid),
                 op,
             };
-            let entry = TxnEntry {
-                header,
-                txn,
-                digest: None,
-            };
+            let entry = TxnEntry { header, txn, digest: None };
             database.apply(&entry, &mut Vec::new(), &mut Watches::default());
         }
         database
@@ -244,10 +233,7 @@ mod tests {
     #[test]
     fn a_container_that_never_had_a_child_is_deleted_after_the_configured_time() {
         let database = database_with(vec![container("/never-used")]);
-        let config = ContainerConfig {
-            never_used_interval_max_ms: 100,
-            ..config()
-        };
+        let config = ContainerConfig { never_used_interval_max_ms: 100, ..config() };
         assert!(search(&config, &database, 101).is_empty());
         assert_eq!(search(&config, &database, 102), ["/never-used"]);
     }
@@ -277,10 +263,7 @@ mod tests {
     #[test]
     fn a_search_finds_at_most_the_nodes_that_may_be_deleted_in_a_minute() {
         let database = database_with((0..5).map(|n| ttl_node(&format!("/{n}"), 1)).collect());
-        let config = ContainerConfig {
-            max_per_minute: 3,
-            ..config()
-        };
+        let config = ContainerConfig { max_per_minute: 3, ..config() };
         assert_eq!(search(&config, &database, 1_000).len(), 3);
     }
 }

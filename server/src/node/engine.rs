@@ -190,17 +190,8 @@ impl Engine {
                     self.receive_request(LeaderRequest::Submit(request))?;
                 }
             }
-            NodeEvent::Revalidate {
-                conn,
-                session,
-                timeout_ms,
-                unchecked,
-            } => {
-                let request = Revalidation {
-                    conn,
-                    session,
-                    timeout_ms,
-                };
+            NodeEvent::Revalidate { conn, session, timeout_ms, unchecked } => {
+                let request = Revalidation { conn, session, timeout_ms };
                 self.receive_request(LeaderRequest::Revalidate(request, unchecked))
             }
             NodeEvent::Peer(queued) => self.handle_peer_event(queued.content),
@@ -253,11 +244,9 @@ impl Engine {
             self.sessions.note_leader_contact();
         }
         match event {
-            PeerEvent::Notification {
-                from,
-                notification,
-                permit: _held_until_processed,
-            } => self.step(Input::Notification { from, notification }),
+            PeerEvent::Notification { from, notification, permit: _held_until_processed } => {
+                self.step(Input::Notification { from, notification })
+            }
             PeerEvent::FromLearner { conn, messages } => {
                 // The consensus sees only its own messages.
                 if !messages.iter().all(|it| matches!(it, FromLearner::Zab(_))) {
@@ -282,11 +271,9 @@ impl Engine {
                 self.service.status.write().leader_ip = ip;
                 self.step(Input::LeaderConnected)
             }
-            PeerEvent::FromLeader {
-                link,
-                messages,
-                read_ahead,
-            } if self.mode.is_current_link(link) => {
+            PeerEvent::FromLeader { link, messages, read_ahead }
+                if self.mode.is_current_link(link) =>
+            {
                 if let Some(member) = self.mode.member_mut() {
                     member.read_ahead.push(read_ahead);
                     member.peers.unanswered_links.reset();
@@ -390,8 +377,7 @@ impl Engine {
             FromLeader::Revalidated { session, valid } => {
                 // The transaction that created the session may be committed, but not applied yet.
                 self.flush()?;
-                self.sessions
-                    .finish_forwarded_revalidation(&self.mode, session, valid);
+                self.sessions.finish_forwarded_revalidation(&self.mode, session, valid);
             }
             FromLeader::Sync => {
                 // Everything that was committed before the sync must be applied before the answer.
@@ -500,10 +486,7 @@ impl Engine {
             Mode::Standalone(_) => Instant::now() + HEARTBEAT,
         };
         let containers = self.containers.next_deadline().unwrap_or(consensus);
-        let read_only = self
-            .mode
-            .member()
-            .and_then(|member| member.read_only.next_deadline());
+        let read_only = self.mode.member().and_then(|member| member.read_only.next_deadline());
         let read_only = read_only.unwrap_or(consensus);
         let closes_sessions = self.may_propose() && !self.is_shutting_down;
         let sessions = self.sessions.next_deadline(closes_sessions);

@@ -45,11 +45,7 @@ pub(crate) struct Queued<T> {
 #[cfg(test)]
 impl<T> From<T> for Queued<T> {
     fn from(content: T) -> Self {
-        Queued {
-            content,
-            sample: None,
-            _slot: None,
-        }
+        Queued { content, sample: None, _slot: None }
     }
 }
 
@@ -64,11 +60,7 @@ impl Drop for QueueSlot {
 
 impl Inbox {
     pub(super) fn new(events: mpsc::Sender<NodeEvent>) -> Self {
-        Inbox {
-            events,
-            queued: Arc::default(),
-            engine: OnceLock::new(),
-        }
+        Inbox { events, queued: Arc::default(), engine: OnceLock::new() }
     }
 
     pub(super) fn set_engine(&self, engine: &Arc<Mutex<Engine>>) {
@@ -79,9 +71,7 @@ impl Inbox {
     pub(super) fn send_peer_event(&self, event: PeerEvent) {
         let sample = has_requests(&event).then(|| sample(Site::Submit)).flatten();
         let unprocessed = if is_small(&event) {
-            self.run_engine(event, sample, |engine, event| {
-                engine.process_peer_event(event)
-            })
+            self.run_engine(event, sample, |engine, event| engine.process_peer_event(event))
         } else {
             Some(event)
         };
@@ -96,11 +86,7 @@ impl Inbox {
 
     fn queue<T>(&self, content: T, sample: Option<Sample>) -> Queued<T> {
         self.queued.fetch_add(1, Ordering::AcqRel);
-        Queued {
-            content,
-            sample,
-            _slot: Some(QueueSlot(Arc::clone(&self.queued))),
-        }
+        Queued { content, sample, _slot: Some(QueueSlot(Arc::clone(&self.queued))) }
     }
 
     fn send(&self, event: NodeEvent) {
@@ -162,12 +148,7 @@ impl Consensus for Inbox {
         timeout_ms: i32,
         unchecked: Option<Password>,
     ) {
-        self.send(NodeEvent::Revalidate {
-            conn,
-            session,
-            timeout_ms,
-            unchecked,
-        });
+        self.send(NodeEvent::Revalidate { conn, session, timeout_ms, unchecked });
     }
 
     fn hand_over(&self) {

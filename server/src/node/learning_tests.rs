@@ -50,16 +50,9 @@ fn create(database: &mut Database, path: &str, zxid: Zxid) -> LeaderMessage {
         ephemeral: false,
         parent_cversion: -1,
     };
-    let mut entry = TxnEntry {
-        header,
-        txn,
-        digest: None,
-    };
+    let mut entry = TxnEntry { header, txn, digest: None };
     database.apply(&entry, &mut Vec::new(), &mut Watches::new());
-    entry.digest = Some(TxnDigest {
-        version: 2,
-        tree_digest: database.digest(),
-    });
+    entry.digest = Some(TxnDigest { version: 2, tree_digest: database.digest() });
     let payload = entry.to_vec().into();
     LeaderMessage::Proposals(Entry { zxid, payload }.into())
 }
@@ -102,12 +95,8 @@ struct Learner {
 impl Learner {
     /// Announces the leader until the member connects, then continues up to ACKEPOCH.
     fn join(&self) -> TcpStream {
-        let vote = Vote {
-            leader: ServerId(2),
-            zxid: Zxid::new(Epoch(1), 9),
-            peer_epoch: EPOCH,
-            round: 9,
-        };
+        let vote =
+            Vote { leader: ServerId(2), zxid: Zxid::new(Epoch(1), 9), peer_epoch: EPOCH, round: 9 };
         let started = Instant::now();
         let mut leader = loop {
             match self.leader.accept() {
@@ -123,11 +112,7 @@ impl Learner {
                     proposed_text: String::new(),
                 };
                 let from = ServerId(from);
-                let event = PeerEvent::Notification {
-                    from,
-                    notification,
-                    permit: None,
-                };
+                let event = PeerEvent::Notification { from, notification, permit: None };
                 self.events.send(NodeEvent::Peer(event.into())).unwrap();
             }
             let revalidate = NodeEvent::Revalidate {
@@ -143,13 +128,7 @@ impl Learner {
         leader.set_read_timeout(Some(PATIENCE)).unwrap();
         // A leader closes the connection if the first message is any other.
         assert_eq!(receive(&mut leader), PacketType::FOLLOWER_INFO);
-        send(
-            &mut leader,
-            LeaderMessage::Info {
-                epoch: EPOCH,
-                is_cumulative: true,
-            },
-        );
+        send(&mut leader, LeaderMessage::Info { epoch: EPOCH, is_cumulative: true });
         assert_eq!(receive(&mut leader), PacketType::ACK_EPOCH);
         leader
     }
@@ -198,19 +177,10 @@ async fn start(dir: &Path, end: Zxid) -> (Learner, thread::JoinHandle<Result<(),
     let (events, receiver) = mpsc::channel();
     let runtime = tokio::runtime::Handle::current();
     let prepared = prepare(&config, &events, &runtime).await;
-    let PreparedNode {
-        service,
-        build_engine,
-        ..
-    } = prepared.unwrap();
+    let PreparedNode { service, build_engine, .. } = prepared.unwrap();
     let engine = thread::spawn(move || build_engine().run(&receiver));
     let client = service.accept(([127, 0, 0, 1], 1).into()).unwrap().id;
-    let learner = Learner {
-        client,
-        events,
-        service,
-        leader,
-    };
+    let learner = Learner { client, events, service, leader };
     (learner, engine)
 }
 

@@ -43,11 +43,7 @@ impl DiskMaintenance {
         extended_types: bool,
         events: mpsc::Sender<NodeEvent>,
     ) -> Self {
-        DiskMaintenance {
-            dir,
-            extended_types,
-            events,
-        }
+        DiskMaintenance { dir, extended_types, events }
     }
 
     fn query<T: Send + 'static>(&self, read: fn(&Engine) -> T) -> Option<T> {
@@ -81,11 +77,7 @@ impl Maintenance for DiskMaintenance {
             let bytes = file.metadata()?.len();
             Ok(TakenSnapshot { zxid, file, bytes })
         });
-        opened.map_err(|source| StorageError::Io {
-            doing: "read",
-            path,
-            source,
-        })
+        opened.map_err(|source| StorageError::Io { doing: "read", path, source })
     }
 
     fn restore(&self, snapshot: &mut dyn Read) -> Result<Zxid, RestoreError> {
@@ -157,10 +149,7 @@ impl Member for DiskMaintenance {
     fn secret(&self) -> Option<Secret> {
         self.query(|engine| {
             let database = engine.service.database.read();
-            database
-                .tree
-                .secret()
-                .map(|(data, changed)| (data.clone(), changed))
+            database.tree.secret().map(|(data, changed)| (data.clone(), changed))
         })
     }
 
@@ -174,10 +163,7 @@ impl Member for DiskMaintenance {
 }
 
 fn committed(engine: &Engine) -> Option<Committed> {
-    engine
-        .service
-        .serving()
-        .filter(|serving| *serving != Serving::ReadOnly)?;
+    engine.service.serving().filter(|serving| *serving != Serving::ReadOnly)?;
     let serving_since = engine.service.status.read().serving_since;
     let database = engine.service.database.read();
     let zxid = database.last_processed();
@@ -185,10 +171,7 @@ fn committed(engine: &Engine) -> Option<Committed> {
     Some(Committed {
         position: Position { zxid, time },
         digest: database.digest(),
-        durable: engine
-            .mode
-            .zab()
-            .map_or(zxid, |zab| zab.history().durable().min(zxid)),
+        durable: engine.mode.zab().map_or(zxid, |zab| zab.history().durable().min(zxid)),
         serving_since,
     })
 }

@@ -78,9 +78,7 @@ fn advance<'a>(
 
 fn record_ack(voter: ServerId, sample: Sample) {
     let took = ms(sample.at.elapsed());
-    METRICS
-        .ack_latency
-        .add_labelled(&voter.to_string(), sample.weight, took);
+    METRICS.ack_latency.add_labelled(&voter.to_string(), sample.weight, took);
 }
 
 /// The last transaction that a synchronised learner has been sent.
@@ -137,27 +135,21 @@ impl Measurements {
         let end = last_sent(history, view.role);
         let (position, since) = match view.role {
             _ if !view.synced => (view.acked, Some(learner.connected_at)),
-            Role::Observer => learner
-                .pings
-                .front()
-                .map_or((end, None), |ping| (ping.after, Some(ping.at))),
+            Role::Observer => {
+                learner.pings.front().map_or((end, None), |ping| (ping.after, Some(ping.at)))
+            }
             Role::Participant => {
                 let acked = view.acked.max(learner.acked);
                 learner.pings.retain(|ping| ping.after > acked);
                 // Proposals are more precise, but under load only pings reach far enough back.
                 let proposal = self.proposals.iter().find(|it| it.zxid > acked);
-                let times = [
-                    proposal.map(|it| it.sample.at),
-                    learner.pings.front().map(|it| it.at),
-                ];
+                let times =
+                    [proposal.map(|it| it.sample.at), learner.pings.front().map(|it| it.at)];
                 (acked, times.into_iter().flatten().min())
             }
         };
         Lag {
-            transactions: end
-                .0
-                .saturating_sub(position.max(end.epoch().start()).0)
-                .max(0),
+            transactions: end.0.saturating_sub(position.max(end.epoch().start()).0).max(0),
             ms: since.map_or(0, |since| since.elapsed().as_millis() as u64),
         }
     }
@@ -194,9 +186,7 @@ impl Measurements {
 
     /// Samples a follower's work for a message of its leader, if the follower has observers.
     pub(super) fn sample_as_observer_master(&self) -> Option<Sample> {
-        self.learners
-            .first_key_value()
-            .and_then(|_| sample(Site::FromLeader))
+        self.learners.first_key_value().and_then(|_| sample(Site::FromLeader))
     }
 
     /// Notes transactions that this server appends while it serves.
@@ -261,25 +251,16 @@ impl Measurements {
             && let Some(learner) = self.learners.get_mut(&conn)
             && learner.pings.len() < KEPT_MAX
         {
-            let (after, at) = (
-                last_sent(member.zab.history(), learner.role),
-                Instant::now(),
-            );
+            let (after, at) = (last_sent(member.zab.history(), learner.role), Instant::now());
             learner.pings.push_back(Ping { stamp, after, at });
         }
     }
 
     pub(super) fn note_durable(&mut self, service: &Service, me: ServerId, zxid: Zxid) {
-        let Measurements {
-            proposals, durable, ..
-        } = self;
+        let Measurements { proposals, durable, .. } = self;
         for &Proposal { sample, time, .. } in advance(proposals, durable, zxid) {
-            METRICS
-                .sync_processor_queue_and_flush_time_ms
-                .add_elapsed_ms(sample);
-            METRICS
-                .proposal_ack_creation_latency
-                .add_sample(sample, age_ms(time));
+            METRICS.sync_processor_queue_and_flush_time_ms.add_elapsed_ms(sample);
+            METRICS.proposal_ack_creation_latency.add_sample(sample, age_ms(time));
             if service.serving() == Some(Serving::Leader) {
                 record_ack(me, sample);
             }
@@ -292,9 +273,7 @@ impl Measurements {
                 && let Ok(header) = TxnHeader::from_slice(payload)
             {
                 if mode.link().is_some() {
-                    METRICS
-                        .commit_propagation_latency
-                        .add_sample(sample, age_ms(header.time));
+                    METRICS.commit_propagation_latency.add_sample(sample, age_ms(header.time));
                 }
                 let is_local = service.has_session(header.client_id);
                 self.commits.push((sample, is_local));
@@ -304,19 +283,12 @@ impl Measurements {
 
     /// Records the `count` commits up to `last`, which are applied next.
     pub(super) fn record_commits(&mut self, service: &Service, count: usize, last: Zxid) {
-        let Measurements {
-            proposals,
-            committed,
-            commits,
-            ..
-        } = self;
+        let Measurements { proposals, committed, commits, .. } = self;
         for (sample, is_local) in commits.drain(..) {
             if is_local {
                 METRICS.local_write_committed_time_ms.add_elapsed_ms(sample);
             } else {
-                METRICS
-                    .server_write_committed_time_ms
-                    .add_elapsed_ms(sample);
+                METRICS.server_write_committed_time_ms.add_elapsed_ms(sample);
             }
         }
         METRICS.request_commit_queued.add(count);
@@ -329,9 +301,7 @@ impl Measurements {
         for &Proposal { sample, .. } in advance(proposals, committed, last) {
             let took = sample.at.elapsed();
             METRICS.quorum_ack_latency.add_sample(sample, ms(took));
-            METRICS
-                .proposal_commit_duration_seconds
-                .add_sample(sample, took.as_secs_f64());
+            METRICS.proposal_commit_duration_seconds.add_sample(sample, took.as_secs_f64());
         }
     }
 
@@ -340,29 +310,19 @@ impl Measurements {
     }
 
     pub(super) fn record_learner_writes(&mut self) {
-        METRICS
-            .requests_not_forwarded_to_commit_processor
-            .add(mem::take(&mut self.learner_writes));
+        METRICS.requests_not_forwarded_to_commit_processor.add(mem::take(&mut self.learner_writes));
     }
 }
 
 /// Records how long a batch of writes has waited for the engine.
 pub(super) fn record_queue(mode: &Mode, batches: usize, sample: Sample, waited: Duration) {
-    METRICS
-        .request_queue_duration_seconds
-        .add_sample(sample, waited.as_secs_f64());
+    METRICS.request_queue_duration_seconds.add_sample(sample, waited.as_secs_f64());
     let batches = batches as f64;
     if mode.orders_transactions() {
-        METRICS
-            .prep_processor_queue_time_ms
-            .add_sample(sample, ms(waited));
-        METRICS
-            .prep_processor_queue_size
-            .add_sample(sample, batches);
+        METRICS.prep_processor_queue_time_ms.add_sample(sample, ms(waited));
+        METRICS.prep_processor_queue_size.add_sample(sample, batches);
     } else {
-        METRICS
-            .learner_request_processor_queue_size
-            .add_sample(sample, batches);
+        METRICS.learner_request_processor_queue_size.add_sample(sample, batches);
     }
 }
 
@@ -383,12 +343,8 @@ pub(super) fn count_logged(service: &Service, count: usize) {
 pub(super) fn record_applied_batch(sample: Sample, transactions: usize) {
     let (took, count) = (sample.at.elapsed(), transactions as f64);
     METRICS.commit_process_time.add_sample(sample, ms(took));
-    METRICS
-        .apply_duration_seconds
-        .add_sample(sample, took.as_secs_f64());
-    METRICS
-        .commit_commit_proc_req_queued
-        .add_sample(sample, count);
+    METRICS.apply_duration_seconds.add_sample(sample, took.as_secs_f64());
+    METRICS.commit_commit_proc_req_queued.add_sample(sample, count);
     METRICS.apply_batch_transactions.add_sample(sample, count);
 }
 
@@ -401,9 +357,7 @@ pub(super) fn count_exceeded_quota(request: &Request, txn: &Txn) {
         _ => return,
     };
     let label = path.as_deref().and_then(namespace).unwrap_or(OTHER_LABEL);
-    METRICS
-        .quota_exceeded_error_per_namespace
-        .add_labelled(label, 1, 1.0);
+    METRICS.quota_exceeded_error_per_namespace.add_labelled(label, 1, 1.0);
 }
 
 /// Reads the metrics of files and certificates, which the service does not know.

@@ -67,12 +67,7 @@ pub(crate) enum NodeEvent {
     /// Writes and syncs of this server's clients.
     Submit(Queued<Vec<WriteRequest>>),
     /// A client has connected to this server and wants to resume its session.
-    Revalidate {
-        conn: ConnId,
-        session: SessionId,
-        timeout_ms: i32,
-        unchecked: Option<Password>,
-    },
+    Revalidate { conn: ConnId, session: SessionId, timeout_ms: i32, unchecked: Option<Password> },
     /// An event on a connection to another member.
     Peer(Queued<PeerEvent>),
     /// Another thread has run the engine, which failed or has an earlier deadline now.
@@ -86,17 +81,11 @@ pub(crate) enum NodeEvent {
     /// returns the reason.
     LogFailed { generation: u64 },
     /// See [`crate::zab::Input::LogSearched`].
-    LogSearched {
-        conn: LearnerConn,
-        found: Option<Zxid>,
-    },
+    LogSearched { conn: LearnerConn, found: Option<Zxid> },
     /// A snapshot was written, failed or was cancelled.
     SnapshotDone(Result<Zxid, StorageError>),
     /// Sent once a tick by [`storage::disk_monitor`].
-    DiskMeasured {
-        is_low: bool,
-        wanted: storage::disk_monitor::Wanted,
-    },
+    DiskMeasured { is_low: bool, wanted: storage::disk_monitor::Wanted },
     /// An administrator sent a snapshot that is to replace the tree.
     Restore(maintenance::RestoreRequest),
     /// An admin command reads the engine's state.

@@ -30,8 +30,7 @@ impl Engine {
         match output {
             Output::Append(batch) => {
                 if self.serving {
-                    self.measurements
-                        .note_append(&self.mode, &self.service, &batch);
+                    self.measurements.note_append(&self.mode, &self.service, &batch);
                 }
                 self.storage.append(batch);
             }
@@ -91,19 +90,12 @@ impl Engine {
                 }
                 self.storage.send_snapshot(&self.mode, conn, zxid);
             }
-            Output::SearchLog {
-                conn,
-                end,
-                log_from,
-            } => self.storage.search_log(&self.mode, conn, end, log_from),
-            Output::LogToLearner {
-                conn,
-                role,
-                after,
-                log_from,
-            } => self
-                .storage
-                .send_log(&self.mode, conn, role, after, log_from),
+            Output::SearchLog { conn, end, log_from } => {
+                self.storage.search_log(&self.mode, conn, end, log_from)
+            }
+            Output::LogToLearner { conn, role, after, log_from } => {
+                self.storage.send_log(&self.mode, conn, role, after, log_from)
+            }
             Output::CloseLearner { conn, reason } => {
                 self.status_is_stale = true;
                 self.remove_learner(conn, reason == DisconnectReason::Lagging);
@@ -114,16 +106,14 @@ impl Engine {
             Output::WriteAcceptedEpoch(epoch) => {
                 if let Some(peers) = self.mode.peers() {
                     let epochs = peers.epochs.clone();
-                    self.storage
-                        .write_before_messages(move || epochs.set_accepted(epoch))?;
+                    self.storage.write_before_messages(move || epochs.set_accepted(epoch))?;
                 }
                 self.status_is_stale = true;
             }
             Output::WriteCurrentEpoch(epoch) => {
                 if let Some(peers) = self.mode.peers() {
                     let epochs = peers.epochs.clone();
-                    self.storage
-                        .write_before_messages(move || epochs.set_current(epoch))?;
+                    self.storage.write_before_messages(move || epochs.set_current(epoch))?;
                 }
                 self.status_is_stale = true;
             }
@@ -197,8 +187,7 @@ impl Engine {
             self.sessions.load_password_mode();
         }
         let link = self.mode.link();
-        self.service
-            .set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
+        self.service.set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
         self.resume_session_closes()?;
         if serving != Serving::Leader {
             self.sessions.start_lease();

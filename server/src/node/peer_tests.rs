@@ -107,20 +107,11 @@ impl Member {
             };
             let notification = Notification {
                 state,
-                vote: Vote {
-                    leader,
-                    zxid: Zxid::ZERO,
-                    peer_epoch: Epoch(0),
-                    round: 1,
-                },
+                vote: Vote { leader, zxid: Zxid::ZERO, peer_epoch: Epoch(0), round: 1 },
                 config_text: String::new(),
                 proposed_text: String::new(),
             };
-            let event = PeerEvent::Notification {
-                from,
-                notification,
-                permit: None,
-            };
+            let event = PeerEvent::Notification { from, notification, permit: None };
             events.send(NodeEvent::Peer(event.into())).unwrap();
         }
         let engine = thread::spawn(move || (prepared.build_engine)().run(&receiver));
@@ -163,12 +154,7 @@ impl Member {
         let net = LearnerNet::start(port.unwrap(), settings, PeerSecurity::plain(), sink);
         net.set_leading(true);
         let member = Self::start(ServerId(1), &ports, &[]).await;
-        let mut leader = Leader {
-            net,
-            events,
-            unread: VecDeque::new(),
-            conn: LearnerConn(0),
-        };
+        let mut leader = Leader { net, events, unread: VecDeque::new(), conn: LearnerConn(0) };
         let is_zab = |message: &FromLearner| matches!(message, FromLearner::Zab(_)).then_some(());
         let mut history = vec![LeaderMessage::Diff {
             zxid: entry.as_ref().map_or(Zxid::ZERO, |entry| entry.header.zxid),
@@ -179,15 +165,10 @@ impl Member {
             history.push(LeaderMessage::Proposals(Entry { zxid, payload }.into()));
             history.push(LeaderMessage::Commit { zxid });
         }
-        history.push(LeaderMessage::NewLeader {
-            zxid: Epoch(1).start(),
-            config_text: String::new(),
-        });
+        history
+            .push(LeaderMessage::NewLeader { zxid: Epoch(1).start(), config_text: String::new() });
         for answer in [
-            vec![LeaderMessage::Info {
-                epoch: Epoch(1),
-                is_cumulative: true,
-            }],
+            vec![LeaderMessage::Info { epoch: Epoch(1), is_cumulative: true }],
             history,
             vec![LeaderMessage::UpToDate],
         ] {
@@ -295,12 +276,7 @@ impl Learner {
         };
         let runtime = Handle::current();
         let link = LeaderLink::start(&runtime, 1, vec![destination], settings, sink);
-        let learner = Learner {
-            link,
-            events,
-            unread: RefCell::default(),
-            _dir: dir,
-        };
+        let learner = Learner { link, events, unread: RefCell::default(), _dir: dir };
         let connected = learner.events.recv_timeout(PATIENCE);
         assert!(matches!(connected, Ok(PeerEvent::LeaderConnected { .. })));
         learner.send_zab(LearnerMessage::Info {
@@ -311,10 +287,7 @@ impl Learner {
             is_cumulative: id != APACHE,
         });
         learner.receive_zab(|message| matches!(message, LeaderMessage::Info { .. }).then_some(()));
-        learner.send_zab(LearnerMessage::AckEpoch {
-            last_logged,
-            current_epoch: Some(Epoch(0)),
-        });
+        learner.send_zab(LearnerMessage::AckEpoch { last_logged, current_epoch: Some(Epoch(0)) });
         learner
     }
 
@@ -362,11 +335,7 @@ impl Learner {
             if let Some(message) = self.unread.borrow_mut().pop_front() {
                 return message;
             }
-            match self
-                .events
-                .recv_timeout(PATIENCE)
-                .expect("a message from the leader")
-            {
+            match self.events.recv_timeout(PATIENCE).expect("a message from the leader") {
                 PeerEvent::FromLeader { messages, .. } => {
                     let mut unread = self.unread.borrow_mut();
                     for message in messages.into_iter().filter(|message| !is_ping(message)) {
@@ -499,10 +468,7 @@ fn members_are_served_while_all_client_threads_are_busy() {
     is_busy.recv().unwrap();
     let mut stream = TcpStream::connect(("127.0.0.1", ports[5])).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    let hello = Hello {
-        id: ServerId(1),
-        addresses: format!("127.0.0.1:{}", ports[1]),
-    };
+    let hello = Hello { id: ServerId(1), addresses: format!("127.0.0.1:{}", ports[1]) };
     stream.write_all(&hello.encode()).unwrap();
     // A member with a larger id closes the connection and dials back.
     assert_eq!(stream.read(&mut [0]).unwrap(), 0);
@@ -520,15 +486,10 @@ async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
     client.send(&[create(2, "/meanwhile"), sync(3)]);
     one.forward(SessionId(77), create(4, "/elsewhere"));
     one.forward(SessionId(77), sync(5));
-    one.send(FromLearner::Revalidate {
-        session,
-        timeout_ms: 30_000,
-    });
+    one.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
     // Without the second follower, no member can take over.
     drop(two);
-    leader.wait_for("a learner to be removed", |service| {
-        service.status.read().learners.len() == 1
-    });
+    leader.wait_for("a learner to be removed", |service| service.status.read().learners.len() == 1);
     one.ack(before);
     let (mut numbers, mut answers) = (Vec::new(), Vec::new());
     while numbers.len() < 2 || answers.len() < 2 {
@@ -555,13 +516,8 @@ async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
 async fn a_sync_is_answered_after_earlier_writes_and_before_later_ones() {
     let (leader, learners) = Member::leading().await;
     let client = leader.client(&learners);
-    let requests = |at: &str| {
-        [
-            create(1, &format!("/{at}-1")),
-            sync(2),
-            create(3, &format!("/{at}-2")),
-        ]
-    };
+    let requests =
+        |at: &str| [create(1, &format!("/{at}-1")), sync(2), create(3, &format!("/{at}-2"))];
     client.send(&requests("leader"));
     let [one, two] = &learners;
     one.next_proposal();
@@ -595,10 +551,7 @@ async fn a_member_learns_that_a_session_moved_before_the_new_connection_changes_
     let moved = FromLeader::SessionMoved { session };
     let valid = true;
     let revalidated = FromLeader::Revalidated { session, valid };
-    let revalidate = FromLearner::Revalidate {
-        session,
-        timeout_ms: 30_000,
-    };
+    let revalidate = FromLearner::Revalidate { session, timeout_ms: 30_000 };
     one.send(revalidate.clone());
     assert_eq!(one.next_after_commits(), revalidated);
     assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
@@ -631,10 +584,7 @@ async fn only_apaches_revalidations_wait_behind_that_of_a_closing_session() {
     let ask = |learner: &Learner| {
         for session in [first, second, live] {
             let timeout_ms = 30_000;
-            learner.send(FromLearner::Revalidate {
-                session,
-                timeout_ms,
-            });
+            learner.send(FromLearner::Revalidate { session, timeout_ms });
         }
     };
     let answer = |learner: &Learner| loop {
@@ -648,10 +598,7 @@ async fn only_apaches_revalidations_wait_behind_that_of_a_closing_session() {
     // The proposal of this write shows that the leader has read the revalidations.
     apache.forward(SessionId(77), create(1, "/later"));
     // Only the answer waits. A later move could take the session from a newer connection.
-    assert_eq!(
-        ours.next_after_commits(),
-        FromLeader::SessionMoved { session: live }
-    );
+    assert_eq!(ours.next_after_commits(), FromLeader::SessionMoved { session: live });
     let (last, _) = ours.next_proposal();
     for (zxid, session) in closes.into_iter().zip([first, second]) {
         ours.ack(zxid);
@@ -679,10 +626,7 @@ async fn a_followers_large_write_releases_its_permit_once_a_later_sync_returns()
         },
         permit: Arc::clone(&permits).try_acquire_owned().ok(),
     };
-    follower
-        .events
-        .send(NodeEvent::Submit(vec![request].into()))
-        .unwrap();
+    follower.events.send(NodeEvent::Submit(vec![request].into())).unwrap();
     for expected in [OpCode::CREATE, OpCode::SYNC] {
         let forwarded = leader.receive(|message| match message {
             FromLearner::Request { op, .. } => Some(*op),
@@ -703,20 +647,14 @@ async fn a_follower_notices_sessions_that_move_between_its_observers() {
     let observers = [4, 5].map(|id| Learner::join(&follower, ServerId(id), Role::Observer));
     let [one, two] = &observers;
     one.forward(session, (0, OpCode::CREATE_SESSION, vec![0; 4]));
-    let revalidate = FromLearner::Revalidate {
-        session,
-        timeout_ms: 30_000,
-    };
+    let revalidate = FromLearner::Revalidate { session, timeout_ms: 30_000 };
     two.send(revalidate.clone());
     leader.receive(|message| (*message == revalidate).then_some(()));
     let valid = true;
     let revalidated = FromLeader::Revalidated { session, valid };
     leader.send(revalidated.clone());
     let moved = FromLeader::SessionMoved { session };
-    assert_eq!(
-        (one.next(), two.next()),
-        (moved.clone(), revalidated.clone())
-    );
+    assert_eq!((one.next(), two.next()), (moved.clone(), revalidated.clone()));
     // The leader can't tell the observers apart, and would process requests sent before the move.
     let assert_dropped = |leader: &mut Leader, former: &Learner| {
         former.forward(session, create(1, "/late"));
@@ -755,11 +693,7 @@ fn session_creation(session: SessionId, timeout_ms: i32) -> TxnEntry<'static> {
 fn large_write(zxid: Zxid) -> TxnEntry<'static> {
     let mut entry = session_creation(SessionId(77), 0);
     (entry.header.zxid, entry.header.op) = (zxid, OpCode::SET_DATA);
-    entry.txn = Txn::SetData {
-        path: "/".into(),
-        data: Some(vec![0; DATA_MAX].into()),
-        version: 1,
-    };
+    entry.txn = Txn::SetData { path: "/".into(), data: Some(vec![0; DATA_MAX].into()), version: 1 };
     entry
 }
 
@@ -785,9 +719,7 @@ async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stoppe
     let prepared = prepare(&config, &events, &Handle::current()).await;
     let mut engine = (prepared.unwrap().build_engine)();
     let session = SessionId(77);
-    engine
-        .service
-        .apply(&[session_creation(session, TIMEOUT_MS)]);
+    engine.service.apply(&[session_creation(session, TIMEOUT_MS)]);
     let start_ms = engine.clock.now_ms();
     engine.sessions.track_all(&engine.mode);
     let earliest_ms = start_ms + engine.sessions.lease_length_ms() + i64::from(TIMEOUT_MS);
@@ -828,42 +760,26 @@ async fn check_silent_observer(earlier_ping: Option<i64>, reported_stamp: i64) {
 /// The leader can't know how long the acknowledgement has waited.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping() {
-    let settings = [
-        ("tickTime", "100"),
-        ("syncLimit", "20"),
-        ("initLimit", "600"),
-    ];
+    let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
     let leader = Member::start(ME, &free_ports(7), &settings).await;
-    leader.wait_for("the election", |service| {
-        service.status.read().state == MemberState::Leading
-    });
+    leader.wait_for("the election", |service| service.status.read().state == MemberState::Leading);
     thread::sleep(Duration::from_secs(2));
     let learner = Learner::join(&leader, ServerId(1), Role::Participant);
     let refusal = || Client::connect(&leader.service, SessionId(0)).closed();
     assert!(leader.service.serving().is_some());
     assert_eq!(refusal(), Some(CloseReason::NotServing));
-    learner.send(FromLearner::Ping {
-        stamp: i64::MAX,
-        touched: Vec::new(),
-    });
+    learner.send(FromLearner::Ping { stamp: i64::MAX, touched: Vec::new() });
     leader.wait_for("the lease", |_| refusal().is_none());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_sessions_of_a_follower_that_stops_acknowledging_outlast_its_lease() {
     const TIMEOUT_MS: i32 = 60_000;
-    let settings = [
-        ("tickTime", "100"),
-        ("syncLimit", "30"),
-        ("initLimit", "600"),
-    ];
+    let settings = [("tickTime", "100"), ("syncLimit", "30"), ("initLimit", "600")];
     let (leader, learners) = Member::leading_with(&settings).await;
     let [stalled, healthy] = &learners;
     let begun_ms = leader.query(|engine| engine.clock.now_ms());
-    stalled.forward(
-        SessionId(77),
-        (0, OpCode::CREATE_SESSION, TIMEOUT_MS.to_be_bytes().into()),
-    );
+    stalled.forward(SessionId(77), (0, OpCode::CREATE_SESSION, TIMEOUT_MS.to_be_bytes().into()));
     healthy.ack(healthy.next_proposal().0);
     leader.wait_for("the disconnect", |_| {
         for learner in &learners {
@@ -886,24 +802,18 @@ async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
     follower.wait_for("the service", |service| service.serving().is_some());
     let (resume, resumed) = mpsc::channel::<()>();
     let stall = move || resumed.recv().or(Ok(()));
-    follower
-        .query(|engine| engine.storage.log.run_after_appends(stall))
-        .unwrap();
+    follower.query(|engine| engine.storage.log.run_after_appends(stall)).unwrap();
     let zxid = |counter| Zxid::new(Epoch(1), counter);
     for zxid in (1..=PROPOSALS).map(zxid) {
         let payload = large_write(zxid).to_vec().into();
-        leader.send(FromLeader::Zab(LeaderMessage::Proposals(
-            Entry { zxid, payload }.into(),
-        )));
+        leader.send(FromLeader::Zab(LeaderMessage::Proposals(Entry { zxid, payload }.into())));
     }
     let received = || follower.query(|engine| engine.mode.zab().unwrap().history().end());
     follower.wait_for("a full read-ahead", |_| received() == zxid(63));
     thread::sleep(Duration::from_secs(2));
     let lease_end = follower.service.answer_deadline();
     drop(resume);
-    let last_ack = FromLearner::Zab(LearnerMessage::Ack {
-        zxid: zxid(PROPOSALS),
-    });
+    let last_ack = FromLearner::Zab(LearnerMessage::Ack { zxid: zxid(PROPOSALS) });
     leader.receive(|message| (*message == last_ack).then_some(()));
     assert_eq!(follower.service.answer_deadline(), lease_end);
     leader.send(FromLeader::Sync);

@@ -233,10 +233,7 @@ impl Engine {
 
     pub(super) fn install_snapshot(&mut self, zxid: Zxid) -> Result<(), NodeError> {
         self.flush()?;
-        let received = self
-            .mode
-            .member_mut()
-            .and_then(|member| member.received_snapshot.take());
+        let received = self.mode.member_mut().and_then(|member| member.received_snapshot.take());
         let snapshot = received.ok_or(NodeError::MissingSnapshot { zxid })?;
         self.storage.install_snapshot(zxid, snapshot)
     }
@@ -245,10 +242,7 @@ impl Engine {
     /// neither clients nor a later start take earlier transactions for its history. Java restores
     /// only the tree in memory, and a restart reverts that.
     pub(super) fn restore(&mut self, request: RestoreRequest) -> Result<(), NodeError> {
-        let RestoreRequest {
-            mut database,
-            result,
-        } = request;
+        let RestoreRequest { mut database, result } = request;
         let Mode::Standalone(alone) = &self.mode else {
             let _receiver_dropped = result.send(Err(RestoreError::InEnsemble));
             return Ok(());

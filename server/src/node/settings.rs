@@ -89,11 +89,7 @@ fn initial_configuration(config: &ServerConfig) -> String {
     let line = |Property { key, value, .. }| {
         // An unknown key may be a misspelt password's.
         let is_known = (config.properties.iter()).any(|(known, _)| known == without_prefix(&key));
-        let value = if is_secret(&key) || !is_known {
-            "***"
-        } else {
-            &value
-        };
+        let value = if is_secret(&key) || !is_known { "***" } else { &value };
         format!("{key}={value}\n")
     };
     parse_properties(&bytes).into_iter().map(line).collect()
@@ -103,48 +99,26 @@ fn initial_configuration(config: &ServerConfig) -> String {
 fn configuration_lines(config: &ServerConfig, me: ServerId) -> Vec<(String, String)> {
     let mut lines = Vec::new();
     let mut line = |key: &str, value: String| lines.push((key.to_owned(), value));
-    let port = config
-        .client
-        .address
-        .as_ref()
-        .map_or(-1, |address| i32::from(address.port));
+    let port = config.client.address.as_ref().map_or(-1, |address| i32::from(address.port));
     line("clientPort", port.to_string());
     // -1 without a secure port, as in dumpConf.
     let secure = config.client.secure_address.as_ref();
     let secure = secure.map_or(-1, |address| i32::from(address.port));
     line("secureClientPort", secure.to_string());
-    line(
-        "dataDir",
-        config.data_dir.join("version-2").display().to_string(),
-    );
-    line(
-        "dataLogDir",
-        config.data_log_dir.join("version-2").display().to_string(),
-    );
+    line("dataDir", config.data_dir.join("version-2").display().to_string());
+    line("dataLogDir", config.data_log_dir.join("version-2").display().to_string());
     line("tickTime", config.tick_time_ms.to_string());
     line("maxClientCnxns", config.client.max_client_cnxns.to_string());
-    line(
-        "minSessionTimeout",
-        config.client.min_session_timeout_ms.to_string(),
-    );
-    line(
-        "maxSessionTimeout",
-        config.client.max_session_timeout_ms.to_string(),
-    );
-    line(
-        "clientPortListenBacklog",
-        config.client.listen_backlog.to_string(),
-    );
+    line("minSessionTimeout", config.client.min_session_timeout_ms.to_string());
+    line("maxSessionTimeout", config.client.max_session_timeout_ms.to_string());
+    line("clientPortListenBacklog", config.client.listen_backlog.to_string());
     let connections = config.client.connection_bytes_max;
     line("connectionMemoryMaxBytes", connections.to_string());
     let watches = config.client.watches();
     let commit_log = config.storage.commit_log_bytes_max;
     line("commitLogMaxBytes", commit_log.to_string());
     line("watchMaxBytes", watches.bytes_max.to_string());
-    line(
-        "sessionWatchMaxBytes",
-        watches.session_bytes_max.to_string(),
-    );
+    line("sessionWatchMaxBytes", watches.session_bytes_max.to_string());
     line("serverId", me.to_string());
     if config.is_distributed() {
         line("initLimit", config.quorum.init_limit_ticks.to_string());
@@ -180,9 +154,7 @@ mod tests {
     #[test]
     fn members_whose_observers_the_leader_may_not_know_use_no_keyed_passwords() {
         let delay_ms = |settings: &[(&str, &str)]| {
-            let settings = settings
-                .iter()
-                .map(|(key, value)| (key.to_string(), value.to_string()));
+            let settings = settings.iter().map(|(key, value)| (key.to_string(), value.to_string()));
             let settings: Vec<_> = settings.collect();
             keyed_passwords_delay_ms(&ServerConfig::without_file(&settings).unwrap())
         };

@@ -14,10 +14,7 @@ pub(super) struct Standalone {
 impl Standalone {
     /// Continues after `last_logged`.
     pub(super) fn new(last_logged: Zxid) -> Self {
-        Standalone {
-            last_proposed: last_logged,
-            pending: VecDeque::new(),
-        }
+        Standalone { last_proposed: last_logged, pending: VecDeque::new() }
     }
 
     pub(super) fn next_zxid(&self, prepared: usize) -> Zxid {

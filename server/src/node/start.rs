@@ -76,10 +76,8 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
         service.archiver.get_or_init(|| archiver);
     }
 
-    let certificates = Certificates {
-        clients: tls.clone(),
-        members: prepared.peer_security.clone(),
-    };
+    let certificates =
+        Certificates { clients: tls.clone(), members: prepared.peer_security.clone() };
     let (files, reported) = (prepared.snapshot_dir.clone(), certificates.clone());
     let report = move || measurements::report(started, &files, &reported);
     service.node_metrics.get_or_init(|| Box::new(report));
@@ -90,14 +88,10 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
         start_client_port(&config, &prepared, tls.as_ref()).await?,
     ];
     if let Some(tls) = tls.clone() {
-        listeners.push(tokio::spawn(
-            async move { tls.reload_changed_files().await },
-        ));
+        listeners.push(tokio::spawn(async move { tls.reload_changed_files().await }));
     }
     if let Some(tls) = prepared.peer_security.tls().cloned() {
-        listeners.push(tokio::spawn(
-            async move { tls.reload_changed_files().await },
-        ));
+        listeners.push(tokio::spawn(async move { tls.reload_changed_files().await }));
     }
     if let (Some(address), Some(tls)) = (&config.client.secure_address, tls) {
         let (listener, bound) = bind_client(address, config.client.listen_backlog).await?;
@@ -115,20 +109,15 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
 
     let directories = Arc::clone(&prepared.directories);
     let monitor = disk_monitor::start(&config, directories, Arc::clone(&service), events.clone());
-    monitor.map_err(|source| NodeError::System {
-        operation: "start the disk's threads",
-        source,
-    })?;
+    monitor
+        .map_err(|source| NodeError::System { operation: "start the disk's threads", source })?;
     let (result_sender, result) = oneshot::channel();
     thread::Builder::new()
         .name("engine".into())
         .spawn(move || {
             let _receiver_dropped = result_sender.send(prepared.run(&receiver));
         })
-        .map_err(|source| NodeError::System {
-            operation: "start the engine's thread",
-            source,
-        })?;
+        .map_err(|source| NodeError::System { operation: "start the engine's thread", source })?;
     let result = result.await.unwrap_or(Err(NodeError::EngineStopped));
     for listener in listeners {
         listener.abort();
@@ -141,10 +130,7 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), NodeError> 
 
 fn start_audit_log(config: &AuditConfig) -> Result<Option<AuditLog>, NodeError> {
     let log = config.enabled.then(|| AuditLog::start(config));
-    log.transpose().map_err(|source| NodeError::System {
-        operation: "start the audit log",
-        source,
-    })
+    log.transpose().map_err(|source| NodeError::System { operation: "start the audit log", source })
 }
 
 /// Stops the engine after a signal, or the process while it reads its disk. The first process of a
@@ -154,10 +140,7 @@ fn handle_signals(
     has_loaded: Arc<AtomicBool>,
 ) -> Result<(), NodeError> {
     use tokio::signal::unix::{SignalKind, signal};
-    let system = |source| NodeError::System {
-        operation: "handle signals",
-        source,
-    };
+    let system = |source| NodeError::System { operation: "handle signals", source };
     let mut terminate = signal(SignalKind::terminate()).map_err(system)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(system)?;
     let mut quit = signal(SignalKind::quit()).map_err(system)?;
@@ -201,12 +184,7 @@ async fn start_admin(
     info!(%address, "the AdminServer is listening");
     let service = Arc::clone(service);
     let snapshots_have_zxid = config.storage.serialize_last_processed_zxid;
-    Some(tokio::spawn(server.run(
-        service,
-        admin,
-        certificates,
-        snapshots_have_zxid,
-    )))
+    Some(tokio::spawn(server.run(service, admin, certificates, snapshots_have_zxid)))
 }
 
 /// Starts the metrics endpoint. If its port is in use, the server runs without it.
@@ -252,9 +230,7 @@ async fn start_client_port(
     }
     let service = Arc::clone(&prepared.service);
     let address = prepared.client_address.clone();
-    Ok(tokio::spawn(accept_clients(
-        first, service, security, address,
-    )))
+    Ok(tokio::spawn(accept_clients(first, service, security, address)))
 }
 
 async fn bind_client(
@@ -323,22 +299,11 @@ pub(super) async fn prepare(
     peers_runtime: &Handle,
 ) -> Result<PreparedNode, NodeError> {
     let audit_log = start_audit_log(&config.audit)?;
-    let security = PeerSecurity::new(
-        &config.peer_tls,
-        &config.admin,
-        &config.peer_auth,
-        audit_log.as_ref(),
-    )?;
+    let security =
+        PeerSecurity::new(&config.peer_tls, &config.admin, &config.peer_auth, audit_log.as_ref())?;
     let load_started = Instant::now();
     let (disk, opened) = open_disk(config).await?;
-    let OpenDisk {
-        log,
-        database,
-        last_logged,
-        initialized,
-        damage,
-        durable,
-    } = opened;
+    let OpenDisk { log, database, last_logged, initialized, damage, durable } = opened;
     let cluster_id = read_cluster_id(disk.directories().data_dir())?;
     info!(
         zxid = %last_logged,
@@ -349,11 +314,7 @@ pub(super) async fn prepare(
     );
 
     let me = config.server_id.unwrap_or(ServerId(0));
-    let service = Service::new(
-        settings::service_settings(config, me),
-        database,
-        wall_now().0,
-    );
+    let service = Service::new(settings::service_settings(config, me), database, wall_now().0);
     if let Some(log) = audit_log {
         service.set_audit_log(log);
     }
@@ -366,15 +327,8 @@ pub(super) async fn prepare(
     let snapshot_dir = disk.snapshots();
     let directories = disk.shared_directories();
     let seed = me.0.unsigned_abs();
-    let storage = Storage::start(
-        config,
-        disk,
-        log,
-        damage,
-        seed,
-        Arc::clone(&service),
-        events.clone(),
-    )?;
+    let storage =
+        Storage::start(config, disk, log, damage, seed, Arc::clone(&service), events.clone())?;
     let started = Instant::now();
     let clock = Clock { started };
     let inbox = Arc::new(Inbox::new(events.clone()));

@@ -48,24 +48,14 @@ impl Server {
         ];
         let config = ServerConfig::without_file(&settings).unwrap();
         let (events, received) = mpsc::channel();
-        let PreparedNode {
-            service,
-            build_engine,
-            ..
-        } = prepare(&config, &events, &Handle::current()).await.unwrap();
+        let PreparedNode { service, build_engine, .. } =
+            prepare(&config, &events, &Handle::current()).await.unwrap();
         let mut engine = build_engine();
         let options = LogOptions::of(&config.storage);
         let (log, faults) = faulty_log(&dir.path().join("version-2"), options);
         engine.storage.log = LogThread::start(log, events.clone(), 0).unwrap();
         let engine = thread::spawn(move || engine.run(&received));
-        let server = Server {
-            dir,
-            config,
-            service,
-            events,
-            faults,
-            engine,
-        };
+        let server = Server { dir, config, service, events, faults, engine };
         server.wait("the server to serve", || server.service.serving().is_some());
         server
     }
@@ -81,9 +71,7 @@ impl Server {
     /// Submits a createSession, which is the simplest write.
     fn create_session(&self, session: i64) {
         let request = create_session_request(session, 10_000);
-        self.events
-            .send(NodeEvent::Submit(vec![request].into()))
-            .unwrap();
+        self.events.send(NodeEvent::Submit(vec![request].into())).unwrap();
     }
 
     fn has_session(&self, session: i64) -> bool {
@@ -97,13 +85,7 @@ fn request(session: i64, op: OpCode, body: Vec<u8>) -> WriteRequest {
     WriteRequest {
         conn: ConnId(1),
         number: 1,
-        request: Request {
-            session: SessionId(session),
-            xid: Xid(0),
-            op,
-            body: body.into(),
-            auth,
-        },
+        request: Request { session: SessionId(session), xid: Xid(0), op, body: body.into(), auth },
         permit: None,
     }
 }
@@ -115,12 +97,7 @@ fn create_session_request(session: i64, timeout_ms: i32) -> WriteRequest {
 }
 
 fn create_node_request(session: i64, path: &str) -> WriteRequest {
-    let create = CreateRequest {
-        path: path.to_owned(),
-        data: None,
-        acl: open_unsafe(),
-        flags: 0,
-    };
+    let create = CreateRequest { path: path.to_owned(), data: None, acl: open_unsafe(), flags: 0 };
     request(session, OpCode::CREATE, create.to_vec())
 }
 
@@ -140,11 +117,7 @@ impl SteppedServer {
         let parts = prepare(&config, &events, &Handle::current()).await.unwrap();
         let mut engine = (parts.build_engine)();
         engine.start_serving().unwrap();
-        SteppedServer {
-            engine,
-            received,
-            dir,
-        }
+        SteppedServer { engine, received, dir }
     }
 
     /// Processes events until `done` returns true.
@@ -246,12 +219,7 @@ async fn nothing_is_applied_after_an_undecodable_transaction() {
             op: OpCode::CREATE_SESSION,
         };
         let (txn, digest) = (Txn::CreateSession { timeout_ms: 60_000 }, None);
-        let mut payload = TxnEntry {
-            header,
-            txn,
-            digest,
-        }
-        .to_vec();
+        let mut payload = TxnEntry { header, txn, digest }.to_vec();
         if zxid == UNDECODABLE {
             payload.pop();
         }
@@ -259,13 +227,7 @@ async fn nothing_is_applied_after_an_undecodable_transaction() {
         engine.deliver(Entry { zxid, payload }.into()).unwrap();
     }
     let flushed = engine.flush();
-    assert!(matches!(
-        flushed,
-        Err(NodeError::Undecodable {
-            zxid: UNDECODABLE,
-            ..
-        })
-    ));
+    assert!(matches!(flushed, Err(NodeError::Undecodable { zxid: UNDECODABLE, .. })));
     // The engine flushes again before it ends.
     engine.flush().unwrap();
     assert!(engine.service.database.read().last_processed() < UNDECODABLE);
@@ -306,16 +268,11 @@ async fn activity_is_collected_every_half_tick_even_if_sessions_expire_more_ofte
     registry.bind(SessionId(1), &connection);
     drop(registry);
     connection.note_activity();
-    engine
-        .sessions
-        .set_next_activity_report(Instant::now() + PATIENCE);
+    engine.sessions.set_next_activity_report(Instant::now() + PATIENCE);
     engine.sessions.tracker_mut().add(SessionId(2), 0, 0);
     engine.expire_sessions().unwrap();
     assert_eq!(uncommitted(engine), 1, "the second session is closed");
-    assert!(
-        connection.take_activity(),
-        "its activity was already collected"
-    );
+    assert!(connection.take_activity(), "its activity was already collected");
 }
 
 /// Ephemeral nodes whose deletion takes several transactions.
@@ -354,10 +311,7 @@ async fn closing_large_session(session: i64) -> SteppedServer {
 #[tokio::test]
 async fn other_requests_are_processed_while_a_session_with_very_many_nodes_is_closed() {
     let mut server = closing_large_session(1).await;
-    server
-        .engine
-        .submit(create_session_request(2, 60_000))
-        .unwrap();
+    server.engine.submit(create_session_request(2, 60_000)).unwrap();
     server.apply_until(|service| {
         let database = service.database.read();
         database.sessions().contains_key(&SessionId(2))
@@ -450,25 +404,10 @@ async fn after_a_failed_fsync_the_server_stops_and_acknowledges_nothing() {
     server.wait("the first session", || server.has_session(1));
     server.faults.fail_next("sync", io::ErrorKind::Other);
     server.create_session(2);
-    let Server {
-        dir,
-        config,
-        service,
-        engine,
-        ..
-    } = server;
+    let Server { dir, config, service, engine, .. } = server;
     let ended = engine.join().unwrap().unwrap_err();
-    assert!(
-        matches!(ended, NodeError::Storage(StorageError::Io { .. })),
-        "{ended}"
-    );
-    assert!(
-        !service
-            .database
-            .read()
-            .sessions()
-            .contains_key(&SessionId(2))
-    );
+    assert!(matches!(ended, NodeError::Storage(StorageError::Io { .. })), "{ended}");
+    assert!(!service.database.read().sessions().contains_key(&SessionId(2)));
     assert_eq!(service.serving(), None);
     drop(service);
     // The next process recovers the acknowledged transaction and no other.

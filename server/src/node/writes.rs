@@ -75,15 +75,8 @@ impl Engine {
         let service = Arc::clone(&self.service);
         let db = service.database.read();
         let mut count = 0;
-        while let Some(WriteRequest {
-            request,
-            permit: None,
-            ..
-        }) = writes.get(count)
-            && !matches!(
-                request.op,
-                OpCode::SYNC | OpCode::CLOSE_SESSION | OpCode::RECONFIG
-            )
+        while let Some(WriteRequest { request, permit: None, .. }) = writes.get(count)
+            && !matches!(request.op, OpCode::SYNC | OpCode::CLOSE_SESSION | OpCode::RECONFIG)
             && !self.writes.prepared.is_full()
             && let Some(zxid) = self.mode.next_zxid(self.writes.prepared.count())
         {
@@ -109,18 +102,9 @@ impl Engine {
             LocalResult::Submit => {}
             LocalResult::Upgrade(creation) => self.propose_or_forward(&creation)?,
         }
-        let WriteRequest {
-            conn,
-            number,
-            request,
-            permit,
-        } = request;
+        let WriteRequest { conn, number, request, permit } = request;
         if request.op == OpCode::SYNC {
-            let origin = SyncOrigin::Client {
-                conn,
-                number,
-                _permit: permit,
-            };
+            let origin = SyncOrigin::Client { conn, number, _permit: permit };
             return self.sync(&request, origin);
         }
         self.propose_or_forward(&request)?;
@@ -161,34 +145,17 @@ impl Engine {
         match message {
             FromLearner::Ping { stamp, touched } => {
                 self.storage.low_disks.note_ping(conn, &touched);
-                self.sessions
-                    .note_report(&self.mode, owner, ActivityReport { stamp, touched });
+                self.sessions.note_report(&self.mode, owner, ActivityReport { stamp, touched });
             }
-            FromLearner::Revalidate {
-                session,
-                timeout_ms,
-            } => {
+            FromLearner::Revalidate { session, timeout_ms } => {
                 let origin = RevalidationOrigin::Learner(conn);
-                self.sessions
-                    .validate_session(&self.mode, origin, session, timeout_ms, owner);
+                self.sessions.validate_session(&self.mode, origin, session, timeout_ms, owner);
             }
             FromLearner::Request { op, .. } if op == OpCode::SYNC => {
                 self.hold_sync(SyncOrigin::Learner(conn))?;
             }
-            FromLearner::Request {
-                session,
-                cxid,
-                op,
-                body,
-                auth,
-            } => {
-                let request = Request {
-                    session,
-                    xid: cxid,
-                    op,
-                    body,
-                    auth,
-                };
+            FromLearner::Request { session, cxid, op, body, auth } => {
+                let request = Request { session, xid: cxid, op, body, auth };
                 self.measurements.count_learner_write();
                 self.propose(&request, owner)?;
             }
@@ -236,10 +203,7 @@ impl Engine {
         let sample = sample(Site::Prepare);
         let close_started = (request.op == OpCode::CLOSE_SESSION).then(Instant::now);
         let check = self.sessions.check_or_add(request, owner);
-        let entry = self
-            .writes
-            .preparer
-            .prepare(db, request, check, zxid, self.writes.batch_time);
+        let entry = self.writes.preparer.prepare(db, request, check, zxid, self.writes.batch_time);
         self.sessions.note_proposed(request, owner, &entry);
         count_exceeded_quota(request, &entry.txn);
         if let Some(started) = close_started {
@@ -329,8 +293,7 @@ impl Engine {
     /// Queues committed transactions for [`Engine::apply_committed`].
     pub(super) fn deliver(&mut self, batch: Batch) -> Result<(), NodeError> {
         if self.serving {
-            self.measurements
-                .note_commit(&self.mode, &self.service, &batch);
+            self.measurements.note_commit(&self.mode, &self.service, &batch);
         }
         let last = batch.last();
         self.writes.deliveries.push(batch);

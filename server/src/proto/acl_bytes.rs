@@ -57,10 +57,7 @@ mod tests {
     #[test]
     fn only_the_open_list_is_decoded_without_a_copy() {
         let open = OPEN[0].clone();
-        let readable = Acl {
-            perms: Perms::READ,
-            ..open.clone()
-        };
+        let readable = Acl { perms: Perms::READ, ..open.clone() };
         for list in [vec![open.clone()], vec![readable], vec![open; 2], vec![]] {
             let mut out = Writer::new();
             out.vector(&list);

@@ -52,11 +52,7 @@ pub(crate) struct SetData<'a> {
 impl<'a> SetData<'a> {
     #[inline(always)]
     pub(crate) fn read(input: &mut Reader<'a>) -> Result<Self, JuteError> {
-        Ok(SetData {
-            path: input.text()?,
-            data: input.buffer_or_null()?,
-            version: input.int()?,
-        })
+        Ok(SetData { path: input.text()?, data: input.buffer_or_null()?, version: input.int()? })
     }
 }
 
@@ -136,9 +132,6 @@ fn create_op(sent: OpCode, flags: i32) -> Result<OpCode, JuteError> {
         // A createTTL with another mode is an ordinary create.
         _ if has_ttl_field => Ok(OpCode::CREATE),
         // The other records have no field for a time to live. Source: `CreateOptions.java`.
-        _ => Err(JuteError::BadValue {
-            what: "a create's flags",
-            value: i64::from(flags),
-        }),
+        _ => Err(JuteError::BadValue { what: "a create's flags", value: i64::from(flags) }),
     }
 }

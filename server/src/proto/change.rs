@@ -46,11 +46,7 @@ pub struct SetAclRequest {
 
 impl Record for SetAclRequest {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        Ok(SetAclRequest {
-            path: input.string()?,
-            acl: input.vector()?,
-            version: input.int()?,
-        })
+        Ok(SetAclRequest { path: input.string()?, acl: input.vector()?, version: input.int()? })
     }
 
     fn write(&self, out: &mut Writer) {
@@ -71,10 +67,7 @@ pub struct PathVersion {
 
 impl Record for PathVersion {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        Ok(PathVersion {
-            path: read_path(input)?.into_owned(),
-            version: input.int()?,
-        })
+        Ok(PathVersion { path: read_path(input)?.into_owned(), version: input.int()? })
     }
 
     fn write(&self, out: &mut Writer) {

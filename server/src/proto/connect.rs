@@ -29,11 +29,7 @@ impl Record for ConnectRequest {
             timeout_ms: input.int()?,
             session: SessionId(input.long()?),
             passwd: input.buffer()?.to_vec(),
-            read_only: if input.is_empty() {
-                None
-            } else {
-                Some(input.boolean()?)
-            },
+            read_only: if input.is_empty() { None } else { Some(input.boolean()?) },
         })
     }
 

@@ -38,10 +38,7 @@ impl CreateMode {
     /// Whether the node is deleted with its session.
     #[must_use]
     pub fn is_ephemeral(self) -> bool {
-        matches!(
-            self,
-            CreateMode::Ephemeral | CreateMode::EphemeralSequential
-        )
+        matches!(self, CreateMode::Ephemeral | CreateMode::EphemeralSequential)
     }
 
     /// Whether a number is appended to the node's name.
@@ -58,10 +55,7 @@ impl CreateMode {
     /// Whether the node has a time to live.
     #[must_use]
     pub fn is_ttl(self) -> bool {
-        matches!(
-            self,
-            CreateMode::PersistentWithTtl | CreateMode::PersistentSequentialWithTtl
-        )
+        matches!(self, CreateMode::PersistentWithTtl | CreateMode::PersistentSequentialWithTtl)
     }
 }
 
@@ -107,10 +101,7 @@ pub struct CreateTtlRequest {
 
 impl Record for CreateTtlRequest {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        Ok(CreateTtlRequest {
-            create: CreateRequest::read(input)?,
-            ttl_ms: input.long()?,
-        })
+        Ok(CreateTtlRequest { create: CreateRequest::read(input)?, ttl_ms: input.long()? })
     }
 
     fn write(&self, out: &mut Writer) {

@@ -16,19 +16,13 @@ impl Id {
     /// `scheme:id`.
     #[must_use]
     pub fn new(scheme: impl Into<String>, id: impl Into<String>) -> Self {
-        Id {
-            scheme: scheme.into(),
-            id: id.into(),
-        }
+        Id { scheme: scheme.into(), id: id.into() }
     }
 }
 
 impl Record for Id {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        Ok(Id {
-            scheme: input.string()?,
-            id: input.string()?,
-        })
+        Ok(Id { scheme: input.string()?, id: input.string()? })
     }
 
     fn write(&self, out: &mut Writer) {
@@ -92,10 +86,7 @@ pub struct Acl {
 
 impl Record for Acl {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        Ok(Acl {
-            perms: Perms(input.int()?),
-            id: Id::read(input)?,
-        })
+        Ok(Acl { perms: Perms(input.int()?), id: Id::read(input)? })
     }
 
     fn write(&self, out: &mut Writer) {

@@ -73,20 +73,12 @@ pub struct MultiHeader {
 
 impl MultiHeader {
     /// The header after the last operation or result.
-    pub const END: MultiHeader = MultiHeader {
-        op: OpCode(-1),
-        done: true,
-        err: -1,
-    };
+    pub const END: MultiHeader = MultiHeader { op: OpCode(-1), done: true, err: -1 };
 }
 
 impl Record for MultiHeader {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        Ok(MultiHeader {
-            op: OpCode(input.int()?),
-            done: input.boolean()?,
-            err: input.int()?,
-        })
+        Ok(MultiHeader { op: OpCode(input.int()?), done: input.boolean()?, err: input.int()? })
     }
 
     fn write(&self, out: &mut Writer) {
@@ -141,11 +133,7 @@ impl Record for MultiRequest {
 
     fn write(&self, out: &mut Writer) {
         for op in &self.ops {
-            let header = MultiHeader {
-                op: op.op(),
-                done: false,
-                err: -1,
-            };
+            let header = MultiHeader { op: op.op(), done: false, err: -1 };
             header.write(out);
             match op {
                 WriteOp::Create(_, create) => create.write(out),
@@ -161,10 +149,8 @@ impl Record for MultiRequest {
 /// The server prepares [`Operation`]s. Through this, tests and the fuzzer check their decoder.
 impl From<Operation<'_>> for WriteOp {
     fn from(operation: Operation<'_>) -> Self {
-        let path_version = |path: Cow<'_, str>, version| PathVersion {
-            path: path.into_owned(),
-            version,
-        };
+        let path_version =
+            |path: Cow<'_, str>, version| PathVersion { path: path.into_owned(), version };
         match operation {
             Operation::Create(OpCode::CREATE_TTL, create) => WriteOp::CreateTtl(CreateTtlRequest {
                 ttl_ms: create.ttl_ms,
@@ -190,22 +176,11 @@ mod tests {
     fn a_multi_comes_back_as_it_was_written() {
         let multi = MultiRequest {
             ops: vec![
-                WriteOp::Delete(PathVersion {
-                    path: "/a".to_owned(),
-                    version: 3,
-                }),
-                WriteOp::Check(PathVersion {
-                    path: "/b".to_owned(),
-                    version: -1,
-                }),
+                WriteOp::Delete(PathVersion { path: "/a".to_owned(), version: 3 }),
+                WriteOp::Check(PathVersion { path: "/b".to_owned(), version: -1 }),
                 WriteOp::Create(
                     OpCode::CREATE2,
-                    CreateRequest {
-                        path: "/c".to_owned(),
-                        data: None,
-                        acl: Vec::new(),
-                        flags: 2,
-                    },
+                    CreateRequest { path: "/c".to_owned(), data: None, acl: Vec::new(), flags: 2 },
                 ),
             ],
         };
@@ -215,19 +190,10 @@ mod tests {
     #[test]
     fn a_create_without_a_time_to_live_can_t_have_the_flags_of_one() {
         for flags in [5, 6, 7, -1] {
-            let create = CreateRequest {
-                path: "/c".to_owned(),
-                data: None,
-                acl: Vec::new(),
-                flags,
-            };
-            let multi = MultiRequest {
-                ops: vec![WriteOp::Create(OpCode::CREATE, create)],
-            };
-            assert!(
-                MultiRequest::from_slice(&multi.to_vec()).is_err(),
-                "{flags}"
-            );
+            let create =
+                CreateRequest { path: "/c".to_owned(), data: None, acl: Vec::new(), flags };
+            let multi = MultiRequest { ops: vec![WriteOp::Create(OpCode::CREATE, create)] };
+            assert!(MultiRequest::from_slice(&multi.to_vec()).is_err(), "{flags}");
         }
     }
 
@@ -251,15 +217,9 @@ mod tests {
             out.as_slice().to_vec()
         };
         let reads = MultiRead::Reads(vec![(OpCode::GET_DATA, None)]);
-        assert_eq!(
-            MultiRead::read(&mut Reader::new(&whole(&[&read]))),
-            Ok(reads)
-        );
+        assert_eq!(MultiRead::read(&mut Reader::new(&whole(&[&read]))), Ok(reads));
         let writes = whole(&[&write]);
-        assert_eq!(
-            MultiRead::read(&mut Reader::new(&writes)),
-            Ok(MultiRead::Writes)
-        );
+        assert_eq!(MultiRead::read(&mut Reader::new(&writes)), Ok(MultiRead::Writes));
         let mixed = whole(&[&write, &read]);
         assert!(MultiRead::read(&mut Reader::new(&mixed)).is_err());
     }
@@ -267,11 +227,7 @@ mod tests {
     #[test]
     fn a_multi_with_a_null_path_is_refused() {
         let mut out = Writer::new();
-        let header = MultiHeader {
-            op: OpCode::SET_DATA,
-            done: false,
-            err: -1,
-        };
+        let header = MultiHeader { op: OpCode::SET_DATA, done: false, err: -1 };
         header.write(&mut out);
         out.string_or_null(None);
         out.buffer(b"data");
@@ -283,11 +239,7 @@ mod tests {
     #[test]
     fn a_multi_without_an_end_or_with_a_read_in_it_is_refused() {
         let mut out = Writer::new();
-        let read = MultiHeader {
-            op: OpCode::GET_DATA,
-            done: false,
-            err: -1,
-        };
+        let read = MultiHeader { op: OpCode::GET_DATA, done: false, err: -1 };
         read.write(&mut out);
         assert!(MultiRequest::from_slice(out.as_slice()).is_err());
         assert!(MultiRequest::from_slice(&[]).is_err());

@@ -18,10 +18,7 @@ pub fn is_well_formed(op: OpCode, body: &[u8]) -> bool {
 
 /// The path of a client's request, or of each operation of a multi, up to the first malformed one.
 pub(crate) fn paths_in_request(op: OpCode, body: &[u8]) -> impl Iterator<Item = Cow<'_, str>> {
-    let has_none = matches!(
-        op,
-        OpCode::RECONFIG | OpCode::SET_WATCHES | OpCode::SET_WATCHES2
-    );
+    let has_none = matches!(op, OpCode::RECONFIG | OpCode::SET_WATCHES | OpCode::SET_WATCHES2);
     let mut rest = (!has_none).then(|| Reader::new(body));
     std::iter::from_fn(move || {
         let mut input = rest.take()?;
@@ -95,10 +92,8 @@ fn skip_multi(input: &mut Reader<'_>) -> Result<(), JuteError> {
         if skip_multi_op(header.op, input).is_err() {
             break;
         }
-        let is_create = matches!(
-            header.op,
-            OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER
-        );
+        let is_create =
+            matches!(header.op, OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER);
         if is_create && has_valid_flags_but_null_acl(&mut part)? {
             return Err(JuteError::BadLength(-1));
         }
@@ -115,10 +110,9 @@ pub(crate) fn skip_multi_op(op: OpCode, input: &mut Reader<'_>) -> Result<(), Ju
         | OpCode::DELETE
         | OpCode::SET_DATA => skip(op, input),
         OpCode::CHECK => skip(OpCode::DELETE, input),
-        OpCode(other) => Err(JuteError::BadValue {
-            what: "an operation of a multi",
-            value: i64::from(other),
-        }),
+        OpCode(other) => {
+            Err(JuteError::BadValue { what: "an operation of a multi", value: i64::from(other) })
+        }
     }
 }
 
@@ -138,37 +132,13 @@ mod tests {
 
     fn changes() -> Vec<(OpCode, Vec<u8>)> {
         let path = || "/a".to_owned();
-        let acl = || {
-            vec![Acl {
-                perms: Perms::ALL,
-                id: Id::new("world", "anyone"),
-            }]
-        };
-        let create = CreateRequest {
-            path: path(),
-            data: None,
-            acl: acl(),
-            flags: 0,
-        };
-        let create_ttl = CreateTtlRequest {
-            create: create.clone(),
-            ttl_ms: 1,
-        };
+        let acl = || vec![Acl { perms: Perms::ALL, id: Id::new("world", "anyone") }];
+        let create = CreateRequest { path: path(), data: None, acl: acl(), flags: 0 };
+        let create_ttl = CreateTtlRequest { create: create.clone(), ttl_ms: 1 };
         let version = -1;
-        let delete = PathVersion {
-            path: path(),
-            version,
-        };
-        let set_data = SetDataRequest {
-            path: path(),
-            data: Some(vec![1, 2].into()),
-            version,
-        };
-        let set_acl = SetAclRequest {
-            path: path(),
-            acl: acl(),
-            version,
-        };
+        let delete = PathVersion { path: path(), version };
+        let set_data = SetDataRequest { path: path(), data: Some(vec![1, 2].into()), version };
+        let set_acl = SetAclRequest { path: path(), acl: acl(), version };
         let reconfig = ReconfigRequest {
             joining_servers: None,
             leaving_servers: Some("3".to_owned()),
@@ -200,11 +170,7 @@ mod tests {
     fn only_a_multi_with_a_null_acl_in_a_create_is_not_well_formed() {
         let multi = |list: i32, flags: i32| {
             let mut out = crate::jute::Writer::new();
-            let header = MultiHeader {
-                op: OpCode::CREATE,
-                done: false,
-                err: -1,
-            };
+            let header = MultiHeader { op: OpCode::CREATE, done: false, err: -1 };
             header.write(&mut out);
             out.string("/a");
             out.buffer(b"");
@@ -224,10 +190,7 @@ mod tests {
     fn a_truncated_change_is_not_well_formed() {
         for (op, body) in changes() {
             for length in 0..body.len() {
-                assert!(
-                    !is_well_formed(op, &body[..length]),
-                    "{op:?} cut at {length}"
-                );
+                assert!(!is_well_formed(op, &body[..length]), "{op:?} cut at {length}");
             }
         }
     }

@@ -44,10 +44,7 @@ impl<'a> WatchedRead<'a> {
     /// # Errors
     /// [`JuteError`] if the request is malformed.
     pub fn read(input: &mut Reader<'a>) -> Result<Self, JuteError> {
-        Ok(WatchedRead {
-            path: read_path(input)?,
-            watch: input.boolean()?,
-        })
+        Ok(WatchedRead { path: read_path(input)?, watch: input.boolean()? })
     }
 }
 
@@ -77,10 +74,8 @@ impl SetWatches {
     /// # Errors
     /// [`JuteError`] if the request is malformed.
     pub fn read(input: &mut Reader<'_>, persistent_too: bool) -> Result<Self, JuteError> {
-        let mut request = SetWatches {
-            relative_zxid: Zxid(input.long()?),
-            ..SetWatches::default()
-        };
+        let mut request =
+            SetWatches { relative_zxid: Zxid(input.long()?), ..SetWatches::default() };
         let ended = &mut request.ends_at_null;
         request.data = paths(input, ended, false)?;
         request.exist = paths(input, ended, false)?;

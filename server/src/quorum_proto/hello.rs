@@ -57,10 +57,7 @@ impl Hello {
         let version = i64::from_be_bytes(*version);
         if version >= 0 {
             // Before the protocol had versions, a hello was only the server id.
-            let hello = Hello {
-                id: ServerId(version),
-                addresses: String::new(),
-            };
+            let hello = Hello { id: ServerId(version), addresses: String::new() };
             return Ok(Some((hello, 8)));
         }
         if version != VERSION_1 && version != VERSION_2 {
@@ -93,10 +90,7 @@ mod tests {
 
     #[test]
     fn a_hello_is_read_back_once_all_of_it_has_come() {
-        let hello = Hello {
-            id: ServerId(3),
-            addresses: "zk-2.example:3888".into(),
-        };
+        let hello = Hello { id: ServerId(3), addresses: "zk-2.example:3888".into() };
         let bytes = hello.encode();
         for end in 0..bytes.len() {
             assert_eq!(Hello::decode(&bytes[..end]), Ok(None));
@@ -106,16 +100,10 @@ mod tests {
 
     #[test]
     fn a_hello_with_an_unknown_version_or_a_huge_address_is_refused() {
-        assert_eq!(
-            Hello::decode(&(-7_i64).to_be_bytes()),
-            Err(HelloError::Version(-7))
-        );
+        assert_eq!(Hello::decode(&(-7_i64).to_be_bytes()), Err(HelloError::Version(-7)));
         let mut bytes = VERSION_1.to_be_bytes().to_vec();
         bytes.extend(1_i64.to_be_bytes());
         bytes.extend(i32::MAX.to_be_bytes());
-        assert_eq!(
-            Hello::decode(&bytes),
-            Err(HelloError::AddressLength(i32::MAX))
-        );
+        assert_eq!(Hello::decode(&bytes), Err(HelloError::AddressLength(i32::MAX)));
     }
 }

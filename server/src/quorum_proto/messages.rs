@@ -83,20 +83,11 @@ pub enum FromLeader {
 }
 
 fn packet(kind: PacketType, zxid: i64, data: Option<Vec<u8>>) -> QuorumPacket {
-    QuorumPacket {
-        kind,
-        zxid,
-        data: data.map(Bytes::from),
-        auth: None,
-    }
+    QuorumPacket { kind, zxid, data: data.map(Bytes::from), auth: None }
 }
 
 fn cumulative_mark(is_cumulative: bool) -> &'static [u8] {
-    if is_cumulative {
-        &[CUMULATIVE_MARK]
-    } else {
-        &[]
-    }
+    if is_cumulative { &[CUMULATIVE_MARK] } else { &[] }
 }
 
 fn write_request_data(session: SessionId, cxid: Xid, op: OpCode, body: &[u8], out: &mut Writer) {
@@ -148,10 +139,7 @@ impl FromLearner {
                 };
                 packet(kind, accepted_epoch.start().0, Some(data.into_vec()))
             }
-            FromLearner::Zab(LearnerMessage::AckEpoch {
-                last_logged,
-                current_epoch,
-            }) => {
+            FromLearner::Zab(LearnerMessage::AckEpoch { last_logged, current_epoch }) => {
                 // 32 bits on the wire, as in `Learner.java`; an epoch is half of a zxid.
                 #[allow(clippy::cast_possible_truncation)]
                 let epoch = current_epoch.map_or(-1, |epoch| epoch.0 as i32);
@@ -170,22 +158,13 @@ impl FromLearner {
                 }
                 packet(PacketType::PING, stamp, Some(data.into_vec()))
             }
-            FromLearner::Revalidate {
-                session,
-                timeout_ms,
-            } => {
+            FromLearner::Revalidate { session, timeout_ms } => {
                 let mut data = Writer::new();
                 data.long(session.0);
                 data.int(timeout_ms);
                 packet(PacketType::REVALIDATE, -1, Some(data.into_vec()))
             }
-            FromLearner::Request {
-                session,
-                cxid,
-                op,
-                body,
-                auth,
-            } => {
+            FromLearner::Request { session, cxid, op, body, auth } => {
                 let length = size_of_val(&(session, cxid, op)) + body.len();
                 let mut data = Writer::append_to(Vec::with_capacity(length));
                 write_request_data(session, cxid, op, &body, &mut data);
@@ -241,18 +220,13 @@ impl FromLearner {
                     current_epoch: (epoch != -1).then_some(Epoch(i64::from(epoch))),
                 })
             }
-            PacketType::ACK => FromLearner::Zab(LearnerMessage::Ack {
-                zxid: Zxid(packet.zxid),
-            }),
+            PacketType::ACK => FromLearner::Zab(LearnerMessage::Ack { zxid: Zxid(packet.zxid) }),
             PacketType::PING => {
                 let mut touched = Vec::new();
                 while !input.is_empty() {
                     touched.push((SessionId(input.long()?), input.int()?));
                 }
-                FromLearner::Ping {
-                    stamp: packet.zxid,
-                    touched,
-                }
+                FromLearner::Ping { stamp: packet.zxid, touched }
             }
             PacketType::REVALIDATE => FromLearner::Revalidate {
                 session: SessionId(input.long()?),
@@ -321,10 +295,7 @@ impl FromLeader {
         let data = packet.data.unwrap_or_default();
         let mut input = Reader::new(&data);
         Ok(Some(FromLeader::Zab(match packet.kind {
-            PacketType::LEADER_INFO => LeaderMessage::Info {
-                epoch: zxid.epoch(),
-                is_cumulative,
-            },
+            PacketType::LEADER_INFO => LeaderMessage::Info { epoch: zxid.epoch(), is_cumulative },
             PacketType::DIFF => LeaderMessage::Diff { zxid },
             PacketType::TRUNC => LeaderMessage::Trunc { zxid },
             PacketType::SNAP => LeaderMessage::Snap { zxid },
@@ -333,14 +304,10 @@ impl FromLeader {
                 LeaderMessage::Proposals(Entry { zxid, payload }.into())
             }
             PacketType::COMMIT => LeaderMessage::Commit { zxid },
-            PacketType::INFORM => LeaderMessage::Inform {
-                zxid,
-                payload: data,
-            },
-            PacketType::COMMIT_AND_ACTIVATE => LeaderMessage::CommitAndActivate {
-                zxid,
-                leader: ServerId(input.long()?),
-            },
+            PacketType::INFORM => LeaderMessage::Inform { zxid, payload: data },
+            PacketType::COMMIT_AND_ACTIVATE => {
+                LeaderMessage::CommitAndActivate { zxid, leader: ServerId(input.long()?) }
+            }
             PacketType::INFORM_AND_ACTIVATE => {
                 let leader = ServerId(input.long()?);
                 LeaderMessage::InformAndActivate {
@@ -373,10 +340,7 @@ impl FromLeader {
 
 fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
     let packet = match message {
-        LeaderMessage::Info {
-            epoch,
-            is_cumulative,
-        } => {
+        LeaderMessage::Info { epoch, is_cumulative } => {
             let version = ZAB_PROTOCOL_VERSION.to_be_bytes();
             let data = [&version[..], cumulative_mark(is_cumulative)].concat();
             packet(PacketType::LEADER_INFO, epoch.start().0, Some(data))
@@ -392,29 +356,20 @@ fn encode_zab(message: LeaderMessage, mut send: impl FnMut(QuorumPacket)) {
             return packets.for_each(send);
         }
         LeaderMessage::Commit { zxid } => packet(PacketType::COMMIT, zxid.0, None),
-        LeaderMessage::Inform { zxid, payload } => QuorumPacket {
-            data: Some(payload),
-            ..packet(PacketType::INFORM, zxid.0, None)
-        },
-        LeaderMessage::CommitAndActivate { zxid, leader } => packet(
-            PacketType::COMMIT_AND_ACTIVATE,
-            zxid.0,
-            Some(leader.0.to_be_bytes().to_vec()),
-        ),
-        LeaderMessage::InformAndActivate {
-            zxid,
-            payload,
-            leader,
-        } => {
+        LeaderMessage::Inform { zxid, payload } => {
+            QuorumPacket { data: Some(payload), ..packet(PacketType::INFORM, zxid.0, None) }
+        }
+        LeaderMessage::CommitAndActivate { zxid, leader } => {
+            packet(PacketType::COMMIT_AND_ACTIVATE, zxid.0, Some(leader.0.to_be_bytes().to_vec()))
+        }
+        LeaderMessage::InformAndActivate { zxid, payload, leader } => {
             let mut data = leader.0.to_be_bytes().to_vec();
             data.extend_from_slice(&payload);
             packet(PacketType::INFORM_AND_ACTIVATE, zxid.0, Some(data))
         }
-        LeaderMessage::NewLeader { zxid, config_text } => packet(
-            PacketType::NEW_LEADER,
-            zxid.0,
-            Some(config_text.into_bytes()),
-        ),
+        LeaderMessage::NewLeader { zxid, config_text } => {
+            packet(PacketType::NEW_LEADER, zxid.0, Some(config_text.into_bytes()))
+        }
         LeaderMessage::UpToDate => packet(PacketType::UP_TO_DATE, -1, None),
         LeaderMessage::Ping { stamp } => packet(PacketType::PING, stamp, None),
     };
@@ -436,23 +391,14 @@ mod tests {
                 config_version: 0x1_0000_0000,
                 is_cumulative: true,
             }),
-            FromLearner::Zab(LearnerMessage::AckEpoch {
-                last_logged: None,
-                current_epoch: None,
-            }),
+            FromLearner::Zab(LearnerMessage::AckEpoch { last_logged: None, current_epoch: None }),
             FromLearner::Zab(LearnerMessage::AckEpoch {
                 last_logged: Some(Zxid(0x2_0000_0001)),
                 current_epoch: Some(Epoch(2)),
             }),
             FromLearner::Zab(LearnerMessage::Ack { zxid: Zxid(9) }),
-            FromLearner::Ping {
-                stamp: 9,
-                touched: vec![(SessionId(1), 2), (SessionId(-3), 4)],
-            },
-            FromLearner::Revalidate {
-                session: SessionId(5),
-                timeout_ms: 6,
-            },
+            FromLearner::Ping { stamp: 9, touched: vec![(SessionId(1), 2), (SessionId(-3), 4)] },
+            FromLearner::Revalidate { session: SessionId(5), timeout_ms: 6 },
             FromLearner::Request {
                 session: SessionId(5),
                 cxid: Xid(6),
@@ -476,13 +422,7 @@ mod tests {
         let (body, auth) = (Bytes::from_static(b"body"), [Id::new("ip", "127.0.0.1")]);
         let mut out = Writer::new();
         FromLearner::write_request(session, cxid, op, &body, &auth, &mut out);
-        let request = FromLearner::Request {
-            session,
-            cxid,
-            op,
-            body,
-            auth: auth.into(),
-        };
+        let request = FromLearner::Request { session, cxid, op, body, auth: auth.into() };
         assert_eq!(out.into_vec(), request.encode().to_vec());
     }
 
@@ -493,17 +433,11 @@ mod tests {
         let follower = packet(PacketType::FOLLOWER_INFO, 0, Some(info));
         assert!(matches!(
             FromLeader::decode(leader),
-            Ok(FromLeader::Zab(LeaderMessage::Info {
-                is_cumulative: false,
-                ..
-            }))
+            Ok(FromLeader::Zab(LeaderMessage::Info { is_cumulative: false, .. }))
         ));
         assert!(matches!(
             FromLearner::decode(follower),
-            Ok(FromLearner::Zab(LearnerMessage::Info {
-                is_cumulative: false,
-                ..
-            }))
+            Ok(FromLearner::Zab(LearnerMessage::Info { is_cumulative: false, .. }))
         ));
     }
 
@@ -519,47 +453,27 @@ mod tests {
     fn every_leader_packet_is_read_back_as_written() {
         let zxid = Zxid(0x2_0000_0001);
         let payload = Bytes::from_static(b"txn");
-        let entry = Entry {
-            zxid,
-            payload: payload.clone(),
-        };
+        let entry = Entry { zxid, payload: payload.clone() };
         let all = [
-            FromLeader::Zab(LeaderMessage::Info {
-                epoch: Epoch(2),
-                is_cumulative: true,
-            }),
+            FromLeader::Zab(LeaderMessage::Info { epoch: Epoch(2), is_cumulative: true }),
             FromLeader::Zab(LeaderMessage::Diff { zxid }),
             FromLeader::Zab(LeaderMessage::Trunc { zxid }),
             FromLeader::Zab(LeaderMessage::Snap { zxid }),
             FromLeader::Zab(LeaderMessage::Proposals(entry.into())),
             FromLeader::Zab(LeaderMessage::Commit { zxid }),
-            FromLeader::Zab(LeaderMessage::Inform {
-                zxid,
-                payload: payload.clone(),
-            }),
-            FromLeader::Zab(LeaderMessage::CommitAndActivate {
-                zxid,
-                leader: ServerId(3),
-            }),
+            FromLeader::Zab(LeaderMessage::Inform { zxid, payload: payload.clone() }),
+            FromLeader::Zab(LeaderMessage::CommitAndActivate { zxid, leader: ServerId(3) }),
             FromLeader::Zab(LeaderMessage::InformAndActivate {
                 zxid,
                 payload,
                 leader: ServerId(3),
             }),
-            FromLeader::Zab(LeaderMessage::NewLeader {
-                zxid,
-                config_text: "version=0".into(),
-            }),
+            FromLeader::Zab(LeaderMessage::NewLeader { zxid, config_text: "version=0".into() }),
             FromLeader::Zab(LeaderMessage::UpToDate),
             FromLeader::Zab(LeaderMessage::Ping { stamp: 9 }),
-            FromLeader::Revalidated {
-                session: SessionId(5),
-                valid: true,
-            },
+            FromLeader::Revalidated { session: SessionId(5), valid: true },
             FromLeader::Sync,
-            FromLeader::SessionMoved {
-                session: SessionId(5),
-            },
+            FromLeader::SessionMoved { session: SessionId(5) },
         ];
         for said in all {
             let bytes = said.clone().into_vec();

@@ -51,10 +51,7 @@ pub fn encode_notification(notification: &Notification) -> Vec<u8> {
         out.string(&notification.config_text);
     } else {
         let proposed = notification.proposed_text.replace('\n', "\n#");
-        out.string(&format!(
-            "{}{PROPOSED_MARKER}{proposed}",
-            notification.config_text
-        ));
+        out.string(&format!("{}{PROPOSED_MARKER}{proposed}", notification.config_text));
     }
     out.into_vec()
 }
@@ -74,37 +71,17 @@ fn split_texts(mut text: String) -> (String, String) {
 /// # Errors
 /// [`NotificationError`].
 pub fn decode_notification(body: &[u8]) -> Result<Notification, NotificationError> {
-    let malformed = |source| NotificationError::Malformed {
-        len: body.len(),
-        source,
-    };
+    let malformed = |source| NotificationError::Malformed { len: body.len(), source };
     let mut input = Reader::new(body);
     let mut head = || -> Result<_, JuteError> {
         let state = input.int()?;
         let leader = ServerId(input.long()?);
         let zxid = Zxid(input.long()?);
         let round = input.long()?;
-        let peer_epoch = if body.len() == LEGACY_28 {
-            zxid.epoch()
-        } else {
-            Epoch(input.long()?)
-        };
-        let version = if body.len() <= LEGACY_40 {
-            0
-        } else {
-            input.int()?
-        };
-        let config_text = if version >= VERSION {
-            input.string()?
-        } else {
-            String::new()
-        };
-        let vote = Vote {
-            leader,
-            zxid,
-            peer_epoch,
-            round,
-        };
+        let peer_epoch = if body.len() == LEGACY_28 { zxid.epoch() } else { Epoch(input.long()?) };
+        let version = if body.len() <= LEGACY_40 { 0 } else { input.int()? };
+        let config_text = if version >= VERSION { input.string()? } else { String::new() };
+        let vote = Vote { leader, zxid, peer_epoch, round };
         Ok((state, vote, config_text))
     };
     let (state, vote, config_text) = head().map_err(malformed)?;
@@ -116,12 +93,7 @@ pub fn decode_notification(body: &[u8]) -> Result<Notification, NotificationErro
         other => return Err(NotificationError::State(other)),
     };
     let (config_text, proposed_text) = split_texts(config_text);
-    Ok(Notification {
-        state,
-        vote,
-        config_text,
-        proposed_text,
-    })
+    Ok(Notification { state, vote, config_text, proposed_text })
 }
 
 #[cfg(test)]

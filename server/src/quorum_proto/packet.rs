@@ -146,12 +146,7 @@ impl QuorumPacket {
                 Some(ids.into())
             }
         };
-        Ok(QuorumPacket {
-            kind,
-            zxid,
-            data,
-            auth,
-        })
+        Ok(QuorumPacket { kind, zxid, data, auth })
     }
 }
 

@@ -55,10 +55,7 @@ impl BatchEncoder {
         }
         let buffer = if self.buffer.len() > 2 * BATCH_BYTES {
             // A large transaction is not copied, and its memory is not kept.
-            mem::take(&mut self.buffer)
-                .into_vec()
-                .into_boxed_slice()
-                .into()
+            mem::take(&mut self.buffer).into_vec().into_boxed_slice().into()
         } else {
             Bytes::copy_from_slice(self.buffer.as_slice())
         };

@@ -178,8 +178,7 @@ impl Policy {
 
     /// The transaction whose log a learner needs, unless keeping it would soon make the volume low.
     fn kept_for_learners(&self, files: &Inventory) -> Option<Zxid> {
-        self.syncing_from
-            .filter(|_| !self.is_almost_low(files, files.log_volume()))
+        self.syncing_from.filter(|_| !self.is_almost_low(files, files.log_volume()))
     }
 
     fn is_almost_low(&self, files: &Inventory, index: usize) -> bool {
@@ -248,11 +247,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn new(files: Inventory, policy: &Policy) -> Self {
-        let mut plan = Plan {
-            delete: Vec::new(),
-            deletes_quarantined: false,
-            remaining: files,
-        };
+        let mut plan = Plan { delete: Vec::new(), deletes_quarantined: false, remaining: files };
         while policy.may_delete && plan.delete_next(policy) {}
         plan
     }
@@ -273,9 +268,7 @@ impl Plan {
         let is_archived = |zxid| policy.archived.is_none_or(|archived| zxid <= archived);
         if let Some(second) = files.logs.get(1)
             && second.zxid <= base.zxid.next()
-            && policy
-                .kept_for_learners(files)
-                .is_none_or(|kept| second.zxid <= kept)
+            && policy.kept_for_learners(files).is_none_or(|kept| second.zxid <= kept)
             && (log_shortage == Shortage::Severe || is_archived(Zxid(second.zxid.0 - 1)))
         {
             let log = files.logs.remove(0);
@@ -341,10 +334,7 @@ impl Deletion {
 fn redundant_snapshot(files: &Inventory, policy: &Policy, ignores_size: bool) -> Option<usize> {
     /// With more log between its neighbours, a snapshot is worth its space.
     const LOG_PER_SNAPSHOT: u64 = 4;
-    let end = files
-        .snapshots
-        .len()
-        .saturating_sub(policy.retain_count.max(1));
+    let end = files.snapshots.len().saturating_sub(policy.retain_count.max(1));
     let candidates = (1..end).filter_map(|index| {
         let [before, file, after] = [index - 1, index, index + 1].map(|at| &files.snapshots[at]);
         let logs = &files.logs[files.logs_begun(before.zxid)..files.logs_begun(after.zxid)];

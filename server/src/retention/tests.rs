@@ -15,18 +15,10 @@ const POLICY: Policy = Policy {
     syncing_from: None,
     now: WallMs(30 * HOUR_MS),
 };
-const DUE: Policy = Policy {
-    is_purge_due: true,
-    ..POLICY
-};
+const DUE: Policy = Policy { is_purge_due: true, ..POLICY };
 
 fn volume(own_bytes: u64, free_bytes: u64) -> Volume {
-    Volume {
-        size_bytes: own_bytes + free_bytes,
-        free_bytes,
-        own_bytes,
-        quarantined_bytes: 0,
-    }
+    Volume { size_bytes: own_bytes + free_bytes, free_bytes, own_bytes, quarantined_bytes: 0 }
 }
 
 /// In each of the last `hours` up to hour 30: a snapshot at 100 times the hour, and a log of 100

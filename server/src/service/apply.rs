@@ -147,18 +147,12 @@ impl Service {
         self.stats.answered(&answers.latency);
         self.note_finished_writes(answers.writes);
         if let Some(sample) = piece_sample {
-            METRICS
-                .write_batch_time_in_commit_processor
-                .add_sample(sample, ms(now.elapsed()));
+            METRICS.write_batch_time_in_commit_processor.add_sample(sample, ms(now.elapsed()));
             METRICS
                 .time_waiting_empty_pool_in_commit_processor_read_ms
                 .add_sample(sample, ms(now - sample.at));
-            METRICS
-                .write_commit_proc_issued
-                .add_sample(sample, count as f64);
-            METRICS
-                .session_queues_drained
-                .add_sample(sample, answers.wake.len() as f64);
+            METRICS.write_commit_proc_issued.add_sample(sample, count as f64);
+            METRICS.session_queues_drained.add_sample(sample, answers.wake.len() as f64);
         }
         self.count_quotas(&db);
         (count, answers.barriers)
@@ -173,10 +167,8 @@ impl Service {
         entry: &TxnEntry,
         err: ErrorCode,
     ) {
-        let counts = Counts {
-            refused: (err == ErrorCode::QUOTA_EXCEEDED).into(),
-            ..Counts::default()
-        };
+        let counts =
+            Counts { refused: (err == ErrorCode::QUOTA_EXCEEDED).into(), ..Counts::default() };
         let path = match &entry.txn {
             Txn::Multi { txns } => txns.first().and_then(|(_, first)| first.path()),
             txn => txn.path(),
@@ -186,9 +178,8 @@ impl Service {
             Some(Queued::Write { op, .. }) if state.expects(&entry.header) => *op,
             _ => return,
         };
-        self.usage.record(sample, op, counts, || {
-            (connection.usage_key(state), path.unwrap_or_default())
-        });
+        self.usage
+            .record(sample, op, counts, || (connection.usage_key(state), path.unwrap_or_default()));
     }
 
     fn deliver(&self, registry: &Registry, fired: &FiredEvent, wake: &mut Vec<Arc<Connection>>) {
@@ -200,10 +191,7 @@ impl Service {
             return;
         }
         let visible = self.settings.auth.skip_acl
-            || fired
-                .acl
-                .as_deref()
-                .is_none_or(|list| list.allows(Perms::READ, &state.auth));
+            || fired.acl.as_deref().is_none_or(|list| list.allows(Perms::READ, &state.auth));
         if !visible {
             return;
         }
@@ -211,13 +199,9 @@ impl Service {
         state.write_event(&fired.event);
         let bytes = state.out.len() - start;
         if sample.is_some() || bytes >= LARGE_BYTES {
-            let counts = Counts {
-                bytes: bytes as u64,
-                ..Counts::default()
-            };
+            let counts = Counts { bytes: bytes as u64, ..Counts::default() };
             let describe = || (connection.usage_key(&state), &fired.event.path);
-            self.usage
-                .record(sample, OpCode::NOTIFICATION, counts, describe);
+            self.usage.record(sample, OpCode::NOTIFICATION, counts, describe);
         }
         let bytes_max = self.memory.event_bytes_max(registry.len());
         if state.exceeds_output_limit(bytes_max.min(self.settings.output_bytes_max)) {
@@ -309,9 +293,7 @@ impl Service {
         RESPONSE_SIZES.add(out.len() - reply_start, sample.is_some());
         if let Some(sample) = sample {
             METRICS.updatelatency.add_sample(sample, ms(sample.at - at));
-            METRICS
-                .write_commitproc_time_ms
-                .add_sample(sample, ms(now - at));
+            METRICS.write_commitproc_time_ms.add_sample(sample, ms(now - at));
         }
         state.out_packets += 1;
         if is_end {
@@ -327,11 +309,9 @@ impl Service {
         {
             let mut state = connection.state.lock();
             let known = state.queue.iter_mut().find_map(|queued| match queued {
-                Queued::Write {
-                    number: submitted,
-                    known,
-                    ..
-                } if *submitted == number => Some(known),
+                Queued::Write { number: submitted, known, .. } if *submitted == number => {
+                    Some(known)
+                }
                 _ => None,
             });
             let Some(known) = known else {
@@ -356,13 +336,11 @@ impl Service {
         self.answer_ready_reads(&connection, &mut state, &db, &mut watches);
         state.has_passed_barrier = true;
         let (first, path) = match state.queue.front() {
-            Some(Queued::Write {
-                number: first,
-                op,
-                echo,
-                known: None,
-                ..
-            }) if *op != OpCode::CLOSE_SESSION => (*first, echo.clone()),
+            Some(Queued::Write { number: first, op, echo, known: None, .. })
+                if *op != OpCode::CLOSE_SESSION =>
+            {
+                (*first, echo.clone())
+            }
             // A closeSession may wait for its turn, and is never refused.
             _ => return,
         };
@@ -492,10 +470,7 @@ fn paths_of<'a>(txn: &'a Txn) -> impl Iterator<Item = &'a str> {
         Txn::Multi { txns } => &txns[..],
         _ => &[],
     };
-    operations
-        .iter()
-        .filter_map(|(_, it)| it.path())
-        .chain(txn.path())
+    operations.iter().filter_map(|(_, it)| it.path()).chain(txn.path())
 }
 
 fn operations_of(txn: &Txn) -> usize {
@@ -510,9 +485,7 @@ fn operations_of_single(txn: &Txn) -> usize {
     let (data, acl) = match txn {
         Txn::CloseSession { paths_to_delete } => {
             // Apache's leader may omit the list (`closeSessionTxn.enabled`).
-            return paths_to_delete
-                .as_ref()
-                .map_or(OPERATIONS_PER_LOCK, |paths| 1 + paths.len());
+            return paths_to_delete.as_ref().map_or(OPERATIONS_PER_LOCK, |paths| 1 + paths.len());
         }
         Txn::Create { data, acl, .. }
         | Txn::CreateContainer { data, acl, .. }
@@ -556,14 +529,9 @@ mod tests {
             digest: None,
         };
         let small = || Txn::Delete { path: "/a".into() };
-        let multi = Txn::Multi {
-            txns: vec![(OpCode::DELETE, small()); 45_000],
-        };
-        let set_data = Txn::SetData {
-            path: "/a".into(),
-            data: Some(vec![0; 1_000_000].into()),
-            version: 1,
-        };
+        let multi = Txn::Multi { txns: vec![(OpCode::DELETE, small()); 45_000] };
+        let set_data =
+            Txn::SetData { path: "/a".into(), data: Some(vec![0; 1_000_000].into()), version: 1 };
         let mut batch = vec![entry(small()); 100];
         batch.extend([&multi, &multi, &set_data, &set_data].map(|txn| entry(txn.clone())));
         batch.push(entry(small()));

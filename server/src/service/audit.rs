@@ -50,9 +50,7 @@ impl Service {
     pub(super) fn record_local_write(&self, request: &Request, ip: IpAddr, err: ErrorCode) {
         let txn = match err {
             // Only the end of a local session needs no transaction.
-            ErrorCode::OK => Txn::CloseSession {
-                paths_to_delete: None,
-            },
+            ErrorCode::OK => Txn::CloseSession { paths_to_delete: None },
             err => Txn::Error { err },
         };
         if let Some(log) = self.audit_log() {
@@ -79,11 +77,7 @@ impl Service {
     /// Records that the ensemble has closed a session because its client was silent. The leader
     /// calls this, because such a client may not be connected to any member.
     pub(crate) fn record_expired_session(&self, session: SessionId) {
-        self.record_session(|| Event {
-            session,
-            operation: "expireSession",
-            ..Event::default()
-        });
+        self.record_session(|| Event { session, operation: "expireSession", ..Event::default() });
     }
 }
 

@@ -28,11 +28,7 @@ pub(crate) fn host_address(ip: IpAddr) -> String {
     match ip.to_canonical() {
         IpAddr::V4(ip) => ip.to_string(),
         IpAddr::V6(ip) => {
-            let parts: Vec<String> = ip
-                .segments()
-                .iter()
-                .map(|part| format!("{part:x}"))
-                .collect();
+            let parts: Vec<String> = ip.segments().iter().map(|part| format!("{part:x}")).collect();
             parts.join(":")
         }
     }

@@ -490,13 +490,7 @@ impl ConnState {
 
     /// Whether the transaction can be the result of the first request in the queue.
     pub(crate) fn expects(&self, header: &TxnHeader) -> bool {
-        let Some(Queued::Write {
-            xid,
-            op,
-            known: None,
-            ..
-        }) = self.queue.front()
-        else {
+        let Some(Queued::Write { xid, op, known: None, .. }) = self.queue.front() else {
             return false;
         };
         match header.op {

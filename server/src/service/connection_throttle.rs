@@ -112,9 +112,7 @@ mod tests {
     }
 
     fn count_admitted(throttle: &mut ConnectionThrottle, tries: usize, now_ms: i64) -> usize {
-        (0..tries)
-            .filter(|_| throttle.try_admit(true, now_ms))
-            .count()
+        (0..tries).filter(|_| throttle.try_admit(true, now_ms)).count()
     }
 
     #[test]

@@ -40,11 +40,7 @@ fn create(zxid: i64, path: &str) -> TxnEntry<'static> {
         parent_cversion: -1,
     };
     let digest = None;
-    TxnEntry {
-        header,
-        txn,
-        digest,
-    }
+    TxnEntry { header, txn, digest }
 }
 
 /// A service with a node `/p` of many children, and a client. The last zxid is [`CHILDREN`] + 1.
@@ -264,9 +260,7 @@ fn a_long_reply_before_a_write_closes_its_connection_if_the_memory_limit_is_exce
 fn few_long_reads_run_at_a_time_and_a_waiting_one_has_no_effect() {
     let (service, connection) = service();
     let list = request(1, OpCode::GET_CHILDREN, &watched_read("/p"));
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .build()
-        .unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let mut places = Vec::new();
     loop {
         let served = serve(&service, &connection, &list);
@@ -277,10 +271,7 @@ fn few_long_reads_run_at_a_time_and_a_waiting_one_has_no_effect() {
         // Another read takes its permit.
         packets(&connection);
         places.push(runtime.block_on(service.long_reads.acquire()));
-        service
-            .watches
-            .lock()
-            .remove_some(connection.id, usize::MAX);
+        service.watches.lock().remove_some(connection.id, usize::MAX);
     }
     assert!(service.watches.lock().is_empty());
     assert!(packets(&connection).is_empty());
@@ -295,10 +286,7 @@ fn a_burst_of_reads_and_the_watches_of_a_reconnected_client_take_several_turns()
     let one = request(1, OpCode::GET_ALL_CHILDREN_NUMBER, &watched_read("/"));
     let burst = one.repeat(ReadBudget::NODES + 1);
     let served = serve(&service, &connection, &burst);
-    assert_eq!(
-        (served.consumed, served.held_back),
-        (burst.len() - one.len(), true)
-    );
+    assert_eq!((served.consumed, served.held_back), (burst.len() - one.len(), true));
     packets(&connection);
 
     let paths: Vec<String> = (0..2_500).map(|n| format!("/none/{n}")).collect();
@@ -374,12 +362,8 @@ fn large_writes_are_limited_to_a_megabyte_and_small_ones_of_other_clients_pass()
     assert_eq!((served.consumed, served.held_back), (large.len(), true));
     let served = serve(&service, &other, &medium);
     assert_eq!((served.consumed, served.held_back), (0, true));
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .build()
-        .unwrap();
-    let place = service
-        .large_writes
-        .acquire(served.needs_write_kilobytes.unwrap());
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let place = service.large_writes.acquire(served.needs_write_kilobytes.unwrap());
     assert_eq!(serve(&service, &other, &small).consumed, small.len());
 
     under_way.0.lock().clear();
@@ -471,10 +455,7 @@ fn requests_that_hold_the_memory_that_they_wait_for_do_not_block_it_forever() {
         service.free_memory();
     }
     assert_eq!(service.memory.closed_connections(), 6);
-    assert_eq!(
-        serve(&service, &small, &long_read).consumed,
-        long_read.len()
-    );
+    assert_eq!(serve(&service, &small, &long_read).consumed, long_read.len());
 }
 
 #[test]
@@ -527,11 +508,8 @@ fn a_connection_that_is_overtaken_at_the_throttle_stays_first() {
 #[test]
 fn refused_writes_count_as_outstanding_only_for_their_connection() {
     let mut settings = Settings::default();
-    let limit = Limit {
-        path: "/".to_owned(),
-        bytes_per_second: 1.try_into().ok(),
-        ..Limit::default()
-    };
+    let limit =
+        Limit { path: "/".to_owned(), bytes_per_second: 1.try_into().ok(), ..Limit::default() };
     settings.client.limits = [limit].into();
     let service = Service::new(settings, Database::new(), 0);
     let connection = service.accept((Ipv4Addr::LOCALHOST, 1).into()).unwrap();

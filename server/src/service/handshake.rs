@@ -29,10 +29,8 @@ impl Service {
     /// [`CloseReason::TooManyConnections`] where maxCnxns or maxClientCnxns is reached.
     pub fn accept(&self, peer: SocketAddr) -> Result<Arc<Connection>, CloseReason> {
         let mut registry = self.registry.lock();
-        let (total_max, address_max) = (
-            self.settings.client.max_cnxns,
-            self.settings.client.max_client_cnxns,
-        );
+        let (total_max, address_max) =
+            (self.settings.client.max_cnxns, self.settings.client.max_client_cnxns);
         let is_full = total_max > 0 && registry.len() >= total_max as usize;
         if is_full || (address_max > 0 && registry.count_of_address(peer.ip()) >= address_max) {
             // Logging can block, and every write needs the registry.
@@ -116,8 +114,7 @@ impl Service {
 
     /// A client relies on its session after a connect response, as after any other reply.
     fn serving_with_lease(&self) -> Option<Serving> {
-        self.serving()
-            .filter(|_| Instant::now() < self.answer_deadline())
+        self.serving().filter(|_| Instant::now() < self.answer_deadline())
     }
 
     /// Processes the connection's first packet. Call it again whenever the phase is
@@ -136,9 +133,7 @@ impl Service {
         let now_ms = i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX);
         let new = request.session.0 == 0;
         let mut throttle = self.connection_throttle.lock();
-        METRICS
-            .connection_token_deficit
-            .add(throttle.used_tokens().into());
+        METRICS.connection_token_deficit.add(throttle.used_tokens().into());
         throttle.try_admit(new, now_ms)
     }
 
@@ -166,11 +161,7 @@ impl Service {
         let given = Password::try_from(&request.passwd[..]).ok();
         let (last_processed, session, known, accepted) = {
             let db = self.database.read();
-            let session = if new {
-                self.new_session_id(&db)
-            } else {
-                request.session
-            };
+            let session = if new { self.new_session_id(&db) } else { request.session };
             let passwords = SessionPasswords::of(&db);
             (
                 db.last_processed(),

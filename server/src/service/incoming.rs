@@ -124,9 +124,9 @@ pub(crate) fn next_frame(input: &[u8], jute_max_buffer: usize) -> NextFrame<'_> 
     };
     let len = i32::from_be_bytes(*prefix);
     match usize::try_from(len) {
-        Ok(len_bytes) if len_bytes <= jute_max_buffer => rest
-            .get(..len_bytes)
-            .map_or(NextFrame::Incomplete, NextFrame::Complete),
+        Ok(len_bytes) if len_bytes <= jute_max_buffer => {
+            rest.get(..len_bytes).map_or(NextFrame::Incomplete, NextFrame::Complete)
+        }
         _ => NextFrame::BadLength(len),
     }
 }
@@ -190,7 +190,6 @@ impl RequestBodies {
             }
             (self.copy, self.start) = (Bytes::copy_from_slice(&input[body.start..end]), body.start);
         }
-        self.copy
-            .slice(body.start - self.start..body.end - self.start)
+        self.copy.slice(body.start - self.start..body.end - self.start)
     }
 }

@@ -119,10 +119,7 @@ impl Service {
                 after: self.applied().max(state.newest_zxid).to_string(),
                 session: state.session.to_string(),
                 address: connection.peer.ip().to_canonical().to_string(),
-                identities: identity_texts(&ids)
-                    .into_iter()
-                    .map(shorten_digest)
-                    .collect(),
+                identities: identity_texts(&ids).into_iter().map(shorten_digest).collect(),
             }));
         }
         state.is_in_journal = true;

@@ -20,9 +20,7 @@ pub(crate) struct LargeWrites {
 
 impl Default for LargeWrites {
     fn default() -> Self {
-        LargeWrites {
-            kilobytes: Arc::new(Semaphore::new(KILOBYTES_MAX as usize)),
-        }
+        LargeWrites { kilobytes: Arc::new(Semaphore::new(KILOBYTES_MAX as usize)) }
     }
 }
 

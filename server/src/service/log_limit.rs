@@ -18,10 +18,7 @@ pub(crate) struct LogLimit {
 
 impl Default for LogLimit {
     fn default() -> Self {
-        LogLimit {
-            started: Instant::now(),
-            last: AtomicU64::new(0),
-        }
+        LogLimit { started: Instant::now(), last: AtomicU64::new(0) }
     }
 }
 
@@ -35,7 +32,7 @@ impl LogLimit {
         let last = self.last.load(Relaxed);
         let is_due = last == 0 || now_ms >= last.saturating_add(INTERVAL_MS - 1);
         let now = now_ms.saturating_add(1);
-        is_due && { self.last.compare_exchange(last, now, Relaxed, Relaxed) }.is_ok()
+        is_due && self.last.compare_exchange(last, now, Relaxed, Relaxed).is_ok()
     }
 }
 

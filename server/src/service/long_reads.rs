@@ -74,11 +74,7 @@ impl LongReads {
                 "closing a client's connection: can't start a thread for a long read");
             connection.wake();
         }
-        PendingReply {
-            preceding_output: mem::take(out),
-            reply,
-            reply_bytes,
-        }
+        PendingReply { preceding_output: mem::take(out), reply, reply_bytes }
     }
 }
 
@@ -102,11 +98,7 @@ impl<'a> ReadBudget<'a> {
     pub(super) fn new(long_reads: &'a LongReads, permit: Option<Permit>, is_urgent: bool) -> Self {
         ReadBudget {
             long_reads,
-            nodes_left: if is_urgent {
-                Self::URGENT_NODES
-            } else {
-                Self::NODES
-            },
+            nodes_left: if is_urgent { Self::URGENT_NODES } else { Self::NODES },
             is_urgent,
             permit,
             needs_permit: false,

@@ -20,12 +20,8 @@ pub(super) fn record_read(
     reply_bytes: usize,
 ) {
     let now = Instant::now();
-    METRICS
-        .read_final_proc_time_ms
-        .add_sample(sample, ms(now - sample.at));
-    METRICS
-        .read_commitproc_time_ms
-        .add_sample(sample, ms(sample.at - arrived));
+    METRICS.read_final_proc_time_ms.add_sample(sample, ms(now - sample.at));
+    METRICS.read_commitproc_time_ms.add_sample(sample, ms(sample.at - arrived));
     METRICS.readlatency.add_sample(sample, ms(now - arrived));
     // A refused read has no result. It must not add a label for a node that does not exist.
     if let result_bytes @ 1.. = reply_bytes.saturating_sub(REPLY_HEADER_BYTES)
@@ -37,18 +33,14 @@ pub(super) fn record_read(
         && let Some(label) = namespace(&path)
     {
         let bytes = (path.len() + result_bytes) as f64;
-        METRICS
-            .read_per_namespace
-            .add_labelled(label, sample.weight, bytes);
+        METRICS.read_per_namespace.add_labelled(label, sample.weight, bytes);
     }
 }
 
 #[cold]
 pub(super) fn record_applied(sample: Sample, entry: &TxnEntry) {
     METRICS.write_final_proc_time_ms.add_elapsed_ms(sample);
-    METRICS
-        .propagation_latency
-        .add_sample(sample, age_ms(entry.header.time));
+    METRICS.propagation_latency.add_sample(sample, age_ms(entry.header.time));
     record_written_bytes(sample, &entry.txn);
 }
 
@@ -60,17 +52,13 @@ fn record_written_bytes(sample: Sample, txn: &Txn) {
         | Txn::SetData { path, data, .. } => (path, data.as_ref()),
         Txn::Delete { path } => (path, None),
         Txn::Multi { txns } if !txns.iter().any(|(op, _)| *op == OpCode::ERROR) => {
-            return txns
-                .iter()
-                .for_each(|(_, txn)| record_written_bytes(sample, txn));
+            return txns.iter().for_each(|(_, txn)| record_written_bytes(sample, txn));
         }
         _ => return,
     };
     if let Some(label) = namespace(path) {
         let bytes = (path.len() + data.map_or(0, |data| data.len())) as f64;
-        METRICS
-            .write_per_namespace
-            .add_labelled(label, sample.weight, bytes);
+        METRICS.write_per_namespace.add_labelled(label, sample.weight, bytes);
     }
 }
 

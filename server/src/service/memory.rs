@@ -129,17 +129,11 @@ pub(crate) struct AccountedMutex {
 
 impl AccountedMutex {
     pub(super) fn new(memory: Arc<ConnectionMemory>, state: ConnState) -> Self {
-        AccountedMutex {
-            state: Mutex::new(state),
-            memory,
-        }
+        AccountedMutex { state: Mutex::new(state), memory }
     }
 
     pub(crate) fn lock(&self) -> StateGuard<'_> {
-        StateGuard {
-            state: self.state.lock(),
-            memory: &self.memory,
-        }
+        StateGuard { state: self.state.lock(), memory: &self.memory }
     }
 }
 
@@ -198,11 +192,7 @@ impl ConnState {
 
     /// Bytes that are held until the client reads or sends more.
     fn stalled_bytes(&self) -> usize {
-        let unfinished = if self.has_partial_request {
-            self.input_bytes
-        } else {
-            0
-        };
+        let unfinished = if self.has_partial_request { self.input_bytes } else { 0 };
         self.unsent_bytes() + unfinished
     }
 

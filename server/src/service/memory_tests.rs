@@ -28,14 +28,10 @@ fn service() -> Arc<Service> {
 
 /// A client that watches `path` and never reads.
 fn watcher(service: &Service, path: &str) -> Arc<Connection> {
-    let connection = service
-        .accept(SocketAddr::from((Ipv4Addr::LOCALHOST, 1)))
-        .unwrap();
+    let connection = service.accept(SocketAddr::from((Ipv4Addr::LOCALHOST, 1))).unwrap();
     connection.state.lock().phase = Phase::Open;
     let mut watches = service.watches.lock();
-    watches
-        .add(path, connection.id, WatchMode::Persistent)
-        .unwrap();
+    watches.add(path, connection.id, WatchMode::Persistent).unwrap();
     connection
 }
 
@@ -51,11 +47,7 @@ fn create(path: &str) -> (OpCode, Txn<'static>) {
 }
 
 fn set(path: &str) -> (OpCode, Txn<'static>) {
-    let txn = Txn::SetData {
-        path: path.to_owned().into(),
-        data: None,
-        version: 1,
-    };
+    let txn = Txn::SetData { path: path.to_owned().into(), data: None, version: 1 };
     (OpCode::SET_DATA, txn)
 }
 
@@ -68,11 +60,7 @@ fn multi(txns: Vec<(OpCode, Txn<'static>)>) -> TxnEntry<'static> {
         op: OpCode::MULTI,
     };
     let (txn, digest) = (Txn::Multi { txns }, None);
-    TxnEntry {
-        header,
-        txn,
-        digest,
-    }
+    TxnEntry { header, txn, digest }
 }
 
 #[test]

@@ -199,10 +199,7 @@ impl Service {
     #[must_use]
     pub fn new(settings: Settings, database: Database, now_ms: i64) -> Arc<Self> {
         let first = crate::sessions::first_session_id(settings.server_id, now_ms);
-        let status = NodeStatus {
-            server_id: settings.server_id,
-            ..NodeStatus::default()
-        };
+        let status = NodeStatus { server_id: settings.server_id, ..NodeStatus::default() };
         Arc::new_cyclic(|this| Service {
             weak_self: Weak::clone(this),
             is_counting_quotas: AtomicBool::new(false),
@@ -210,12 +207,7 @@ impl Service {
             request_throttle: RequestThrottle::new(&settings.client),
             memory: Arc::new(ConnectionMemory::new(settings.client.connection_bytes_max)),
             usage: Usage::default(),
-            rate_limits: settings
-                .client
-                .limits
-                .iter()
-                .filter_map(RateLimit::new)
-                .collect(),
+            rate_limits: settings.client.limits.iter().filter_map(RateLimit::new).collect(),
             long_reads: LongReads::default(),
             large_writes: LargeWrites::default(),
             orphaned_writes: OrphanedWrites::new(settings.client.connection_bytes_max / 4),
@@ -304,15 +296,13 @@ impl Service {
 
     /// Sets whether the leader can check keyed passwords. New sessions get none otherwise.
     pub(crate) fn set_leader_checks_keyed(&self, checks_keyed: bool) {
-        self.leader_checks_keyed
-            .store(checks_keyed, Ordering::Relaxed);
+        self.leader_checks_keyed.store(checks_keyed, Ordering::Relaxed);
     }
 
     /// Starts serving clients. A member must have set the end of its lease, except for read-only mode.
     pub fn start_serving(&self, serving: Serving) {
         if serving == Serving::ReadOnly {
-            self.answer_deadline_ms
-                .store(NO_LIMIT_MS, Ordering::Release);
+            self.answer_deadline_ms.store(NO_LIMIT_MS, Ordering::Release);
         }
         {
             let db = self.database.read();

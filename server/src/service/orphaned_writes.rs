@@ -19,10 +19,7 @@ pub(super) struct OrphanedWrites {
 
 impl OrphanedWrites {
     pub(super) fn new(bytes_max: usize) -> Self {
-        OrphanedWrites {
-            bytes: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
-            bytes_max,
-        }
+        OrphanedWrites { bytes: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)), bytes_max }
     }
 
     /// Whether new writes must wait.

@@ -33,14 +33,11 @@ pub(super) struct RateLimit {
 
 impl RateLimit {
     pub(super) fn new(limit: &Limit) -> Option<Self> {
-        limit
-            .requests_per_second
-            .or(limit.bytes_per_second)
-            .map(|_| RateLimit {
-                limit: limit.clone(),
-                shared: Buckets::default(),
-                log: LogLimit::default(),
-            })
+        limit.requests_per_second.or(limit.bytes_per_second).map(|_| RateLimit {
+            limit: limit.clone(),
+            shared: Buckets::default(),
+            log: LogLimit::default(),
+        })
     }
 }
 
@@ -57,10 +54,7 @@ impl Service {
     pub(super) fn must_pause(&self, connection: &Connection, op: OpCode) -> bool {
         !self.rate_limits.is_empty()
             && is_limitable(op)
-            && connection
-                .rates
-                .refusals
-                .is_empty(nanoseconds_since(self.started))
+            && connection.rates.refusals.is_empty(nanoseconds_since(self.started))
     }
 
     /// Whether the request is within all rates. If not, the caller must refuse it.
@@ -139,12 +133,8 @@ impl Service {
                 return None;
             }
             let covered = match is_set_watches(op) {
-                true => SetWatches::paths_in(body)
-                    .filter(|path| limit.covers(path))
-                    .count(),
-                false => paths_in_request(op, body)
-                    .filter(|path| limit.covers(path))
-                    .count(),
+                true => SetWatches::paths_in(body).filter(|path| limit.covers(path)).count(),
+                false => paths_in_request(op, body).filter(|path| limit.covers(path)).count(),
             };
             let operations = covered.max(usize::from(limit.path == "/"));
             let new = || all.iter().map(|_| Buckets::default()).collect();

@@ -315,11 +315,7 @@ impl<'a> ReadContext<'a, '_, '_> {
                 } else {
                     user.to_owned()
                 };
-                Acl {
-                    perms: acl.perms,
-                    id: Id::new("digest", masked),
-                }
-                .write(out);
+                Acl { perms: acl.perms, id: Id::new("digest", masked) }.write(out);
             } else {
                 acl.write(out);
             }
@@ -392,10 +388,8 @@ impl<'a> ReadContext<'a, '_, '_> {
             write_results(found.into_iter(), out)?;
             return end().map(|()| Answer::Written);
         }
-        let found: Vec<_> = found
-            .into_iter()
-            .map(|(op, node)| (op, node.map(|node| node.slot())))
-            .collect();
+        let found: Vec<_> =
+            found.into_iter().map(|(op, node)| (op, node.map(|node| node.slot()))).collect();
         Answer::in_background(move |view, out| {
             let nodes = found.into_iter();
             let nodes = nodes.map(|(op, node)| (op, node.map(|place| view.at(place))));

@@ -98,12 +98,8 @@ impl Registry {
                 waiting_reads += count_reads(&state.queue);
             }
         }
-        METRICS
-            .pending_session_queue_size
-            .add(waiting_sessions.into());
-        METRICS
-            .read_commit_proc_req_queued
-            .add(waiting_reads as f64);
+        METRICS.pending_session_queue_size.add(waiting_sessions.into());
+        METRICS.read_commit_proc_req_queued.add(waiting_reads as f64);
         touched
     }
 

@@ -37,11 +37,7 @@ impl Member {
         service.set_consensus(ensemble.clone());
         service.start_serving(Serving::Follower);
         let zxid = Zxid::ZERO;
-        Member {
-            service,
-            ensemble,
-            zxid,
-        }
+        Member { service, ensemble, zxid }
     }
 
     /// Types of the requests submitted since the last call.
@@ -63,18 +59,9 @@ impl Member {
         txn: Txn<'static>,
     ) -> TxnEntry<'static> {
         self.zxid = self.zxid.next();
-        let header = TxnHeader {
-            client_id: session,
-            cxid: Xid(xid),
-            zxid: self.zxid,
-            time: WallMs(1),
-            op,
-        };
-        TxnEntry {
-            header,
-            txn,
-            digest: None,
-        }
+        let header =
+            TxnHeader { client_id: session, cxid: Xid(xid), zxid: self.zxid, time: WallMs(1), op };
+        TxnEntry { header, txn, digest: None }
     }
 
     fn commit_create(&mut self, session: SessionId, xid: i32) {
@@ -118,8 +105,7 @@ impl Member {
     /// A client that resumes a session.
     fn resume(&self, session: SessionId) -> Client {
         let client = self.connect(session);
-        self.service
-            .complete_revalidation(client.conn(), session, true);
+        self.service.complete_revalidation(client.conn(), session, true);
         assert_eq!(client.replies().len(), 1);
         self.submitted();
         client
@@ -194,9 +180,7 @@ fn a_session_resumes_only_after_the_leader_has_validated_it() {
     assert_eq!(client.replies(), []);
     // The leader's message about an earlier move does not concern this connection.
     member.service.close_moved_session(SessionId(5));
-    member
-        .service
-        .complete_revalidation(client.conn(), SessionId(5), true);
+    member.service.complete_revalidation(client.conn(), SessionId(5), true);
     assert_eq!(client.replies().len(), 1);
     member.service.close_moved_session(SessionId(5));
     assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
@@ -206,18 +190,14 @@ fn a_session_resumes_only_after_the_leader_has_validated_it() {
 fn a_validation_opens_no_connection_that_does_not_have_the_session_yet() {
     let member = Member::new();
     let client = Client::connect(&member.service, SessionId(5));
-    member
-        .service
-        .complete_revalidation(client.conn(), SessionId(5), true);
+    member.service.complete_revalidation(client.conn(), SessionId(5), true);
     assert_eq!(client.replies(), []);
 }
 
 #[test]
 fn a_closed_session_answers_the_close_request_and_is_refused_to_returning_clients() {
     let mut member = Member::new();
-    let end = || Txn::CloseSession {
-        paths_to_delete: None,
-    };
+    let end = || Txn::CloseSession { paths_to_delete: None };
     let client = member.open();
     client.send(&[(7, OpCode::CLOSE_SESSION, Vec::new())]);
     // It expired at the same time.
@@ -357,11 +337,7 @@ fn the_zxid_of_pings_includes_a_write_as_soon_as_its_reply_can_be_sent() {
 #[test]
 fn a_follower_checks_the_digest_of_a_set_data() {
     let mut member = Member::new();
-    let txn = Txn::SetData {
-        path: "/".into(),
-        data: None,
-        version: 1,
-    };
+    let txn = Txn::SetData { path: "/".into(), data: None, version: 1 };
     let mut entry = member.next_entry(SessionId(1), 1, OpCode::SET_DATA, txn);
     entry.digest = Some(TxnDigest {
         version: DIGEST_VERSION,

@@ -107,9 +107,7 @@ impl RequestThrottle {
     /// Removes a closed connection from the queue.
     pub(super) fn remove(&self, connection: &Arc<Connection>) {
         if connection.waits_at_throttle.swap(false, Ordering::AcqRel) {
-            self.waiting
-                .lock()
-                .retain(|waiting| !Arc::ptr_eq(waiting, connection));
+            self.waiting.lock().retain(|waiting| !Arc::ptr_eq(waiting, connection));
         }
     }
 
@@ -216,10 +214,7 @@ mod tests {
         assert!(throttle.reserve(600) && throttle.reserve(400));
         assert_eq!(throttle.large_bytes(), 1000);
         assert!(!throttle.has_capacity(101) && !throttle.reserve(101));
-        assert!(
-            throttle.has_capacity(100) && throttle.reserve(100),
-            "not large"
-        );
+        assert!(throttle.has_capacity(100) && throttle.reserve(100), "not large");
         throttle.release(100);
         throttle.release(400);
         assert_eq!(throttle.large_bytes(), 600);

@@ -231,12 +231,7 @@ impl Service {
                     }
                 }
                 Class::Unknown => {
-                    write_bare_reply(
-                        &mut batch.state.out,
-                        xid,
-                        Zxid(-1),
-                        ErrorCode::UNIMPLEMENTED,
-                    );
+                    write_bare_reply(&mut batch.state.out, xid, Zxid(-1), ErrorCode::UNIMPLEMENTED);
                     batch.state.out_packets += 1;
                     batch.state.close(CloseReason::BadPacket);
                 }
@@ -262,10 +257,7 @@ impl Service {
         }
         batch.state.note_received(input.len(), served.consumed);
         let rest = &input[served.consumed..];
-        if !batch
-            .state
-            .note_remaining_input(rest, served.held_back, &self.memory)
-        {
+        if !batch.state.note_remaining_input(rest, served.held_back, &self.memory) {
             served.held_back = true;
             served.lacks_memory = true;
         }
@@ -340,9 +332,7 @@ struct Batch<'a> {
 
 impl Batch<'_> {
     fn is_at_limit(&self) -> bool {
-        let Service {
-            settings, stats, ..
-        } = self.service;
+        let Service { settings, stats, .. } = self.service;
         let mine = self.state.outstanding();
         // Requests behind a long read wait with it, so that there are few long reads.
         if self.budget.is_exhausted()
@@ -369,11 +359,7 @@ impl Batch<'_> {
     }
 
     fn is_throttled(&self, op: OpCode, was_woken: bool) -> bool {
-        let Service {
-            stats,
-            request_throttle,
-            ..
-        } = self.service;
+        let Service { stats, request_throttle, .. } = self.service;
         // Closing a session only frees capacity.
         if class_of_op(op) != Class::Write || op == OpCode::CLOSE_SESSION {
             return false;
@@ -450,18 +436,14 @@ impl Batch<'_> {
         {
             let request = queued.take_request();
             match &queued {
-                Queued::Read {
-                    xid, op, body, at, ..
-                } => {
+                Queued::Read { xid, op, body, at, .. } => {
                     if !self.read(db, watches, *xid, *op, body, *at) {
                         self.state.put_back(queued);
                         break;
                     }
                     reads += 1;
                 }
-                Queued::Write {
-                    xid, op, at, known, ..
-                } => {
+                Queued::Write { xid, op, at, known, .. } => {
                     let err = known.unwrap_or(ErrorCode::OK);
                     self.write_local_result(db, *xid, *op, err, *at);
                     if let Some(request) = request {
@@ -475,12 +457,8 @@ impl Batch<'_> {
         if reads > 0
             && let Some(sample) = metrics::sample(Site::QueuedReads)
         {
-            METRICS
-                .reads_after_write_in_session_queue
-                .add_sample(sample, reads.into());
-            METRICS
-                .reads_issued_from_session_queue
-                .add_sample(sample, reads.into());
+            METRICS.reads_after_write_in_session_queue.add_sample(sample, reads.into());
+            METRICS.reads_issued_from_session_queue.add_sample(sample, reads.into());
         }
     }
 
@@ -584,8 +562,7 @@ impl Batch<'_> {
         if !is_long {
             let bytes = request_bytes(body) + self.state.out.len() - reply_start;
             if is_admitted {
-                self.service
-                    .charge(self.connection, &self.state.auth, op, body, bytes);
+                self.service.charge(self.connection, &self.state.auth, op, body, bytes);
             }
             if (sample.is_some() || bytes >= LARGE_BYTES) && op != OpCode::PING {
                 self.record_usage(
@@ -631,10 +608,7 @@ impl Batch<'_> {
         has_set_watch: bool,
     ) -> impl FnOnce(Sample, usize) + Send + use<> {
         let (service, connection) = (self.service.weak_self.clone(), Arc::clone(self.connection));
-        let (client, auth) = (
-            connection.usage_key(self.state),
-            Arc::clone(&self.state.auth),
-        );
+        let (client, auth) = (connection.usage_key(self.state), Arc::clone(&self.state.auth));
         let body = body.to_vec();
         move |sample, reply_bytes| {
             let Some(service) = service.upgrade() else {
@@ -644,9 +618,7 @@ impl Batch<'_> {
             service.charge(&connection, &auth, op, &body, bytes);
             let path = paths_in_request(op, &body).next().unwrap_or_default();
             let counts = one_request(bytes, has_set_watch, false);
-            service
-                .usage
-                .record(Some(sample), op, counts, || (client, path));
+            service.usage.record(Some(sample), op, counts, || (client, path));
         }
     }
 
@@ -685,17 +657,13 @@ impl Batch<'_> {
         let (conn, lost) = (self.connection.id, &mut restoring.watches);
         let (before, sample) = (watches.lock().len(), Sample::start(1));
         let restored = restore_watches(db, watches, conn, lost, WATCHES_AT_ONCE);
-        let counts = Counts {
-            watches: (watches.lock().len() - before) as u64,
-            ..Counts::default()
-        };
+        let counts =
+            Counts { watches: (watches.lock().len() - before) as u64, ..Counts::default() };
         self.record_usage(Some(sample), restoring.op, &[], counts);
         let exceeds_limit = !self.state.is_reconnecting(restoring.at)
             && self.service.settings.client.limits.iter().any(|limit| {
                 let count = watches.lock().len_in_subtree(conn, &limit.path);
-                limit
-                    .watches_per_session
-                    .is_some_and(|max| count > max.get())
+                limit.watches_per_session.is_some_and(|max| count > max.get())
                     && limit.applies_to(&self.state.auth)
             });
         let err = match restored {
@@ -709,11 +677,7 @@ impl Batch<'_> {
                     self.budget.spend(ReadBudget::NODES);
                     return;
                 }
-                if lost.ends_at_null {
-                    ErrorCode::MARSHALLING_ERROR
-                } else {
-                    ErrorCode::OK
-                }
+                if lost.ends_at_null { ErrorCode::MARSHALLING_ERROR } else { ErrorCode::OK }
             }
             Err(WatchesFull) => ErrorCode::QUOTA_EXCEEDED,
         };
@@ -783,13 +747,7 @@ impl Batch<'_> {
             self.refuse_large(body.len());
             return;
         }
-        self.state.enqueue(Queued::Read {
-            xid,
-            op,
-            body,
-            at: self.now,
-            cost,
-        });
+        self.state.enqueue(Queued::Read { xid, op, body, at: self.now, cost });
     }
 
     fn enqueue_write(
@@ -826,13 +784,8 @@ impl Batch<'_> {
             self.service.add_to_journal(self.connection, state);
         }
         let number = state.next_number();
-        let request = Request {
-            session: state.session,
-            xid,
-            op,
-            body,
-            auth: Arc::clone(&state.auth),
-        };
+        let request =
+            Request { session: state.session, xid, op, body, auth: Arc::clone(&state.auth) };
         let is_audited = op != OpCode::SYNC && self.service.audit_log().is_some();
         state.enqueue(Queued::Write {
             known: None,
@@ -846,12 +799,7 @@ impl Batch<'_> {
             request: is_audited.then(|| Box::new(request.clone())),
         });
         self.service.stats.add_outstanding(1);
-        writes.push(WriteRequest {
-            conn: self.connection.id,
-            number,
-            request,
-            permit,
-        });
+        writes.push(WriteRequest { conn: self.connection.id, number, request, permit });
     }
 
     /// Reports a request that this member has refused to the audit log.
@@ -863,28 +811,17 @@ impl Batch<'_> {
     }
 
     fn finish(self) {
-        let Batch {
-            service,
-            state,
-            latency,
-            received,
-            now,
-            ..
-        } = self;
+        let Batch { service, state, latency, received, now, .. } = self;
         state.info.received += received;
         if received > 0 {
             service.stats.received(received);
             if let Some(sample) = metrics::sample(Site::RequestBatch) {
-                METRICS
-                    .read_commit_proc_issued
-                    .add_sample(sample, latency.count as f64);
+                METRICS.read_commit_proc_issued.add_sample(sample, latency.count as f64);
                 METRICS
                     .write_commit_proc_req_queued
                     .add_sample(sample, service.stats.outstanding() as f64);
                 if !state.queue.is_empty() {
-                    METRICS
-                        .requests_in_session_queue
-                        .add_sample(sample, state.queue.len() as f64);
+                    METRICS.requests_in_session_queue.add_sample(sample, state.queue.len() as f64);
                 }
             }
         }

@@ -147,9 +147,7 @@ impl AuthConfig {
 
 pub(super) fn read_users(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    File::open(path)?
-        .take(USERS_BYTES_MAX + 1)
-        .read_to_end(&mut bytes)?;
+    File::open(path)?.take(USERS_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > USERS_BYTES_MAX {
         return Err(io::ErrorKind::FileTooLarge.into());
     }
@@ -164,10 +162,8 @@ mod tests {
     fn the_superuser_digest_file_is_read_at_every_use_and_a_missing_one_admits_nobody() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("superDigest");
-        let settings = AuthConfig {
-            super_digest_file: Some(file.clone()),
-            ..AuthConfig::default()
-        };
+        let settings =
+            AuthConfig { super_digest_file: Some(file.clone()), ..AuthConfig::default() };
         assert_eq!(settings.current_super_digest(), None);
         for digest in ["super:a", "super:b"] {
             std::fs::write(&file, format!("{digest}\n")).unwrap();
@@ -180,10 +176,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("users");
         std::fs::write(&file, "alice=one\n").unwrap();
-        let mut settings = AuthConfig {
-            sasl_users_file: Some(file.clone()),
-            ..AuthConfig::default()
-        };
+        let mut settings =
+            AuthConfig { sasl_users_file: Some(file.clone()), ..AuthConfig::default() };
         assert!(settings.accepts_subject("CN=bob"));
         let alice = Id::new("x509", "CN=alice");
         assert_eq!(settings.user_of(&alice), None);

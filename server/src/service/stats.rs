@@ -26,11 +26,7 @@ impl Latency {
             return;
         }
         let ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-        self.min_ms = if self.count == 0 {
-            ms
-        } else {
-            self.min_ms.min(ms)
-        };
+        self.min_ms = if self.count == 0 { ms } else { self.min_ms.min(ms) };
         self.max_ms = self.max_ms.max(ms);
         self.count += count;
         self.total_ms = self.total_ms.saturating_add(ms.saturating_mul(count));

@@ -40,10 +40,7 @@ impl Client {
             read_only: Some(false),
         };
         service.connect(&connection, &request.to_vec());
-        Client {
-            service: Arc::clone(service),
-            connection,
-        }
+        Client { service: Arc::clone(service), connection }
     }
 
     pub(crate) fn conn(&self) -> ConnId {
@@ -106,12 +103,7 @@ impl Client {
 
 /// A request to create a persistent node.
 pub(crate) fn create(xid: i32, path: &str) -> (i32, OpCode, Vec<u8>) {
-    let request = CreateRequest {
-        path: path.to_owned(),
-        data: None,
-        acl: open_unsafe(),
-        flags: 0,
-    };
+    let request = CreateRequest { path: path.to_owned(), data: None, acl: open_unsafe(), flags: 0 };
     (xid, OpCode::CREATE, request.to_vec())
 }
 

@@ -29,10 +29,7 @@ pub(super) struct Sample {
 
 impl Sample {
     pub(super) fn start(weight: u64) -> Self {
-        Sample {
-            weight,
-            started: Instant::now(),
-        }
+        Sample { weight, started: Instant::now() }
     }
 }
 
@@ -69,10 +66,7 @@ impl Usage {
         let (weight, time_ns) =
             sample.map_or((0, 0), |it| (it.weight, nanoseconds_since(it.started)));
         let is_large = counts.bytes >= LARGE_BYTES as u64;
-        let mut estimate = Counts {
-            time_ns: time_ns.saturating_mul(weight),
-            ..Counts::default()
-        };
+        let mut estimate = Counts { time_ns: time_ns.saturating_mul(weight), ..Counts::default() };
         estimate.add(counts, if is_large { 1 } else { weight });
         let (client, path) = describe();
         let (history, period) = &mut *self.recorded.lock();

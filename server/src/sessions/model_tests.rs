@@ -20,10 +20,7 @@ struct Random(u64);
 
 impl Random {
     fn below(&mut self, end: i64) -> i64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         i64::try_from(self.0 >> 33).unwrap() % end
     }
 
@@ -347,16 +344,12 @@ impl World {
         }
         for observer in (1..MEMBERS).filter(|other| MASTERS[*other] == member) {
             if self.disconnect_if_silent(observer) {
-                self.members[member]
-                    .observer_sessions
-                    .remove_observer(observer, 0);
+                self.members[member].observer_sessions.remove_observer(observer, 0);
             }
             while let Some(message) = self.receive_from(observer) {
                 match message {
                     ToMaster::Report(ping, touched) => {
-                        self.members[member]
-                            .observer_sessions
-                            .report(observer, ping, touched);
+                        self.members[member].observer_sessions.report(observer, ping, touched);
                         self.report(member, Vec::new());
                     }
                     // In this simulation, observers ask through their masters.
@@ -378,9 +371,7 @@ impl World {
         let (ping, relayed) = member.observer_sessions.take_report();
         touched.extend(relayed);
         if !member.is_partitioned && !member.is_disconnected {
-            member
-                .to_master
-                .send(at_ms, ToMaster::Report(ping, touched));
+            member.to_master.send(at_ms, ToMaster::Report(ping, touched));
         }
     }
 
@@ -439,12 +430,7 @@ impl World {
         if is_round {
             self.ping_learners(LEADER, now_ms);
         }
-        if is_round
-            || self
-                .tracker
-                .next_check_ms()
-                .is_some_and(|at_ms| at_ms <= now_ms)
-        {
+        if is_round || self.tracker.next_check_ms().is_some_and(|at_ms| at_ms <= now_ms) {
             let heard: Vec<_> = self.members[LEADER].active_sessions.drain().collect();
             self.tracker.report(id(LEADER), now_ms, heard, now_ms);
         }
@@ -462,10 +448,7 @@ impl World {
         let early_ms = client.answered_ms + i64::from(client.timeout_ms) - self.now_ms;
         assert!(early_ms <= 0, "session {session} ended {early_ms} ms early");
         let late_ms = (-early_ms).min(self.now_ms - client.requested_expiry_ms);
-        assert!(
-            self.faults || late_ms <= 2 * TICK_MS,
-            "session {session} ended {late_ms} ms late"
-        );
+        assert!(self.faults || late_ms <= 2 * TICK_MS, "session {session} ended {late_ms} ms late");
         self.tracker.remove(session);
         self.clients[number] = self.new_client();
         self.expired_count += 1;

@@ -71,11 +71,7 @@ impl<C: Copy + Ord> ObserverSessions<C> {
         let grace_ms = i32::try_from(lease_ms + LOST_MEMBER_GRACE_MS).unwrap_or(i32::MAX);
         for (session, (at, timeout_ms)) in &self.sessions {
             if *at == observer {
-                keep_longest(
-                    &mut self.touched,
-                    *session,
-                    timeout_ms.saturating_add(grace_ms),
-                );
+                keep_longest(&mut self.touched, *session, timeout_ms.saturating_add(grace_ms));
             }
         }
         self.sessions.retain(|_, (at, _)| *at != observer);

@@ -131,10 +131,7 @@ impl SessionPasswords {
 
     /// Without keys. A leader creates one after the delay.
     pub(crate) fn waiting() -> Self {
-        SessionPasswords {
-            mode: Mode::Waiting,
-            generations: Vec::new(),
-        }
+        SessionPasswords { mode: Mode::Waiting, generations: Vec::new() }
     }
 
     /// Decodes the node's data. Data of an unknown format counts as none.
@@ -149,14 +146,9 @@ impl SessionPasswords {
             _ => Mode::Apache,
         };
         let (generations, _) = generations.as_chunks::<GENERATION_BYTES>();
-        let generations = generations.iter().map(|[number, key @ ..]| Generation {
-            number: *number,
-            key: *key,
-        });
-        SessionPasswords {
-            mode,
-            generations: generations.collect(),
-        }
+        let generations =
+            generations.iter().map(|[number, key @ ..]| Generation { number: *number, key: *key });
+        SessionPasswords { mode, generations: generations.collect() }
     }
 
     /// Encodes the node's data.
@@ -190,10 +182,7 @@ impl SessionPasswords {
         new_key: Key,
         sessions: impl IntoIterator<Item = SessionId>,
     ) -> Option<Self> {
-        let mut next = SessionPasswords {
-            mode,
-            generations: self.generations.clone(),
-        };
+        let mut next = SessionPasswords { mode, generations: self.generations.clone() };
         if mode == Mode::Keyed {
             let mut is_used = [false; 256];
             for session in sessions {

@@ -27,10 +27,7 @@ fn a_silent_session_expires_once_and_a_touched_one_lives() {
     assert!(tracker.close_if_expired(SessionId(1), 4000));
     assert!(!tracker.close_if_expired(SessionId(1), 4000), "once");
     assert!(!tracker.touch(SessionId(1), 4000, 4000), "it is closing");
-    assert_eq!(
-        tracker.check(SessionId(1), ServerId(1)),
-        SessionCheck::Expired
-    );
+    assert_eq!(tracker.check(SessionId(1), ServerId(1)), SessionCheck::Expired);
     assert_eq!(tracker.expired(60_000), [SessionId(2)]);
     tracker.remove(SessionId(1));
     tracker.remove(SessionId(2));
@@ -97,10 +94,7 @@ fn sessions_of_a_lost_member_have_a_full_timeout_after_its_loss() {
             tracker.touch(session, 4000, 3600);
         }
         assert_eq!(tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 3999), []);
-        assert_eq!(
-            tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 4000),
-            [session]
-        );
+        assert_eq!(tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 4000), [session]);
     }
 }
 
@@ -123,17 +117,11 @@ fn late_messages_do_not_shorten_the_sessions_of_a_lagging_observer() {
 #[test]
 fn a_session_that_has_moved_is_refused_at_its_old_member() {
     let mut tracker = SessionTracker::new(TICK_MS);
-    assert_eq!(
-        tracker.check(SessionId(1), ServerId(1)),
-        SessionCheck::Expired
-    );
+    assert_eq!(tracker.check(SessionId(1), ServerId(1)), SessionCheck::Expired);
     tracker.add(SessionId(1), 4000, 0);
     assert_eq!(tracker.check(SessionId(1), ServerId(1)), SessionCheck::Ok);
     assert!(tracker.set_owner(SessionId(1), ServerId(2)));
-    assert_eq!(
-        tracker.check(SessionId(1), ServerId(1)),
-        SessionCheck::Moved
-    );
+    assert_eq!(tracker.check(SessionId(1), ServerId(1)), SessionCheck::Moved);
     assert_eq!(tracker.check(SessionId(1), ServerId(2)), SessionCheck::Ok);
     tracker.set_closing(SessionId(1));
     assert!(!tracker.set_owner(SessionId(1), ServerId(1)));

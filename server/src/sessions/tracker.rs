@@ -119,9 +119,7 @@ impl SessionTracker {
 
     /// All sessions, each with the earliest time at which it can expire.
     pub(crate) fn expiries(&self) -> impl Iterator<Item = (SessionId, i64)> {
-        self.sessions
-            .iter()
-            .map(|(session, known)| (*session, known.expires_ms))
+        self.sessions.iter().map(|(session, known)| (*session, known.expires_ms))
     }
 
     /// Whether the session is known.
@@ -133,9 +131,7 @@ impl SessionTracker {
     /// Whether the session's end is proposed or about to be.
     #[must_use]
     pub fn is_closing(&self, session: SessionId) -> bool {
-        self.sessions
-            .get(&session)
-            .is_some_and(|known| known.closing)
+        self.sessions.get(&session).is_some_and(|known| known.closing)
     }
 
     /// The session's timeout in milliseconds.

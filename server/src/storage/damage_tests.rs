@@ -74,11 +74,7 @@ fn damage() -> impl Strategy<Value = Damage> {
 /// Returns the offset of the first difference.
 fn inflict(damage: &Damage, path: &Path, at: usize) -> u64 {
     let mut bytes = fs::read(path).unwrap();
-    let at = if bytes.is_empty() {
-        0
-    } else {
-        at % bytes.len()
-    };
+    let at = if bytes.is_empty() { 0 } else { at % bytes.len() };
     let before = bytes.clone();
     match damage {
         Damage::Flip(bits) => {
@@ -309,15 +305,8 @@ fn a_log_that_ends_before_the_watermark_is_damaged_even_if_its_end_is_intact() {
     member.write([6]);
     truncate_log_file(&member.path("log.1"), end).unwrap();
     let damage = start(&member).unwrap().damage.unwrap();
-    assert_eq!(
-        (damage.last_intact, damage.last_durable),
-        (Zxid(5), Some(Zxid(6)))
-    );
-    assert!(
-        matches!(damage.problem, StorageError::LogEndMissing { .. }),
-        "{}",
-        damage.problem
-    );
+    assert_eq!((damage.last_intact, damage.last_durable), (Zxid(5), Some(Zxid(6))));
+    assert!(matches!(damage.problem, StorageError::LogEndMissing { .. }), "{}", damage.problem);
     // A disk that lost everything does not count as a new one either.
     fs::remove_file(member.path("log.1")).unwrap();
     fs::remove_file(member.path("snapshot.0")).unwrap();
@@ -345,10 +334,7 @@ fn quarantined_files_are_kept_until_the_next_damage() {
         member.log = TxnLog::open_beside_damage(&member.directories.logs(), LOG).unwrap();
         member.log.continue_after_snapshot(last).unwrap();
         let snapshot = format!("snapshot.{last:x}", last = last.0);
-        assert_eq!(
-            names(&member.directories.snapshots()),
-            [QUARANTINE_DIR, &snapshot]
-        );
+        assert_eq!(names(&member.directories.snapshots()), [QUARANTINE_DIR, &snapshot]);
         assert_eq!(start(&member).unwrap().last_logged, last);
     }
     assert_eq!(names(&aside), ["log.4", "snapshot.3"]);
@@ -374,10 +360,7 @@ fn a_member_with_a_damaged_epoch_file_has_no_vote_until_a_leader_has_synced_it()
         }
     }
     // The tree that a leader sent.
-    member
-        .snapshots
-        .save(Zxid(9), &member.database.freeze())
-        .unwrap();
+    member.snapshots.save(Zxid(9), &member.database.freeze()).unwrap();
     quarantine_files(&member.directories, Zxid(9)).unwrap();
     member.log = TxnLog::open_beside_damage(&member.directories.logs(), LOG).unwrap();
     member.log.continue_after_snapshot(Zxid(9)).unwrap();

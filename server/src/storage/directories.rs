@@ -74,8 +74,7 @@ impl Directories {
             (self.snapshots(), "log.", "logs, but is for snapshots"),
         ] {
             let strangers = files::list(&dir, |name| {
-                name.starts_with(prefix)
-                    .then_some((crate::ids::Zxid::ZERO, ()))
+                name.starts_with(prefix).then_some((crate::ids::Zxid::ZERO, ()))
             })?;
             if !strangers.is_empty() {
                 return Err(StorageError::DirectoriesMixedUp { path: dir, found });
@@ -139,7 +138,7 @@ pub(crate) fn lock_directory_of(file: &Path) -> Result<Option<File>, StorageErro
     let file = fs::canonicalize(file).map_err(StorageError::io("read", file))?;
     let dir = file.parent().filter(|dir| dir.ends_with(VERSION_DIR));
     // A new lock file might belong to another user than the server.
-    let root = { dir.and_then(Path::parent) }.filter(|root| root.join(LOCK_FILE).exists());
+    let root = dir.and_then(Path::parent).filter(|root| root.join(LOCK_FILE).exists());
     root.map(lock).transpose()
 }
 
@@ -217,9 +216,6 @@ mod tests {
         drop(Directories::open(&data, &log, true).unwrap());
         fs::write(log.join("version-2/snapshot.0"), b"").unwrap();
         let refused = Directories::open(&data, &log, true).unwrap_err();
-        assert!(
-            matches!(refused, StorageError::DirectoriesMixedUp { .. }),
-            "{refused}"
-        );
+        assert!(matches!(refused, StorageError::DirectoriesMixedUp { .. }), "{refused}");
     }
 }

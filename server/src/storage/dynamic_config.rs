@@ -100,13 +100,7 @@ fn update_zoo_cfg(
 fn edit_text(zoo_cfg: &str, dynamic: &Path, erase_client_port: bool) -> String {
     let goes = |line: &str| {
         let key = line.trim_start();
-        let listed = [
-            "server.",
-            "group",
-            "weight",
-            "dynamicConfigFile",
-            "peerType",
-        ];
+        let listed = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
         listed.iter().any(|start| key.starts_with(start))
             || (erase_client_port
                 && key.starts_with("clientPort")

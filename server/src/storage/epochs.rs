@@ -61,11 +61,7 @@ impl EpochFiles {
                 ),
             });
         }
-        Ok(EpochFiles {
-            dir: dir.to_owned(),
-            accepted,
-            current,
-        })
+        Ok(EpochFiles { dir: dir.to_owned(), accepted, current })
     }
 
     /// Replaces damaged files with the newest known epochs. The member may have accepted a later
@@ -84,11 +80,7 @@ impl EpochFiles {
         let accepted = accepted.max(current).max(of_log);
         write(dir, ACCEPTED, accepted)?;
         write(dir, CURRENT, current)?;
-        Ok(EpochFiles {
-            dir: dir.to_owned(),
-            accepted,
-            current,
-        })
+        Ok(EpochFiles { dir: dir.to_owned(), accepted, current })
     }
 
     /// The accepted epoch when the files were opened.
@@ -174,10 +166,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let epochs = EpochFiles::open(dir.path(), Zxid::new(Epoch(4), 7)).unwrap();
         assert_eq!((epochs.accepted(), epochs.current()), (Epoch(4), Epoch(4)));
-        assert_eq!(
-            std::fs::read(dir.path().join("currentEpoch")).unwrap(),
-            b"4"
-        );
+        assert_eq!(std::fs::read(dir.path().join("currentEpoch")).unwrap(), b"4");
     }
 
     #[test]
@@ -197,10 +186,7 @@ mod tests {
         std::fs::write(dir.path().join("acceptedEpoch"), "90").unwrap();
         let epochs = EpochFiles::open(dir.path(), Zxid::new(Epoch(90), 0x1020)).unwrap();
         // The consensus updates it to the log's epoch before anything else.
-        assert_eq!(
-            (epochs.accepted(), epochs.current()),
-            (Epoch(90), Epoch(89))
-        );
+        assert_eq!((epochs.accepted(), epochs.current()), (Epoch(90), Epoch(89)));
     }
 
     #[test]
@@ -210,10 +196,7 @@ mod tests {
         std::fs::write(dir.path().join("acceptedEpoch"), "1").unwrap();
         let last = Zxid::new(Epoch(2), 1);
         let refused = EpochFiles::open(dir.path(), last).unwrap_err();
-        assert!(
-            matches!(refused, StorageError::EpochBehindLog { .. }),
-            "{refused}"
-        );
+        assert!(matches!(refused, StorageError::EpochBehindLog { .. }), "{refused}");
         std::fs::write(dir.path().join("acceptedEpoch"), "2").unwrap();
         std::fs::write(dir.path().join("currentEpoch.tmp"), "2").unwrap();
         let epochs = EpochFiles::open(dir.path(), last).unwrap();

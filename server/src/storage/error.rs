@@ -201,11 +201,7 @@ impl StorageError {
         path: impl Into<PathBuf>,
     ) -> impl FnOnce(io::Error) -> StorageError {
         let path = path.into();
-        move |source| StorageError::Io {
-            doing,
-            path,
-            source,
-        }
+        move |source| StorageError::Io { doing, path, source }
     }
 
     /// Whether the disk may lack something that this server has acknowledged. A leader can repair
@@ -270,10 +266,7 @@ impl StorageError {
 
 /// Whether an error means that the disk is full.
 pub(super) fn is_full(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-    )
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// Advice for common errors.

@@ -52,10 +52,7 @@ pub(super) fn list<T>(
 /// The logs of a directory, sorted by their first zxid.
 pub(crate) fn list_logs(dir: &Path) -> Result<Vec<(Zxid, PathBuf)>, StorageError> {
     let logs = list(dir, |name| parse_log_name(name).map(|zxid| (zxid, ())))?;
-    Ok(logs
-        .into_iter()
-        .map(|(zxid, path, ())| (zxid, path))
-        .collect())
+    Ok(logs.into_iter().map(|(zxid, path, ())| (zxid, path)).collect())
 }
 
 /// The size of the files in a directory, in bytes.
@@ -63,10 +60,7 @@ pub(super) fn bytes_in(dir: &Path) -> Result<u64, StorageError> {
     let entries = fs::read_dir(dir).map_err(StorageError::io("list", dir))?;
     // A file that was deleted in the meantime counts as 0.
     let sizes = entries.filter_map(|entry| entry.ok()?.metadata().ok());
-    Ok(sizes
-        .filter(fs::Metadata::is_file)
-        .map(|meta| meta.len())
-        .sum())
+    Ok(sizes.filter(fs::Metadata::is_file).map(|meta| meta.len()).sum())
 }
 
 /// Makes a directory's entries durable. Without it, a crash can undo a create, rename or delete.

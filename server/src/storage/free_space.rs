@@ -35,12 +35,8 @@ pub(super) fn available_bytes(dir: &Path) -> io::Result<u64> {
 /// Whether `bytes` can be allocated now.
 pub(crate) fn can_allocate(dir: &Path, bytes: u64) -> Result<bool, StorageError> {
     let path = dir.join(PROBE_FILE);
-    let taken = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(&path)
-        .and_then(|file| {
+    let taken =
+        OpenOptions::new().write(true).create(true).truncate(true).open(&path).and_then(|file| {
             // If the file system can't allocate, use the reported free space.
             Ok(os::allocate(&file, 0, bytes.max(1))? || available_bytes(dir)? >= bytes)
         });

@@ -30,11 +30,7 @@ pub fn write_myid(data_dir: &Path, id: ServerId) -> Result<(), StorageError> {
     match files::read_text(&path)? {
         None => files::replace(&path, format!("{id}\n").as_bytes()),
         Some(found) if found.parse() == Ok(id.0) => Ok(()),
-        Some(found) => Err(StorageError::WrongMember {
-            path,
-            found,
-            wanted: id,
-        }),
+        Some(found) => Err(StorageError::WrongMember { path, found, wanted: id }),
     }
 }
 
@@ -47,11 +43,7 @@ pub fn write_cluster_id(data_dir: &Path, id: &str) -> Result<(), StorageError> {
     match files::read_text(&path)? {
         None => files::replace(&path, format!("{id}\n").as_bytes()),
         Some(found) if found == id => Ok(()),
-        Some(found) => Err(StorageError::WrongCluster {
-            path,
-            found,
-            wanted: id.to_owned(),
-        }),
+        Some(found) => Err(StorageError::WrongCluster { path, found, wanted: id.to_owned() }),
     }
 }
 
@@ -143,9 +135,7 @@ pub(super) fn may_start_empty(directories: &Directories) -> Result<bool, Storage
 }
 
 pub(crate) fn has_initialize_marker(directories: &Directories) -> bool {
-    marker_paths(directories.data_dir(), directories.log_dir())
-        .iter()
-        .any(|path| path.exists())
+    marker_paths(directories.data_dir(), directories.log_dir()).iter().any(|path| path.exists())
 }
 
 /// Deletes the marker.

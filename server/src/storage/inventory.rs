@@ -58,9 +58,7 @@ fn total_bytes(files: &[StoredFile]) -> u64 {
 }
 
 fn bytes_with_prefix(dir: &Path, prefix: &str) -> Result<u64, StorageError> {
-    let found = files::list(dir, |name| {
-        name.starts_with(prefix).then_some((Zxid::ZERO, ()))
-    })?;
+    let found = files::list(dir, |name| name.starts_with(prefix).then_some((Zxid::ZERO, ())))?;
     let found = measure(found.into_iter().map(|(zxid, path, ())| (zxid, path)))?;
     Ok(total_bytes(&found))
 }
@@ -83,10 +81,7 @@ fn volume(dir: &Path, files: &[StoredFile]) -> Result<(Volume, u64), StorageErro
 /// [`step_bytes`] on the volume of the logs.
 pub(crate) fn log_step_bytes(directories: &Directories, config: &StorageConfig) -> u64 {
     let stat = rustix::fs::statvfs(directories.logs());
-    step_bytes(
-        config,
-        stat.map_or(0, |it| it.f_blocks.saturating_mul(it.f_frsize)),
-    )
+    step_bytes(config, stat.map_or(0, |it| it.f_blocks.saturating_mul(it.f_frsize)))
 }
 
 /// Reads only directories and metadata. `snapshot_bytes` are kept free for the next snapshot.
@@ -111,19 +106,12 @@ pub(crate) fn take_inventory(
     } else if (data_device, data.size_bytes) == (log_device, log.size_bytes) {
         data.own_bytes += log.own_bytes;
         data.quarantined_bytes += log.quarantined_bytes;
-        data.free_bytes = data
-            .free_bytes
-            .min(log.free_bytes.saturating_add(unfinished_bytes));
+        data.free_bytes = data.free_bytes.min(log.free_bytes.saturating_add(unfinished_bytes));
         vec![data]
     } else {
         vec![data, log]
     };
-    Ok(Inventory {
-        snapshots,
-        logs,
-        gaps: list_gaps(&snap_dir)?,
-        volumes,
-    })
+    Ok(Inventory { snapshots, logs, gaps: list_gaps(&snap_dir)?, volumes })
 }
 
 pub(crate) fn delete_planned(directories: &Directories, plan: &Plan) -> Result<(), StorageError> {
@@ -135,12 +123,7 @@ pub(crate) fn delete_planned(directories: &Directories, plan: &Plan) -> Result<(
         files::remove(path)?;
     }
     let kept = &plan.remaining;
-    let oldest = kept
-        .snapshots
-        .iter()
-        .chain(&kept.logs)
-        .map(|file| file.zxid)
-        .min();
+    let oldest = kept.snapshots.iter().chain(&kept.logs).map(|file| file.zxid).min();
     for gap in kept.gaps.iter().filter(|gap| Some(**gap) < oldest) {
         files::remove(&gap_path(&directories.snapshots(), *gap))?;
     }

@@ -47,18 +47,12 @@ fn plan(snap_dir: &Path, log_dir: &Path, retain: usize) -> Result<Purged, Storag
         return Ok(Purged::default());
     };
     let oldest = oldest.zxid;
-    let mut files: Vec<PathBuf> = snapshots
-        .iter()
-        .filter(|file| file.zxid < oldest)
-        .map(|file| file.path.clone())
-        .collect();
+    let mut files: Vec<PathBuf> =
+        snapshots.iter().filter(|file| file.zxid < oldest).map(|file| file.path.clone()).collect();
     let logs = files::list_logs(log_dir)?;
     // The last log that starts at or before the snapshot can have later transactions.
     let needed = logs.iter().rposition(|(first, _)| *first <= oldest);
     let unneeded = logs.into_iter().take(needed.unwrap_or(0));
     files.extend(unneeded.map(|(_, path)| path));
-    Ok(Purged {
-        files,
-        oldest_kept: Some(oldest),
-    })
+    Ok(Purged { files, oldest_kept: Some(oldest) })
 }

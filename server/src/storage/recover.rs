@@ -137,11 +137,7 @@ impl Damage {
     /// Damage after `whole_to`, without a record of later transactions.
     #[must_use]
     pub fn new(problem: StorageError, whole_to: Zxid) -> Self {
-        Damage {
-            problem,
-            last_intact: whole_to.max(Zxid::ZERO),
-            last_durable: None,
-        }
+        Damage { problem, last_intact: whole_to.max(Zxid::ZERO), last_durable: None }
     }
 }
 
@@ -154,10 +150,7 @@ pub fn recover(
     config: &ServerConfig,
 ) -> Result<Recovered, StorageError> {
     let extended_types = config.container.extended_types_enabled;
-    recover_with(
-        directories,
-        &RecoverOptions::of(&config.storage, extended_types),
-    )
+    recover_with(directories, &RecoverOptions::of(&config.storage, extended_types))
 }
 
 /// Reads the newest intact snapshot and the log after it. If the disk is empty and is allowed to
@@ -245,10 +238,7 @@ pub fn recover_epochs(
     watermark::write(&directories.logs(), watermark::UNTRUSTED)?;
     let epochs = EpochFiles::rebuild(&dir, damage.last_intact)?;
     let extended_types = config.container.extended_types_enabled;
-    Ok((
-        Recovered::without_history(extended_types, Some(damage)),
-        epochs,
-    ))
+    Ok((Recovered::without_history(extended_types, Some(damage)), epochs))
 }
 
 /// Reads the history, up to `end` if given. Sets `whole_to` to the last intact transaction.
@@ -295,12 +285,7 @@ fn read_existing_history(
                 "found logs but no snapshot: using them, because snapshot.trust.empty is set; set it only for upgrades"
             );
             let database = Database::with_extended_types(options.extended_types);
-            let start = ReplayRange {
-                matched: false,
-                snapshot: None,
-                at_least: Zxid::ZERO,
-                end,
-            };
+            let start = ReplayRange { matched: false, snapshot: None, at_least: Zxid::ZERO, end };
             replay(directories, options, database, &start, whole_to).map(Some)
         }
         None => Ok(None),
@@ -361,12 +346,8 @@ fn start_empty(
         watermark::write(&directories.logs(), Zxid::ZERO)?;
     }
     // A log file can still have the torn start of a first batch.
-    let start = ReplayRange {
-        matched: true,
-        snapshot: Some(Zxid::ZERO),
-        at_least: Zxid::ZERO,
-        end: None,
-    };
+    let start =
+        ReplayRange { matched: true, snapshot: Some(Zxid::ZERO), at_least: Zxid::ZERO, end: None };
     replay(directories, options, database, &start, whole_to)
 }
 
@@ -419,10 +400,7 @@ fn load_newest_snapshot(
         None => Ok(None),
         // Java writes the first snapshot in place, so a crash can leave a part of an empty tree.
         Some(Zxid::ZERO) if !has_transactions(directories)? => Ok(None),
-        Some(_) => Err(StorageError::NoUsableSnapshot {
-            path: dir,
-            problem: problems.join("; "),
-        }),
+        Some(_) => Err(StorageError::NoUsableSnapshot { path: dir, problem: problems.join("; ") }),
     }
 }
 
@@ -445,12 +423,7 @@ fn replay(
     begin: &ReplayRange,
     whole_to: &mut Zxid,
 ) -> Result<Recovered, StorageError> {
-    let ReplayRange {
-        snapshot,
-        mut matched,
-        at_least,
-        end,
-    } = *begin;
+    let ReplayRange { snapshot, mut matched, at_least, end } = *begin;
     let start = snapshot.unwrap_or(Zxid::ZERO);
     let mut last = start;
     let mut log_from = start;
@@ -473,10 +446,8 @@ fn replay(
         && let Some(entry) = reader.next()
     {
         let (zxid, payload) = entry?;
-        let (path, offset) = reader
-            .position()
-            .map(|(path, end)| (path.to_owned(), end))
-            .unwrap_or_default();
+        let (path, offset) =
+            reader.position().map(|(path, end)| (path.to_owned(), end)).unwrap_or_default();
         let nothing_before = replayed == 0 && snapshot.is_none();
         let is_next = is_next(last, zxid, &required);
         if nothing_before || !is_next {
@@ -484,11 +455,7 @@ fn replay(
         }
         if !nothing_before && !is_next {
             if !options.trust_empty_snapshot {
-                return Err(StorageError::LogGap {
-                    from: last,
-                    to: zxid,
-                    path,
-                });
+                return Err(StorageError::LogGap { from: last, to: zxid, path });
             }
             tracing::warn!(from = %last, to = %zxid, "transactions are missing in the log; continuing, because snapshot.trust.empty is set");
         }
@@ -567,9 +534,7 @@ fn check_end(
     torn: &[TornTail],
 ) -> Result<(), StorageError> {
     let path = directories.logs();
-    let mut uncovered = torn
-        .iter()
-        .filter(|tail| !watermark::covers(&path, &tail.path));
+    let mut uncovered = torn.iter().filter(|tail| !watermark::covers(&path, &tail.path));
     match watermark::read(&path) {
         Some(watermark::UNTRUSTED) => Err(StorageError::BadEpoch {
             path: directories.snapshots(),
@@ -580,11 +545,9 @@ fn check_end(
             epochs::lower_current(&directories.snapshots(), last)?;
             watermark::write(&path, last)
         }
-        Some(durable) if last < durable => Err(StorageError::LogEndMissing {
-            path,
-            found: last,
-            durable,
-        }),
+        Some(durable) if last < durable => {
+            Err(StorageError::LogEndMissing { path, found: last, durable })
+        }
         _ if options.trust_empty_snapshot => Ok(()),
         // If the watermark does not cover the file, the start of the last batch is unknown: intact
         // records after the torn one may have been durable.
@@ -592,10 +555,7 @@ fn check_end(
             Some((tail, behind)) => Err(StorageError::LogDamaged {
                 path: tail.path.clone(),
                 offset: tail.offset,
-                problem: format!(
-                    "{}, but the later transaction {behind} is intact",
-                    tail.reason
-                ),
+                problem: format!("{}, but the later transaction {behind} is intact", tail.reason),
             }),
             None => Ok(()),
         },

@@ -27,9 +27,7 @@ impl Finding {
             |file: &StoredFile| file.path == self.file.path && file.modified == self.file.modified;
         match self.next_log {
             None => files.snapshots.iter().any(is_same),
-            Some(next) => {
-                { files.logs.windows(2) }.any(|two| is_same(&two[0]) && two[1].zxid == next)
-            }
+            Some(next) => files.logs.windows(2).any(|two| is_same(&two[0]) && two[1].zxid == next),
         }
     }
 
@@ -55,16 +53,12 @@ impl Finding {
         let end = self.obsolete_at();
         let snapshots = files.snapshots.iter().filter(|file| file.zxid < end);
         let logs = files.logs.iter().filter(|file| file.zxid <= end);
-        snapshots
-            .chain(logs)
-            .map(|file| file.path.clone())
-            .collect()
+        snapshots.chain(logs).map(|file| file.path.clone()).collect()
     }
 
     /// With an intact snapshot at this position or a later one, recovery does not need the file.
     pub(crate) fn obsolete_at(&self) -> Zxid {
-        self.next_log
-            .map_or(self.file.zxid, |next| Zxid(next.0 - 1))
+        self.next_log.map_or(self.file.zxid, |next| Zxid(next.0 - 1))
     }
 }
 
@@ -136,11 +130,9 @@ pub(crate) fn check_file(
         Some(next) => check_log(file, next, throttle),
     };
     match checked {
-        Err(problem) if problem.is_damage() => Ok(Some(Finding {
-            file: file.clone(),
-            next_log,
-            problem,
-        })),
+        Err(problem) if problem.is_damage() => {
+            Ok(Some(Finding { file: file.clone(), next_log, problem }))
+        }
         other => other.map(|()| None),
     }
 }
@@ -178,10 +170,6 @@ fn check_log(file: &StoredFile, next: Zxid, throttle: Throttle<'_>) -> Result<()
             problem: format!("{}, but a later transaction is intact", tail.reason),
         }),
         _ if follows(last, next) => Ok(()),
-        _ => Err(StorageError::LogGap {
-            from: last,
-            to: next,
-            path,
-        }),
+        _ => Err(StorageError::LogGap { from: last, to: next, path }),
     }
 }

@@ -75,9 +75,7 @@ impl SnapshotDir {
             .map_err(StorageError::io("inspect", &self.snapshots))?;
         if free < wanted {
             let full = io::Error::from(io::ErrorKind::StorageFull);
-            return Err(StorageError::io("write a snapshot in", &self.snapshots)(
-                full,
-            ));
+            return Err(StorageError::io("write a snapshot in", &self.snapshots)(full));
         }
         let file = self.create(frozen.last_processed())?;
         self.write(file.sync_in_small_steps(cancel), frozen)
@@ -112,8 +110,7 @@ impl SnapshotDir {
     ) -> Result<PathBuf, StorageError> {
         let _alone = self.write_lock.lock();
         let started = Instant::now();
-        file.save(frozen)
-            .inspect(|_| METRICS.snapshottime.add_ms_since(started))
+        file.save(frozen).inspect(|_| METRICS.snapshottime.add_ms_since(started))
     }
 
     /// Creates the file of a snapshot, under a temporary name.
@@ -142,10 +139,7 @@ impl SnapshotDir {
     /// # Errors
     /// [`StorageError::Io`].
     pub fn sizes(&self) -> Result<(u64, u64), StorageError> {
-        Ok((
-            files::bytes_in(&self.snapshots)?,
-            files::bytes_in(&self.logs)?,
-        ))
+        Ok((files::bytes_in(&self.snapshots)?, files::bytes_in(&self.logs)?))
     }
 
     /// Adds the metrics of the files and their file systems.
@@ -159,10 +153,7 @@ impl SnapshotDir {
         }
         // A file may have been purged in the meantime.
         let size = |path: &PathBuf| fs::metadata(path).map_or(0, |meta| meta.len());
-        let (logs, snapshots) = (
-            files::list_logs(&self.logs)?,
-            list_snapshots(&self.snapshots)?,
-        );
+        let (logs, snapshots) = (files::list_logs(&self.logs)?, list_snapshots(&self.snapshots)?);
         let bytes: u64 = logs.iter().map(|(_, path)| size(path)).sum();
         report.set(&METRICS.log_size_bytes, bytes);
         let bytes: u64 = snapshots.iter().map(|file| size(&file.path)).sum();

@@ -84,12 +84,9 @@ impl Member {
     pub(super) fn write(&mut self, zxids: impl IntoIterator<Item = i64>) {
         for zxid in zxids {
             let mut entry = create(Zxid(zxid));
-            self.database
-                .apply(&entry, &mut Vec::new(), &mut Watches::new());
-            entry.digest = Some(TxnDigest {
-                version: DIGEST_VERSION,
-                tree_digest: self.database.digest(),
-            });
+            self.database.apply(&entry, &mut Vec::new(), &mut Watches::new());
+            entry.digest =
+                Some(TxnDigest { version: DIGEST_VERSION, tree_digest: self.database.digest() });
             self.log.append(Zxid(zxid), &entry.to_vec()).unwrap();
         }
         self.log.commit().unwrap();
@@ -97,9 +94,7 @@ impl Member {
 
     pub(super) fn snapshot(&mut self) {
         self.log.roll().unwrap();
-        self.snapshots
-            .save(self.database.last_processed(), &self.database.freeze())
-            .unwrap();
+        self.snapshots.save(self.database.last_processed(), &self.database.freeze()).unwrap();
     }
 
     /// Damage is an error.
@@ -142,10 +137,7 @@ fn an_empty_disk_without_autocreate_is_initialized_only_with_the_marker() {
     let temp = tempfile::tempdir().unwrap();
     let (data, log) = (temp.path().join("data"), temp.path().join("log"));
     let directories = Directories::open(&data, &log, true).unwrap();
-    let options = RecoverOptions {
-        db_autocreate: false,
-        ..RECOVER
-    };
+    let options = RecoverOptions { db_autocreate: false, ..RECOVER };
     let recovered = recover_with(&directories, &options).unwrap();
     assert!(!recovered.initialized);
     assert_eq!(recovered.last_logged, Zxid(-1));
@@ -183,11 +175,7 @@ fn every_compression_reads_back_to_the_same_tree() {
         {
             let mut member = Member::new();
             member.write(1..=2_000);
-            let options = SnapshotOptions {
-                compression,
-                digest,
-                last_processed,
-            };
+            let options = SnapshotOptions { compression, digest, last_processed };
             let path = save_snapshot(
                 &member.directories.snapshots(),
                 Zxid(2_000),
@@ -197,10 +185,7 @@ fn every_compression_reads_back_to_the_same_tree() {
             .unwrap();
             let info = verify_snapshot(&SnapshotFile::at(&path).unwrap()).unwrap();
             assert_eq!(info.nodes, member.database.tree.node_count());
-            assert_eq!(
-                info.digest,
-                digest.then(|| (Zxid(2_000), member.database.digest()))
-            );
+            assert_eq!(info.digest, digest.then(|| (Zxid(2_000), member.database.digest())));
             fs::remove_dir_all(member.directories.logs()).unwrap();
             fs::create_dir_all(member.directories.logs()).unwrap();
             save_snapshot(
@@ -221,10 +206,7 @@ fn a_snapshot_truncated_or_changed_anywhere_is_never_accepted() {
     let mut member = Member::new();
     member.write(1..=3);
     for compression in [Compression::None, Compression::Gzip, Compression::Snappy] {
-        let options = SnapshotOptions {
-            compression,
-            ..RECOVER.snapshot
-        };
+        let options = SnapshotOptions { compression, ..RECOVER.snapshot };
         let dir = member.directories.snapshots();
         let frozen = member.database.freeze();
         let path = save_snapshot(&dir, Zxid(3), &frozen, options).unwrap();
@@ -256,10 +238,7 @@ fn a_snapshot_truncated_or_changed_anywhere_is_never_accepted() {
             // Bytes without meaning (dbid, a gzip header's time, the "/" of a seal) may differ.
             if let Ok(info) = verify_snapshot(&file) {
                 assert_eq!(
-                    SnapshotInfo {
-                        bytes: whole.bytes,
-                        ..info
-                    },
+                    SnapshotInfo { bytes: whole.bytes, ..info },
                     whole,
                     "{compression:?} byte {at}"
                 );
@@ -296,23 +275,13 @@ fn a_damaged_newest_snapshot_is_an_error_if_the_logs_do_not_reach_it() {
     fs::remove_file(member.path("log.b")).unwrap();
     let refused = member.recover().unwrap_err();
     assert!(
-        matches!(
-            refused,
-            StorageError::LogGap {
-                from: Zxid(10),
-                to: Zxid(21),
-                ..
-            }
-        ),
+        matches!(refused, StorageError::LogGap { from: Zxid(10), to: Zxid(21), .. }),
         "{refused}"
     );
     // Neither are the later ones.
     fs::remove_file(member.path("log.15")).unwrap();
     let refused = member.recover().unwrap_err();
-    assert!(
-        matches!(refused, StorageError::NoUsableSnapshot { .. }),
-        "{refused}"
-    );
+    assert!(matches!(refused, StorageError::NoUsableSnapshot { .. }), "{refused}");
 }
 
 #[test]
@@ -324,10 +293,7 @@ fn a_disk_with_nothing_but_damaged_snapshots_has_no_history() {
     damage(&member.path("snapshot.3"));
     fs::remove_file(member.path("log.1")).unwrap();
     let refused = member.recover().unwrap_err();
-    assert!(
-        matches!(refused, StorageError::NoUsableSnapshot { .. }),
-        "{refused}"
-    );
+    assert!(matches!(refused, StorageError::NoUsableSnapshot { .. }), "{refused}");
 }
 
 #[test]
@@ -345,14 +311,8 @@ fn logs_without_a_snapshot_are_refused_unless_trusted() {
     member.write(1..=3);
     fs::remove_file(member.path("snapshot.0")).unwrap();
     let refused = member.recover().unwrap_err();
-    assert!(
-        matches!(refused, StorageError::LogsWithoutSnapshot { .. }),
-        "{refused}"
-    );
-    let trusting = RecoverOptions {
-        trust_empty_snapshot: true,
-        ..RECOVER
-    };
+    assert!(matches!(refused, StorageError::LogsWithoutSnapshot { .. }), "{refused}");
+    let trusting = RecoverOptions { trust_empty_snapshot: true, ..RECOVER };
     let recovered = recover_with(&member.directories, &trusting).unwrap();
     assert_eq!(recovered.last_logged, Zxid(3));
 }
@@ -367,14 +327,7 @@ fn a_missing_log_between_two_is_noticed() {
     fs::remove_file(member.path("log.b")).unwrap();
     let refused = member.recover().unwrap_err();
     assert!(
-        matches!(
-            refused,
-            StorageError::LogGap {
-                from: Zxid(10),
-                to: Zxid(21),
-                ..
-            }
-        ),
+        matches!(refused, StorageError::LogGap { from: Zxid(10), to: Zxid(21), .. }),
         "{refused}"
     );
 }
@@ -399,17 +352,9 @@ fn transactions_missing_at_an_epochs_end_are_noticed_by_the_next_epochs_digest()
     member.log.roll().unwrap();
     member.write((1..=3).map(|counter| Zxid::new(Epoch(2), counter).0));
     let log = member.path("log.1");
-    fs::OpenOptions::new()
-        .write(true)
-        .open(&log)
-        .unwrap()
-        .set_len(end)
-        .unwrap();
+    fs::OpenOptions::new().write(true).open(&log).unwrap().set_len(end).unwrap();
     let refused = member.recover().unwrap_err();
-    assert!(
-        matches!(refused, StorageError::LogGap { from: Zxid(3), .. }),
-        "{refused}"
-    );
+    assert!(matches!(refused, StorageError::LogGap { from: Zxid(3), .. }), "{refused}");
 }
 
 #[test]
@@ -443,12 +388,7 @@ fn the_log_does_not_replace_a_damaged_snapshot_that_a_leader_sent() {
         if is_marked {
             member.snapshots.mark_gap(zxid).unwrap();
         }
-        damage(
-            &member
-                .snapshots
-                .save(zxid, &member.database.freeze())
-                .unwrap(),
-        );
+        damage(&member.snapshots.save(zxid, &member.database.freeze()).unwrap());
         member.log.continue_after_snapshot(zxid).unwrap();
         member.write([epoch_start.next().0]);
         assert_eq!(member.recover().is_ok(), is_complete, "{zxid}");
@@ -485,10 +425,7 @@ fn a_truncation_to_an_unreachable_position_is_refused_before_any_change() {
     let before = names(&member.directories.snapshots());
     for to in [5, 15] {
         let refused = member.snapshots.prepare_truncation(Zxid(to)).unwrap_err();
-        assert!(
-            matches!(refused, StorageError::CantTruncate { .. }),
-            "{refused}"
-        );
+        assert!(matches!(refused, StorageError::CantTruncate { .. }), "{refused}");
     }
     assert_eq!(names(&member.directories.snapshots()), before);
 }
@@ -555,10 +492,7 @@ fn a_log_that_spans_several_snapshots_is_kept_for_the_oldest() {
     for zxid in 6..=9 {
         // Snapshots without a new log file, as a learner writes them.
         member.write([zxid]);
-        member
-            .snapshots
-            .save(Zxid(zxid), &member.database.freeze())
-            .unwrap();
+        member.snapshots.save(Zxid(zxid), &member.database.freeze()).unwrap();
     }
     member.snapshots.purge(3).unwrap();
     assert_eq!(
@@ -575,9 +509,7 @@ fn a_check_stops_reading_a_deleted_file() {
         if let Txn::Create { data, .. } = &mut entry.txn {
             *data = Some(vec![1; 512 << 10].into());
         }
-        member
-            .database
-            .apply(&entry, &mut Vec::new(), &mut Watches::new());
+        member.database.apply(&entry, &mut Vec::new(), &mut Watches::new());
         member.log.append(Zxid(zxid), &entry.to_vec()).unwrap();
     }
     member.snapshot();

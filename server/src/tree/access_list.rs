@@ -33,9 +33,7 @@ impl AccessList {
             None => scan(&self.entries, wanted, ids),
             Some(index) => {
                 index.everyone.allows(wanted)
-                    || ids
-                        .iter()
-                        .any(|id| is_super(id) || index.allows(&self.entries, wanted, id))
+                    || ids.iter().any(|id| is_super(id) || index.allows(&self.entries, wanted, id))
             }
         }
     }
@@ -46,9 +44,7 @@ impl From<&[Acl]> for AccessList {
         let index = entries.len() > SCANNED_MAX;
         AccessList {
             index: index.then(|| Box::new(Index::of(entries))),
-            allows_everything: entries
-                .iter()
-                .any(|acl| acl.perms == Perms::ALL && is_open(acl)),
+            allows_everything: entries.iter().any(|acl| acl.perms == Perms::ALL && is_open(acl)),
             entries: entries.into(),
         }
     }
@@ -138,10 +134,7 @@ impl Index {
         let Some(network) = Network::parse(&acl.id.id) else {
             return;
         };
-        self.networks
-            .entry(network)
-            .or_insert(Perms(0))
-            .add(acl.perms);
+        self.networks.entry(network).or_insert(Perms(0)).add(acl.perms);
         let same = |other: &Network| other.has_same_prefix_length(network);
         if !self.prefixes.iter().any(same) {
             self.prefixes.push(network);
@@ -200,14 +193,10 @@ mod tests {
     /// This would take minutes if each entry were compared with each identity.
     #[test]
     fn a_permission_check_is_fast_for_a_list_of_a_megabyte() {
-        let entries = (0..50_000).map(|n| Acl {
-            perms: Perms::ALL,
-            id: Id::new("digest", format!("u{n}:x")),
-        });
+        let entries = (0..50_000)
+            .map(|n| Acl { perms: Perms::ALL, id: Id::new("digest", format!("u{n}:x")) });
         let long = AccessList::from(&entries.collect::<Vec<_>>()[..]);
-        let others: Vec<Id> = (0..1_000)
-            .map(|n| Id::new("digest", format!("v{n}:x")))
-            .collect();
+        let others: Vec<Id> = (0..1_000).map(|n| Id::new("digest", format!("v{n}:x"))).collect();
         for _ in 0..100 {
             assert!(!long.allows(Perms::READ, &others));
         }

@@ -38,11 +38,7 @@ pub struct Schemes {
 
 impl Default for Schemes {
     fn default() -> Self {
-        Schemes {
-            sasl: false,
-            x509: false,
-            digest: true,
-        }
+        Schemes { sasl: false, x509: false, digest: true }
     }
 }
 
@@ -303,10 +299,7 @@ mod tests {
     use crate::proto::Perms;
 
     fn acl(perms: Perms, scheme: &str, id: &str) -> Acl {
-        Acl {
-            perms,
-            id: Id::new(scheme, id),
-        }
+        Acl { perms, id: Id::new(scheme, id) }
     }
 
     #[test]
@@ -349,11 +342,7 @@ mod tests {
         assert!(!valid("world", "someone"));
         assert!(!valid("sasl", "me"));
         assert!(!valid("x509", "CN=me"));
-        let schemes = Schemes {
-            sasl: true,
-            x509: true,
-            digest: false,
-        };
+        let schemes = Schemes { sasl: true, x509: true, digest: false };
         let valid = |scheme: &str, id: &str| schemes.is_valid(scheme, id);
         for id in ["me", "a/b", "a/b/c", "me@REALM", "me/host@REALM", ""] {
             assert!(valid("sasl", id), "{id}");
@@ -389,18 +378,15 @@ mod tests {
     /// This would take minutes if each entry were compared with all before it.
     #[test]
     fn duplicates_in_a_long_list_are_removed_in_one_pass_and_the_order_is_kept() {
-        let once: Vec<Acl> = (0..100_000)
-            .map(|perms| acl(Perms(perms), "world", "anyone"))
-            .collect();
+        let once: Vec<Acl> =
+            (0..100_000).map(|perms| acl(Perms(perms), "world", "anyone")).collect();
         let twice = [&once[..], &once[..]].concat();
         assert_eq!(fixed(&twice, &[]), Some(once));
     }
 
     #[test]
     fn auth_entries_cannot_expand_a_small_request_to_a_huge_list() {
-        let ids: Vec<Id> = (0..1_000)
-            .map(|n| Id::new("digest", format!("{n}:x")))
-            .collect();
+        let ids: Vec<Id> = (0..1_000).map(|n| Id::new("digest", format!("{n}:x"))).collect();
         let auth = |count| -> Vec<Acl> {
             let entries = (0..count).map(|perms| acl(Perms(perms), "auth", ""));
             entries.collect()

@@ -23,10 +23,7 @@ pub fn open_unsafe() -> Vec<Acl> {
 /// Everyone may read. Source: `ZooDefs.java` Ids.READ_ACL_UNSAFE.
 #[must_use]
 pub fn read_unsafe() -> Vec<Acl> {
-    vec![Acl {
-        perms: Perms::READ,
-        id: Id::new("world", "anyone"),
-    }]
+    vec![Acl { perms: Perms::READ, id: Id::new("world", "anyone") }]
 }
 
 #[derive(Clone, Debug)]
@@ -52,9 +49,7 @@ impl Lists {
 
     pub(crate) fn list(&self, place: u32) -> &Arc<AccessList> {
         let entry = self.entry(place);
-        &entry
-            .expect("a list is stored as long as a node uses it")
-            .list
+        &entry.expect("a list is stored as long as a node uses it").list
     }
 
     pub(crate) fn id(&self, place: u32) -> i64 {
@@ -89,11 +84,8 @@ pub(crate) struct AclTable {
 
 impl AclTable {
     pub(crate) fn new() -> Self {
-        let open = Entry {
-            id: OPEN_UNSAFE_ID,
-            list: Arc::new(open_unsafe()[..].into()),
-            missing: false,
-        };
+        let open =
+            Entry { id: OPEN_UNSAFE_ID, list: Arc::new(open_unsafe()[..].into()), missing: false };
         let mut lists = SharedVec::new(&None);
         lists.push(Some(open));
         AclTable {
@@ -168,10 +160,7 @@ impl AclTable {
         let place = match self.by_id.get(&id) {
             Some(place) => *place,
             None => {
-                let nobody = Acl {
-                    perms: Perms(0),
-                    id: Id::new("", ""),
-                };
+                let nobody = Acl { perms: Perms(0), id: Id::new("", "") };
                 self.put(id, &[nobody], 0, true)
             }
         };
@@ -180,11 +169,7 @@ impl AclTable {
     }
 
     fn put(&mut self, id: i64, list: &[Acl], hash: u32, missing: bool) -> u32 {
-        let entry = Entry {
-            id,
-            list: Arc::new(list.into()),
-            missing,
-        };
+        let entry = Entry { id, list: Arc::new(list.into()), missing };
         let usage = Usage { nodes: 0, hash };
         let lists = &mut self.lists.0;
         let place = if let Some(place) = self.free.pop() {
@@ -248,10 +233,7 @@ mod tests {
     use super::*;
 
     fn list(name: &str) -> Vec<Acl> {
-        vec![Acl {
-            perms: Perms::ALL,
-            id: Id::new("digest", name),
-        }]
+        vec![Acl { perms: Perms::ALL, id: Id::new("digest", name) }]
     }
 
     #[test]

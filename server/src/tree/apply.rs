@@ -130,20 +130,13 @@ impl Database {
         fired: &mut dyn EventSink,
         watches: &mut Watches,
     ) -> Applied {
-        let TxnEntry {
-            header,
-            txn,
-            digest,
-        } = entry;
+        let TxnEntry { header, txn, digest } = entry;
         self.tree.recounts.reset_visits();
         // After a mismatch, the tree may differ from the one that preparing has assumed.
         let reuses_digest =
             was_prepared_here && header.op == OpCode::SET_DATA && self.digest_mismatches == 0;
         let mut context = ApplyContext {
-            known_digest: digest
-                .as_ref()
-                .filter(|_| reuses_digest)
-                .map(|it| it.tree_digest),
+            known_digest: digest.as_ref().filter(|_| reuses_digest).map(|it| it.tree_digest),
             tree: &mut self.tree,
             header,
             fired,
@@ -162,11 +155,9 @@ impl Database {
                 Ok(Outcome::SessionClosed)
             }
             // As in `apply_one`, whose call would copy the stat twice.
-            Txn::SetData {
-                path,
-                data,
-                version,
-            } if !is_reserved(path) => context.set_data(path, data.as_deref(), *version, header.op),
+            Txn::SetData { path, data, version } if !is_reserved(path) => {
+                context.set_data(path, data.as_deref(), *version, header.op)
+            }
             txn => context.apply_one(header.op, txn),
         };
         self.last_processed = self.last_processed.max(header.zxid);
@@ -225,50 +216,23 @@ impl ApplyContext<'_> {
             return Err(self.tree.apply_reserved(self.header, txn));
         }
         match txn {
-            Txn::Create {
-                path,
-                data,
-                acl,
-                ephemeral,
-                parent_cversion,
-            } => {
-                let owner = if *ephemeral {
-                    self.header.client_id
-                } else {
-                    SessionId(0)
-                };
+            Txn::Create { path, data, acl, ephemeral, parent_cversion } => {
+                let owner = if *ephemeral { self.header.client_id } else { SessionId(0) };
                 self.create(path, data.as_deref(), acl, owner, *parent_cversion, op)
             }
-            Txn::CreateContainer {
-                path,
-                data,
-                acl,
-                parent_cversion,
-            } => self.create(
-                path,
-                data.as_deref(),
-                acl,
-                CONTAINER_OWNER,
-                *parent_cversion,
-                op,
-            ),
-            Txn::CreateTtl {
-                path,
-                data,
-                acl,
-                parent_cversion,
-                ttl_ms,
-            } => match ttl_owner(*ttl_ms) {
+            Txn::CreateContainer { path, data, acl, parent_cversion } => {
+                self.create(path, data.as_deref(), acl, CONTAINER_OWNER, *parent_cversion, op)
+            }
+            Txn::CreateTtl { path, data, acl, parent_cversion, ttl_ms } => match ttl_owner(*ttl_ms)
+            {
                 Some(owner) => self.create(path, data.as_deref(), acl, owner, *parent_cversion, op),
                 // Java throws here. No leader prepares such a transaction.
                 None => Err(ErrorCode::BAD_ARGUMENTS),
             },
             Txn::Delete { path } => self.delete(path).map(|()| Outcome::Deleted),
-            Txn::SetData {
-                path,
-                data,
-                version,
-            } => self.set_data(path, data.as_deref(), *version, op),
+            Txn::SetData { path, data, version } => {
+                self.set_data(path, data.as_deref(), *version, op)
+            }
             Txn::SetAcl { path, acl, version } => self
                 .tree
                 .set_acl(path, acl, *version)
@@ -292,51 +256,30 @@ impl ApplyContext<'_> {
         op: OpCode,
     ) -> ApplyResult {
         let TxnHeader { zxid, time, .. } = *self.header;
-        let made = self.tree.create(NewNode {
-            path,
-            data,
-            acl,
-            owner,
-            parent_cversion,
-            zxid,
-            time,
-        });
+        let made =
+            self.tree.create(NewNode { path, data, acl, owner, parent_cversion, zxid, time });
         let (slot, stat) = match made {
             Ok(made) => made,
             Err(ErrorCode::NODE_EXISTS) if op == OpCode::CREATE => {
                 // Only in a replay: in a fuzzy snapshot, the parent may be older than the child.
                 let parent = split(path).map_or("", |(parent, _)| parent);
-                self.tree
-                    .set_cversion_pzxid(parent, parent_cversion, zxid)?;
+                self.tree.set_cversion_pzxid(parent, parent_cversion, zxid)?;
                 return Err(ErrorCode::NODE_EXISTS);
             }
             Err(err) => return Err(err),
         };
         if !self.watches.is_empty() {
             let (acl, parent_acl) = self.acls_of(slot);
-            let at = Change {
-                path,
-                zxid,
-                acl: &acl,
-                parent_acl: &parent_acl,
-            };
+            let at = Change { path, zxid, acl: &acl, parent_acl: &parent_acl };
             self.watches.trigger_created(&at, self.fired);
         }
-        Ok(Outcome::Created {
-            path: path.to_owned(),
-            stat,
-        })
+        Ok(Outcome::Created { path: path.to_owned(), stat })
     }
 
     fn delete(&mut self, path: &str) -> Result<(), ErrorCode> {
         let zxid = self.header.zxid;
         let acls = self.tree.delete(path, zxid)?;
-        let at = Change {
-            path,
-            zxid,
-            acl: &acls.node,
-            parent_acl: &acls.parent,
-        };
+        let at = Change { path, zxid, acl: &acls.node, parent_acl: &acls.parent };
         self.watches.trigger_deleted(&at, self.fired);
         Ok(())
     }
@@ -351,16 +294,10 @@ impl ApplyContext<'_> {
     ) -> ApplyResult {
         let TxnHeader { zxid, time, .. } = *self.header;
         let (slot, stat) =
-            self.tree
-                .set_data(path, data, version, zxid, time, self.known_digest)?;
+            self.tree.set_data(path, data, version, zxid, time, self.known_digest)?;
         if !self.watches.is_empty() {
             let (acl, parent_acl) = self.acls_of(slot);
-            let at = Change {
-                path,
-                zxid,
-                acl: &acl,
-                parent_acl: &parent_acl,
-            };
+            let at = Change { path, zxid, acl: &acl, parent_acl: &parent_acl };
             self.watches.trigger_data_changed(&at, self.fired);
         }
         if op == OpCode::RECONFIG {
@@ -392,11 +329,7 @@ impl ApplyContext<'_> {
                     (OpCode::ERROR, *err, Outcome::Failed)
                 }
                 _ if refused => {
-                    let err = if failed {
-                        ErrorCode::RUNTIME_INCONSISTENCY
-                    } else {
-                        ErrorCode::OK
-                    };
+                    let err = if failed { ErrorCode::RUNTIME_INCONSISTENCY } else { ErrorCode::OK };
                     (OpCode::ERROR, err, Outcome::Failed)
                 }
                 txn => match self.apply_one(*op, txn) {

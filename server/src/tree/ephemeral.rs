@@ -51,9 +51,7 @@ impl EphemeralKind {
 /// The owner that marks a node with a time to live, where `ttl_ms` is 1 to [`TTL_MAX_MS`].
 #[must_use]
 pub fn ttl_owner(ttl_ms: i64) -> Option<SessionId> {
-    (1..=TTL_MAX_MS)
-        .contains(&ttl_ms)
-        .then(|| SessionId(EXTENDED_MASK.cast_signed() | ttl_ms))
+    (1..=TTL_MAX_MS).contains(&ttl_ms).then(|| SessionId(EXTENDED_MASK.cast_signed() | ttl_ms))
 }
 
 #[cfg(test)]
@@ -62,10 +60,7 @@ mod tests {
 
     #[test]
     fn a_ttl_of_one_millisecond_is_marked_as_in_java() {
-        assert_eq!(
-            ttl_owner(1),
-            Some(SessionId(0xff00_0000_0000_0001_u64.cast_signed()))
-        );
+        assert_eq!(ttl_owner(1), Some(SessionId(0xff00_0000_0000_0001_u64.cast_signed())));
         assert_eq!(ttl_owner(0), None);
         assert_eq!(ttl_owner(TTL_MAX_MS + 1), None);
     }

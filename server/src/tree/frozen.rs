@@ -28,11 +28,7 @@ pub struct FrozenDatabase {
 
 impl FrozenDatabase {
     pub(super) fn nodes(&self) -> Nodes<'_> {
-        Nodes {
-            slab: &self.slab,
-            lists: &self.lists,
-            extended_types: self.extended_types,
-        }
+        Nodes { slab: &self.slab, lists: &self.lists, extended_types: self.extended_types }
     }
 
     pub(crate) fn root(&self) -> NodeRef<'_> {

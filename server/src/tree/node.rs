@@ -73,11 +73,7 @@ impl StatPersisted {
             version: self.version,
             cversion: self.cversion.wrapping_mul(2).wrapping_sub(num_children),
             aversion: self.aversion,
-            ephemeral_owner: if owned {
-                self.ephemeral_owner
-            } else {
-                SessionId(0)
-            },
+            ephemeral_owner: if owned { self.ephemeral_owner } else { SessionId(0) },
             // Data is bounded by jute.maxbuffer, so the cap is never reached.
             data_length: i32::try_from(data_length).unwrap_or(i32::MAX),
             num_children,
@@ -100,10 +96,7 @@ pub(crate) struct OwnedList {
 
 impl Default for OwnedList {
     fn default() -> Self {
-        OwnedList {
-            first: Slot::NONE,
-            count: 0,
-        }
+        OwnedList { first: Slot::NONE, count: 0 }
     }
 }
 
@@ -298,9 +291,7 @@ impl Node {
     }
 
     pub(crate) fn first_child(&self) -> Slot {
-        self.extra
-            .as_ref()
-            .map_or(Slot::NONE, |extra| extra.first_child)
+        self.extra.as_ref().map_or(Slot::NONE, |extra| extra.first_child)
     }
 
     pub(crate) fn stat(&self) -> StatPersisted {

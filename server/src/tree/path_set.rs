@@ -65,9 +65,7 @@ impl PathSet {
     /// The paths in the set that are `path` or its ancestors, shortest first; the root as "".
     pub(super) fn prefixes_of<'p>(&self, path: &'p str) -> impl Iterator<Item = &'p str> {
         let path = (!self.table.is_empty()).then_some(path);
-        let parts = path
-            .into_iter()
-            .flat_map(|path| hashed_prefixes(&self.hasher, path));
+        let parts = path.into_iter().flat_map(|path| hashed_prefixes(&self.hasher, path));
         parts.filter_map(|(hash, part)| {
             let found = self.table.find(hash, |entry| *entry.path == *part);
             found.map(|_| part)

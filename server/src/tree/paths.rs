@@ -32,11 +32,7 @@ pub enum PathError {
 /// The first rule that `path` breaks.
 pub fn validate(path: &str) -> Result<(), PathError> {
     let Some(rest) = path.strip_prefix('/') else {
-        return Err(if path.is_empty() {
-            PathError::Empty
-        } else {
-            PathError::Relative
-        });
+        return Err(if path.is_empty() { PathError::Empty } else { PathError::Relative });
     };
     if rest.is_empty() {
         return Ok(());
@@ -92,11 +88,7 @@ pub(crate) fn is_same_or_below(path: &str, root: &str) -> bool {
 /// Java's `String.length()`: UTF-16 units.
 #[must_use]
 pub(crate) fn java_length(text: &str) -> usize {
-    if text.is_ascii() {
-        text.len()
-    } else {
-        text.encode_utf16().count()
-    }
+    if text.is_ascii() { text.len() } else { text.encode_utf16().count() }
 }
 
 /// Both "" and "/" are the root; the tree uses "".
@@ -111,18 +103,7 @@ mod tests {
 
     #[test]
     fn paths_are_refused_for_the_reasons_of_java() {
-        for good in [
-            "/",
-            "/a",
-            "/a/b",
-            "/a..b",
-            "/...",
-            "/.a",
-            "/a.",
-            "/a b",
-            "/é",
-            "/\u{f900}",
-        ] {
+        for good in ["/", "/a", "/a/b", "/a..b", "/...", "/.a", "/a.", "/a b", "/é", "/\u{f900}"] {
             assert_eq!(validate(good), Ok(()), "{good:?}");
         }
         for (bad, why) in [

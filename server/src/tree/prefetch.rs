@@ -48,9 +48,7 @@ impl Tree {
             self.index.guess(self.index.hash(&path[..end]))
         };
         let slots = slots.into_iter().zip(paths);
-        slots
-            .filter_map(|(slot, path)| slot.or_else(|| guess_parent(path)))
-            .collect()
+        slots.filter_map(|(slot, path)| slot.or_else(|| guess_parent(path))).collect()
     }
 
     fn load_nodes(&self, mut slots: Group<Slot>) {
@@ -58,18 +56,11 @@ impl Tree {
             let nodes = Group::from_iter(slots.iter().map(|slot| self.slab.get(*slot)));
             for (slot, node) in slots.iter_mut().zip(&nodes) {
                 // A node spans two cache lines, and a change also reads its leaf's reference count.
-                black_box((
-                    node.is_vacant(),
-                    node.outside_digest(),
-                    self.slab.leaf_owners(*slot),
-                ));
+                black_box((node.is_vacant(), node.outside_digest(), self.slab.leaf_owners(*slot)));
                 *slot = node.parent;
             }
             for node in nodes {
-                black_box((
-                    node.data().and_then(<[u8]>::last).copied(),
-                    node.num_children(),
-                ));
+                black_box((node.data().and_then(<[u8]>::last).copied(), node.num_children()));
             }
             slots.retain(|slot| *slot != Slot::ROOT);
         }
@@ -97,15 +88,7 @@ mod tests {
             };
             assert!(paths.iter().filter(is_right).count() > NODES_MIN * 3 / 4);
         }
-        let unusual: [&[u8]; 7] = [
-            b"",
-            b"/",
-            b"//",
-            b"x",
-            b"/\xff",
-            b"/1/",
-            b"/zookeeper/quota",
-        ];
+        let unusual: [&[u8]; 7] = [b"", b"/", b"//", b"x", b"/\xff", b"/1/", b"/zookeeper/quota"];
         tree.prefetch(unusual.into_iter().cycle());
     }
 }

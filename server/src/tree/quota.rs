@@ -28,9 +28,7 @@ pub fn stat_path(path: &str) -> String {
 /// no quota, and outside [`QUOTA_ROOT`].
 #[must_use]
 pub(crate) fn subject(parent: &str) -> Option<&str> {
-    parent
-        .strip_prefix(QUOTA_ROOT)
-        .filter(|rest| rest.starts_with('/'))
+    parent.strip_prefix(QUOTA_ROOT).filter(|rest| rest.starts_with('/'))
 }
 
 /// The subtrees with a limit.
@@ -71,9 +69,7 @@ impl StatsTrack {
     #[must_use]
     pub fn from_counts(count: i64, bytes: i64) -> Self {
         let values = [("count".to_owned(), count), ("bytes".to_owned(), bytes)];
-        StatsTrack {
-            values: values.into(),
-        }
+        StatsTrack { values: values.into() }
     }
 
     /// Parses a node's data. `None` where Java would throw, or where the data is too long.
@@ -94,11 +90,7 @@ impl StatsTrack {
         for pair in starts_empty.then_some("").into_iter().chain(pairs) {
             let mut parts = pair.trim_end_matches('=').split('=');
             let (key, value) = (parts.next()?, parts.next()?);
-            let value = if value.is_empty() {
-                -1
-            } else {
-                value.parse().ok()?
-            };
+            let value = if value.is_empty() { -1 } else { value.parse().ok()? };
             values.insert(key.to_owned(), value);
         }
         Some(StatsTrack { values })
@@ -139,10 +131,7 @@ impl StatsTrack {
 
     /// Adds to both counts.
     pub fn add(&mut self, count: i64, bytes: i64) {
-        let (count, bytes) = (
-            self.count().wrapping_add(count),
-            self.bytes().wrapping_add(bytes),
-        );
+        let (count, bytes) = (self.count().wrapping_add(count), self.bytes().wrapping_add(bytes));
         self.values.insert("count".to_owned(), count);
         self.values.insert("bytes".to_owned(), bytes);
     }
@@ -152,10 +141,7 @@ impl StatsTrack {
     #[must_use]
     pub fn to_data(&self) -> String {
         let mut text = format!("count={},bytes={}", self.count(), self.bytes());
-        let rest = self
-            .values
-            .iter()
-            .filter(|(key, _)| *key != "count" && *key != "bytes");
+        let rest = self.values.iter().filter(|(key, _)| *key != "count" && *key != "bytes");
         for (at, (key, value)) in rest.enumerate() {
             let separator = if at == 0 { "=;" } else { ";" };
             text.push_str(&format!("{separator}{key}={value}"));
@@ -193,10 +179,7 @@ mod tests {
         let text = "count=4,bytes=5=;byteHardLimit=10;countHardLimit=20";
         let mut stats = StatsTrack::parse(text.as_bytes()).expect("it is well formed");
         assert_eq!(stats.to_data(), text);
-        assert_eq!(
-            (stats.count_hard_limit(), stats.byte_hard_limit()),
-            (20, 10)
-        );
+        assert_eq!((stats.count_hard_limit(), stats.byte_hard_limit()), (20, 10));
         stats.add(1, -2);
         assert_eq!((stats.count(), stats.bytes()), (5, 3));
         assert_eq!(StatsTrack::default().to_data(), "count=-1,bytes=-1");
@@ -206,15 +189,7 @@ mod tests {
 
     #[test]
     fn empty_keys_and_values_are_parsed_as_in_java() {
-        for good in [
-            &b""[..],
-            b",",
-            b";;",
-            b"count=1,",
-            b"count=1,;bytes=2",
-            b"a==5",
-            b"a=1=",
-        ] {
+        for good in [&b""[..], b",", b";;", b"count=1,", b"count=1,;bytes=2", b"a==5", b"a=1="] {
             assert!(StatsTrack::parse(good).is_some(), "{}", good.escape_ascii());
         }
         for bad in [&b",count=1"[..], b"count=", b"=", b"count=,bytes=1"] {

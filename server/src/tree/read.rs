@@ -20,11 +20,7 @@ pub(super) struct Nodes<'a> {
 
 impl<'a> Nodes<'a> {
     pub(super) fn at(self, slot: Slot) -> NodeRef<'a> {
-        NodeRef {
-            nodes: self,
-            slot,
-            node: self.slab.get(slot),
-        }
+        NodeRef { nodes: self, slot, node: self.slab.get(slot) }
     }
 
     /// Newest first.
@@ -45,11 +41,7 @@ impl<'a> Nodes<'a> {
         let mut next = Some((top, 0));
         std::iter::from_fn(move || {
             let (slot, step) = next?;
-            next = slab
-                .get(slot)
-                .first_child()
-                .to_option()
-                .map(|child| (child, 1));
+            next = slab.get(slot).first_child().to_option().map(|child| (child, 1));
             if next.is_none() {
                 let (mut at, mut up) = (slot, 0);
                 while at != top {

@@ -29,11 +29,7 @@ pub(super) struct Recounts {
 
 impl Default for Recounts {
     fn default() -> Self {
-        Recounts {
-            waiting: HashSet::new(),
-            is_under_way: false,
-            visits_left: VISITS_MAX,
-        }
+        Recounts { waiting: HashSet::new(), is_under_way: false, visits_left: VISITS_MAX }
     }
 }
 
@@ -116,12 +112,7 @@ impl Database {
         let stats = self.tree.get(&quota::stat_path(&subject))?.slot();
         let top = self.tree.get(&subject).map(|top| top.slot());
         self.tree.recounts.is_under_way = true;
-        Some(Recount {
-            view: self.freeze(),
-            subject,
-            top,
-            stats,
-        })
+        Some(Recount { view: self.freeze(), subject, top, stats })
     }
 
     /// Corrects the counts, unless a client has set them or the tree has been replaced since.
@@ -152,9 +143,7 @@ impl Tree {
             self.recounts.waiting.insert(subject.to_owned());
             parse_counts(self.slab.get(slot).data())
         });
-        self.slab
-            .get_mut(slot)
-            .set_data(Some(stats.to_data().as_bytes()));
+        self.slab.get_mut(slot).set_data(Some(stats.to_data().as_bytes()));
     }
 
     /// `None` where the subtree is too large for this transaction.
@@ -217,11 +206,7 @@ mod tests {
             time: WallMs(1),
             op,
         };
-        let entry = TxnEntry {
-            header,
-            txn,
-            digest: None,
-        };
+        let entry = TxnEntry { header, txn, digest: None };
         db.apply(&entry, &mut Vec::new(), &mut Watches::new());
     }
 

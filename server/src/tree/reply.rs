@@ -44,11 +44,7 @@ fn write_outcome(op: OpCode, outcome: &Outcome, out: &mut Writer) {
 fn write_part(part: &OpResult, out: &mut Writer) {
     // A part that is not an error transaction fails only in a replay, which sends no replies.
     if part.op == OpCode::ERROR || part.err != ErrorCode::OK {
-        let header = MultiHeader {
-            op: OpCode::ERROR,
-            done: false,
-            err: part.err.0,
-        };
+        let header = MultiHeader { op: OpCode::ERROR, done: false, err: part.err.0 };
         header.write(out);
         out.int(part.err.0);
         return;
@@ -59,11 +55,7 @@ fn write_part(part: &OpResult, out: &mut Writer) {
         OpCode::DELETE_CONTAINER => OpCode::DELETE,
         op => op,
     };
-    let header = MultiHeader {
-        op,
-        done: false,
-        err: 0,
-    };
+    let header = MultiHeader { op, done: false, err: 0 };
     header.write(out);
     write_outcome(op, &part.outcome, out);
 }

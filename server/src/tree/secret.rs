@@ -37,10 +37,7 @@ impl fmt::Debug for Secret {
 /// node that has this one.
 #[must_use]
 pub fn access_list() -> Vec<Acl> {
-    vec![Acl {
-        perms: Perms(0),
-        id: Id::new("ensemble-secret", ""),
-    }]
+    vec![Acl { perms: Perms(0), id: Id::new("ensemble-secret", "") }]
 }
 
 /// Whether clients cannot use the path.
@@ -137,11 +134,7 @@ mod tests {
             time: WallMs(zxid.0),
             op: OpCode::CREATE,
         };
-        let entry = TxnEntry {
-            header,
-            txn,
-            digest: None,
-        };
+        let entry = TxnEntry { header, txn, digest: None };
         let mut events = Vec::new();
         database.apply(&entry, &mut events, &mut Watches::default());
         assert!(events.is_empty());
@@ -173,11 +166,7 @@ mod tests {
     fn a_secret_is_in_snapshots_but_not_in_the_tree() {
         let mut database = with_secret();
         let path = SECRET_NODE.into();
-        let change = Txn::SetData {
-            path,
-            data: Some(b"changed".into()),
-            version: 1,
-        };
+        let change = Txn::SetData { path, data: Some(b"changed".into()), version: 1 };
         apply(&mut database, 0, change);
         let loaded = read_snapshot(&mut &snapshot(&database)[..]).unwrap();
         for database in [&database, &loaded] {
@@ -237,10 +226,7 @@ mod tests {
 
     #[test]
     fn a_list_of_another_node_that_the_secrets_node_has_in_a_snapshot_stays() {
-        let list = vec![Acl {
-            perms: Perms::ALL,
-            id: Id::new("sasl", "alice"),
-        }];
+        let list = vec![Acl { perms: Perms::ALL, id: Id::new("sasl", "alice") }];
         let mut database = Database::new();
         // Snapshots begin with the newest child, so that this server loads the other node last.
         let replaced = SECRET_NODE.replace('s', "S");
@@ -255,15 +241,10 @@ mod tests {
             apply(&mut database, 7, txn);
         }
         let mut bytes = snapshot(&database);
-        let at = bytes
-            .windows(replaced.len())
-            .position(|it| it == replaced.as_bytes());
+        let at = bytes.windows(replaced.len()).position(|it| it == replaced.as_bytes());
         let at = at.unwrap();
         bytes[at..at + replaced.len()].copy_from_slice(SECRET_NODE.as_bytes());
         let loaded = read_snapshot(&mut &bytes[..]).unwrap();
-        assert_eq!(
-            loaded.tree.get("/zookeeper/other").unwrap().acl()[..],
-            list[..]
-        );
+        assert_eq!(loaded.tree.get("/zookeeper/other").unwrap().acl()[..], list[..]);
     }
 }

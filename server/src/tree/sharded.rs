@@ -23,10 +23,7 @@ fn shard_index(hash: u64) -> usize {
 
 impl<T> Default for ShardedTable<T> {
     fn default() -> Self {
-        ShardedTable {
-            shards: Vec::new(),
-            len: 0,
-        }
+        ShardedTable { shards: Vec::new(), len: 0 }
     }
 }
 
@@ -40,9 +37,7 @@ impl<T> ShardedTable<T> {
     }
 
     pub(super) fn find_mut(&mut self, hash: u64, is_it: impl FnMut(&T) -> bool) -> Option<&mut T> {
-        self.shards
-            .get_mut(shard_index(hash))?
-            .find_mut(hash, is_it)
+        self.shards.get_mut(shard_index(hash))?.find_mut(hash, is_it)
     }
 
     /// `entry` must not be in the table. `hash_of` rehashes entries that move.

@@ -114,10 +114,7 @@ pub struct SessionMap<V> {
 impl<V: Clone> Default for SessionMap<V> {
     fn default() -> Self {
         let empty = Arc::new(HashMap::new());
-        SessionMap {
-            tables: Arc::new(array::from_fn(|_| Arc::clone(&empty))),
-            len: 0,
-        }
+        SessionMap { tables: Arc::new(array::from_fn(|_| Arc::clone(&empty))), len: 0 }
     }
 }
 
@@ -224,10 +221,7 @@ mod tests {
         *numbers.get_mut(2 * BRANCH * 4) = 0;
         assert_eq!(numbers.push(count), count);
         assert!(copy.iter().copied().eq(0..count));
-        assert_eq!(
-            (*copy.get(5), *numbers.get(5), numbers.len()),
-            (5, 0, count + 1)
-        );
+        assert_eq!((*copy.get(5), *numbers.get(5), numbers.len()), (5, 0, count + 1));
         let leaves = count.div_ceil(4);
         assert_eq!(numbers.leaves_shared_with(&copy), (leaves - 3, leaves));
     }
@@ -246,10 +240,7 @@ mod tests {
         *sessions.get_or_default(SessionId(1_000)) += 1;
         assert_eq!((sessions.len(), sessions.iter().count()), (1_000, 1_000));
         assert_eq!((copy.len(), copy.get(&SessionId(7))), (1_000, Some(&7)));
-        assert_eq!(
-            (copy.get(&SessionId(8)), sessions.get(&SessionId(8))),
-            (Some(&8), Some(&0))
-        );
+        assert_eq!((copy.get(&SessionId(8)), sessions.get(&SessionId(8))), (Some(&8), Some(&0)));
         assert!(copy != sessions);
     }
 }

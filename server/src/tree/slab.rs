@@ -17,11 +17,7 @@ pub(crate) struct Slab {
 
 impl Slab {
     pub(crate) fn new() -> Self {
-        Slab {
-            nodes: SharedVec::new(&Node::vacant(Slot::NONE)),
-            free: Slot::NONE,
-            live: 0,
-        }
+        Slab { nodes: SharedVec::new(&Node::vacant(Slot::NONE)), free: Slot::NONE, live: 0 }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -90,9 +86,7 @@ mod tests {
     #[test]
     fn slots_are_reused_and_a_frozen_view_keeps_its_nodes() {
         let mut slab = Slab::new();
-        let slots: Vec<Slot> = (0..200)
-            .map(|n| slab.insert(node(&n.to_string())))
-            .collect();
+        let slots: Vec<Slot> = (0..200).map(|n| slab.insert(node(&n.to_string()))).collect();
         let frozen = slab.clone();
         assert_eq!(slab.remove(slots[70]).name(), "70");
         assert_eq!(slab.remove(slots[71]).name(), "71");

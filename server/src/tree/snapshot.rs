@@ -323,9 +323,7 @@ impl StreamReader<'_> {
     fn array<const N: usize>(&mut self) -> Result<[u8; N], SnapshotError> {
         let mut bytes = [0; N];
         let nodes = self.nodes;
-        self.input
-            .read_exact(&mut bytes)
-            .map_err(|source| SnapshotError::Io { nodes, source })?;
+        self.input.read_exact(&mut bytes).map_err(|source| SnapshotError::Io { nodes, source })?;
         Ok(bytes)
     }
 
@@ -338,10 +336,7 @@ impl StreamReader<'_> {
     }
 
     fn damaged(&self, source: JuteError) -> SnapshotError {
-        SnapshotError::Field {
-            nodes: self.nodes,
-            source,
-        }
+        SnapshotError::Field { nodes: self.nodes, source }
     }
 
     fn count(&mut self) -> Result<usize, SnapshotError> {

@@ -87,10 +87,7 @@ impl Tree {
     /// Readable by everyone, writable by nobody (ZOOKEEPER-2014).
     pub(super) fn add_config_node(&mut self) {
         let acl = self.acls.intern(&read_unsafe());
-        let stat = StatPersisted {
-            aversion: -1,
-            ..StatPersisted::default()
-        };
+        let stat = StatPersisted { aversion: -1, ..StatPersisted::default() };
         self.put_loaded(CONFIG_NODE, Some(b""), &stat, acl);
     }
 
@@ -102,11 +99,7 @@ impl Tree {
     }
 
     pub(super) fn nodes(&self) -> Nodes<'_> {
-        Nodes {
-            slab: &self.slab,
-            lists: self.acls.lists(),
-            extended_types: self.extended_types,
-        }
+        Nodes { slab: &self.slab, lists: self.acls.lists(), extended_types: self.extended_types }
     }
 
     pub(super) fn at(&self, slot: Slot) -> NodeRef<'_> {
@@ -465,9 +458,7 @@ impl Tree {
             return;
         };
         stats.add(nodes, bytes);
-        self.slab
-            .get_mut(slot)
-            .set_data(Some(stats.to_data().as_bytes()));
+        self.slab.get_mut(slot).set_data(Some(stats.to_data().as_bytes()));
     }
 
     /// Parents first.

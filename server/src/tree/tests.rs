@@ -40,11 +40,7 @@ fn delete(zxid: i64, path: &str) -> TxnEntry<'static> {
 }
 
 fn set_data(zxid: i64, path: &str, version: i32) -> TxnEntry<'static> {
-    let txn = Txn::SetData {
-        path: path.to_owned().into(),
-        data: None,
-        version,
-    };
+    let txn = Txn::SetData { path: path.to_owned().into(), data: None, version };
     entry(zxid, OpCode::SET_DATA, txn)
 }
 
@@ -64,9 +60,7 @@ impl World {
     /// The events since the last call: connection, kind, path.
     fn events(&mut self) -> Vec<(u64, EventKind, String)> {
         let fired = self.fired.drain(..);
-        fired
-            .map(|f| (f.conn.0, f.event.kind, f.event.path.to_string()))
-            .collect()
+        fired.map(|f| (f.conn.0, f.event.kind, f.event.path.to_string())).collect()
     }
 }
 
@@ -110,10 +104,7 @@ fn watchers_are_added_and_removed_fast_among_many_others() {
     world.apply(&create(1, "/a", false, 1));
     for conn in 0..WATCHERS {
         world.watches.add_data("/a", ConnId(conn)).unwrap();
-        world
-            .watches
-            .add_child("/a", ConnId(WATCHERS + conn))
-            .unwrap();
+        world.watches.add_child("/a", ConnId(WATCHERS + conn)).unwrap();
     }
     for conn in 0..WATCHERS / 2 {
         world.watches.remove_some(ConnId(conn), usize::MAX);
@@ -128,9 +119,7 @@ fn the_watches_of_a_closed_connection_are_removed_in_parts() {
     let mut watches = Watches::new();
     for number in 0..5 {
         let path = format!("/{number}");
-        watches
-            .add(&path, ConnId(1), WatchMode::Persistent)
-            .unwrap();
+        watches.add(&path, ConnId(1), WatchMode::Persistent).unwrap();
     }
     watches.add_data("/0", ConnId(2)).unwrap();
     let mut left = Vec::new();
@@ -145,10 +134,7 @@ fn the_watches_of_a_closed_connection_are_removed_in_parts() {
 #[test]
 fn watches_are_refused_above_the_memory_limits_of_a_session_and_of_the_server() {
     let long = |n: u64| format!("/{n}{}", "x".repeat(10_000));
-    let limits = WatchLimits {
-        bytes_max: 45_000,
-        session_bytes_max: 25_000,
-    };
+    let limits = WatchLimits { bytes_max: 45_000, session_bytes_max: 25_000 };
     let mut watches = Watches::with_limits(limits);
     for conn in 1..=2 {
         let mut add = |n| watches.add_data(&long(conn * 10 + n), ConnId(conn));
@@ -173,22 +159,13 @@ fn a_one_shot_watch_fires_once_and_a_persistent_one_every_time() {
     let mut world = World::default();
     world.apply(&create(1, "/a", false, 1));
     world.watches.add_data("/a", ConnId(1)).unwrap();
-    world
-        .watches
-        .add("/a", ConnId(2), WatchMode::Persistent)
-        .unwrap();
+    world.watches.add("/a", ConnId(2), WatchMode::Persistent).unwrap();
     world.apply(&set_data(2, "/a", 1));
     assert_eq!(world.events().len(), 2);
     world.apply(&set_data(3, "/a", 2));
-    assert_eq!(
-        world.events(),
-        [(2, EventKind::NodeDataChanged, "/a".to_owned())]
-    );
+    assert_eq!(world.events(), [(2, EventKind::NodeDataChanged, "/a".to_owned())]);
     world.apply(&create(4, "/a/b", false, 1));
-    assert_eq!(
-        world.events(),
-        [(2, EventKind::NodeChildrenChanged, "/a".to_owned())]
-    );
+    assert_eq!(world.events(), [(2, EventKind::NodeChildrenChanged, "/a".to_owned())]);
     assert!(world.watches.remove("/a", ConnId(2), WatcherType::Any));
     assert!(!world.watches.remove("/a", ConnId(2), WatcherType::Any));
 }
@@ -234,10 +211,7 @@ fn a_reconnected_client_gets_missed_events_and_its_other_watches_are_restored() 
         persistent: &persistent,
         persistent_recursive: &[],
     };
-    let missed = world
-        .watches
-        .restore(&world.db.tree, ConnId(1), Zxid(9), lost)
-        .unwrap();
+    let missed = world.watches.restore(&world.db.tree, ConnId(1), Zxid(9), lost).unwrap();
     let missed: Vec<(EventKind, &str)> = missed.iter().map(|e| (e.kind, &*e.path)).collect();
     assert_eq!(
         missed,
@@ -268,9 +242,7 @@ fn closing_a_session_deletes_its_nodes_whether_or_not_they_are_listed() {
         world.apply(&create(4, "/c", false, 3));
         assert_eq!(world.db.sessions().get(&OWNER), Some(&4000));
         assert_eq!(world.db.tree.ephemerals(OWNER).len(), 2);
-        let end = Txn::CloseSession {
-            paths_to_delete: named,
-        };
+        let end = Txn::CloseSession { paths_to_delete: named };
         world.apply(&entry(5, OpCode::CLOSE_SESSION, end));
         assert!(world.db.sessions().is_empty());
         assert!(world.db.tree.get("/a").is_none() && world.db.tree.get("/b").is_none());
@@ -302,32 +274,20 @@ fn a_replayed_create_raises_the_parents_cversion_and_never_lowers_it() {
 fn a_digest_mismatch_is_counted_and_has_no_other_effect() {
     let mut world = World::default();
     let mut first = create(1, "/a", false, 1);
-    first.digest = Some(TxnDigest {
-        version: DIGEST_VERSION,
-        tree_digest: 1,
-    });
+    first.digest = Some(TxnDigest { version: DIGEST_VERSION, tree_digest: 1 });
     let applied = world.apply(&first);
-    assert!(matches!(
-        applied.digest,
-        DigestCheck::Mismatch { expected: 1, .. }
-    ));
+    assert!(matches!(applied.digest, DigestCheck::Mismatch { expected: 1, .. }));
     assert_eq!(applied.err, ErrorCode::OK);
     assert_eq!(world.db.digest_mismatches(), 1);
     let mut second = set_data(2, "/a", 1);
-    second.digest = Some(TxnDigest {
-        version: 1,
-        tree_digest: 1,
-    });
+    second.digest = Some(TxnDigest { version: 1, tree_digest: 1 });
     assert_eq!(world.apply(&second).digest, DigestCheck::NotCompared);
 }
 
 #[test]
 fn after_a_fuzzy_snapshot_digests_are_compared_only_once_the_tree_is_consistent() {
     let mut world = World::default();
-    let wrong = Some(TxnDigest {
-        version: DIGEST_VERSION,
-        tree_digest: 1,
-    });
+    let wrong = Some(TxnDigest { version: DIGEST_VERSION, tree_digest: 1 });
     world.db.set_fuzzy_until(Zxid(2), Some(7));
     let mut txn = create(1, "/a", false, 1);
     txn.digest = wrong;
@@ -337,10 +297,7 @@ fn after_a_fuzzy_snapshot_digests_are_compared_only_once_the_tree_is_consistent(
     let mut txn = create(3, "/c", false, 3);
     txn.digest = wrong;
     let compared = world.apply(&txn).digest;
-    assert!(matches!(
-        compared,
-        DigestCheck::Mismatch { expected: 1, .. }
-    ));
+    assert!(matches!(compared, DigestCheck::Mismatch { expected: 1, .. }));
 }
 
 #[test]

@@ -11,10 +11,7 @@ pub struct WatchLimits {
 
 impl Default for WatchLimits {
     fn default() -> Self {
-        WatchLimits {
-            bytes_max: usize::MAX,
-            session_bytes_max: usize::MAX,
-        }
+        WatchLimits { bytes_max: usize::MAX, session_bytes_max: usize::MAX }
     }
 }
 

@@ -127,10 +127,7 @@ mod tests {
             watchers.set(ConnId(n), 3);
         }
         assert!(matches!(watchers, Watchers::Many(_)));
-        assert_eq!(
-            (watchers.iter().count(), watchers.modes(ConnId(7))),
-            (100, 3)
-        );
+        assert_eq!((watchers.iter().count(), watchers.modes(ConnId(7))), (100, 3));
         watchers.retain(|conn, modes| {
             *modes = 2;
             conn.0 < 5

@@ -186,10 +186,7 @@ impl Table {
         if self.watched(path).is_none() {
             self.bytes += path.len() + PATH_BYTES;
             let (hash, hasher) = (self.hash(path), &self.hasher);
-            let watched = PathWatches {
-                path: Arc::clone(path),
-                watchers: Watchers::default(),
-            };
+            let watched = PathWatches { path: Arc::clone(path), watchers: Watchers::default() };
             let hash_of = |watched: &PathWatches| hasher.hash_one(&*watched.path);
             self.by_path.insert(hash, watched, hash_of);
         }
@@ -356,19 +353,13 @@ impl Watches {
     /// No watches, with these limits.
     #[must_use]
     pub fn with_limits(limits: WatchLimits) -> Self {
-        Watches {
-            limits,
-            ..Self::default()
-        }
+        Watches { limits, ..Self::default() }
     }
 
     /// Enables [`Watches::len_in_subtree`] for `root`. Call it before any watch is added.
     pub(crate) fn count_subtree(&mut self, root: &str) {
         for table in [&mut self.data, &mut self.child] {
-            table.subtrees.push(SubtreeCounts {
-                root: root.to_owned(),
-                by_conn: HashMap::new(),
-            });
+            table.subtrees.push(SubtreeCounts { root: root.to_owned(), by_conn: HashMap::new() });
         }
     }
 
@@ -426,17 +417,10 @@ impl Watches {
         let cost = new.count() * session_cost(path);
         let owned = [&self.data, &self.child]
             .map(|table| table.by_conn.get(&conn).map_or(0, |owned| owned.bytes));
-        let WatchLimits {
-            bytes_max,
-            session_bytes_max,
-        } = self.limits;
+        let WatchLimits { bytes_max, session_bytes_max } = self.limits;
         let fits =
             owned[0] + owned[1] + cost <= session_bytes_max && self.bytes() + cost <= bytes_max;
-        if fits || cost == 0 {
-            Ok(())
-        } else {
-            Err(WatchesFull)
-        }
+        if fits || cost == 0 { Ok(()) } else { Err(WatchesFull) }
     }
 
     /// The tables' copy of the path, or a new one.
@@ -514,11 +498,7 @@ impl Watches {
     /// The connections, paths and total of the data watches, for `wchs`.
     #[must_use]
     pub fn data_summary(&self) -> (usize, usize, usize) {
-        (
-            self.data.by_conn.len(),
-            self.data.by_path.len(),
-            self.data.total,
-        )
+        (self.data.by_conn.len(), self.data.by_path.len(), self.data.total)
     }
 
     /// The number of shards of [`Watches::data_by_path`].
@@ -554,11 +534,7 @@ impl Watches {
     ) -> Result<Vec<WatchEvent>, WatchesFull> {
         let mut missed = Vec::new();
         let mut tell = |kind, path: &str| {
-            missed.push(WatchEvent {
-                kind,
-                path: path.into(),
-                zxid: Zxid(-1),
-            });
+            missed.push(WatchEvent { kind, path: path.into(), zxid: Zxid(-1) });
         };
         for path in lost.data {
             match tree.get(path).map(|node| node.stat_persisted().mzxid) {
@@ -608,13 +584,7 @@ impl Watches {
     pub(super) fn trigger_data_changed(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
         let mut recipients = Recipients::default();
         self.data.trigger(at.path, &mut recipients);
-        at.fire(
-            EventKind::NodeDataChanged,
-            at.path,
-            &recipients,
-            at.acl,
-            fired,
-        );
+        at.fire(EventKind::NodeDataChanged, at.path, &recipients, at.acl, fired);
     }
 
     fn trigger_children_changed(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
@@ -654,11 +624,7 @@ impl Change<'_> {
         for conn in &told.conns {
             fired.fire(FiredEvent {
                 conn: *conn,
-                event: WatchEvent {
-                    kind,
-                    path: Arc::clone(&path),
-                    zxid: self.zxid,
-                },
+                event: WatchEvent { kind, path: Arc::clone(&path), zxid: self.zxid },
                 acl: Some(Arc::clone(acl)),
             });
         }

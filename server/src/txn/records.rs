@@ -58,10 +58,7 @@ pub struct TxnDigest {
 
 impl Record for TxnDigest {
     fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
-        Ok(TxnDigest {
-            version: input.int()?,
-            tree_digest: input.long()?,
-        })
+        Ok(TxnDigest { version: input.int()?, tree_digest: input.long()? })
     }
 
     fn write(&self, out: &mut Writer) {
@@ -199,13 +196,7 @@ impl<'a> Txn<'a> {
                 let ephemeral = input.boolean()?;
                 // CreateTxnV0, written before 3.4, ends here.
                 let parent_cversion = if input.is_empty() { -1 } else { input.int()? };
-                Txn::Create {
-                    path,
-                    data,
-                    acl,
-                    ephemeral,
-                    parent_cversion,
-                }
+                Txn::Create { path, data, acl, ephemeral, parent_cversion }
             }
             OpCode::CREATE_CONTAINER => Txn::CreateContainer {
                 path: input.text()?,
@@ -220,9 +211,7 @@ impl<'a> Txn<'a> {
                 parent_cversion: input.int()?,
                 ttl_ms: input.long()?,
             },
-            OpCode::DELETE | OpCode::DELETE_CONTAINER => Txn::Delete {
-                path: input.text()?,
-            },
+            OpCode::DELETE | OpCode::DELETE_CONTAINER => Txn::Delete { path: input.text()? },
             OpCode::SET_DATA | OpCode::RECONFIG => Txn::SetData {
                 path: input.text()?,
                 data: input.buffer_or_null()?.map(Cow::Borrowed),
@@ -233,23 +222,12 @@ impl<'a> Txn<'a> {
                 acl: AclBytes::read(input)?.decode(),
                 version: input.int()?,
             },
-            OpCode::CHECK => Txn::Check {
-                path: input.text()?,
-                version: input.int()?,
-            },
-            OpCode::CREATE_SESSION => Txn::CreateSession {
-                timeout_ms: input.int()?,
-            },
+            OpCode::CHECK => Txn::Check { path: input.text()?, version: input.int()? },
+            OpCode::CREATE_SESSION => Txn::CreateSession { timeout_ms: input.int()? },
             OpCode::CLOSE_SESSION => Txn::CloseSession {
-                paths_to_delete: if input.is_empty() {
-                    None
-                } else {
-                    Some(input.strings()?)
-                },
+                paths_to_delete: if input.is_empty() { None } else { Some(input.strings()?) },
             },
-            OpCode::ERROR => Txn::Error {
-                err: ErrorCode(input.int()?),
-            },
+            OpCode::ERROR => Txn::Error { err: ErrorCode(input.int()?) },
             OpCode(other) => {
                 return Err(JuteError::BadValue {
                     what: "a transaction's type",
@@ -266,37 +244,20 @@ impl<'a> Txn<'a> {
             Cow::Owned(value.into_owned())
         }
         match self {
-            Txn::Create {
-                path,
-                data,
-                acl,
-                ephemeral,
-                parent_cversion,
-            } => Txn::Create {
+            Txn::Create { path, data, acl, ephemeral, parent_cversion } => Txn::Create {
                 path: own(path),
                 data: data.map(own),
                 acl: own(acl),
                 ephemeral,
                 parent_cversion,
             },
-            Txn::CreateContainer {
-                path,
-                data,
-                acl,
-                parent_cversion,
-            } => Txn::CreateContainer {
+            Txn::CreateContainer { path, data, acl, parent_cversion } => Txn::CreateContainer {
                 path: own(path),
                 data: data.map(own),
                 acl: own(acl),
                 parent_cversion,
             },
-            Txn::CreateTtl {
-                path,
-                data,
-                acl,
-                parent_cversion,
-                ttl_ms,
-            } => Txn::CreateTtl {
+            Txn::CreateTtl { path, data, acl, parent_cversion, ttl_ms } => Txn::CreateTtl {
                 path: own(path),
                 data: data.map(own),
                 acl: own(acl),
@@ -304,32 +265,19 @@ impl<'a> Txn<'a> {
                 ttl_ms,
             },
             Txn::Delete { path } => Txn::Delete { path: own(path) },
-            Txn::SetData {
-                path,
-                data,
-                version,
-            } => Txn::SetData {
-                path: own(path),
-                data: data.map(own),
-                version,
-            },
-            Txn::SetAcl { path, acl, version } => Txn::SetAcl {
-                path: own(path),
-                acl: own(acl),
-                version,
-            },
-            Txn::Check { path, version } => Txn::Check {
-                path: own(path),
-                version,
-            },
+            Txn::SetData { path, data, version } => {
+                Txn::SetData { path: own(path), data: data.map(own), version }
+            }
+            Txn::SetAcl { path, acl, version } => {
+                Txn::SetAcl { path: own(path), acl: own(acl), version }
+            }
+            Txn::Check { path, version } => Txn::Check { path: own(path), version },
             Txn::CreateSession { timeout_ms } => Txn::CreateSession { timeout_ms },
             Txn::CloseSession { paths_to_delete } => Txn::CloseSession { paths_to_delete },
             Txn::Error { err } => Txn::Error { err },
             Txn::Multi { txns } => {
                 let txns = txns.into_iter().map(|(op, txn)| (op, txn.into_owned()));
-                Txn::Multi {
-                    txns: txns.collect(),
-                }
+                Txn::Multi { txns: txns.collect() }
             }
         }
     }
@@ -356,21 +304,9 @@ impl<'a> Txn<'a> {
     /// The path and `parent_cversion` of any kind of create.
     pub(crate) fn created(&self) -> Option<(&str, i32)> {
         match self {
-            Txn::Create {
-                path,
-                parent_cversion,
-                ..
-            }
-            | Txn::CreateContainer {
-                path,
-                parent_cversion,
-                ..
-            }
-            | Txn::CreateTtl {
-                path,
-                parent_cversion,
-                ..
-            } => Some((path, *parent_cversion)),
+            Txn::Create { path, parent_cversion, .. }
+            | Txn::CreateContainer { path, parent_cversion, .. }
+            | Txn::CreateTtl { path, parent_cversion, .. } => Some((path, *parent_cversion)),
             _ => None,
         }
     }
@@ -393,37 +329,20 @@ impl<'a> Txn<'a> {
     /// Appends the body. The type is in the header.
     pub fn write(&self, out: &mut Writer) {
         match self {
-            Txn::Create {
-                path,
-                data,
-                acl,
-                ephemeral,
-                parent_cversion,
-            } => {
+            Txn::Create { path, data, acl, ephemeral, parent_cversion } => {
                 out.string(path);
                 out.buffer_or_null(data.as_deref());
                 out.vector(acl);
                 out.boolean(*ephemeral);
                 out.int(*parent_cversion);
             }
-            Txn::CreateContainer {
-                path,
-                data,
-                acl,
-                parent_cversion,
-            } => {
+            Txn::CreateContainer { path, data, acl, parent_cversion } => {
                 out.string(path);
                 out.buffer_or_null(data.as_deref());
                 out.vector(acl);
                 out.int(*parent_cversion);
             }
-            Txn::CreateTtl {
-                path,
-                data,
-                acl,
-                parent_cversion,
-                ttl_ms,
-            } => {
+            Txn::CreateTtl { path, data, acl, parent_cversion, ttl_ms } => {
                 out.string(path);
                 out.buffer_or_null(data.as_deref());
                 out.vector(acl);
@@ -431,11 +350,7 @@ impl<'a> Txn<'a> {
                 out.long(*ttl_ms);
             }
             Txn::Delete { path } => out.string(path),
-            Txn::SetData {
-                path,
-                data,
-                version,
-            } => {
+            Txn::SetData { path, data, version } => {
                 out.string(path);
                 out.buffer_or_null(data.as_deref());
                 out.int(*version);
@@ -487,26 +402,14 @@ impl<'a> TxnEntry<'a> {
     pub fn read_borrowed(input: &mut Reader<'a>) -> Result<Self, JuteError> {
         let header = TxnHeader::read(input)?;
         let txn = Txn::read(header.op, input)?;
-        let digest = if input.is_empty() {
-            None
-        } else {
-            Some(TxnDigest::read(input)?)
-        };
-        Ok(TxnEntry {
-            header,
-            txn,
-            digest,
-        })
+        let digest = if input.is_empty() { None } else { Some(TxnDigest::read(input)?) };
+        Ok(TxnEntry { header, txn, digest })
     }
 
     /// Copies everything that is borrowed.
     #[must_use]
     pub fn into_owned(self) -> TxnEntry<'static> {
-        TxnEntry {
-            header: self.header,
-            txn: self.txn.into_owned(),
-            digest: self.digest,
-        }
+        TxnEntry { header: self.header, txn: self.txn.into_owned(), digest: self.digest }
     }
 }
 

@@ -23,13 +23,7 @@ pub struct Request {
 impl Request {
     /// A request of a server, not of a client. It has the xid 0 and no identities.
     pub(crate) fn internal(session: SessionId, op: OpCode, body: Bytes) -> Self {
-        Request {
-            session,
-            xid: Xid(0),
-            op,
-            body,
-            auth: Arc::from([]),
-        }
+        Request { session, xid: Xid(0), op, body, auth: Arc::from([]) }
     }
 }
 

@@ -61,10 +61,7 @@ impl History {
             slot.clients.add(client, counts);
             slot.users.add(&client.user, counts);
             slot.operations.add(operation, counts);
-            let ends = path
-                .match_indices('/')
-                .map(|(at, _)| at)
-                .chain([path.len()]);
+            let ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]);
             for end in ends.filter(|end| *end > 0).take(DEPTH_MAX) {
                 slot.paths.add(&path[..end], counts);
             }
@@ -99,10 +96,7 @@ mod tests {
             session: "0x1".to_owned(),
             user: "sasl:alice".to_owned(),
         };
-        let counts = Counts {
-            requests: 1,
-            ..Counts::default()
-        };
+        let counts = Counts { requests: 1, ..Counts::default() };
         history.add(&client, "getData", path, counts);
     }
 
@@ -129,10 +123,7 @@ mod tests {
             request(&mut history, path);
         }
         let paths = history.report(Window::Minute).paths;
-        let paths: Vec<_> = paths
-            .iter()
-            .map(|it| (&*it.key, it.counts.requests))
-            .collect();
+        let paths: Vec<_> = paths.iter().map(|it| (&*it.key, it.counts.requests)).collect();
         assert_eq!(
             paths,
             [

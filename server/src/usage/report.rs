@@ -81,13 +81,8 @@ pub enum Measure {
 
 impl Measure {
     /// In the order of the fields.
-    pub const ALL: [Self; 5] = [
-        Self::Requests,
-        Self::Bytes,
-        Self::Watches,
-        Self::Time,
-        Self::Refused,
-    ];
+    pub const ALL: [Self; 5] =
+        [Self::Requests, Self::Bytes, Self::Watches, Self::Time, Self::Refused];
 }
 
 impl fmt::Display for Window {

@@ -18,16 +18,9 @@ impl Sampler {
     #[inline]
     pub(crate) fn next_weight(&mut self, period: u32) -> u64 {
         // Source: Knuth's linear congruential generator for MMIX.
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         let period = u64::from(period);
-        if (self.0 >> 32) * period < 1 << 32 {
-            period
-        } else {
-            0
-        }
+        if (self.0 >> 32) * period < 1 << 32 { period } else { 0 }
     }
 }
 

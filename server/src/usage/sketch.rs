@@ -88,10 +88,7 @@ pub(super) fn heaviest<'a, K: Hash + Ord + Clone + 'a>(
     }
     chosen.sort_unstable_by_key(|&(key, counts)| (Reverse(counts.requests), key));
     chosen.dedup();
-    let entry = |(key, counts): (&K, _)| Entry {
-        key: key.clone(),
-        counts,
-    };
+    let entry = |(key, counts): (&K, _)| Entry { key: key.clone(), counts };
     chosen.into_iter().map(entry).collect()
 }
 
@@ -101,11 +98,7 @@ mod tests {
 
     #[test]
     fn keys_that_start_late_are_found_by_each_measure_among_any_number_of_others() {
-        let counts = |requests, bytes| Counts {
-            requests,
-            bytes,
-            ..Counts::default()
-        };
+        let counts = |requests, bytes| Counts { requests, bytes, ..Counts::default() };
         let mut sketch = Sketch::default();
         // Between two reductions, the late keys gain less than these have.
         for key in 100..200 {

@@ -125,10 +125,7 @@ impl From<Entry> for Batch {
         Batch {
             first: zxid,
             indexes: 0..1,
-            shared: Arc::new(Payloads {
-                buffer: payload,
-                ranges: vec![whole],
-            }),
+            shared: Arc::new(Payloads { buffer: payload, ranges: vec![whole] }),
         }
     }
 }

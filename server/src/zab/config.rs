@@ -38,11 +38,7 @@ impl Config {
     fn with_version(&self, version: Zxid) -> Self {
         // The version is the text's last line.
         let members = self.text.rsplit_once("version=").map_or("", |(m, _)| m);
-        Config {
-            version,
-            text: format!("{members}version={:x}", version.0),
-            ..self.clone()
-        }
+        Config { version, text: format!("{members}version={:x}", version.0), ..self.clone() }
     }
 
     /// Whether `id` votes in `next` and keeps its address. A member that `next` adds has no old
@@ -66,10 +62,7 @@ pub struct Codec {
 
 impl Codec {
     /// For an ensemble that never changes.
-    pub const NONE: Codec = Codec {
-        parse_text: |_| None,
-        parse_proposal: |_| None,
-    };
+    pub const NONE: Codec = Codec { parse_text: |_| None, parse_proposal: |_| None };
 }
 
 /// The configurations that a member knows. Most decisions need a quorum of the active and a quorum
@@ -86,11 +79,7 @@ pub(super) struct Configs {
 impl Configs {
     pub(super) fn new(active: Config, seen: Option<Config>) -> Self {
         let seen = seen.filter(|seen| seen.version > active.version);
-        Configs {
-            active: Arc::new(active),
-            proposed: seen.map(Arc::new),
-            reported: None,
-        }
+        Configs { active: Arc::new(active), proposed: seen.map(Arc::new), reported: None }
     }
 
     pub(super) fn active(&self) -> &Arc<Config> {
@@ -126,18 +115,12 @@ impl Configs {
 
     pub(super) fn is_voter(&self, id: ServerId) -> bool {
         self.active.membership.is_voter(id)
-            || self
-                .proposed
-                .as_ref()
-                .is_some_and(|seen| seen.membership.is_voter(id))
+            || self.proposed.as_ref().is_some_and(|seen| seen.membership.is_voter(id))
     }
 
     pub(super) fn is_member(&self, id: ServerId) -> bool {
         self.active.membership.is_member(id)
-            || self
-                .proposed
-                .as_ref()
-                .is_some_and(|seen| seen.membership.is_member(id))
+            || self.proposed.as_ref().is_some_and(|seen| seen.membership.is_member(id))
     }
 
     /// Whether `id` may be elected. The active configuration decides if `id` is a voter in it,
@@ -168,11 +151,7 @@ impl Configs {
     /// The role in which `id` learns. A server in no configuration, such as one that is about to be
     /// added, is a participant without a vote. Source: `QuorumPeer.java` updateLearnerType.
     pub(super) fn role(&self, id: ServerId) -> Role {
-        if self.active.membership.is_observer(id) {
-            Role::Observer
-        } else {
-            Role::Participant
-        }
+        if self.active.membership.is_observer(id) { Role::Observer } else { Role::Participant }
     }
 }
 
@@ -245,11 +224,7 @@ impl Core {
         {
             return;
         }
-        let newest = configs
-            .reported
-            .as_ref()
-            .unwrap_or(configs.newest())
-            .version;
+        let newest = configs.reported.as_ref().unwrap_or(configs.newest()).version;
         if let Some(told) = (self.settings.codec.parse_text)(text)
             && told.version > newest
         {
@@ -282,9 +257,7 @@ impl Core {
             self.clear_proposed_config(out);
         }
         let logged = self.history.recent().iter().flat_map(Batch::payloads);
-        let newest = logged
-            .rev()
-            .find_map(|(_, payload)| self.config_of_proposal(payload));
+        let newest = logged.rev().find_map(|(_, payload)| self.config_of_proposal(payload));
         if let Some(newest) = newest
             && newest.version > self.configs.newest().version
         {
@@ -299,12 +272,7 @@ impl Core {
     }
 
     pub(super) fn clear_proposed_config_after(&mut self, to: Zxid, out: &mut Vec<Output>) {
-        if self
-            .configs
-            .proposed
-            .as_ref()
-            .is_some_and(|seen| seen.version > to)
-        {
+        if self.configs.proposed.as_ref().is_some_and(|seen| seen.version > to) {
             self.clear_proposed_config(out);
         }
     }
@@ -329,9 +297,7 @@ impl Core {
         self.clear_reported_config_up_to(config.version, out);
         self.configs.active = Arc::clone(&config);
         out.push(Output::ConfigActivated(config));
-        Activated {
-            role_changed: self.configs.role(me) != role,
-        }
+        Activated { role_changed: self.configs.role(me) != role }
     }
 
     /// The leader once `next` is active: this member if it keeps its vote and address, otherwise

@@ -122,12 +122,7 @@ impl Election {
     pub(super) fn new() -> Self {
         Election {
             round: 0,
-            proposal: Vote {
-                leader: NOBODY,
-                zxid: UNINITIALIZED,
-                peer_epoch: Epoch(-1),
-                round: 0,
-            },
+            proposal: Vote { leader: NOBODY, zxid: UNINITIALIZED, peer_epoch: Epoch(-1), round: 0 },
             received: BTreeMap::new(),
             out_of_election: BTreeMap::new(),
             resend_at: NowMs(0),
@@ -181,8 +176,7 @@ impl Election {
     fn support(&mut self, core: &Core, now: NowMs, vote: Vote, out: &mut Vec<Output>) {
         self.proposal = vote;
         self.finalize_at = None;
-        self.received
-            .insert(core.settings.me, (vote, PeerState::Looking));
+        self.received.insert(core.settings.me, (vote, PeerState::Looking));
         self.notify_all(core, now, out);
         self.count_votes(core, now);
     }
@@ -332,9 +326,7 @@ impl Election {
             // Our followers may still follow a log that this disk has lost.
             vote.round == self.round && !is_uninitialized_voter(core)
         } else {
-            votes
-                .get(&vote.leader)
-                .is_some_and(|(_, state)| *state == PeerState::Leading)
+            votes.get(&vote.leader).is_some_and(|(_, state)| *state == PeerState::Leading)
         };
         // Only the active configuration counts. A proposed one may be in a tail of our log that
         // this leader does not have, and then its quorum never follows.
@@ -379,9 +371,8 @@ impl Election {
     }
 
     pub(super) fn next_deadline(&self) -> NowMs {
-        let resend_at = self
-            .supports_other_until
-            .map_or(self.resend_at, |until| until.min(self.resend_at));
+        let resend_at =
+            self.supports_other_until.map_or(self.resend_at, |until| until.min(self.resend_at));
         self.finalize_at.unwrap_or(resend_at)
     }
 
@@ -446,8 +437,7 @@ impl Election {
         out: &mut Vec<Output>,
     ) {
         if notification.state == PeerState::Looking && core.configs.is_voter(from) {
-            self.early_notifications
-                .insert(from, (now, notification.clone()));
+            self.early_notifications.insert(from, (now, notification.clone()));
         } else {
             self.early_notifications.remove(&from);
         }
@@ -500,11 +490,6 @@ fn initial_vote(core: &Core, round: i64) -> Vote {
             round,
         }
     } else {
-        Vote {
-            leader: NOBODY,
-            zxid: Zxid(i64::MIN),
-            peer_epoch: Epoch(i64::MIN),
-            round,
-        }
+        Vote { leader: NOBODY, zxid: Zxid(i64::MIN), peer_epoch: Epoch(i64::MIN), round }
     }
 }

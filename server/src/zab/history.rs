@@ -309,10 +309,7 @@ mod tests {
         history.persisted(Zxid(10));
         assert_eq!((history.recent_count, history.recent_bytes()), (2, 2_000));
         assert!(history.committed_after(Zxid(7)).is_none());
-        assert_eq!(
-            history.committed_after(Zxid(8)).map(Iterator::count),
-            Some(2)
-        );
+        assert_eq!(history.committed_after(Zxid(8)).map(Iterator::count), Some(2));
         assert_eq!(history.last_committed_up_to(Zxid(9)), Some(Zxid(9)));
         history.truncate(Zxid(9));
         assert_eq!(history.recent_bytes(), 1_000);
@@ -373,16 +370,10 @@ mod tests {
         let mut history = History::new(durable, 500, 2_500);
         history.append(entry(at(2, 6)));
         history.append(entry(at(3, 1)));
-        assert_eq!(
-            history.last_zxid_of_each_epoch(),
-            [at(1, 9), at(2, 6), at(3, 1)]
-        );
+        assert_eq!(history.last_zxid_of_each_epoch(), [at(1, 9), at(2, 6), at(3, 1)]);
         history.truncate(at(2, 4));
         history.append(entry(at(4, 1)));
-        assert_eq!(
-            history.last_zxid_of_each_epoch(),
-            [at(1, 9), at(2, 4), at(4, 1)]
-        );
+        assert_eq!(history.last_zxid_of_each_epoch(), [at(1, 9), at(2, 4), at(4, 1)]);
         history.reset(at(5, 0));
         history.append(entry(at(6, 1)));
         assert_eq!(history.last_zxid_of_each_epoch(), [at(6, 1)]);

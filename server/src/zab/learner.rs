@@ -105,10 +105,7 @@ impl Learner {
         if self.is_serving() && self.role == Role::Participant {
             self.observer_master.receive(core, now, conn, message, out);
         } else {
-            out.push(Output::CloseLearner {
-                conn,
-                reason: DisconnectReason::NotLeading,
-            });
+            out.push(Output::CloseLearner { conn, reason: DisconnectReason::NotLeading });
         }
     }
 
@@ -121,9 +118,7 @@ impl Learner {
 
     pub(super) fn next_deadline(&self, core: &Core) -> NowMs {
         let own = self.last_activity.plus(self.timeout_ms(core) + 1);
-        self.observer_master
-            .next_deadline()
-            .map_or(own, |ping| ping.min(own))
+        self.observer_master.next_deadline().map_or(own, |ping| ping.min(own))
     }
 
     pub(super) fn tick(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) -> Next {
@@ -164,13 +159,7 @@ impl Learner {
     ) -> Next {
         self.last_activity = now;
         match (self.stage, message) {
-            (
-                Stage::AwaitingEpoch,
-                LeaderMessage::Info {
-                    epoch,
-                    is_cumulative,
-                },
-            ) => {
+            (Stage::AwaitingEpoch, LeaderMessage::Info { epoch, is_cumulative }) => {
                 self.is_leader_cumulative = is_cumulative;
                 self.acknowledge_epoch(core, epoch, out)
             }
@@ -210,10 +199,9 @@ impl Learner {
                 self.leader,
                 payload.len()
             )),
-            (stage, message) => Next::Look(format!(
-                "leader {} sent {message:?} while {stage:?}",
-                self.leader
-            )),
+            (stage, message) => {
+                Next::Look(format!("leader {} sent {message:?} while {stage:?}", self.leader))
+            }
         }
     }
 
@@ -266,9 +254,7 @@ impl Learner {
     pub(super) fn request_snapshot(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         core.wants_snapshot = true;
         self.stage = Stage::Connecting;
-        out.push(Output::ConnectToLeader {
-            leader: self.leader,
-        });
+        out.push(Output::ConnectToLeader { leader: self.leader });
     }
 
     fn acknowledge_epoch(&mut self, core: &mut Core, epoch: Epoch, out: &mut Vec<Output>) -> Next {
@@ -289,10 +275,7 @@ impl Learner {
         // counted our true answer.
         let pretends = core.wants_snapshot && current_epoch.is_none();
         let last_logged = core.history.last_logged().filter(|_| !pretends);
-        out.push(Output::ToLeader(LearnerMessage::AckEpoch {
-            last_logged,
-            current_epoch,
-        }));
+        out.push(Output::ToLeader(LearnerMessage::AckEpoch { last_logged, current_epoch }));
         Next::Stay
     }
 
@@ -323,14 +306,12 @@ impl Learner {
             LeaderMessage::CommitAndActivate { zxid, leader } => {
                 self.commit_and_activate(core, zxid, leader, out)
             }
-            LeaderMessage::InformAndActivate {
-                zxid,
-                payload,
-                leader,
-            } => match self.append(core, Entry { zxid, payload }.into(), out) {
-                Next::Stay => self.commit_and_activate(core, zxid, leader, out),
-                next => next,
-            },
+            LeaderMessage::InformAndActivate { zxid, payload, leader } => {
+                match self.append(core, Entry { zxid, payload }.into(), out) {
+                    Next::Stay => self.commit_and_activate(core, zxid, leader, out),
+                    next => next,
+                }
+            }
             LeaderMessage::NewLeader { zxid, config_text } if self.stage == Stage::Syncing => {
                 if zxid.epoch() != self.epoch {
                     return Next::Look(format!(
@@ -358,9 +339,7 @@ impl Learner {
                     return Next::Follow(self.leader, ROLE_CHANGED);
                 }
                 self.stage = Stage::Serving;
-                out.push(Output::ToLeader(LearnerMessage::Ack {
-                    zxid: self.epoch.start(),
-                }));
+                out.push(Output::ToLeader(LearnerMessage::Ack { zxid: self.epoch.start() }));
                 out.push(Output::Serve);
                 self.persisted(core, out);
                 Next::Stay
@@ -374,10 +353,9 @@ impl Learner {
                 }
                 Next::Stay
             }
-            other => Next::Look(format!(
-                "leader {} sent {other:?} while {:?}",
-                self.leader, self.stage
-            )),
+            other => {
+                Next::Look(format!("leader {} sent {other:?} while {:?}", self.leader, self.stage))
+            }
         }
     }
 
@@ -391,9 +369,7 @@ impl Learner {
         // Its transaction has not arrived yet: an observer receives it once it is committed.
         let end = core.history.end();
         let to_come = |version: Zxid| version.counter() > 0 && version > end;
-        let told = core
-            .newer_config_of(text)
-            .filter(|config| !to_come(config.version));
+        let told = core.newer_config_of(text).filter(|config| !to_come(config.version));
         match told {
             // A Java leader also sends one that is only proposed. COMMITANDACTIVATE will activate
             // it.
@@ -489,8 +465,7 @@ impl Learner {
             match last {
                 Some(entry) if entry.zxid != zxid => {
                     let now = self.last_activity;
-                    self.observer_master
-                        .send_committed(core, now, &entry, None, out);
+                    self.observer_master.send_committed(core, now, &entry, None, out);
                 }
                 last => return Ok(last),
             }
@@ -514,8 +489,7 @@ impl Learner {
         };
         let config = core.config_of_proposal(&entry.payload);
         let activated = config.map(|config| core.activate(Arc::new(config), out));
-        self.observer_master
-            .send_committed(core, self.last_activity, &entry, Some(leader), out);
+        self.observer_master.send_committed(core, self.last_activity, &entry, Some(leader), out);
         match activated {
             Some(_) if leader != self.leader => {
                 Next::Follow(leader, "the reconfiguration names another leader")
@@ -532,9 +506,7 @@ impl Learner {
             && core.history.durable() >= end
         {
             core.enter_epoch(self.epoch, out);
-            out.push(Output::ToLeader(LearnerMessage::Ack {
-                zxid: self.epoch.start(),
-            }));
+            out.push(Output::ToLeader(LearnerMessage::Ack { zxid: self.epoch.start() }));
             self.stage = Stage::AwaitingUpToDate;
         }
         if self.stage == Stage::Serving {

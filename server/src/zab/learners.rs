@@ -32,10 +32,7 @@ pub(super) enum Stage {
 
 impl Stage {
     pub(super) fn is_synchronising(self) -> bool {
-        matches!(
-            self,
-            Stage::Searching { .. } | Stage::Sending | Stage::AwaitingNewLeaderAck
-        )
+        matches!(self, Stage::Searching { .. } | Stage::Sending | Stage::AwaitingNewLeaderAck)
     }
 }
 
@@ -227,14 +224,9 @@ impl Learners {
     pub(super) fn transfer_counts(&self) -> TransferCounts {
         let count = |transfer| {
             let learners = self.values();
-            learners
-                .filter(|learner| learner.transfer == Some(transfer))
-                .count()
+            learners.filter(|learner| learner.transfer == Some(transfer)).count()
         };
-        TransferCounts {
-            logs: count(Transfer::Log),
-            snapshots: count(Transfer::Snapshot),
-        }
+        TransferCounts { logs: count(Transfer::Log), snapshots: count(Transfer::Snapshot) }
     }
 
     pub(super) fn note_activity(&mut self, now: NowMs, conn: LearnerConn) {
@@ -286,9 +278,11 @@ impl Learners {
     pub(super) fn ping(&self, stamp: i64, out: &mut Vec<Output>) {
         let synced = self.iter();
         let synced = synced.filter(|(_, learner)| learner.stage == Stage::Synced);
-        out.extend(synced.map(|(conn, _)| Output::ToLearner {
-            conn,
-            message: LeaderMessage::Ping { stamp },
-        }));
+        out.extend(
+            synced.map(|(conn, _)| Output::ToLearner {
+                conn,
+                message: LeaderMessage::Ping { stamp },
+            }),
+        );
     }
 }

@@ -39,10 +39,7 @@ impl Membership {
     /// Counts votes by group and weight.
     #[must_use]
     pub fn with_groups(mut self, groups: Vec<BTreeMap<ServerId, i64>>) -> Self {
-        self.groups = groups
-            .into_iter()
-            .filter(|group| group.values().sum::<i64>() > 0)
-            .collect();
+        self.groups = groups.into_iter().filter(|group| group.values().sum::<i64>() > 0).collect();
         self
     }
 
@@ -74,10 +71,7 @@ impl Membership {
     #[must_use]
     pub fn may_lead(&self, id: ServerId) -> bool {
         let weighs = self.groups.is_empty()
-            || self
-                .groups
-                .iter()
-                .any(|group| group.get(&id).is_some_and(|weight| *weight > 0));
+            || self.groups.iter().any(|group| group.get(&id).is_some_and(|weight| *weight > 0));
         self.is_voter(id) && weighs
     }
 
@@ -138,16 +132,9 @@ mod tests {
     #[test]
     fn with_groups_most_of_the_weight_in_most_of_the_groups_is_a_quorum() {
         let weighed = |numbers: &[i64], weight| {
-            ids(numbers)
-                .into_iter()
-                .map(|id| (id, weight))
-                .collect::<BTreeMap<_, _>>()
+            ids(numbers).into_iter().map(|id| (id, weight)).collect::<BTreeMap<_, _>>()
         };
-        let groups = vec![
-            weighed(&[1, 2, 3], 1),
-            weighed(&[4, 5, 6], 1),
-            weighed(&[7], 0),
-        ];
+        let groups = vec![weighed(&[1, 2, 3], 1), weighed(&[4, 5, 6], 1), weighed(&[7], 0)];
         let members = Membership::new(ids(&[1, 2, 3, 4, 5, 6, 7]), []).with_groups(groups);
         assert!(members.is_quorum(ids(&[1, 2, 4, 5])));
         assert!(!members.is_quorum(ids(&[1, 2, 3, 4])));

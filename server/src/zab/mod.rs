@@ -186,11 +186,7 @@ impl Zab {
         if epoch > core.current_epoch {
             core.enter_epoch(epoch, out);
         }
-        let mut zab = Zab {
-            election: Election::new(),
-            core,
-            phase: Phase::Looking,
-        };
+        let mut zab = Zab { election: Election::new(), core, phase: Phase::Looking };
         zab.election.start(&zab.core, now, RoundStart::OwnVote, out);
         zab.check_election(now, out);
         zab
@@ -211,10 +207,7 @@ impl Zab {
                     Next::Stay
                 }
                 Phase::Looking => {
-                    out.push(Output::CloseLearner {
-                        conn,
-                        reason: DisconnectReason::NotLeading,
-                    });
+                    out.push(Output::CloseLearner { conn, reason: DisconnectReason::NotLeading });
                     Next::Stay
                 }
             },
@@ -388,13 +381,11 @@ impl Zab {
             let same_members = config.membership == self.core.configs.active().membership;
             self.core.activate(Arc::new(config), out);
             if !same_members {
-                self.election
-                    .start(&self.core, now, RoundStart::OwnVote, out);
+                self.election.start(&self.core, now, RoundStart::OwnVote, out);
             }
         }
         if matches!(self.phase, Phase::Looking) {
-            self.core
-                .set_reported_config(from, &notification.proposed_text, out);
+            self.core.set_reported_config(from, &notification.proposed_text, out);
         }
         let state = match &self.phase {
             Phase::Looking => PeerState::Looking,
@@ -408,8 +399,7 @@ impl Zab {
         let in_vain = match &self.phase {
             Phase::Leading(leader) if !leader.is_serving() => {
                 let is_connected = |id| leader.learners().values().any(|learner| learner.id == id);
-                self.election
-                    .has_lost_quorum(&self.core, from, &notification, is_connected)
+                self.election.has_lost_quorum(&self.core, from, &notification, is_connected)
             }
             Phase::Learning(learner) if learner.is_connecting() => {
                 from == learner.leader() && self.election.looks_in_later_round(&notification)
@@ -422,12 +412,10 @@ impl Zab {
             self.election.keep_for_next_round(now, from, notification);
             self.start_election(now, "the others elect another leader".into(), out);
         } else if state == PeerState::Looking {
-            self.election
-                .receive(&self.core, now, from, notification, out);
+            self.election.receive(&self.core, now, from, notification, out);
             self.check_election(now, out);
         } else {
-            self.election
-                .answer(&self.core, now, state, from, &notification, out);
+            self.election.answer(&self.core, now, state, from, &notification, out);
         }
     }
 
@@ -481,9 +469,9 @@ impl Zab {
         out.push(Output::Looking { reason });
         let begin = match &self.phase {
             Phase::Learning(learner) => RoundStart::LeaderLost(learner.leader()),
-            Phase::Leading(leader) => leader
-                .better_candidate()
-                .map_or(RoundStart::OwnVote, RoundStart::Supporting),
+            Phase::Leading(leader) => {
+                leader.better_candidate().map_or(RoundStart::OwnVote, RoundStart::Supporting)
+            }
             Phase::Looking => RoundStart::OwnVote,
         };
         self.phase = Phase::Looking;

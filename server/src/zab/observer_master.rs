@@ -18,11 +18,7 @@ pub(super) struct ObserverMaster {
 
 impl ObserverMaster {
     pub(super) fn new(leader: ServerId) -> Self {
-        ObserverMaster {
-            leader,
-            observers: Learners::default(),
-            next_check: NowMs::default(),
-        }
+        ObserverMaster { leader, observers: Learners::default(), next_check: NowMs::default() }
     }
 
     pub(super) fn next_deadline(&self) -> Option<NowMs> {
@@ -94,8 +90,7 @@ impl ObserverMaster {
             leader: self.leader,
             is_serving: true,
         };
-        self.observers
-            .synchronise(core, now, conn, &terms, step, out);
+        self.observers.synchronise(core, now, conn, &terms, step, out);
     }
 
     fn register(
@@ -113,10 +108,7 @@ impl ObserverMaster {
         self.observers.admit(conn, observer, out);
         out.push(Output::ToLearner {
             conn,
-            message: LeaderMessage::Info {
-                epoch,
-                is_cumulative: true,
-            },
+            message: LeaderMessage::Info { epoch, is_cumulative: true },
         });
     }
 

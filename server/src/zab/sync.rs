@@ -61,14 +61,7 @@ impl Learners {
         let Some(learner) = self.get_mut(conn) else {
             return;
         };
-        let mut sync = LearnerSync {
-            core,
-            terms,
-            conn,
-            learner,
-            transfers,
-            now,
-        };
+        let mut sync = LearnerSync { core, terms, conn, learner, transfers, now };
         if let Err(reason) = sync.handle(step, out) {
             self.disconnect(conn, reason, out);
         }
@@ -119,9 +112,7 @@ impl LearnerSync<'_> {
         // Participants are never refused. Source: `LearnerHandler.java` run, exemptFromThrottle.
         let is_refused = self.learner.role == Role::Observer
             && self.learner.transfer != Some(transfer)
-            && self
-                .transfers
-                .is_at_limit(&self.core.settings.sync, transfer);
+            && self.transfers.is_at_limit(&self.core.settings.sync, transfer);
         if is_refused {
             return Err(DisconnectReason::TooManySyncs);
         }
@@ -141,11 +132,7 @@ impl LearnerSync<'_> {
             Plan::Search(end) => {
                 self.learner.stage = Stage::Searching { end };
                 let log_from = self.core.history.log_from();
-                out.push(Output::SearchLog {
-                    conn,
-                    end,
-                    log_from,
-                });
+                out.push(Output::SearchLog { conn, end, log_from });
                 Ok(())
             }
             Plan::Snap => {
@@ -236,15 +223,10 @@ pub(super) fn commit_message(role: Role, entry: &Entry, leader: Option<ServerId>
     match (role, leader) {
         (Role::Participant, None) => LeaderMessage::Commit { zxid },
         (Role::Participant, Some(leader)) => LeaderMessage::CommitAndActivate { zxid, leader },
-        (Role::Observer, None) => LeaderMessage::Inform {
-            zxid,
-            payload: payload(),
-        },
-        (Role::Observer, Some(leader)) => LeaderMessage::InformAndActivate {
-            zxid,
-            payload: payload(),
-            leader,
-        },
+        (Role::Observer, None) => LeaderMessage::Inform { zxid, payload: payload() },
+        (Role::Observer, Some(leader)) => {
+            LeaderMessage::InformAndActivate { zxid, payload: payload(), leader }
+        }
     }
 }
 
@@ -278,11 +260,7 @@ fn plan(history: &History, learner_end: Option<Zxid>, is_ours: bool) -> Plan {
         // A learner's log ends at an epoch's first position if the learner synchronised with that
         // epoch's leader and received nothing since. That position has no transaction, and the
         // learner can't truncate from there.
-        if end.counter() == 0 {
-            Plan::Snap
-        } else {
-            Plan::Trunc(committed)
-        }
+        if end.counter() == 0 { Plan::Snap } else { Plan::Trunc(committed) }
     } else if let Some(before) = history.last_committed_up_to(end) {
         plan_at_divergence(end, before)
     } else if end >= history.log_from() {

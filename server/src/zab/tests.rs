@@ -23,10 +23,7 @@ fn zxid(epoch: i64, counter: u32) -> Zxid {
 }
 
 fn entry(epoch: i64, counter: u32) -> Entry {
-    Entry {
-        zxid: zxid(epoch, counter),
-        payload: Bytes::from(format!("{epoch}-{counter}")),
-    }
+    Entry { zxid: zxid(epoch, counter), payload: Bytes::from(format!("{epoch}-{counter}")) }
 }
 
 fn proposal(epoch: i64, counter: u32) -> LeaderMessage {
@@ -54,10 +51,7 @@ fn commit(epoch: i64, counter: u32) -> LeaderMessage {
 }
 
 fn new_leader(epoch: i64) -> LeaderMessage {
-    LeaderMessage::NewLeader {
-        zxid: Epoch(epoch).start(),
-        config_text: String::new(),
-    }
+    LeaderMessage::NewLeader { zxid: Epoch(epoch).start(), config_text: String::new() }
 }
 
 /// Only `OTHER` accepts one COMMIT for several proposals.
@@ -73,10 +67,7 @@ fn info(id: ServerId, role: Role, accepted_epoch: i64) -> LearnerMessage {
 
 /// From a learner that was in epoch 1, or from an empty disk.
 fn ack_epoch(last_logged: Option<Zxid>) -> LearnerMessage {
-    LearnerMessage::AckEpoch {
-        last_logged,
-        current_epoch: last_logged.map(|_| Epoch(1)),
-    }
+    LearnerMessage::AckEpoch { last_logged, current_epoch: last_logged.map(|_| Epoch(1)) }
 }
 
 fn ack(zxid: Zxid) -> LearnerMessage {
@@ -84,12 +75,7 @@ fn ack(zxid: Zxid) -> LearnerMessage {
 }
 
 fn vote(leader: ServerId, zxid: Zxid, round: i64) -> Vote {
-    Vote {
-        leader,
-        zxid,
-        peer_epoch: zxid.epoch(),
-        round,
-    }
+    Vote { leader, zxid, peer_epoch: zxid.epoch(), round }
 }
 
 fn durable(current_epoch: i64, log: Vec<Entry>) -> DurableState {
@@ -135,14 +121,7 @@ impl Member {
         let now = NowMs(1000);
         let mut out = Vec::new();
         let zab = Zab::new(settings, durable, now, &mut out);
-        (
-            Member {
-                zab,
-                now,
-                is_leader_cumulative: false,
-            },
-            out,
-        )
+        (Member { zab, now, is_leader_cumulative: false }, out)
     }
 
     fn step(&mut self, input: Input) -> Vec<Output> {
@@ -161,12 +140,8 @@ impl Member {
     }
 
     fn notify(&mut self, from: ServerId, state: PeerState, vote: Vote) -> Vec<Output> {
-        let notification = Notification {
-            state,
-            vote,
-            config_text: String::new(),
-            proposed_text: String::new(),
-        };
+        let notification =
+            Notification { state, vote, config_text: String::new(), proposed_text: String::new() };
         self.step(Input::Notification { from, notification })
     }
 
@@ -186,10 +161,7 @@ impl Member {
         let out = self.notify(LEADER, PeerState::Leading, vote);
         assert_eq!(out, [Output::ConnectToLeader { leader: LEADER }]);
         self.step(Input::LeaderConnected);
-        self.receive(LeaderMessage::Info {
-            epoch,
-            is_cumulative: self.is_leader_cumulative,
-        })
+        self.receive(LeaderMessage::Info { epoch, is_cumulative: self.is_leader_cumulative })
     }
 
     /// A follower in synchronisation with the leader of `epoch`.
@@ -255,10 +227,7 @@ fn new_leader_is_acknowledged_only_after_log_and_epoch_are_durable() {
     assert_eq!(member.receive(new_leader(2)), []);
     assert_eq!(member.persisted(zxid(1, 2)), []);
     let acked = Output::ToLeader(ack(Epoch(2).start()));
-    assert_eq!(
-        member.persisted(zxid(1, 3)),
-        [Output::WriteCurrentEpoch(Epoch(2)), acked]
-    );
+    assert_eq!(member.persisted(zxid(1, 3)), [Output::WriteCurrentEpoch(Epoch(2)), acked]);
 }
 
 #[test]
@@ -269,10 +238,7 @@ fn new_leader_is_acknowledged_though_proposals_keep_coming() {
     member.receive(new_leader(2));
     member.receive(proposal(2, 1));
     let acked = Output::ToLeader(ack(Epoch(2).start()));
-    assert_eq!(
-        member.persisted(zxid(1, 2)),
-        [Output::WriteCurrentEpoch(Epoch(2)), acked]
-    );
+    assert_eq!(member.persisted(zxid(1, 2)), [Output::WriteCurrentEpoch(Epoch(2)), acked]);
 }
 
 #[test]
@@ -292,16 +258,10 @@ fn commits_between_new_leader_and_up_to_date_are_delivered_and_acknowledged() {
     let mut member = Member::following(2, vec![entry(1, 1)]);
     member.receive(new_leader(2));
     member.receive(proposal(2, 1));
-    assert_eq!(
-        member.receive(commit(2, 1)),
-        [Output::Deliver(entry(2, 1).into())]
-    );
+    assert_eq!(member.receive(commit(2, 1)), [Output::Deliver(entry(2, 1).into())]);
     assert_eq!(member.persisted(zxid(2, 1)), []);
     let [epoch, first] = [0, 1].map(|counter| Output::ToLeader(ack(zxid(2, counter))));
-    assert_eq!(
-        member.receive(LeaderMessage::UpToDate),
-        [epoch, Output::Serve, first]
-    );
+    assert_eq!(member.receive(LeaderMessage::UpToDate), [epoch, Output::Serve, first]);
 }
 
 #[test]
@@ -357,11 +317,8 @@ fn proposals_that_the_snapshot_contains_are_skipped() {
 #[test]
 fn a_learner_that_cannot_truncate_requests_a_snapshot_from_the_same_leader() {
     let end = zxid(1, 9);
-    let (mut member, _) = Member::start(DurableState {
-        last_logged: Some(end),
-        log_from: end,
-        ..durable(1, vec![])
-    });
+    let (mut member, _) =
+        Member::start(DurableState { last_logged: Some(end), log_from: end, ..durable(1, vec![]) });
     let out = member.join(2);
     assert_eq!(out.last(), Some(&Output::ToLeader(ack_epoch(Some(end)))));
     let zxid = zxid(1, 5);
@@ -369,10 +326,7 @@ fn a_learner_that_cannot_truncate_requests_a_snapshot_from_the_same_leader() {
     assert_eq!(out, [Output::ConnectToLeader { leader: LEADER }]);
     member.step(Input::LeaderConnected);
     // It reports an empty disk.
-    let out = member.receive(LeaderMessage::Info {
-        epoch: Epoch(2),
-        is_cumulative: true,
-    });
+    let out = member.receive(LeaderMessage::Info { epoch: Epoch(2), is_cumulative: true });
     assert_eq!(out, [Output::ToLeader(ack_epoch(None))]);
 }
 
@@ -390,10 +344,7 @@ fn a_log_ahead_of_the_epoch_file_determines_the_epoch() {
 
 #[test]
 fn a_member_with_an_empty_disk_is_not_elected_by_its_former_followers() {
-    let (mut member, _) = Member::start(DurableState {
-        last_logged: None,
-        ..durable(0, vec![])
-    });
+    let (mut member, _) = Member::start(DurableState { last_logged: None, ..durable(0, vec![]) });
     let vote = vote(ME, Zxid::ZERO, 1);
     member.notify(LEADER, PeerState::Following, vote);
     member.notify(OTHER, PeerState::Following, vote);
@@ -467,10 +418,7 @@ fn one_commit_covers_the_proposals_up_to_a_sync_for_learners_that_accept_this() 
     member.propose(batch(2, 5..=7));
     member.persisted(zxid(2, 7));
     let out = member.receive_from(CONN, ack(zxid(2, 6)));
-    let to = |conn, counter| Output::ToLearner {
-        conn,
-        message: commit(2, counter),
-    };
+    let to = |conn, counter| Output::ToLearner { conn, message: commit(2, counter) };
     let deliver = |counters| Output::Deliver(batch(2, counters));
     let expected = [
         vec![to(CONN, 2), to(APACHE, 1), to(APACHE, 2), deliver(1..=2)],
@@ -546,13 +494,10 @@ fn a_silent_follower_and_one_with_a_slow_disk_are_disconnected_for_different_rea
     let sync_limit_ms = 5 * 2000;
     member.now = member.now.plus(sync_limit_ms + 1);
     member.step(Input::LearnerActive { conn: CONN });
-    let reasons = member
-        .step(Input::Tick)
-        .into_iter()
-        .filter_map(|output| match output {
-            Output::CloseLearner { conn, reason } => Some((conn, reason)),
-            _ => None,
-        });
+    let reasons = member.step(Input::Tick).into_iter().filter_map(|output| match output {
+        Output::CloseLearner { conn, reason } => Some((conn, reason)),
+        _ => None,
+    });
     let reasons = reasons.collect::<Vec<_>>();
     assert!(reasons.contains(&(silent, DisconnectReason::Silent)));
     assert!(reasons.contains(&(CONN, DisconnectReason::Lagging)));
@@ -593,10 +538,8 @@ fn a_learner_whose_history_is_ahead_of_the_leaders_is_disconnected() {
 
 #[test]
 fn a_learner_leaves_a_leader_whose_epoch_is_older_than_the_accepted_one() {
-    let (mut member, _) = Member::start(DurableState {
-        accepted_epoch: Epoch(5),
-        ..durable(1, vec![entry(1, 1)])
-    });
+    let (mut member, _) =
+        Member::start(DurableState { accepted_epoch: Epoch(5), ..durable(1, vec![entry(1, 1)]) });
     assert!(starts_election(&member.join(4)));
     assert_eq!(member.zab.accepted_epoch(), Epoch(5));
 }
@@ -611,10 +554,7 @@ fn the_log_is_durable_after_a_truncation() {
     let zxid = zxid(1, 2);
     member.receive(LeaderMessage::Trunc { zxid });
     let acked = Output::ToLeader(ack(Epoch(3).start()));
-    assert_eq!(
-        member.receive(new_leader(3)),
-        [Output::WriteCurrentEpoch(Epoch(3)), acked]
-    );
+    assert_eq!(member.receive(new_leader(3)), [Output::WriteCurrentEpoch(Epoch(3)), acked]);
 }
 
 fn to_observer(message: LeaderMessage) -> Output {
@@ -628,10 +568,7 @@ fn a_follower_sends_only_committed_transactions_to_its_observers() {
     let epoch = Epoch(2);
     assert_eq!(
         member.receive_from(CONN, info(OBSERVER, Role::Observer, 1)),
-        [to_observer(LeaderMessage::Info {
-            epoch,
-            is_cumulative: true
-        })]
+        [to_observer(LeaderMessage::Info { epoch, is_cumulative: true })]
     );
     let diff = LeaderMessage::Diff { zxid: zxid(1, 2) };
     assert_eq!(
@@ -645,10 +582,7 @@ fn a_follower_sends_only_committed_transactions_to_its_observers() {
     assert_eq!(member.receive_from(CONN, ack(epoch.start())), []);
     assert_eq!(
         member.receive(commit(2, 1)),
-        [
-            Output::Deliver(entry(2, 1).into()),
-            to_observer(inform(2, 1))
-        ]
+        [Output::Deliver(entry(2, 1).into()), to_observer(inform(2, 1))]
     );
     assert_eq!(member.zab.learner_id(CONN), Some(OBSERVER));
     // The observer receives pings, and is disconnected if it does not answer them.
@@ -668,19 +602,12 @@ fn an_observer_ahead_of_its_follower_waits_until_the_follower_has_caught_up() {
     let out = member.receive_from(CONN, ack_epoch(Some(zxid(2, 2))));
     assert_eq!(out, []);
     // The observer already has this transaction.
-    assert_eq!(
-        member.receive(commit(2, 1)),
-        [Output::Deliver(entry(2, 1).into())]
-    );
+    assert_eq!(member.receive(commit(2, 1)), [Output::Deliver(entry(2, 1).into())]);
     member.receive(proposal(2, 2));
     let diff = LeaderMessage::Diff { zxid: zxid(2, 2) };
     assert_eq!(
         member.receive(commit(2, 2)),
-        [
-            Output::Deliver(entry(2, 2).into()),
-            to_observer(diff),
-            to_observer(new_leader(2)),
-        ]
+        [Output::Deliver(entry(2, 2).into()), to_observer(diff), to_observer(new_leader(2)),]
     );
 }
 
@@ -737,10 +664,8 @@ fn observing(text: &str) -> (Member, Vec<Output>) {
     let zxid = zxid(2, 1);
     member.receive(LeaderMessage::Diff { zxid });
     member.receive(inform(2, 1));
-    member.receive(LeaderMessage::NewLeader {
-        zxid: Epoch(2).start(),
-        config_text: text.to_owned(),
-    });
+    member
+        .receive(LeaderMessage::NewLeader { zxid: Epoch(2).start(), config_text: text.to_owned() });
     member.persisted(zxid);
     let out = member.receive(LeaderMessage::UpToDate);
     assert!(out.contains(&Output::Serve));
@@ -752,20 +677,14 @@ fn a_proposed_configuration_is_deleted_after_its_transaction() {
     let log = vec![entry(1, 1), entry(1, 2)];
     let (member, _) = Member::start(durable(1, log.clone()));
     let settings = Settings {
-        proposed_config: Some(Config {
-            version: zxid(1, 2),
-            ..Config::clone(member.zab.config())
-        }),
+        proposed_config: Some(Config { version: zxid(1, 2), ..Config::clone(member.zab.config()) }),
         ..member.zab.settings()
     };
     let (mut member, _) = Member::start_with(settings, durable(1, log));
     member.join(2);
     let to = zxid(1, 1);
     let truncate = Output::Truncate { to, reload: true };
-    assert_eq!(
-        member.receive(LeaderMessage::Trunc { zxid: to }),
-        [truncate]
-    );
+    assert_eq!(member.receive(LeaderMessage::Trunc { zxid: to }), [truncate]);
     let out = member.step(Input::Truncated { to });
     assert_eq!(out, [Output::ConfigProposed(None)]);
 }
@@ -848,10 +767,7 @@ fn a_reconfiguration_before_uptodate_first_activates_the_configuration_of_newlea
         leader: LEADER,
     });
     let [first, second] = [first, second].map(|text| Arc::new(config_at(text).unwrap()));
-    let stored = [
-        Output::ConfigActivated(first),
-        Output::ConfigProposed(Some(second)),
-    ];
+    let stored = [Output::ConfigActivated(first), Output::ConfigProposed(Some(second))];
     assert_eq!(out[..2], stored);
 }
 

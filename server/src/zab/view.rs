@@ -11,13 +11,10 @@ impl Zab {
     pub fn state(&self) -> ZabState {
         match &self.phase {
             Phase::Looking => ZabState::Looking,
-            Phase::Learning(learner) => ZabState::Learning {
-                leader: learner.leader(),
-                serving: learner.is_serving(),
-            },
-            Phase::Leading(leader) => ZabState::Leading {
-                serving: leader.is_serving(),
-            },
+            Phase::Learning(learner) => {
+                ZabState::Learning { leader: learner.leader(), serving: learner.is_serving() }
+            }
+            Phase::Leading(leader) => ZabState::Leading { serving: leader.is_serving() },
         }
     }
 
@@ -61,9 +58,7 @@ impl Zab {
     }
 
     pub(crate) fn transfer_counts(&self) -> super::learners::TransferCounts {
-        self.known_learners()
-            .map(Learners::transfer_counts)
-            .unwrap_or_default()
+        self.known_learners().map(Learners::transfer_counts).unwrap_or_default()
     }
 
     fn known_learners(&self) -> Option<&Learners> {

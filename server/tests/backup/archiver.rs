@@ -16,10 +16,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
 const STANDBY: &str = "archive.standby=true\n";
 
 fn programs() -> Programs {
-    Programs {
-        classpath: env::var("ZOOKEEPER_CLASSPATH").ok(),
-        ..Programs::ours(PROGRAM)
-    }
+    Programs { classpath: env::var("ZOOKEEPER_CLASSPATH").ok(), ..Programs::ours(PROGRAM) }
 }
 
 /// The data is in memory, so that other tests' disk writes do not delay the members.
@@ -53,9 +50,7 @@ fn open(s3: &S3) -> Archive {
 fn files(s3: &S3, dir: &str) -> Vec<PathBuf> {
     let manifest = fs::read(s3.objects("demo/manifest.json")).unwrap();
     let manifest: Value = serde_json::from_slice(&manifest).unwrap();
-    let history = s3
-        .objects("demo")
-        .join(manifest["history"].as_str().unwrap());
+    let history = s3.objects("demo").join(manifest["history"].as_str().unwrap());
     let entries = fs::read_dir(history.join(dir)).into_iter().flatten();
     let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     files.sort();
@@ -64,9 +59,7 @@ fn files(s3: &S3, dir: &str) -> Vec<PathBuf> {
 
 fn post(member: &Server, command: &str) -> u16 {
     let path = format!("/commands/{command}");
-    http::request(member, "POST", &path, SUPERUSER, b"")
-        .unwrap()
-        .status
+    http::request(member, "POST", &path, SUPERUSER, b"").unwrap().status
 }
 
 /// Creates a node in a session of its own, and returns the session's last zxid.
@@ -124,9 +117,7 @@ fn archived_paths(s3: &S3, after: Zxid) -> Vec<String> {
         .unwrap()
         .map(|next| next.unwrap().decode().unwrap().into_owned());
     let paths = entries.filter_map(|entry| entry.txn.path().map(str::to_owned));
-    paths
-        .filter(|path| !path.starts_with("/zookeeper"))
-        .collect()
+    paths.filter(|path| !path.starts_with("/zookeeper")).collect()
 }
 
 #[track_caller]
@@ -138,14 +129,8 @@ fn assert_doctor_finds(member: &Server, text: &str) {
         "--output=json",
         &format!("--server={}", member.client),
     ]);
-    let output = doctor
-        .arg(format!("--admin=127.0.0.1:{}", member.admin_port))
-        .output()
-        .unwrap();
-    assert!(
-        String::from_utf8_lossy(&output.stdout).contains(text),
-        "{output:?}"
-    );
+    let output = doctor.arg(format!("--admin=127.0.0.1:{}", member.admin_port)).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains(text), "{output:?}");
 }
 
 #[test]
@@ -162,9 +147,7 @@ fn a_standby_continues_for_a_killed_archiver_in_a_new_epoch_without_a_gap() {
     create(&ensemble.members[second], "/b");
     wait_until("the standby's session journal", PATIENCE, || {
         let suffix = format!("-{}.jsonl", ensemble.members[second].id);
-        files(&s3, "sessions")
-            .iter()
-            .any(|file| file.to_string_lossy().ends_with(&suffix))
+        files(&s3, "sessions").iter().any(|file| file.to_string_lossy().ends_with(&suffix))
     })
     .unwrap();
     assert_eq!(post(&ensemble.members[second], "archive?active=true"), 200);
@@ -235,10 +218,7 @@ fn two_archivers_write_one_history_that_the_documented_script_restores_into_java
     fs::write(marked, "damage").unwrap();
     let mut java = Ensemble::configure(&programs(), "J", "tickTime=30000\n").unwrap();
     let page = include_str!("../../../docs/inside/archive.md");
-    let script = page
-        .split("```")
-        .find_map(|block| block.strip_prefix("bash"))
-        .unwrap();
+    let script = page.split("```").find_map(|block| block.strip_prefix("bash")).unwrap();
     let mut bash = Command::new("bash");
     bash.args(["-c", script, "to-data-dir"])
         .arg(s3.objects("demo"))
@@ -247,11 +227,7 @@ fn two_archivers_write_one_history_that_the_documented_script_restores_into_java
     java.start_all().unwrap();
     let mut client = Client::connect(java.members[0].client, &Connect::default()).unwrap();
     for path in paths {
-        assert_eq!(
-            client.create(&path, b"", 0).unwrap(),
-            code::NODE_EXISTS,
-            "{path}"
-        );
+        assert_eq!(client.create(&path, b"", 0).unwrap(), code::NODE_EXISTS, "{path}");
     }
 }
 
@@ -295,10 +271,7 @@ fn the_next_archiver_fills_the_gap_of_one_that_was_synced_with_a_snapshot() {
     let status = wait_until_archived(&ensemble.members[1], missed);
     assert_eq!(zxid_of(&status["gaps"][0]["from"]), Some(start));
     assert_eq!(post(&ensemble.members[0], "archive?active=true"), 200);
-    assert_eq!(
-        wait_until_archived(&ensemble.members[0], missed)["gaps"],
-        json!([])
-    );
+    assert_eq!(wait_until_archived(&ensemble.members[0], missed)["gaps"], json!([]));
     assert_eq!(archived_paths(&s3, start), ["/missed"]);
 }
 
@@ -314,15 +287,10 @@ fn another_ensemble_neither_writes_to_an_archive_nor_expires_it() {
     let expiry = "archive.retainDays=0\narchive.retainCount=1\n";
     let same_zxids = start(&s3, "S", expiry);
     let later_epoch = start(&s3, "S", &format!("{expiry}standaloneEnabled=false\n"));
-    wait_for_error(
-        &same_zxids.members[0],
-        "ForeignArchive",
-        "has later transactions",
-    );
-    for (other, text) in [
-        (same_zxids, "not in this ensemble's history"),
-        (later_epoch, "has never had"),
-    ] {
+    wait_for_error(&same_zxids.members[0], "ForeignArchive", "has later transactions");
+    for (other, text) in
+        [(same_zxids, "not in this ensemble's history"), (later_epoch, "has never had")]
+    {
         for path in ["/a", "/b", "/c"] {
             create(&other.members[0], path);
         }
@@ -340,9 +308,7 @@ fn a_member_that_returns_after_a_recovery_does_not_continue_the_archive() {
     let config = format!("{STANDBY}commitLogCount=0\nsnapshotSizeFactor=-1\n");
     let mut ensemble = configure(&s3, "SSS", &config);
     ensemble.start_led_by_the_last_voter().unwrap();
-    let [stale, emptied, archiver] = &mut ensemble.members[..] else {
-        unreachable!()
-    };
+    let [stale, emptied, archiver] = &mut ensemble.members[..] else { unreachable!() };
     assert_eq!(post(archiver, "archive?active=true"), 200);
     create(stale, "/start");
     stale.stop().unwrap();
@@ -367,9 +333,7 @@ fn the_verification_finds_a_deleted_snapshot_and_the_transactions_of_a_copy() {
     let member = &owner.members[0];
     let assert_verification_fails = |backup: &str, text: &str| {
         assert_eq!(post(member, &format!("backup?name={backup}")), 200);
-        wait_for_status(member, |it| {
-            it["verification"]["error"].to_string().contains(text)
-        });
+        wait_for_status(member, |it| it["verification"]["error"].to_string().contains(text));
     };
     create_archived(member, "/start");
     wait_for_status(member, |it| it["verification"].is_object());
@@ -380,12 +344,7 @@ fn the_verification_finds_a_deleted_snapshot_and_the_transactions_of_a_copy() {
     let mut copy = configure(&s3, "S", "standaloneEnabled=false\n");
     let mut cp = Command::new("cp");
     cp.arg("-r").arg(member.dir.join("data/version-2"));
-    assert!(
-        cp.arg(copy.members[0].dir.join("data"))
-            .status()
-            .unwrap()
-            .success()
-    );
+    assert!(cp.arg(copy.members[0].dir.join("data")).status().unwrap().success());
     copy.start_all().unwrap();
     create_archived(&copy.members[0], "/copy");
     create_archived(member, "/own");
@@ -402,9 +361,8 @@ fn a_damaged_segment_is_found_named_as_a_gap_and_followed_by_a_snapshot() {
     ensemble.members[0].kill();
     fs::write(files(&s3, "logs").pop().unwrap(), "damage").unwrap();
     ensemble.start_all().unwrap();
-    let status = wait_for_status(&ensemble.members[0], |it| {
-        zxid_of(&it["newestSnapshot"]) == Some(last)
-    });
+    let status =
+        wait_for_status(&ensemble.members[0], |it| zxid_of(&it["newestSnapshot"]) == Some(last));
     assert_eq!(zxid_of(&status["gaps"][0]["until"]), Some(last));
     wait_for_status(&ensemble.members[0], |it| {
         it["verification"].get("error") == Some(&Value::Null)
@@ -416,11 +374,8 @@ fn a_damaged_segment_is_found_named_as_a_gap_and_followed_by_a_snapshot() {
 #[ignore = "needs an S3 server: cargo xtask test full"]
 fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
     let s3 = S3::start().unwrap();
-    let ensemble = start(
-        &s3,
-        "S",
-        &format!("{STANDBY}archive.retainDays=0\narchive.retainCount=1\n"),
-    );
+    let ensemble =
+        start(&s3, "S", &format!("{STANDBY}archive.retainDays=0\narchive.retainCount=1\n"));
     let member = &ensemble.members[0];
     let anonymous = http::request(member, "POST", "/commands/archive?active=true", "", b"");
     assert_eq!(anonymous.unwrap().status, 401);
@@ -436,14 +391,9 @@ fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
     let status = wait_for_status(member, |it| it["backups"][0]["state"] == "completed");
     assert_eq!(zxid_of(&status["backups"][0]), Some(last));
     assert_eq!(post(member, "backup?name=nightly"), 200);
-    let later = wait_for_status(member, |it| {
-        zxid_of(&it["restorable"]["from"]) == Some(last)
-    });
+    let later = wait_for_status(member, |it| zxid_of(&it["restorable"]["from"]) == Some(last));
     assert_eq!(later["backups"], status["backups"]);
-    assert_eq!(
-        ["snapshots", "logs"].map(|dir| files(&s3, dir).len()),
-        [1, 1]
-    );
+    assert_eq!(["snapshots", "logs"].map(|dir| files(&s3, dir).len()), [1, 1]);
 
     let now = Some(history::now());
     let is_later = || open(&s3).complete_until() > now;
@@ -458,9 +408,7 @@ fn of_two_new_ensembles_with_equal_trees_only_the_owners_members_can_continue() 
     let [owner, other] = ["SS", "S"].map(|layout| start(&s3, layout, &config));
     for ensemble in [&owner, &other] {
         let leader = &ensemble.members[ensemble.leader().unwrap()];
-        leader
-            .wait_for_line(&["new sessions get keyed passwords"])
-            .unwrap();
+        leader.wait_for_line(&["new sessions get keyed passwords"]).unwrap();
     }
     assert_eq!(post(&owner.members[0], "archive?active=true"), 200);
     wait_for_status(&owner.members[1], |it| it["canContinue"] == true);
@@ -539,31 +487,23 @@ fn an_unreadable_base_stops_the_expiry_but_not_the_verification() {
     fs::remove_file(&snapshots[1]).unwrap();
     std::os::unix::fs::symlink(s3.objects(""), &snapshots[1]).unwrap();
     let expiry = "archive.retainDays=0\narchive.retainCount=2\n";
-    ensemble.members[0]
-        .edit_config(|text| text + expiry)
-        .unwrap();
+    ensemble.members[0].edit_config(|text| text + expiry).unwrap();
     ensemble.start_all().unwrap();
     // A missing object ends the retries of the download, whose delays are random.
     ensemble.members[0].wait_for_line(&["Retrying"]).unwrap();
     fs::remove_file(&snapshots[1]).unwrap();
     let status = wait_for_status(&ensemble.members[0], |it| it["verification"].is_object());
     assert_eq!(status["verification"]["error"], Value::Null);
-    assert!(
-        status["expiryError"]
-            .as_str()
-            .unwrap()
-            .starts_with("can't read")
-    );
+    assert!(status["expiryError"].as_str().unwrap().starts_with("can't read"));
     assert!(snapshots[0].exists());
 }
 
 #[test]
 #[ignore = "needs an S3 server: cargo xtask test full"]
 fn the_log_before_a_new_snapshot_and_the_base_of_an_expiry_are_verified() {
-    for (dir, expiry) in [
-        ("logs", ""),
-        ("snapshots", "archive.retainDays=0\narchive.retainCount=2\n"),
-    ] {
+    for (dir, expiry) in
+        [("logs", ""), ("snapshots", "archive.retainDays=0\narchive.retainCount=2\n")]
+    {
         let s3 = S3::start().unwrap();
         let mut ensemble = stop_after_three_snapshots(&s3);
         let member = &mut ensemble.members[0];

@@ -40,16 +40,10 @@ impl Disk {
         let dir = harness::scratch().unwrap();
         let old = dir.path().join("old");
         fs::create_dir(&old).unwrap();
-        let options = LogOptions {
-            pre_alloc_bytes: 8192,
-            ..LogOptions::of(&StorageConfig::default())
-        };
+        let options =
+            LogOptions { pre_alloc_bytes: 8192, ..LogOptions::of(&StorageConfig::default()) };
         let log = TxnLog::open(&old, options, Zxid::ZERO, &[]).unwrap();
-        let mut disk = Disk {
-            dir,
-            log,
-            database: Database::new(),
-        };
+        let mut disk = Disk { dir, log, database: Database::new() };
         disk.snapshot(0);
         disk.write(1, 1..=3, Fate::Logged);
         disk
@@ -81,8 +75,7 @@ impl Disk {
                 digest: None,
             };
             if fate != Fate::Stale {
-                self.database
-                    .apply(&entry, &mut Vec::new(), &mut Watches::new());
+                self.database.apply(&entry, &mut Vec::new(), &mut Watches::new());
                 entry.digest = Some(TxnDigest {
                     version: DIGEST_VERSION,
                     tree_digest: self.database.digest(),
@@ -109,10 +102,7 @@ impl Disk {
     }
 
     fn restore(&self, from: &str, at: &str) -> (usize, i32) {
-        succeeds(
-            self.path(),
-            &format!("archive restore {from} --at {at} --data-dir new"),
-        );
+        succeeds(self.path(), &format!("archive restore {from} --at {at} --data-dir new"));
         let new = self.path().join("new/version-2");
         let (database, info) = open_snapshot(&list_snapshots(&new).unwrap()[0]).unwrap();
         assert_eq!(info.digest, Some((info.zxid, database.digest())));
@@ -121,11 +111,7 @@ impl Disk {
     }
 
     fn refuses(&self, from: &str, at: &str, reason: &str) {
-        fails(
-            self.path(),
-            &format!("archive restore {from} --at {at} --data-dir new"),
-            reason,
-        );
+        fails(self.path(), &format!("archive restore {from} --at {at} --data-dir new"), reason);
     }
 }
 
@@ -300,9 +286,7 @@ fn an_archive_with_a_marked_object_or_without_its_end_fails_the_verification() {
     disk.write(1, 4..=5, Fate::Logged);
     let [_, url] = disk.sources();
     let files = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|it| it.unwrap().path());
-    let history = files(disk.path().join("archive"))
-        .find(|it| it.is_dir())
-        .unwrap();
+    let history = files(disk.path().join("archive")).find(|it| it.is_dir()).unwrap();
     let mark_oldest = |dir| {
         let oldest = files(history.join(dir)).min().unwrap();
         fs::write(oldest.with_extension("damaged"), "").unwrap();
@@ -322,10 +306,8 @@ fn a_killed_restore_can_be_repeated_and_a_finished_one_is_not_overwritten() {
     let restore = "archive restore old --at latest --data-dir new";
     // The kernel kills the process when its snapshot exceeds one block.
     let script = format!("ulimit -c 0; ulimit -f 1; exec env --default-signal \"$0\" {restore}");
-    let killed = Command::new("sh")
-        .args(["-c", &script, PROGRAM])
-        .current_dir(disk.path())
-        .output();
+    let killed =
+        Command::new("sh").args(["-c", &script, PROGRAM]).current_dir(disk.path()).output();
     assert!(killed.unwrap().status.signal().is_some());
     let new = disk.path().join("new/version-2");
     assert_eq!(fs::read_dir(&new).unwrap().count(), 1);
@@ -410,9 +392,7 @@ fn init_reports_what_it_restored_and_refuses_a_late_correction() {
 fn a_moment_can_be_an_age_and_is_never_guessed() {
     for (text, age_ms) in [("10 minutes ago", 600_000), ("1d 1s ago", 86_401_000)] {
         let before = now();
-        let Ok(Moment::Time(time)) = text.parse() else {
-            panic!("{text} is no time")
-        };
+        let Ok(Moment::Time(time)) = text.parse() else { panic!("{text} is no time") };
         assert!((before.0..=now().0).contains(&(time.0 + age_ms)));
     }
     for text in ["", "10 minutes", "2026-12-17T10:00:00", "0x-1", "100000002"] {

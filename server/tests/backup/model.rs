@@ -40,13 +40,8 @@ pub(crate) struct Workload {
 type Request = (i32, Encoder);
 
 pub(crate) fn connect(server: &Server, request: Connect) -> Client {
-    let request = Connect {
-        timeout_ms: 600_000,
-        ..request
-    };
-    let client = wait_for("a session", PATIENCE, || {
-        Client::connect(server.client, &request).ok()
-    });
+    let request = Connect { timeout_ms: 600_000, ..request };
+    let client = wait_for("a session", PATIENCE, || Client::connect(server.client, &request).ok());
     client.unwrap()
 }
 
@@ -95,11 +90,7 @@ impl Workload {
         let reader = format!("10.0.0.{}", self.random.below(5));
         let acl = [(ALL, "world", "anyone"), (1, "ip", &reader.clone())];
         let mut body = Encoder::default();
-        let mut new = Node {
-            data,
-            reader,
-            ..Node::default()
-        };
+        let mut new = Node { data, reader, ..Node::default() };
         if self.tree.is_empty() {
             body.string(ROOT).string(&new.data).acl(&acl).int(0);
             self.tree.insert(ROOT.to_owned(), new);
@@ -166,9 +157,7 @@ impl Workload {
         let mut tree = self.states[index].tree.clone();
         tree.retain(|_, node| !node.is_ephemeral);
         for (path, node) in &mut tree {
-            let later = self.states[index..]
-                .iter()
-                .filter_map(|it| it.tree.get(path));
+            let later = self.states[index..].iter().filter_map(|it| it.tree.get(path));
             node.counter = later.map(|it| it.counter).max().unwrap();
         }
         tree
@@ -177,13 +166,7 @@ impl Workload {
 
 /// Reads [`ROOT`] as a client that has seen `last_zxid`.
 pub(crate) fn read_tree(server: &Server, last_zxid: i64) -> Tree {
-    let mut client = connect(
-        server,
-        Connect {
-            last_zxid,
-            ..Connect::default()
-        },
-    );
+    let mut client = connect(server, Connect { last_zxid, ..Connect::default() });
     let (mut tree, mut open) = (Tree::new(), vec![ROOT.to_owned()]);
     while let Some(path) = open.pop() {
         let mut body = Encoder::default();

@@ -18,9 +18,7 @@ const CONFIG: &str = "initLimit=240\nsyncLimit=240\nmaxSessionTimeout=600000\nsn
 
 fn run(dir: &Path, line: &str) -> Output {
     let mut command = Command::new(PROGRAM);
-    command
-        .args(line.split(' '))
-        .env("ZOOKEEPER_PASSWORD", "test");
+    command.args(line.split(' ')).env("ZOOKEEPER_PASSWORD", "test");
     command.current_dir(dir).output().unwrap()
 }
 
@@ -35,30 +33,18 @@ pub(crate) fn fails(dir: &Path, line: &str, reason: &str) {
     let output = run(dir, line);
     assert_eq!(output.status.code(), Some(1), "{line}: {output:?}");
     let error = String::from_utf8(output.stderr).unwrap();
-    assert!(
-        error.lines().last().unwrap().contains(reason),
-        "{line}: {error}"
-    );
+    assert!(error.lines().last().unwrap().contains(reason), "{line}: {error}");
 }
 
 fn configure(layout: &str, config: &str) -> Ensemble {
-    let programs = Programs {
-        server: PROGRAM.into(),
-        classpath: std::env::var("ZOOKEEPER_CLASSPATH").ok(),
-    };
-    Ensemble::configure(
-        &programs,
-        layout,
-        &format!("{CONFIG}{SUPER_DIGEST}{config}"),
-    )
-    .unwrap()
+    let programs =
+        Programs { server: PROGRAM.into(), classpath: std::env::var("ZOOKEEPER_CLASSPATH").ok() };
+    Ensemble::configure(&programs, layout, &format!("{CONFIG}{SUPER_DIGEST}{config}")).unwrap()
 }
 
 /// Adds an archive to a server's zoo.cfg.
 fn add_archive(server: &Server, s3: &S3) -> Location {
-    server
-        .edit_config(|text| text + &s3.config("demo") + "archive.intervalMs=100\n")
-        .unwrap();
+    server.edit_config(|text| text + &s3.config("demo") + "archive.intervalMs=100\n").unwrap();
     let config = read_config(&server.dir.join("zoo.cfg"), &[], IdNeed::Ignored).unwrap();
     Location::of(&config.archive).unwrap()
 }
@@ -67,25 +53,11 @@ fn add_archive(server: &Server, s3: &S3) -> Location {
 fn arguments(archive: &Location, prefix: &str) -> String {
     let endpoint = archive.endpoint.as_ref().unwrap();
     let credentials = archive.credentials_dir.as_ref().unwrap().display();
-    format!(
-        "{} {prefix}endpoint {endpoint} {prefix}credentials-dir {credentials}",
-        archive.url
-    )
+    format!("{} {prefix}endpoint {endpoint} {prefix}credentials-dir {credentials}", archive.url)
 }
 
 fn wait_until_archived(archive: &Location, zxid: i64) {
-    let end = || {
-        Some(
-            Archive::open(archive)
-                .ok()?
-                .ranges()
-                .ok()?
-                .last()?
-                .to
-                .zxid
-                .0,
-        )
-    };
+    let end = || Some(Archive::open(archive).ok()?.ranges().ok()?.last()?.to.zxid.0);
     wait_until("the archive", PATIENCE, || end() >= Some(zxid)).unwrap();
 }
 
@@ -103,21 +75,12 @@ fn start_archived(layout: &str, s3: &S3) -> (Ensemble, Location, Workload) {
 fn start_restored(layout: &str, archive: &Location, at: &str) -> Ensemble {
     let mut ensemble = configure(layout, "");
     let (first, from) = (&ensemble.members[0].dir, arguments(archive, "--"));
-    let output = run(
-        first,
-        &format!("archive restore {from} --at {at} --data-dir data"),
-    );
-    assert!(
-        output.status.success() && output.stderr.is_empty(),
-        "{output:?}"
-    );
+    let output = run(first, &format!("archive restore {from} --at {at} --data-dir data"));
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     for member in &ensemble.members[1..] {
         let copy = member.dir.join("data/version-2");
         fs::create_dir(&copy).unwrap();
-        for file in fs::read_dir(first.join("data/version-2"))
-            .unwrap()
-            .flatten()
-        {
+        for file in fs::read_dir(first.join("data/version-2")).unwrap().flatten() {
             fs::copy(file.path(), copy.join(file.file_name())).unwrap();
         }
     }
@@ -150,27 +113,9 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
     for round in 0..2 {
         workload.run(40);
         let backup = format!("/commands/backup?name={round}");
-        assert_eq!(
-            request(&old.members[0], "POST", &backup, SUPERUSER, b"")
-                .unwrap()
-                .status,
-            200
-        );
-        let newest = || {
-            Some(
-                Archive::open(&archive)
-                    .ok()?
-                    .snapshots()
-                    .ok()?
-                    .last()?
-                    .zxid
-                    .0,
-            )
-        };
-        wait_until("the backup", PATIENCE, || {
-            newest() >= Some(workload.last_zxid())
-        })
-        .unwrap();
+        assert_eq!(request(&old.members[0], "POST", &backup, SUPERUSER, b"").unwrap().status, 200);
+        let newest = || Some(Archive::open(&archive).ok()?.snapshots().ok()?.last()?.zxid.0);
+        wait_until("the backup", PATIENCE, || newest() >= Some(workload.last_zxid())).unwrap();
         let leader = old.leader().unwrap();
         old.members[leader].stop().unwrap();
         old.start_all().unwrap();
@@ -184,27 +129,18 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
         0 => format!("{:#x}", workload.states[index].zxid),
         _ => workload.states[index].time.clone(),
     };
-    wait_until_archived(
-        &archive,
-        workload.client.ask(op::CLOSE_SESSION, &[]).unwrap().zxid,
-    );
+    wait_until_archived(&archive, workload.client.ask(op::CLOSE_SESSION, &[]).unwrap().zxid);
     for &index in &indexes {
         let new = start_restored("S", &archive, &moment(index));
         assert_restored(&new, &workload, index);
         assert_eq!(read_members(&new.members[0]), "");
     }
     // Transactions can't set versions.
-    let content = |tree: Tree| {
-        Vec::from_iter(
-            tree.into_iter()
-                .map(|(path, it)| (path, it.data, it.reader)),
-        )
-    };
+    let content =
+        |tree: Tree| Vec::from_iter(tree.into_iter().map(|(path, it)| (path, it.data, it.reader)));
     let member = &old.members[0];
-    let target = format!(
-        "--server {} --admin 127.0.0.1:{} --user super",
-        member.client, member.admin_port
-    );
+    let target =
+        format!("--server {} --admin 127.0.0.1:{} --user super", member.client, member.admin_port);
     for index in indexes {
         let at = moment(index);
         succeeds(
@@ -225,10 +161,8 @@ fn a_restored_member_has_no_old_sessions_and_grows_to_three_new_members() {
     let s3 = S3::start().unwrap();
     let (old, archive, mut workload) = start_archived("SS", &s3);
     let new_key = ["new sessions get keyed passwords"];
-    wait_until("a key", PATIENCE, || {
-        old.members.iter().any(|it| it.log().contains(new_key[0]))
-    })
-    .unwrap();
+    wait_until("a key", PATIENCE, || old.members.iter().any(|it| it.log().contains(new_key[0])))
+        .unwrap();
     workload.run(30);
     wait_until_archived(&archive, workload.last_zxid());
     let mut new = configure(
@@ -244,9 +178,7 @@ fn a_restored_member_has_no_old_sessions_and_grows_to_three_new_members() {
     let lines: Vec<_> = new.members.iter().map(line).collect();
     for (index, member) in new.members.iter().enumerate() {
         let servers = lines[..=index].join("\n");
-        member
-            .edit_config(|text| text.replace("\nserver.", "\n#") + &servers)
-            .unwrap();
+        member.edit_config(|text| text.replace("\nserver.", "\n#") + &servers).unwrap();
     }
     let from = arguments(&archive, "--restore-");
     succeeds(
@@ -259,10 +191,7 @@ fn a_restored_member_has_no_old_sessions_and_grows_to_three_new_members() {
         let mut request = Encoder::default();
         request.string(line).null().null().long(-1);
         let mut client = connect(&new.members[0], Connect::default());
-        assert_eq!(
-            client.ask(op::RECONFIG, &request.0).unwrap().error,
-            code::OK
-        );
+        assert_eq!(client.ask(op::RECONFIG, &request.0).unwrap().error, code::OK);
     }
     assert_restored(&new, &workload, 29);
     let members = read_members(&new.members[2]);
@@ -301,10 +230,7 @@ fn a_data_directory_of_apaches_server_is_archived_and_restored() {
     let archive = add_archive(java, &s3);
     succeeds(
         &java.dir,
-        &format!(
-            "archive import data {} --from-log-dir logs",
-            arguments(&archive, "--")
-        ),
+        &format!("archive import data {} --from-log-dir logs", arguments(&archive, "--")),
     );
     for index in [10, 50, 99] {
         let new = start_restored("S", &archive, &workload.states[index].time);

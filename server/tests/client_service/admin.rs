@@ -16,23 +16,15 @@ fn four_letter_words_are_answered_as_by_java() {
         let ask = |word| four_letter_word(server.address, word, PATIENCE).unwrap();
         assert_eq!(ask("ruok"), "imok");
         assert_eq!(ask("isro"), "rw");
-        assert_eq!(
-            ask("dump"),
-            "dump is not executed because it is not in the whitelist.\n"
-        );
-        assert_eq!(
-            ask("wchs"),
-            "0 connections watching 0 paths\nTotal watches:0\n"
-        );
+        assert_eq!(ask("dump"), "dump is not executed because it is not in the whitelist.\n");
+        assert_eq!(ask("wchs"), "0 connections watching 0 paths\nTotal watches:0\n");
         let srvr = ask("srvr");
         let lines: Vec<&str> = srvr.lines().collect();
         let format = format!("Zookeeper version: {VERSION}, built on %m/%d/%Y %H:%M GMT");
         let built = jiff::civil::DateTime::strptime(format, lines[0]).unwrap();
         assert!(built.year() >= 2020, "{built}");
-        let labels: Vec<&str> = lines[1..]
-            .iter()
-            .map(|line| line.split(": ").next().unwrap())
-            .collect();
+        let labels: Vec<&str> =
+            lines[1..].iter().map(|line| line.split(": ").next().unwrap()).collect();
         let expected = [
             "Latency min/avg/max",
             "Received",
@@ -44,10 +36,7 @@ fn four_letter_words_are_answered_as_by_java() {
             "Node count",
         ];
         assert_eq!(labels, expected);
-        assert!(
-            srvr.contains("\nMode: standalone\nNode count: 5\n"),
-            "{srvr}"
-        );
+        assert!(srvr.contains("\nMode: standalone\nNode count: 5\n"), "{srvr}");
         let stat = ask("stat");
         assert!(stat.contains("\nClients:\n /127.0.0.1:"), "{stat}");
         let mntr = ask("mntr");
@@ -122,10 +111,7 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         assert!(body.contains("\"command\":\"server_stats\""), "{body}");
         let (code, body) = http_get(address, "/commands/none");
         assert_eq!(code, 200, "as in Java");
-        assert!(
-            body.contains("\"error\":\"Unknown command: none\""),
-            "{body}"
-        );
+        assert!(body.contains("\"error\":\"Unknown command: none\""), "{body}");
         let (_, body) = http_get(address, "/commands/stmk?traceMask=5");
         assert!(body.contains("\"tracemask\":5"), "{body}");
         let (_, body) = http_get(address, "/commands/gtmk");

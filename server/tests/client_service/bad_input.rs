@@ -71,10 +71,8 @@ fn an_invalid_body_is_a_marshalling_error_and_an_unknown_type_closes_the_connect
 fn requests_may_arrive_byte_by_byte_and_be_as_long_as_jute_maxbuffer() {
     with_server(settings(), |server| {
         let mut client = connect(server);
-        let create_and_read = [
-            create(1, "/slow", b"data", 0),
-            read(2, op::GET_DATA, "/slow", false),
-        ];
+        let create_and_read =
+            [create(1, "/slow", b"data", 0), read(2, op::GET_DATA, "/slow", false)];
         for byte in create_and_read.concat() {
             client.write(&[byte]);
         }
@@ -101,10 +99,7 @@ fn a_connection_without_a_connect_request_is_closed() {
 
 fn wait_for_connections(server: &Server, count: usize) {
     let what = format!("the server to hold at most {count} connections");
-    wait_until(&what, PATIENCE, || {
-        server.service.connection_count() <= count
-    })
-    .unwrap();
+    wait_until(&what, PATIENCE, || server.service.connection_count() <= count).unwrap();
 }
 
 #[test]

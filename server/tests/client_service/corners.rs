@@ -19,10 +19,7 @@ fn sync_returns_its_path_as_decoded_text() {
 fn a_reply_to_a_ping_has_the_xid_of_pings_whatever_the_request_had() {
     with_server(settings(), |server| {
         let mut client = connect(server);
-        assert_eq!(
-            client.exchange_ok(&request(7, op::PING, &[])).xid,
-            xid::PING
-        );
+        assert_eq!(client.exchange_ok(&request(7, op::PING, &[])).xid, xid::PING);
     });
 }
 

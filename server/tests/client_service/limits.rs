@@ -86,10 +86,7 @@ fn is_served_beside(fill: impl Fn(&mut Client) + Send + 'static) {
         }
         assert!(memory.closed_connections() > 0);
         drop((client, others));
-        wait_until("the memory to be released", PATIENCE, || {
-            memory.held_bytes() == 0
-        })
-        .unwrap();
+        wait_until("the memory to be released", PATIENCE, || memory.held_bytes() == 0).unwrap();
     });
 }
 
@@ -133,9 +130,7 @@ fn watches_beyond_the_memory_limit_are_refused_and_the_connection_stays_open() {
         };
         let bytes = || {
             let mntr = four_letter_word(server.address, "mntr", PATIENCE).unwrap();
-            let line = mntr
-                .lines()
-                .find_map(|line| line.strip_prefix("zk_watch_memory_bytes\t"));
+            let line = mntr.lines().find_map(|line| line.strip_prefix("zk_watch_memory_bytes\t"));
             line.unwrap().parse::<usize>().unwrap()
         };
         let mut first = connect(server);
@@ -167,10 +162,8 @@ fn connections_of_one_address_are_limited() {
         let clients = [connect(server), connect(server), connect(server)];
         assert_closed(&mut connect_tcp(server.address).unwrap());
         drop(clients);
-        wait_until("the connections to end", PATIENCE, || {
-            server.service.connection_count() == 0
-        })
-        .unwrap();
+        wait_until("the connections to end", PATIENCE, || server.service.connection_count() == 0)
+            .unwrap();
         connect(server);
     });
 }

@@ -24,11 +24,8 @@ use zookeeper_server::ids::ServerId;
 use zookeeper_server::service::Settings;
 
 fn settings() -> Settings {
-    let mut settings = Settings {
-        server_id: ServerId(1),
-        tick_time_ms: 200,
-        ..Settings::default()
-    };
+    let mut settings =
+        Settings { server_id: ServerId(1), tick_time_ms: 200, ..Settings::default() };
     settings.client.min_session_timeout_ms = 400;
     settings.client.max_session_timeout_ms = 40_000;
     let words = ["ruok", "stat", "mntr", "conf", "isro", "wchs"];
@@ -38,11 +35,8 @@ fn settings() -> Settings {
 
 /// Starts a server and runs `test` on a thread that may block.
 fn with_server(settings: Settings, test: impl FnOnce(&Server) + Send + 'static) {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap();
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     runtime.block_on(async move {
         let server = Server::start(settings, any).unwrap();
@@ -58,10 +52,7 @@ fn connect(server: &Server) -> Client {
 
 /// Connects with a new session that has a timeout.
 fn connect_for(server: &Server, timeout_ms: i32) -> Client {
-    let request = Connect {
-        timeout_ms,
-        ..Connect::default()
-    };
+    let request = Connect { timeout_ms, ..Connect::default() };
     Client::connect(server.address, &request).unwrap()
 }
 

@@ -50,10 +50,7 @@ fn reads_and_pings_wait_for_the_writes_before_them() {
         let short = Some(Duration::from_millis(200));
         client.stream.set_read_timeout(short).unwrap();
         let early = client.stream.read(&mut [0]).unwrap_err();
-        assert!(matches!(
-            early.kind(),
-            ErrorKind::WouldBlock | ErrorKind::TimedOut
-        ));
+        assert!(matches!(early.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
         client.stream.set_read_timeout(Some(PATIENCE)).unwrap();
         drop(paused);
         for expected in [1, 2, xid::PING] {

@@ -10,11 +10,7 @@ fn a_new_session_gets_javas_password_and_a_timeout_within_bounds() {
         assert_eq!(client.session.timeout_ms, 400);
         assert_eq!(client.session.id >> 56, 1, "the server's id");
         assert_eq!(client.session.password, password(client.session.id));
-        let request = Connect {
-            timeout_ms: i32::MAX,
-            password: Vec::new(),
-            ..Connect::default()
-        };
+        let request = Connect { timeout_ms: i32::MAX, password: Vec::new(), ..Connect::default() };
         let client = Client::connect(server.address, &request).unwrap();
         assert_eq!(client.session.timeout_ms, 40_000);
     });
@@ -25,10 +21,7 @@ fn clients_older_than_read_only_mode_get_a_response_without_its_field() {
     with_server(settings(), |server| {
         for (read_only, length) in [(None, 36), (Some(false), 37)] {
             let mut stream = connect_tcp(server.address).unwrap();
-            let request = Connect {
-                read_only,
-                ..Connect::default()
-            };
+            let request = Connect { read_only, ..Connect::default() };
             stream.write_all(&request.frame()).unwrap();
             let response = read_frame(&mut stream).unwrap().unwrap();
             assert_eq!(response.len(), length);
@@ -55,17 +48,9 @@ fn a_wrong_password_or_an_unknown_session_is_answered_with_zeros_and_closed() {
         let mut open = connect(server);
         let unknown = 0x0100_0000_0000_0077;
         for (id, password) in [(open.session.id, [1; 16]), (unknown, password(unknown))] {
-            let session = Session {
-                id,
-                password: password.to_vec(),
-                timeout_ms: 10_000,
-            };
+            let session = Session { id, password: password.to_vec(), timeout_ms: 10_000 };
             let mut refused = resume(server, &session);
-            let zeros = Session {
-                id: 0,
-                password: vec![0; 16],
-                timeout_ms: 0,
-            };
+            let zeros = Session { id: 0, password: vec![0; 16], timeout_ms: 0 };
             assert_eq!(refused.session, zeros);
             assert_closed(&mut refused.stream);
         }
@@ -78,10 +63,7 @@ fn a_wrong_password_or_an_unknown_session_is_answered_with_zeros_and_closed() {
 fn a_client_that_has_seen_a_later_zxid_is_disconnected_without_a_response() {
     with_server(settings(), |server| {
         let mut stream = connect_tcp(server.address).unwrap();
-        let request = Connect {
-            last_zxid: i64::MAX,
-            ..Connect::default()
-        };
+        let request = Connect { last_zxid: i64::MAX, ..Connect::default() };
         stream.write_all(&request.frame()).unwrap();
         assert_closed(&mut stream);
     });

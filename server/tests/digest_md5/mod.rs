@@ -37,15 +37,7 @@ fn hex(hash: Md5) -> String {
 
 impl Login<'_> {
     fn proof(&self, a2: &str) -> String {
-        let Login {
-            user,
-            password,
-            realm,
-            nonce,
-            cnonce,
-            uri,
-            authzid,
-        } = self;
+        let Login { user, password, realm, nonce, cnonce, uri, authzid } = self;
         let mut a1 = Md5::new();
         a1.update(Md5::digest(format!("{user}:{realm}:{password}")));
         a1.update(format!(":{nonce}:{cnonce}"));

@@ -20,10 +20,7 @@ fn restore(member: &Server, headers: &str, snapshot: &[u8]) -> (u16, serde_json:
 
 /// Starts a standalone server without a limit on the rate of snapshots.
 fn start_standalone() -> Ensemble {
-    start(
-        "S",
-        &format!("admin.rateLimiterIntervalInMS=0\n{SUPER_DIGEST}"),
-    )
+    start("S", &format!("admin.rateLimiterIntervalInMS=0\n{SUPER_DIGEST}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -37,10 +34,7 @@ async fn a_snapshot_fetched_over_http_can_be_restored_and_survives_a_restart() {
     assert_eq!(response.status, 200, "{head}");
     let size = format!("snapshot_size: {}", snapshot.len());
     assert!(head.contains(&size), "{head}");
-    let zxid = head
-        .lines()
-        .find_map(|line| line.strip_prefix("last_zxid: 0x"))
-        .unwrap();
+    let zxid = head.lines().find_map(|line| line.strip_prefix("last_zxid: 0x")).unwrap();
     let file = member.dir.join(format!("snapshot.{zxid}"));
     fs::write(&file, &snapshot).unwrap();
     let (database, info) = open_snapshot(&SnapshotFile::at(&file).unwrap()).unwrap();
@@ -53,10 +47,7 @@ async fn a_snapshot_fetched_over_http_can_be_restored_and_survives_a_restart() {
     let (status, page) = restore(member, SUPERUSER, &snapshot);
     assert_eq!(status, 200, "{page}");
     let restored = Zxid(page["last_zxid"].as_i64().unwrap());
-    assert!(
-        restored > info.zxid && restored.0 > later.czxid,
-        "the server reuses a zxid"
-    );
+    assert!(restored > info.zxid && restored.0 > later.czxid, "the server reuses a zxid");
 
     for restart in [false, true] {
         if restart {
@@ -94,10 +85,7 @@ async fn an_invalid_snapshot_changes_nothing() {
         let expected = "the request's body is not a valid snapshot: ";
         assert!(error.starts_with(expected), "{error}");
     }
-    client
-        .get_data("/kept")
-        .await
-        .expect("the session continues");
+    client.get_data("/kept").await.expect("the session continues");
 }
 
 #[test]

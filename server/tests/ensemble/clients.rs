@@ -25,10 +25,7 @@ pub(crate) async fn connect(servers: impl ToString) -> Client {
         let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
         match connector.connect(&servers).await {
             Ok(client) => return client,
-            Err(error) => assert!(
-                Instant::now() < deadline,
-                "no session at {servers}: {error}"
-            ),
+            Err(error) => assert!(Instant::now() < deadline, "no session at {servers}: {error}"),
         }
         sleep(Duration::from_millis(50)).await;
     }
@@ -102,11 +99,7 @@ impl Writer {
                 number += 1;
                 let name = format!("{number:010}");
                 let path = format!("{PARENT}/{name}");
-                if client
-                    .create(&path, name.as_bytes(), &PERSISTENT)
-                    .await
-                    .is_ok()
-                {
+                if client.create(&path, name.as_bytes(), &PERSISTENT).await.is_ok() {
                     acknowledged.insert(name);
                     notifier.notify_waiters();
                     longest_gap = longest_gap.max(last.elapsed());
@@ -120,11 +113,7 @@ impl Writer {
             }
             (acknowledged, longest_gap)
         });
-        let writer = Writer {
-            stop,
-            written,
-            task,
-        };
+        let writer = Writer { stop, written, task };
         writer.wait_for_writes(1).await;
         writer
     }

@@ -9,10 +9,7 @@ use serde_json::{Value, json};
 /// Waits for a page without an error: the engine of a stalled machine may not answer in time.
 fn page(member: &Server, command: &str) -> Value {
     let ask = || Some(http::get(member, &format!("/commands/{command}"))?.json());
-    wait_for(command, PATIENCE, || {
-        ask().filter(|page| page["error"].is_null())
-    })
-    .unwrap()
+    wait_for(command, PATIENCE, || ask().filter(|page| page["error"].is_null())).unwrap()
 }
 
 fn word(member: &Server, word: &str) -> String {
@@ -24,10 +21,7 @@ fn commands_report_the_state_of_an_ensemble() {
     let ensemble = start("SSs", "maxSessionTimeout=600000\nsyncLimit=120\n");
     let leader = &ensemble.members[ensemble.leader().unwrap()];
     let observer = &ensemble.members[2];
-    let request = Connect {
-        timeout_ms: 600_000,
-        ..Connect::default()
-    };
+    let request = Connect { timeout_ms: 600_000, ..Connect::default() };
     let mut client = Client::connect(observer.client, &request).unwrap();
     for number in 0..130 {
         assert_eq!(client.create(&format!("/{number}"), b"", 0).unwrap(), 0);
@@ -65,14 +59,8 @@ fn commands_report_the_state_of_an_ensemble() {
     assert_eq!(conf.matches("\nserver.1=").count(), 1, "{conf}");
 
     let stats = page(observer, "server_stats");
-    assert!(
-        stats["client_response"]["max_buffer_size"].as_i64() > Some(0),
-        "{stats}"
-    );
-    assert!(
-        stats["server_stats"]["non_mtlslocal_conn_count"].as_u64() > Some(0),
-        "{stats}"
-    );
+    assert!(stats["client_response"]["max_buffer_size"].as_i64() > Some(0), "{stats}");
+    assert!(stats["server_stats"]["non_mtlslocal_conn_count"].as_u64() > Some(0), "{stats}");
 
     let ports = &page(leader, "zabstate")["election_address"]["all_ports"];
     assert_eq!(ports, &json!([leader.election_port]));
@@ -107,9 +95,7 @@ fn connections_of_the_secure_port_have_their_own_list() {
          ssl.keyStore.location=DIR/key.pem\nssl.trustStore.location=DIR/trust.pem\n"
     );
     let mut ensemble = configure("S", &config);
-    Authority::new("test")
-        .write_stores(&ensemble.members[0].dir)
-        .unwrap();
+    Authority::new("test").write_stores(&ensemble.members[0].dir).unwrap();
     ensemble.start_all().unwrap();
     wait_until("the secure connection", PATIENCE, || {
         let _stream = connect_tcp(([127, 0, 0, 1], port).into()).unwrap();
@@ -127,9 +113,7 @@ fn only_the_superuser_changes_the_log_level() {
     let server = &ensemble.members[0];
     let change = |method, level, header| {
         let path = format!("/commands/log_level?level={level}");
-        http::request(server, method, &path, header, b"")
-            .unwrap()
-            .status
+        http::request(server, method, &path, header, b"").unwrap().status
     };
     assert_eq!(change("POST", "warn", ""), 401);
     assert_eq!(change("GET", "warn", SUPERUSER), 405);
@@ -146,18 +130,9 @@ fn only_the_superuser_changes_the_log_level() {
 
 #[test]
 fn a_member_reports_the_time_since_a_backup_was_downloaded() {
-    let ensemble = start(
-        "S",
-        &format!("admin.rateLimiterIntervalInMS=0\n{SUPER_DIGEST}"),
-    );
+    let ensemble = start("S", &format!("admin.rateLimiterIntervalInMS=0\n{SUPER_DIGEST}"));
     let server = &ensemble.members[0];
-    let age_ms = || {
-        u128::from(
-            page(server, "diagnostics")["without_backup_ms"]
-                .as_u64()
-                .unwrap(),
-        )
-    };
+    let age_ms = || u128::from(page(server, "diagnostics")["without_backup_ms"].as_u64().unwrap());
     let metric = || page(server, "monitor")["last_backup_age_seconds"].as_u64();
     let without_body = http::request(server, "HEAD", "/commands/snapshot", SUPERUSER, b"");
     assert_eq!((without_body.unwrap().status, metric()), (200, None));

@@ -227,10 +227,8 @@ async fn a_standalone_server_with_a_damaged_log_waits_until_an_administrator_acc
     let command = report.split('`').nth(1).expect("the report has a command");
     let mut words = command.split(' ');
     assert_eq!(words.next(), Some("zookeeper-server"), "{report}");
-    let accepted = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"))
-        .args(words)
-        .output()
-        .unwrap();
+    let accepted =
+        Command::new(env!("CARGO_BIN_EXE_zookeeper-server")).args(words).output().unwrap();
     assert!(accepted.status.success(), "{accepted:?}");
     server.wait_until_it_serves().unwrap();
     assert!(has_node(server, "/a").await);

@@ -54,13 +54,8 @@ impl SmallDisk {
             "this test mounts a file system, so it needs root and CAP_SYS_ADMIN"
         );
         let pid = holder.id().to_string();
-        member.wrapper = ["nsenter", "--mount", "--target", &pid, "--"]
-            .map(Into::into)
-            .to_vec();
-        SmallDisk {
-            holder,
-            mount_point,
-        }
+        member.wrapper = ["nsenter", "--mount", "--target", &pid, "--"].map(Into::into).to_vec();
+        SmallDisk { holder, mount_point }
     }
 
     /// Its directory, as seen from outside the namespace.
@@ -129,12 +124,7 @@ impl Load {
         let servers = ensemble.connect_string();
         let client = connect(&servers).await;
         create(&client, PARENT, b"").await;
-        let mut load = Load {
-            client,
-            servers,
-            attempts: 0,
-            acknowledged: BTreeSet::new(),
-        };
+        let mut load = Load { client, servers, attempts: 0, acknowledged: BTreeSet::new() };
         load.write_until_acknowledged().await;
         load
     }
@@ -181,16 +171,11 @@ fn a_member_waits_for_free_space_on_the_disk_of_its_configuration() {
     fs::create_dir(member.dir.join("conf")).unwrap();
     let disk = SmallDisk::mount_at(member, "conf");
     let zoo_cfg = fs::read_to_string(member.dir.join("zoo.cfg")).unwrap();
-    let (servers, others): (Vec<_>, Vec<_>) = zoo_cfg
-        .lines()
-        .partition(|line| line.starts_with("server."));
+    let (servers, others): (Vec<_>, Vec<_>) =
+        zoo_cfg.lines().partition(|line| line.starts_with("server."));
     fs::write(disk.path().join("members"), servers.join("\n")).unwrap();
     let dynamic = disk.mount_point.join("members");
-    let zoo_cfg = format!(
-        "{}\ndynamicConfigFile={}\n",
-        others.join("\n"),
-        dynamic.display()
-    );
+    let zoo_cfg = format!("{}\ndynamicConfigFile={}\n", others.join("\n"), dynamic.display());
     fs::write(member.dir.join("zoo.cfg"), zoo_cfg).unwrap();
     disk.fill();
     for member in &mut ensemble.members {
@@ -287,10 +272,7 @@ fn doctor_reports_a_disk_that_is_nearly_full() {
     ];
     let is_reported = |subject: &String| {
         let mut doctor = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
-        let output = doctor
-            .args(["doctor", "--timeout=60", subject])
-            .output()
-            .unwrap();
+        let output = doctor.args(["doctor", "--timeout=60", subject]).output().unwrap();
         String::from_utf8_lossy(&output.stdout).contains("stops serving. [disk-space]")
     };
     assert!(!subjects.iter().any(is_reported));
@@ -317,10 +299,7 @@ async fn writes_that_add_data_are_refused_only_while_the_quorum_needs_a_low_disk
     assert_eq!(changed.unwrap_err(), Error::NotReadOnly);
     let mut multi = client.new_multi_writer();
     multi.add_create("/new", b"", &PERSISTENT).unwrap();
-    assert_eq!(
-        Error::from(multi.commit().await.unwrap_err()),
-        Error::NotReadOnly
-    );
+    assert_eq!(Error::from(multi.commit().await.unwrap_err()), Error::NotReadOnly);
     multi.add_create("/new", &[0; 5000], &PERSISTENT).unwrap();
     let error = Error::from(multi.commit().await.unwrap_err());
     assert_eq!(error, Error::NotReadOnly);
@@ -345,10 +324,7 @@ async fn a_server_with_autopurge_logs_more_than_its_disk_holds() {
     create(&client, "/n", b"").await;
     for round in 0..18 {
         for _ in 0..8 {
-            client
-                .set_data("/n", &vec![round; 128 << 10], None)
-                .await
-                .unwrap();
+            client.set_data("/n", &vec![round; 128 << 10], None).await.unwrap();
         }
         // The writer must not outrun the deletions on a busy machine.
         let has_space = || {
@@ -386,14 +362,9 @@ async fn a_server_deletes_no_more_history_while_its_file_system_has_not_freed_th
     let server = &ensemble.members[0];
     let client = connect(server.client).await;
     // The reserve includes a snapshot once the purge of the start is over.
-    wait_for_disk(server, |disk| {
-        disk["reserveBytes"].as_u64() > Some(DISK_BYTES / 10)
-    });
+    wait_for_disk(server, |disk| disk["reserveBytes"].as_u64() > Some(DISK_BYTES / 10));
     for _ in 0..64 {
-        client
-            .set_data("/", &vec![1; 64 << 10], None)
-            .await
-            .unwrap();
+        client.set_data("/", &vec![1; 64 << 10], None).await.unwrap();
     }
     // Open files keep their space, as all deleted files do for a while on btrfs.
     let entries = fs::read_dir(disks[0].path().join("version-2")).unwrap();

@@ -20,10 +20,7 @@ fn start_three() -> Ensemble {
 
 /// Runs `zookeeper-server leave`, as a pod does before its server receives SIGTERM.
 fn leave(member: &Server, at_least: u32, at_most: u32) -> Child {
-    leave_command(member, at_least, at_most)
-        .stdout(Stdio::null())
-        .spawn()
-        .unwrap()
+    leave_command(member, at_least, at_most).stdout(Stdio::null()).spawn().unwrap()
 }
 
 fn leave_command(member: &Server, at_least: u32, at_most: u32) -> Command {
@@ -54,11 +51,8 @@ async fn of_two_members_stopped_at_once_the_second_waits_until_the_first_has_res
     for leader_stops_first in [true, false] {
         let leader = ensemble.leader().unwrap();
         let follower = (leader + 1) % 3;
-        let [first, second] = if leader_stops_first {
-            [leader, follower]
-        } else {
-            [follower, leader]
-        };
+        let [first, second] =
+            if leader_stops_first { [leader, follower] } else { [follower, leader] };
         for member in &ensemble.members {
             // The messages below must be of this round.
             fs::write(member.dir.join("log.txt"), "").unwrap();
@@ -89,10 +83,7 @@ async fn of_two_members_stopped_at_once_the_second_waits_until_the_first_has_res
 
 #[test]
 fn a_follower_waits_until_a_silent_leader_is_replaced() {
-    let config = format!(
-        "admin.serverPort={}\ntickTime=1000\nsyncLimit=6\n",
-        free_ports(1)[0]
-    );
+    let config = format!("admin.serverPort={}\ntickTime=1000\nsyncLimit=6\n", free_ports(1)[0]);
     let mut ensemble = configure("SSS", &config);
     use_own_addresses(&ensemble);
     ensemble.start_all().unwrap();
@@ -129,9 +120,7 @@ fn no_member_waits_if_all_are_stopped_at_once() {
     let ensemble = start_three();
     let begun = Instant::now();
     let members = ensemble.members.iter();
-    let mut commands = members
-        .map(|member| leave(member, 2, 60))
-        .collect::<Vec<_>>();
+    let mut commands = members.map(|member| leave(member, 2, 60)).collect::<Vec<_>>();
     commands.iter_mut().for_each(wait_for_end);
     // A member that is needed waits for the whole 60 s.
     assert!(begun.elapsed() < Duration::from_secs(50));
@@ -173,15 +162,10 @@ fn members_get_permission_to_stop_while_their_admin_servers_change_to_tls_and_af
     for (remove, add) in [("", both), (both, only_tls), ("", "")] {
         for index in 0..3 {
             let member = &mut ensemble.members[index];
-            member
-                .edit_config(|text| text.replace(remove, "") + add)
-                .unwrap();
+            member.edit_config(|text| text.replace(remove, "") + add).unwrap();
             let answer = leave_command(member, 0, 60).output().unwrap();
             let answer = String::from_utf8(answer.stdout).unwrap();
-            assert_eq!(
-                answer, "the others are a quorum without it\n",
-                "{member} {add}"
-            );
+            assert_eq!(answer, "the others are a quorum without it\n", "{member} {add}");
             member.stop().unwrap();
             ensemble.leader().unwrap();
             ensemble.start_all().unwrap();

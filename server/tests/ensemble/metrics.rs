@@ -27,10 +27,7 @@ fn connect(server: &Server) -> Client {
 fn wait_for_value(port: MetricsPort, series: &str, range: impl RangeBounds<f64>) {
     let mut last = None;
     let reached = wait_until(series, PATIENCE, || {
-        last = port
-            .scrape()
-            .ok()
-            .and_then(|mut it| it.values.remove(series));
+        last = port.scrape().ok().and_then(|mut it| it.values.remove(series));
         last.is_some_and(|value| range.contains(&value))
     });
     assert!(reached.is_ok(), "{series} is {last:?}");
@@ -68,12 +65,7 @@ fn members_report_their_elections_and_certificates_also_without_a_quorum() {
     ensemble.members[0].kill();
     wait_for_value(ports[1], "serving", ..=0.0);
     wait_for_value(ports[1], "looking_count", 2.0..);
-    for name in [
-        "election_time",
-        "leader_unavailable_time",
-        "socket_closing_time",
-        "dbinittime",
-    ] {
+    for name in ["election_time", "leader_unavailable_time", "socket_closing_time", "dbinittime"] {
         wait_for_value(ports[1], &format!("{name}_count"), 1.0..);
     }
     // The first of January 4096, rcgen's default.
@@ -94,30 +86,19 @@ fn all_formats_report_the_files_and_the_steps_of_a_write() {
     for step in ["request_queue", "fsync", "proposal_commit", "apply"] {
         wait_for_value(port, &format!("{step}_duration_seconds_count"), 2.0..);
     }
-    for (name, file) in [
-        ("log_size_bytes", "log.1"),
-        ("snapshot_size_bytes", "snapshot.0"),
-    ] {
-        let bytes = fs::metadata(server.dir.join("data/version-2").join(file))
-            .unwrap()
-            .len();
+    for (name, file) in [("log_size_bytes", "log.1"), ("snapshot_size_bytes", "snapshot.0")] {
+        let bytes = fs::metadata(server.dir.join("data/version-2").join(file)).unwrap().len();
         wait_for_value(port, name, bytes as f64..=bytes as f64);
         let is_in_mntr = || server.metric(&format!("zk_{name}")) == Ok(bytes as i64);
         wait_until(&format!("{name} in mntr"), PATIENCE, is_in_mntr).unwrap();
-        assert_eq!(
-            get(server, "/commands/monitor").unwrap().json()[name],
-            bytes
-        );
+        assert_eq!(get(server, "/commands/monitor").unwrap().json()[name], bytes);
     }
     let size = port.scrape().unwrap().values["disk_size_bytes{dir=\"log\"}"];
     wait_for_value(port, "disk_free_bytes{dir=\"log\"}", 1.0..size);
     wait_for_value(port, "last_snapshot_age_seconds", 1.0..3_600.0);
     wait_for_value(port, "connection_request_count", 1.0..=1.0);
     let page = port.get("application/openmetrics-text").unwrap();
-    assert!(
-        page.contains("content-type: application/openmetrics-text;"),
-        "{page}"
-    );
+    assert!(page.contains("content-type: application/openmetrics-text;"), "{page}");
     assert!(page.contains("connection_request_count counter\nconnection_request_count_total 1\n"));
     assert!(page.contains("process_cpu_seconds counter\nprocess_cpu_seconds_total "));
     assert!(page.ends_with("\n# EOF\n"));
@@ -125,18 +106,14 @@ fn all_formats_report_the_files_and_the_steps_of_a_write() {
 
 #[test]
 fn refused_clients_are_counted_by_reason() {
-    let (mut ensemble, ports) = with_ports(
-        "S",
-        "largeRequestThreshold=100\nlargeRequestMaxBytes=1000\n",
-    );
+    let (mut ensemble, ports) =
+        with_ports("S", "largeRequestThreshold=100\nlargeRequestMaxBytes=1000\n");
     ensemble.start_all().unwrap();
     let server = &ensemble.members[0];
     let mut login = Encoder::default();
     login.int(0).string("unknown").buffer(b"");
     connect(server).ask(op::AUTH, &login.0).unwrap();
-    connect(server)
-        .create("/large", &[0; 2_000], PERSISTENT)
-        .unwrap_err();
+    connect(server).create("/large", &[0; 2_000], PERSISTENT).unwrap_err();
     for name in ["auth_failed_count", "large_requests_rejected"] {
         wait_for_value(ports[0], name, 1.0..=1.0);
     }
@@ -152,12 +129,7 @@ fn names_of_nodes_appear_only_if_everybody_may_list_the_root_or_a_setting_says_s
     ] {
         let ensemble = crate::ensemble::start("S", &format!("{PATIENT}{config}"));
         let server = &ensemble.members[0];
-        let is_shown = || {
-            get(server, "/commands/monitor")
-                .unwrap()
-                .text()
-                .contains("tenant")
-        };
+        let is_shown = || get(server, "/commands/monitor").unwrap().text().contains("tenant");
         let mut client = connect(server);
         client.create("/tenant", b"", PERSISTENT).unwrap();
         // The reply to a later write proves that the first one is measured.

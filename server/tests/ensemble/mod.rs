@@ -34,10 +34,7 @@ fn configure(layout: &str, config: &str) -> Ensemble {
     let programs = Programs::ours(env!("CARGO_BIN_EXE_zookeeper-server"));
     let mut config = config.to_owned();
     if !config.contains("maxSessionTimeout=") {
-        config.insert_str(
-            0,
-            &format!("maxSessionTimeout={}\n", SESSION_TIMEOUT.as_millis()),
-        );
+        config.insert_str(0, &format!("maxSessionTimeout={}\n", SESSION_TIMEOUT.as_millis()));
     }
     let mut ensemble = Ensemble::configure(&programs, layout, &config).unwrap();
     for member in &mut ensemble.members {
@@ -85,10 +82,7 @@ fn clients_can_exceed_the_soft_limit_of_open_files_but_leave_some_for_the_disk()
     ensemble.members[0].wrapper = ["prlimit", "--nofile=64:256"].map(Into::into).into();
     ensemble.start_all().unwrap();
     let server = &ensemble.members[0];
-    let request = Connect {
-        timeout_ms: 30_000,
-        ..Connect::default()
-    };
+    let request = Connect { timeout_ms: 30_000, ..Connect::default() };
     let connect = |_| harness::Client::connect(server.client, &request).ok();
     let mut clients: Vec<_> = (0..256).map_while(connect).collect();
     assert!(clients.len() > 64, "{} clients", clients.len());
@@ -303,17 +297,11 @@ async fn a_member_synced_with_a_snapshot_knows_ttl_nodes_and_the_configuration()
 async fn garbage_on_any_port_leaves_an_ensemble_serving() {
     let ensemble = start("SSS", "");
     let leader = &ensemble.members[ensemble.leader().unwrap()];
-    for port in [
-        leader.client.port(),
-        leader.quorum_port,
-        leader.election_port,
-        leader.admin_port,
-    ] {
-        for garbage in [
-            &b"\xff\xff\xff\xff\xff\xff\xff\xff"[..],
-            b"GET / HTTP/1.0\r\n\r\n",
-            &[0x7f; 4096],
-        ] {
+    for port in [leader.client.port(), leader.quorum_port, leader.election_port, leader.admin_port]
+    {
+        for garbage in
+            [&b"\xff\xff\xff\xff\xff\xff\xff\xff"[..], b"GET / HTTP/1.0\r\n\r\n", &[0x7f; 4096]]
+        {
             let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
             // The server may close the connection before it has read everything.
             let _closed = stream.write_all(garbage);

@@ -32,11 +32,7 @@ pub(crate) fn doctor(member: &Server) -> String {
 /// Flips a bit of `text` in place.
 fn damage(path: &Path, text: &str) {
     let bytes = fs::read(path).unwrap();
-    let at = bytes
-        .windows(text.len())
-        .position(|it| it == text.as_bytes())
-        .unwrap()
-        + 1;
+    let at = bytes.windows(text.len()).position(|it| it == text.as_bytes()).unwrap() + 1;
     let file = File::options().write(true).open(path).unwrap();
     file.write_all_at(&[bytes[at] ^ 1], at as u64).unwrap();
 }
@@ -53,13 +49,8 @@ fn restart(member: &mut Server) {
 
 /// Starts a server and takes `count` snapshots. Returns all of them, oldest first.
 async fn start_with_snapshots(config: &str, count: usize) -> (harness::Ensemble, Vec<PathBuf>) {
-    let ensemble = start(
-        "S",
-        &format!(
-            "{config}admin.rateLimiterIntervalInMS=0\n{}",
-            http::SUPER_DIGEST
-        ),
-    );
+    let ensemble =
+        start("S", &format!("{config}admin.rateLimiterIntervalInMS=0\n{}", http::SUPER_DIGEST));
     let server = &ensemble.members[0];
     for number in 0..count {
         write(server, &format!("/node{number}")).await;
@@ -67,12 +58,7 @@ async fn start_with_snapshots(config: &str, count: usize) -> (harness::Ensemble,
         assert_eq!(taken.unwrap().status, 200);
     }
     let files = zookeeper_server::storage::list_snapshots(&server.dir.join("data/version-2"));
-    let paths = files
-        .unwrap()
-        .into_iter()
-        .rev()
-        .map(|file| file.path)
-        .collect();
+    let paths = files.unwrap().into_iter().rev().map(|file| file.path).collect();
     (ensemble, paths)
 }
 
@@ -110,10 +96,7 @@ async fn a_damaged_only_snapshot_is_replaced_while_the_server_serves() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_that_is_damaged_on_a_whole_quorum_is_replaced_and_a_lagging_member_gets_its_writes()
 {
-    let mut ensemble = start(
-        "SSS",
-        &format!("{CHECKS}commitLogCount=0\nsnapshotSizeFactor=0\n"),
-    );
+    let mut ensemble = start("SSS", &format!("{CHECKS}commitLogCount=0\nsnapshotSizeFactor=0\n"));
     write(&ensemble.members[0], "/first").await;
     ensemble.members[0].kill();
     // Each restart begins a log and an epoch, so the damaged log's absence leaves no gap in zxids.

@@ -20,19 +20,13 @@ fn connect(member: &Server, request: &Connect) -> Option<Client> {
 }
 
 fn open(member: &Server) -> Client {
-    let request = Connect {
-        timeout_ms: 120_000,
-        ..Connect::default()
-    };
+    let request = Connect { timeout_ms: 120_000, ..Connect::default() };
     connect(member, &request).unwrap()
 }
 
 /// The session as another client knows it, which has only seen its id.
 fn computed(session: &Session) -> Session {
-    Session {
-        password: password(session.id).to_vec(),
-        ..session.clone()
-    }
+    Session { password: password(session.id).to_vec(), ..session.clone() }
 }
 
 fn is_keyed(session: &Session) -> bool {
@@ -111,19 +105,9 @@ fn sessions_continue_while_members_change_to_keyed_passwords_and_back() {
     ensemble.start_all().unwrap();
     let mut sessions = vec![open(&ensemble.members[0]).session];
     for _ in 0..2 {
-        restart_each(
-            &mut ensemble,
-            APACHES_PASSWORDS,
-            KEYED_PASSWORDS,
-            &mut sessions,
-        );
+        restart_each(&mut ensemble, APACHES_PASSWORDS, KEYED_PASSWORDS, &mut sessions);
         sessions.push(open_keyed(&ensemble.members[0]).session);
-        restart_each(
-            &mut ensemble,
-            KEYED_PASSWORDS,
-            APACHES_PASSWORDS,
-            &mut sessions,
-        );
+        restart_each(&mut ensemble, KEYED_PASSWORDS, APACHES_PASSWORDS, &mut sessions);
         // Now Apache's servers can replace the members.
         assert!(!sessions.iter().any(is_keyed), "{sessions:x?}");
     }
@@ -175,17 +159,11 @@ fn a_session_continues_after_its_client_has_met_a_read_only_member_that_cannot_k
     ensemble.members.iter_mut().for_each(Server::kill);
     ensemble.members[0].start().unwrap();
     ensemble.members[0].wait_for_mode("read-only").unwrap();
-    let resume = Connect {
-        read_only: Some(true),
-        ..Connect::resume(&session)
-    };
+    let resume = Connect { read_only: Some(true), ..Connect::resume(&session) };
     let reader = Client::connect(ensemble.members[0].client, &resume).unwrap();
     assert_eq!(reader.session, session);
     // The others may have changed the passwords, so the client has to ask them.
-    let with_other_password = Connect {
-        password: vec![1; 16],
-        ..resume
-    };
+    let with_other_password = Connect { password: vec![1; 16], ..resume };
     let other = Client::connect(ensemble.members[0].client, &with_other_password);
     assert!(other.is_err(), "{other:?}");
     ensemble.start_all().unwrap();

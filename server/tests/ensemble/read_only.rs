@@ -35,10 +35,7 @@ async fn a_member_without_a_quorum_serves_read_only_clients_until_the_quorum_ret
         .with_session_timeout(Duration::from_secs(2))
         .connect(&address.to_string())
         .await;
-    assert!(
-        read_write.is_err(),
-        "a client that needs a read-write server was accepted"
-    );
+    assert!(read_write.is_err(), "a client that needs a read-write server was accepted");
 
     ensemble.members[1].start().unwrap();
     wait_until("a read-write server", PATIENCE, || {

@@ -295,10 +295,8 @@ async fn a_changed_client_port_accepts_new_clients_and_existing_connections_stay
         ensemble.members[index].client = after;
         let moved = [server_line(&ensemble.members[index], "participant")];
         reconfigure(&ensemble.connect_string(), &moved, &[]).await;
-        wait_until("the old port to be closed", PATIENCE, || {
-            TcpStream::connect(before).is_err()
-        })
-        .unwrap();
+        wait_until("the old port to be closed", PATIENCE, || TcpStream::connect(before).is_err())
+            .unwrap();
         drop(other_listener);
         ensemble.members[index].wait_until_it_serves().unwrap();
         assert_eq!(ensemble.leader().unwrap(), leader, "the leader changed");
@@ -358,9 +356,7 @@ async fn a_reconfiguration_that_lists_all_members_changes_their_weights() {
         }
         // Only its own reply shows that the member has the commit.
         let client = connect(ensemble.members[heavy].client).await;
-        let update = EnsembleUpdate::New {
-            ensemble: lines.iter().map(String::as_str),
-        };
+        let update = EnsembleUpdate::New { ensemble: lines.iter().map(String::as_str) };
         let (config, _) = client.update_ensemble(update, None).await.unwrap();
         let config = String::from_utf8(config).unwrap();
         let line = format!("weight.{}={weight}\n", ensemble.members[heavy].id);
@@ -375,10 +371,7 @@ async fn a_reconfiguration_that_lists_all_members_changes_their_weights() {
             let client = connect(member.client).await;
             create(&client, "/alone", b"").await;
         } else {
-            wait_until("the loss of the quorum", PATIENCE, || {
-                member.mode().is_none()
-            })
-            .unwrap();
+            wait_until("the loss of the quorum", PATIENCE, || member.mode().is_none()).unwrap();
             // The election above took less than half a second.
             let end = Instant::now() + Duration::from_secs(2);
             while Instant::now() < end {

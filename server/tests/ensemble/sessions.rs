@@ -57,11 +57,7 @@ async fn a_write_gets_its_own_result_at_every_member_while_one_of_a_lost_connect
             ensemble.members[*paused].resume().unwrap();
         }
         let mode = member.mode();
-        assert_eq!(
-            receive_result(&mut next),
-            (1, code::BAD_VERSION),
-            "{mode:?}"
-        );
+        assert_eq!(receive_result(&mut next), (1, code::BAD_VERSION), "{mode:?}");
         send_set_data(&mut next, -1);
         assert_eq!(receive_result(&mut next), (2, code::OK), "{mode:?}");
     }

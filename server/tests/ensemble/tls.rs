@@ -38,30 +38,16 @@ async fn a_running_ensemble_changes_to_tls_member_by_member_and_then_refuses_pla
     let mut ensemble = start("SSS", STORES);
     write_stores(&authority, &ensemble);
     let writer = Writer::start(&ensemble).await;
-    ensemble
-        .restart_each_with("", "portUnification=true\n")
-        .unwrap();
+    ensemble.restart_each_with("", "portUnification=true\n").unwrap();
     ensemble.restart_each_with("", "sslQuorum=true\n").unwrap();
-    ensemble
-        .restart_each_with("portUnification=true\n", "")
-        .unwrap();
+    ensemble.restart_each_with("portUnification=true\n", "").unwrap();
     writer.wait_for_writes(1).await;
     writer.stop_and_check(&ensemble).await;
     let leader = &ensemble.members[ensemble.leader().unwrap()];
     // The introductions of an observer, and of a member in an election.
     let learner = [&[0, 0, 0, 16][..], &[0; 8], &[255; 8]].concat();
-    let election = [
-        &[255; 6][..],
-        &[0; 2],
-        &[0; 7],
-        &[9, 0, 0, 0, 11],
-        b"127.0.0.1:1",
-    ]
-    .concat();
-    for (port, introduction) in [
-        (leader.quorum_port, learner),
-        (leader.election_port, election),
-    ] {
+    let election = [&[255; 6][..], &[0; 2], &[0; 7], &[9, 0, 0, 0, 11], b"127.0.0.1:1"].concat();
+    for (port, introduction) in [(leader.quorum_port, learner), (leader.election_port, election)] {
         let reply = ask_without_tls(port, &introduction);
         // At most an alert of TLS.
         assert!(reply.is_empty() || reply[0] == 0x15, "{reply:?}");
@@ -73,22 +59,14 @@ async fn a_member_with_a_certificate_of_another_authority_is_refused_by_name() {
     let mut ensemble = configure("SSS", &format!("{STORES}sslQuorum=true\n"));
     write_stores(&Authority::new("members"), &ensemble);
     let stranger = &ensemble.members[2];
-    Authority::new("strangers")
-        .write_stores(&stranger.dir)
-        .unwrap();
+    Authority::new("strangers").write_stores(&stranger.dir).unwrap();
     for member in &mut ensemble.members {
         member.start().unwrap();
     }
-    ensemble.members[..2]
-        .iter_mut()
-        .for_each(|member| member.wait_until_it_serves().unwrap());
+    ensemble.members[..2].iter_mut().for_each(|member| member.wait_until_it_serves().unwrap());
     let refusal = ["`CN=server` (issuer `CN=strangers`", "not trusted"];
     ensemble.members[1].wait_for_line(&refusal).unwrap();
-    assert_eq!(
-        ensemble.members[2].mode(),
-        None,
-        "the stranger has no quorum"
-    );
+    assert_eq!(ensemble.members[2].mode(), None, "the stranger has no quorum");
 }
 
 fn certificate_of(member: &Server) -> Value {
@@ -119,29 +97,19 @@ async fn authority_and_certificates_are_replaced_without_a_restart() {
         }
     };
     trust(&format!("{}{}", old.certificate, new.certificate));
-    wait_for("both authorities", &|report| {
-        report["trusted"].as_array().unwrap().len() == 2
-    });
+    wait_for("both authorities", &|report| report["trusted"].as_array().unwrap().len() == 2);
     let before = certificate_of(&ensemble.members[0])["fingerprint"].clone();
     for member in &ensemble.members {
-        new.issue("member")
-            .write(&member.dir.join("key.pem"))
-            .unwrap();
+        new.issue("member").write(&member.dir.join("key.pem")).unwrap();
     }
-    wait_for("new certificates", &|report| {
-        report["fingerprint"] != before
-    });
+    wait_for("new certificates", &|report| report["fingerprint"] != before);
     trust(&new.certificate);
-    wait_for("the new authority alone", &|report| {
-        report["trusted"].as_array().unwrap().len() == 1
-    });
+    wait_for("the new authority alone", &|report| report["trusted"].as_array().unwrap().len() == 1);
     // A file that can't be used changes nothing, and is reported.
     fs::write(ensemble.members[0].dir.join("key.pem"), "nothing").unwrap();
     let first = &ensemble.members[0];
     wait_until("a problem", PATIENCE, || {
-        certificate_of(first)["problem"]
-            .as_str()
-            .is_some_and(|problem| problem.contains("key.pem"))
+        certificate_of(first)["problem"].as_str().is_some_and(|problem| problem.contains("key.pem"))
     })
     .unwrap();
     // Every connection is made again with the new certificates.
@@ -151,10 +119,7 @@ async fn authority_and_certificates_are_replaced_without_a_restart() {
     for (member, pid) in ensemble.members.iter().zip(pids) {
         assert_eq!(member.pid().unwrap(), pid, "{member} was restarted");
     }
-    let request = Connect {
-        timeout_ms: 600_000,
-        ..Connect::default()
-    };
+    let request = Connect { timeout_ms: 600_000, ..Connect::default() };
     let mut owner = Client::connect(ensemble.members[leader].client, &request).unwrap();
     let created = owner.create("/ephemeral", b"", create_mode::EPHEMERAL);
     assert_eq!(created.unwrap(), code::OK);

@@ -31,10 +31,7 @@ fn with_token(header: &[u8], token: &str) -> Vec<u8> {
 
 impl<'a> Logins<'a> {
     pub(crate) fn new(passwords: &'a [(String, String)]) -> Self {
-        Logins {
-            passwords,
-            challenges: HashMap::new(),
-        }
+        Logins { passwords, challenges: HashMap::new() }
     }
 
     /// Turns a request to Java's server into one to ours, by computing the response to our nonce.
@@ -80,10 +77,7 @@ impl<'a> Logins<'a> {
         let (Some(java_token), Some(our_token)) = tokens else {
             return java.to_vec();
         };
-        let nonces = (
-            directive(java_token, "nonce"),
-            directive(our_token, "nonce"),
-        );
+        let nonces = (directive(java_token, "nonce"), directive(our_token, "nonce"));
         if let (Some(java_nonce), Some(our_nonce)) = nonces {
             let challenge = Challenge {
                 java_nonce: java_nonce.to_owned(),

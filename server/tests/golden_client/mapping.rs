@@ -24,10 +24,7 @@ impl Mapping {
             let ours = [ours.quorum_port, ours.election_port, ours.client.port()];
             java.iter().copied().zip(ours)
         });
-        Mapping {
-            ports: pairs.collect(),
-            ..Mapping::default()
-        }
+        Mapping { ports: pairs.collect(), ..Mapping::default() }
     }
 
     /// Puts our ports into a `server.N` line.

@@ -132,11 +132,7 @@ fn compare_stats(pair: &mut Pair<'_>, mapping: &mut Mapping) -> Outcome {
 /// Compares lists of members, whose version is a zxid.
 fn compare_members(pair: &mut Pair<'_>, mapping: &mut Mapping) -> Outcome {
     let (java, ours) = pair.read(Decoder::string)?;
-    same(
-        "number of members",
-        java.lines().count(),
-        ours.lines().count(),
-    )?;
+    same("number of members", java.lines().count(), ours.lines().count())?;
     for (java, ours) in java.lines().zip(ours.lines()) {
         let version = |line: &str| i64::from_str_radix(line.strip_prefix("version=")?, 16).ok();
         match (version(java), version(ours)) {
@@ -155,10 +151,7 @@ struct Pair<'a> {
 
 impl<'a> Pair<'a> {
     fn new(java: &'a [u8], ours: &'a [u8]) -> Self {
-        Pair {
-            java: Decoder(java),
-            ours: Decoder(ours),
-        }
+        Pair { java: Decoder(java), ours: Decoder(ours) }
     }
 
     fn read<T>(&mut self, read: impl Fn(&mut Decoder<'a>) -> io::Result<T>) -> Outcome<(T, T)> {
@@ -184,9 +177,7 @@ impl<'a> Pair<'a> {
     ) -> Outcome {
         let (java, ours) = self.read(|input| {
             let count = input.int()?;
-            let mut list = (0..count)
-                .map(|_| read(input))
-                .collect::<io::Result<Vec<T>>>()?;
+            let mut list = (0..count).map(|_| read(input)).collect::<io::Result<Vec<T>>>()?;
             list.sort();
             Ok(list)
         })?;

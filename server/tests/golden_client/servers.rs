@@ -45,10 +45,8 @@ pub(crate) fn wait_until_queued(connection: &TcpStream, count: usize) {
         let (_, rest) = rest.split_once("queued=")?;
         rest.split_once(',')?.0.parse::<usize>().ok()
     };
-    wait_until("the requests to be queued", PATIENCE, || {
-        count == 0 || queued() >= Some(count)
-    })
-    .unwrap();
+    wait_until("the requests to be queued", PATIENCE, || count == 0 || queued() >= Some(count))
+        .unwrap();
 }
 
 /// Waits until a server has read `sent_bytes` of requests: one submitted write, and requests that

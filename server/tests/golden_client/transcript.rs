@@ -71,10 +71,7 @@ pub(crate) fn read(text: &str) -> Vec<Scene> {
     for (line, number) in text.lines().zip(1..) {
         if let Some(name) = line.strip_prefix("== ") {
             is_over = false;
-            scenes.push(Scene {
-                name: name.to_owned(),
-                ..Scene::default()
-            });
+            scenes.push(Scene { name: name.to_owned(), ..Scene::default() });
             continue;
         }
         let scene = scenes.last_mut().unwrap();

@@ -57,10 +57,7 @@ struct Server {
 
 impl Server {
     fn new() -> Self {
-        let settings = Settings {
-            server_id: ServerId(1),
-            ..Settings::default()
-        };
+        let settings = Settings { server_id: ServerId(1), ..Settings::default() };
         let service = Service::new(settings, Database::new(), 0);
         let submitted = Arc::new(Submitted::default());
         service.set_consensus(Arc::clone(&submitted) as Arc<dyn Consensus>);
@@ -97,9 +94,7 @@ impl Server {
         self.last = self.last.next();
         let db = self.service.database.read();
         let (check, now) = (SessionCheck::Ok, WallMs(1));
-        let entry = self
-            .preparer
-            .prepare(&db, &write.request, check, self.last, now);
+        let entry = self.preparer.prepare(&db, &write.request, check, self.last, now);
         assert_eq!(entry.header.op, write.request.op, "a refused request");
         entry
     }
@@ -124,12 +119,8 @@ fn frame(op: OpCode, body: &[u8]) -> Vec<u8> {
 }
 
 fn create(path: String) -> Vec<u8> {
-    let request = CreateRequest {
-        path,
-        data: Some(DATA.to_vec().into()),
-        acl: open_unsafe(),
-        flags: 0,
-    };
+    let request =
+        CreateRequest { path, data: Some(DATA.to_vec().into()), acl: open_unsafe(), flags: 0 };
     frame(OpCode::CREATE, &request.to_vec())
 }
 
@@ -137,11 +128,8 @@ fn request(kind: &str, number: usize) -> Vec<u8> {
     match kind {
         "create" => create(format!("{NODE}-{number:04}")),
         "setData" => {
-            let request = SetDataRequest {
-                path: NODE.into(),
-                data: Some(DATA.to_vec().into()),
-                version: -1,
-            };
+            let request =
+                SetDataRequest { path: NODE.into(), data: Some(DATA.to_vec().into()), version: -1 };
             frame(OpCode::SET_DATA, &request.to_vec())
         }
         "getData" => {

@@ -125,12 +125,7 @@ impl Engine {
                 let valid = self.tracker.touch(session, timeout_ms, now);
                 self.service.complete_revalidation(conn, session, valid);
             }
-            Task::Write(WriteRequest {
-                conn,
-                number,
-                request,
-                ..
-            }) => match request.op {
+            Task::Write(WriteRequest { conn, number, request, .. }) => match request.op {
                 OpCode::SYNC => {
                     self.flush();
                     self.service.complete_sync(conn, number);
@@ -138,8 +133,7 @@ impl Engine {
                 OpCode::CREATE_SESSION => {
                     let mut timeout = [0; 4];
                     timeout.copy_from_slice(&request.body[..4]);
-                    self.tracker
-                        .add(request.session, i32::from_be_bytes(timeout), now);
+                    self.tracker.add(request.session, i32::from_be_bytes(timeout), now);
                     self.propose(&request, SessionCheck::Ok);
                 }
                 _ => {
@@ -207,12 +201,7 @@ impl Server {
         // The thread ends when the service and the server are dropped, which hold its channel.
         std::thread::spawn(move || engine.run(&inbox));
         let listener = tokio::spawn(listener.run(Arc::clone(&service)));
-        Ok(Server {
-            service,
-            address,
-            tasks,
-            listener,
-        })
+        Ok(Server { service, address, tasks, listener })
     }
 
     /// Stops processing writes until the returned value is dropped.

@@ -74,10 +74,7 @@ struct Shared {
 
 /// Runs this worker's share of the sessions until the command `close`.
 pub(crate) fn run_worker(task: &str) {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(execute_commands(task));
 }
 
@@ -207,11 +204,7 @@ impl Connection {
             ..Connect::default()
         };
         stream.write_all(&request.frame()).await?;
-        let mut connection = Connection {
-            stream,
-            input: Vec::new(),
-            last_xid: 0,
-        };
+        let mut connection = Connection { stream, input: Vec::new(), last_xid: 0 };
         let response = connection.read_frame().await?;
         let mut response = Decoder(&response);
         let (_protocol_version, timeout_ms) = (response.int()?, response.int()?);

@@ -34,10 +34,8 @@ fn raise_descriptor_limit(wanted: u64) {
     if limit.current.is_none_or(|current| current >= wanted) {
         return;
     }
-    let raised = Rlimit {
-        current: Some(wanted),
-        maximum: limit.maximum.map(|maximum| maximum.max(wanted)),
-    };
+    let raised =
+        Rlimit { current: Some(wanted), maximum: limit.maximum.map(|maximum| maximum.max(wanted)) };
     setrlimit(Resource::Nofile, raised).unwrap_or_else(|error| {
         panic!("{wanted} open files are needed (run as root, or raise `ulimit -n`): {error}")
     });
@@ -77,9 +75,7 @@ fn wait_for_ephemeral_nodes(ensemble: &Ensemble, count: usize) {
 /// The memory of all members without the pages of the program.
 fn memory_bytes(ensemble: &Ensemble) -> u64 {
     let members = ensemble.members.iter();
-    members
-        .map(|member| member.memory_bytes(Memory::Anonymous).unwrap())
-        .sum()
+    members.map(|member| member.memory_bytes(Memory::Anonymous).unwrap()).sum()
 }
 
 #[test]
@@ -110,9 +106,7 @@ fn open_and_expire(ensemble: &Ensemble, count: usize) {
 
     let begun = Instant::now();
     workers.send("open-surviving");
-    wait_until("half of the sessions", || {
-        workers.counts([Opened]) == [half]
-    });
+    wait_until("half of the sessions", || workers.counts([Opened]) == [half]);
     workers.send("open-expiring");
     wait_until("all sessions", || workers.counts([Opened]) == [count]);
     wait_for_ephemeral_nodes(ensemble, count);
@@ -124,9 +118,8 @@ fn open_and_expire(ensemble: &Ensemble, count: usize) {
     let memory_full = memory_bytes(ensemble);
 
     workers.send("disconnect");
-    let expired_in = wait_until("an event for every watch", || {
-        workers.counts(events) == [half, half]
-    });
+    let expired_in =
+        wait_until("an event for every watch", || workers.counts(events) == [half, half]);
     wait_until("the server to close the silent connections", || {
         workers.counts([ClosedByServer]) == [half / 2]
     });

@@ -57,10 +57,7 @@ impl Workers {
                 .spawn()
                 .unwrap();
             let (control, _) = listener.accept().unwrap();
-            Worker {
-                child,
-                control: BufReader::new(control),
-            }
+            Worker { child, control: BufReader::new(control) }
         };
         Workers((0..WORKERS).map(start).collect())
     }

@@ -37,9 +37,7 @@ pub(crate) trait Access {
             return Err(reply.error);
         }
         let entries = Decoder(&reply.body).acl().unwrap().into_iter();
-        Ok(entries
-            .map(|(_, scheme, id)| format!("{scheme}:{id}"))
-            .collect())
+        Ok(entries.map(|(_, scheme, id)| format!("{scheme}:{id}")).collect())
     }
 
     /// Returns `scheme:name` for each identity that the server gives the client, but its address.

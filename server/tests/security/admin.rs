@@ -142,31 +142,14 @@ fn the_audit_log_has_the_requests_of_the_superuser_and_refused_ones() {
         (Some(&alice), get, "", "CN=alice", "401 Unauthorized"),
         (Some(&alice), get, guess, "CN=alice", "403 Forbidden"),
         (Some(&root), get, "", superuser, "success"),
-        (
-            Some(&root),
-            "POST /commands/hand_over",
-            "",
-            superuser,
-            "409 Conflict",
-        ),
-        (
-            Some(&root),
-            "POST /commands/restore",
-            "",
-            superuser,
-            "failure",
-        ),
+        (Some(&root), "POST /commands/hand_over", "", superuser, "409 Conflict"),
+        (Some(&root), "POST /commands/restore", "", superuser, "failure"),
     ] {
         let mut stream = tls_client::connect(&admin.authority, admin.address, holder).unwrap();
         write!(stream, "{request} HTTP/1.1\r\nHost: here\r\n{header}\r\n").unwrap();
         stream.flush().unwrap();
-        member
-            .wait_for_line(&["adminRequest", request, user, result])
-            .unwrap();
+        member.wait_for_line(&["adminRequest", request, user, result]).unwrap();
     }
     let log = member.log();
-    assert!(
-        !log.contains("GET /member") && !log.contains("guess"),
-        "{log}"
-    );
+    assert!(!log.contains("GET /member") && !log.contains("guess"), "{log}");
 }

@@ -66,10 +66,7 @@ fn the_audit_log_has_logins_refused_requests_and_changes_of_access_lists() {
     assert_eq!(bob.create_with_acl("/mine/a", &OPEN), code::NO_AUTH);
     server.members[0].wait_for_line(&["/mine/a"]).unwrap();
     assert_eq!(bob.read("/none"), code::NO_NODE);
-    assert_eq!(
-        log_in(&mut bob, "alice", "a wrong secret").error,
-        code::AUTH_FAILED
-    );
+    assert_eq!(log_in(&mut bob, "alice", "a wrong secret").error, code::AUTH_FAILED);
     let (alice, bob) = (json!(["sasl:alice"]), json!(["digest:bob"]));
     let expected = [
         json!({"user": alice, "operation": "login", "scheme": "sasl", "result": "success"}),
@@ -113,9 +110,7 @@ fn the_audit_log_has_accepted_and_refused_certificates() {
     let (mut server, secure) = start_secure(&ours, "audit.enable=true");
     open(&ours, secure, Some(&ours.issue("alice"))).unwrap();
     assert!(open(&ours, secure, Some(&theirs.issue("mallory"))).is_err());
-    server.members[0]
-        .wait_for_line(&["audit", "`CN=mallory`", "not trusted"])
-        .unwrap();
+    server.members[0].wait_for_line(&["audit", "`CN=mallory`", "not trusted"]).unwrap();
     let mut lines = stop_and_read(&mut server);
     // The fingerprint in the middle differs between runs.
     let error = lines[1].as_object_mut().unwrap().remove("error").unwrap();
@@ -162,10 +157,7 @@ fn the_audit_log_has_sessions_that_expire() {
         return;
     }
     let server = start("audit.enable=true\naudit.writes=true\nminSessionTimeout=100");
-    let request = Connect {
-        timeout_ms: 100,
-        ..Connect::default()
-    };
+    let request = Connect { timeout_ms: 100, ..Connect::default() };
     let client = Client::connect(server.members[0].client, &request).unwrap();
     let session = format!("\"session\":\"{:#x}\"", client.session.id);
     drop(client);
@@ -187,16 +179,8 @@ fn the_audit_log_has_all_writes_if_configured() {
     assert_eq!(client.create("/a", b"", 1).unwrap(), 0);
     let mut multi = Encoder::default();
     multi.multi_header(op::CHECK).string("/a").int(0);
-    multi
-        .multi_header(op::SET_DATA)
-        .string("/a")
-        .buffer(b"x")
-        .int(-1);
-    multi
-        .multi_header(op::DELETE)
-        .string("/a")
-        .int(-1)
-        .multi_end();
+    multi.multi_header(op::SET_DATA).string("/a").buffer(b"x").int(-1);
+    multi.multi_header(op::DELETE).string("/a").int(-1).multi_end();
     assert_eq!(client.request(op::MULTI, &multi).error, 0);
     assert_eq!(client.request(op::MULTI, &multi).error, 0);
     assert_eq!(delete(&mut client, "/a"), code::NO_NODE);
@@ -251,11 +235,7 @@ fn writes_continue_while_the_audit_log_is_blocked_and_dropped_lines_are_counted(
     assert_eq!(client.create(&path, b"", 0).unwrap(), 0);
     let mut multi = Encoder::default();
     for _ in 0..200 {
-        multi
-            .multi_header(op::SET_DATA)
-            .string(&path)
-            .buffer(b"")
-            .int(-1);
+        multi.multi_header(op::SET_DATA).string(&path).buffer(b"").int(-1);
     }
     multi.multi_end();
     // More than one address can have in the blocked batch and in the queue together.
@@ -263,10 +243,6 @@ fn writes_continue_while_the_audit_log_is_blocked_and_dropped_lines_are_counted(
         assert_eq!(client.request(op::MULTI, &multi).error, 0);
     }
     assert_eq!(delete(&mut client, &path), 0);
-    let has_dropped = || {
-        member
-            .metric("zk_audit_lines_dropped")
-            .is_ok_and(|lines| lines > 0)
-    };
+    let has_dropped = || member.metric("zk_audit_lines_dropped").is_ok_and(|lines| lines > 0);
     wait_until("dropped lines", PATIENCE, has_dropped).unwrap();
 }

@@ -46,9 +46,7 @@ fn each_port_names_an_expired_or_foreign_certificate_and_the_reason() {
             assert!(error.contains(alert), "{message}: {error}");
             let names = format!("`CN={name}` (issuer `CN={issuer}`");
             for log in [message, operation] {
-                member
-                    .wait_for_line(&[log, &names, "fingerprint", reason])
-                    .unwrap();
+                member.wait_for_line(&[log, &names, "fingerprint", reason]).unwrap();
             }
         }
     }
@@ -70,13 +68,7 @@ fn a_broken_or_expired_replacement_is_reported_and_the_valid_certificate_stays()
         }
     };
     let expect_warning = |problem| {
-        let line = [
-            "client ports",
-            problem,
-            "CN=server",
-            "fingerprint=",
-            "expires=4096-",
-        ];
+        let line = ["client ports", problem, "CN=server", "fingerprint=", "expires=4096-"];
         member.wait_for_line(&line).unwrap();
         expect_metric(1);
         let address = ([127, 0, 0, 1], port).into();

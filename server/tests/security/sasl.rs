@@ -285,16 +285,8 @@ fn an_invalid_jaas_file_or_scheme_is_refused_with_its_place() {
             jaas,
             "section Server uses Kerberos, which this server does not support",
         ),
-        (
-            "",
-            "sessionRequireClientSASLAuth=true",
-            "the scheme sasl is not active",
-        ),
-        (
-            "",
-            "enforce.auth.enabled=true",
-            "enforce.auth.schemes: must name a scheme",
-        ),
+        ("", "sessionRequireClientSASLAuth=true", "the scheme sasl is not active"),
+        ("", "enforce.auth.enabled=true", "enforce.auth.schemes: must name a scheme"),
     ] {
         fs::write(dir.path().join("jaas.conf"), file).unwrap();
         let (line, _) = refusal(dir.path(), config);

@@ -51,11 +51,7 @@ fn the_configured_hash_determines_the_identities_of_digest() {
     let mut owner = connect(&server);
     owner.auth("digest", "user:pass");
     for (path, hash, expected) in [
-        (
-            "/sha256",
-            "user:70yRTFkWmLJo2zxkFj6v2nIJpjDyNuvw7r8EVGDfcjo=",
-            code::OK,
-        ),
+        ("/sha256", "user:70yRTFkWmLJo2zxkFj6v2nIJpjDyNuvw7r8EVGDfcjo=", code::OK),
         ("/sha1", "user:smGaoVKd/cQkjm7b88GyorAUz20=", code::NO_AUTH),
     ] {
         assert_eq!(owner.create_with_acl(path, &[(ALL, "digest", hash)]), 0);
@@ -66,9 +62,7 @@ fn the_configured_hash_determines_the_identities_of_digest() {
 #[test]
 fn authentication_by_an_inactive_scheme_fails() {
     let server = start("DigestAuthenticationProvider.enabled=false");
-    for scheme in [
-        "digest", "sasl", "x509", "world", "auth", "super", "ensemble", "",
-    ] {
+    for scheme in ["digest", "sasl", "x509", "world", "auth", "super", "ensemble", ""] {
         let mut client = connect(&server);
         let error = client.auth(scheme, "user:pass");
         assert_eq!(error, code::AUTH_FAILED, "{scheme}");

@@ -24,9 +24,7 @@ pub(crate) fn start_with_files(config: &str, write_files: impl FnOnce(&Path)) ->
     let mut ensemble = Ensemble::configure(&programs, layout, config).unwrap();
     let server = &mut ensemble.members[0];
     write_files(&server.dir);
-    let jaas = config
-        .lines()
-        .find(|line| line.starts_with("java.security"));
+    let jaas = config.lines().find(|line| line.starts_with("java.security"));
     if let Some(jaas) = jaas.filter(|_| server.is_java()) {
         // Java reads this from system properties alone.
         let jaas = jaas.replace("DIR", &server.dir.display().to_string());
@@ -48,11 +46,8 @@ pub(crate) fn refusal(dir: &Path, config: &str) -> (String, Option<i32>) {
     let file = dir.join("zoo.cfg");
     let text = format!("dataDir=DIR/data\nclientPort=0\n{config}\n");
     fs::write(&file, text.replace("DIR", &path)).unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"))
-        .arg("run")
-        .arg(file)
-        .output()
-        .unwrap();
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_zookeeper-server")).arg("run").arg(file).output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr).replace(&path, "DIR");
     let last = text.lines().last().unwrap_or_default().to_owned();
     (last, output.status.code())

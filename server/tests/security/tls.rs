@@ -36,10 +36,7 @@ pub(crate) fn open(
     address: SocketAddr,
     holder: Option<&Holder>,
 ) -> io::Result<Client<Tls>> {
-    Client::open(
-        tls_client::connect(authority, address, holder)?,
-        &Connect::default(),
-    )
+    Client::open(tls_client::connect(authority, address, holder)?, &Connect::default())
 }
 
 #[test]
@@ -49,10 +46,7 @@ fn a_certificate_is_an_identity_for_access_lists() {
     let mut alice = open(&ours, secure, Some(&ours.issue("alice"))).unwrap();
     assert_eq!(alice.who_am_i(), ["x509:CN=alice"]);
     assert_eq!(alice.create_with_acl("/mine", &[(ALL, "auth", "")]), 0);
-    assert_eq!(
-        alice.create_with_acl("/bobs", &[(ALL, "x509", "CN=bob")]),
-        0
-    );
+    assert_eq!(alice.create_with_acl("/bobs", &[(ALL, "x509", "CN=bob")]), 0);
     assert_eq!(alice.acl("/mine"), Ok(vec!["x509:CN=alice".to_owned()]));
     assert_eq!(alice.read("/bobs"), code::NO_AUTH);
     let error = alice.create_with_acl("/none", &[(ALL, "x509", "alice")]);
@@ -76,10 +70,7 @@ fn the_superuser_by_certificate_may_read_any_node() {
     let config = "X509AuthenticationProvider.superUser=CN=root";
     let (_server, secure) = start_secure(&ours, config);
     let open = |name| open(&ours, secure, Some(&ours.issue(name))).unwrap();
-    assert_eq!(
-        open("alice").create_with_acl("/mine", &[(ALL, "auth", "")]),
-        0
-    );
+    assert_eq!(open("alice").create_with_acl("/mine", &[(ALL, "auth", "")]), 0);
     assert_eq!(open("root").read("/mine"), 0);
     assert_eq!(open("bob").read("/mine"), code::NO_AUTH);
 }
@@ -140,10 +131,7 @@ fn large_requests_and_replies_pass_through_tls() {
     let data = vec![7; 900_000];
     assert_eq!(alice.create("/big", &data, 0).unwrap(), 0);
     for _ in 0..5 {
-        let reply = alice.request(
-            op::GET_DATA,
-            Encoder::default().string("/big").boolean(false),
-        );
+        let reply = alice.request(op::GET_DATA, Encoder::default().string("/big").boolean(false));
         assert_eq!(reply.error, code::OK);
         assert!(reply.body.starts_with(&Encoder::default().buffer(&data).0));
     }
@@ -189,10 +177,7 @@ fn a_configuration_with_missing_or_invalid_stores_is_refused_in_one_line() {
         ),
     ] {
         let (line, code) = refusal(dir.path(), config);
-        assert!(
-            line.contains(expected),
-            "{line}\ndoes not contain\n{expected}"
-        );
+        assert!(line.contains(expected), "{line}\ndoes not contain\n{expected}");
         assert_eq!(code, Some(2), "{line}");
     }
 }

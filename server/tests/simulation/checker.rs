@@ -60,10 +60,7 @@ impl Checker {
         let earlier = self.proposed.insert(txn.zxid, txn.value);
         assert_eq!(earlier, None, "{} is proposed twice", txn.zxid);
         let outcome = self.spec.propose(leader, txn);
-        require(
-            outcome,
-            format_args!("member {leader} proposes {}", txn.zxid),
-        );
+        require(outcome, format_args!("member {leader} proposes {}", txn.zxid));
     }
 
     /// A quorum has accepted the leader's epoch, and the leader synchronises it.
@@ -108,8 +105,7 @@ impl Checker {
     pub(crate) fn acks_of(&self, zxid: Zxid) -> impl Iterator<Item = usize> {
         let epoch = zxid.epoch();
         let acks = self.acks.range((epoch, 0)..(epoch.next(), 0));
-        acks.filter(move |(_, acked)| **acked >= zxid)
-            .map(|((_, id), _)| *id)
+        acks.filter(move |(_, acked)| **acked >= zxid).map(|((_, id), _)| *id)
     }
 
     /// A configuration becomes active at a member. It must be the same at all members. True for the

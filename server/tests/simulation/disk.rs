@@ -19,17 +19,11 @@ impl Txn {
     /// `None` if the payload can't come from a proposal of the simulation.
     pub(crate) fn of(entry: &Entry) -> Option<Self> {
         let value = *entry.payload.first_chunk()?;
-        Some(Txn {
-            zxid: entry.zxid,
-            value: u64::from_be_bytes(value),
-        })
+        Some(Txn { zxid: entry.zxid, value: u64::from_be_bytes(value) })
     }
 
     pub(crate) fn entry(self) -> Entry {
-        Entry {
-            zxid: self.zxid,
-            payload: Bytes::copy_from_slice(&self.value.to_be_bytes()),
-        }
+        Entry { zxid: self.zxid, payload: Bytes::copy_from_slice(&self.value.to_be_bytes()) }
     }
 }
 
@@ -66,11 +60,7 @@ pub(crate) struct Disk {
 
 impl Disk {
     pub(crate) fn empty(has_marker: bool) -> Self {
-        Disk {
-            has_marker,
-            snapshots: vec![(Zxid::ZERO, Rc::new(Tree::new()))],
-            ..Disk::default()
-        }
+        Disk { has_marker, snapshots: vec![(Zxid::ZERO, Rc::new(Tree::new()))], ..Disk::default() }
     }
 
     /// A disk with a synced log.
@@ -118,11 +108,7 @@ impl Disk {
 
     pub(crate) fn append(&mut self, entry: Entry) {
         let end = self.end();
-        assert!(
-            continues(end, entry.zxid),
-            "a gap in the log: {} after {end}",
-            entry.zxid
-        );
+        assert!(continues(end, entry.zxid), "a gap in the log: {} after {end}", entry.zxid);
         self.log.push(entry);
     }
 
@@ -169,15 +155,8 @@ impl Disk {
     }
 
     pub(crate) fn write_current_epoch(&mut self, epoch: Epoch) {
-        assert!(
-            epoch >= self.current_epoch,
-            "current epoch {epoch} after {}",
-            self.current_epoch
-        );
-        assert!(
-            epoch <= self.accepted_epoch,
-            "epoch {epoch} was not accepted"
-        );
+        assert!(epoch >= self.current_epoch, "current epoch {epoch} after {}", self.current_epoch);
+        assert!(epoch <= self.accepted_epoch, "epoch {epoch} was not accepted");
         self.current_epoch = epoch;
         self.durable_configs = None;
     }
@@ -189,8 +168,7 @@ impl Disk {
 
     pub(crate) fn write_active_config(&mut self, config: Arc<Config>) {
         self.keep_durable_configs();
-        self.proposed_config
-            .take_if(|proposed| proposed.version <= config.version);
+        self.proposed_config.take_if(|proposed| proposed.version <= config.version);
         self.active_config = Some(config);
     }
 
@@ -325,11 +303,7 @@ impl Disk {
         let Some(last) = self.log.len().checked_sub(1) else {
             return false;
         };
-        let first = if random.chance(60) {
-            last
-        } else {
-            random.below(last + 1)
-        };
+        let first = if random.chance(60) { last } else { random.below(last + 1) };
         let before = match first {
             0 => Zxid::ZERO,
             first => self.log[first - 1].zxid,

@@ -21,9 +21,7 @@ impl Simulation {
         let (incarnation, generation) = (member.incarnation, member.disk.generation);
         let (low, high) = member.fsync_ms;
         let at = self.now + self.random.between(low, high);
-        self.schedule(at, id, move |sim| {
-            sim.finish_fsync(id, incarnation, generation)
-        });
+        self.schedule(at, id, move |sim| sim.finish_fsync(id, incarnation, generation));
     }
 
     fn finish_fsync(&mut self, id: usize, incarnation: u64, generation: u64) {
@@ -140,9 +138,7 @@ impl Simulation {
         member.disk.crash(&mut self.random, tears);
         member.end_role();
         self.checker.spec.restart(id);
-        self.network
-            .notifications
-            .retain(|(from, _), _| *from != id);
+        self.network.notifications.retain(|(from, _), _| *from != id);
         self.close_all(id, is_silent);
     }
 
@@ -150,8 +146,7 @@ impl Simulation {
         let connections = self.network.connections.iter();
         let ends = connections.flat_map(|(conn, connection)| {
             let ends = [End::Leader, End::Learner].into_iter();
-            ends.filter(|end| connection[*end].member == id)
-                .map(|end| (*conn, end))
+            ends.filter(|end| connection[*end].member == id).map(|end| (*conn, end))
         });
         for (conn, end) in ends.collect::<Vec<_>>() {
             if !is_silent {
@@ -249,10 +244,7 @@ impl Simulation {
             }
             Output::AnswerPing { .. } => self.send_to_leader(id, Packet::PingAnswer),
             // Each proposal is a packet of its own. The learner may group them differently.
-            Output::ToLearner {
-                conn,
-                message: LeaderMessage::Proposals(batch),
-            } => {
+            Output::ToLearner { conn, message: LeaderMessage::Proposals(batch) } => {
                 for entry in batch.entries() {
                     let message = LeaderMessage::Proposals(entry.into());
                     self.send(conn, End::Learner, Packet::FromLeader(message));
@@ -264,26 +256,14 @@ impl Simulation {
             Output::SnapshotToLearner { conn, zxid } => {
                 assert_eq!(member.last_applied, zxid, "member {id}: snapshot's zxid");
                 let tree = Rc::new(member.tree.clone());
-                let proposed = member
-                    .disk
-                    .proposed_config
-                    .clone()
-                    .filter(|_| !member.serving);
+                let proposed = member.disk.proposed_config.clone().filter(|_| !member.serving);
                 self.counters.snapshots += 1;
                 let end = self.now + self.transfer_ms(&tree);
                 let config = proposed.map_or_else(|| self.config_on_disk(id), Arc::unwrap_or_clone);
-                self.send(
-                    conn,
-                    End::Learner,
-                    Packet::Snapshot(zxid, tree, config.into()),
-                );
+                self.send(conn, End::Learner, Packet::Snapshot(zxid, tree, config.into()));
                 self.start_transfer(id, conn, end, zxid);
             }
-            Output::SearchLog {
-                conn,
-                end,
-                log_from,
-            } => {
+            Output::SearchLog { conn, end, log_from } => {
                 let found = member.disk.entries_after(end, log_from);
                 let found = found.map(|(before, _)| before);
                 let incarnation = member.incarnation;
@@ -294,12 +274,9 @@ impl Simulation {
                     }
                 });
             }
-            Output::LogToLearner {
-                conn,
-                role,
-                after,
-                log_from,
-            } => self.send_log(id, conn, role, after, log_from),
+            Output::LogToLearner { conn, role, after, log_from } => {
+                self.send_log(id, conn, role, after, log_from)
+            }
             Output::CloseLearner { conn, reason } => {
                 self.check_close_reason(id, reason);
                 self.close(conn, End::Leader);
@@ -338,9 +315,7 @@ impl Simulation {
         }
         let at = self.now + self.delay();
         let deadline = self.now + self.params.connect_ms;
-        self.schedule(at, id, move |sim| {
-            sim.connect(id, attempt, leader, deadline)
-        });
+        self.schedule(at, id, move |sim| sim.connect(id, attempt, leader, deadline));
     }
 
     fn send_to_leader(&mut self, id: usize, packet: Packet) {
@@ -351,9 +326,7 @@ impl Simulation {
 
     fn start_transfer(&mut self, id: usize, conn: LearnerConn, end: u64, zxid: Zxid) {
         let at = self.now + 1;
-        self.schedule(at, id, move |sim| {
-            sim.continue_transfer(conn, end.max(at), zxid)
-        });
+        self.schedule(at, id, move |sim| sim.continue_transfer(conn, end.max(at), zxid));
     }
 
     /// Sends the committed transactions of the log after `after`.
@@ -388,11 +361,7 @@ impl Simulation {
     fn enter_epoch(&mut self, id: usize, epoch: Epoch) {
         let member = &mut self.members[id];
         let is_leader = member.accepts_learners;
-        let history_end = if is_leader {
-            member.disk.end()
-        } else {
-            member.newleader_end
-        };
+        let history_end = if is_leader { member.disk.end() } else { member.newleader_end };
         assert!(
             member.disk.synced_end() >= history_end,
             "member {id} enters epoch {epoch} before its log is synced"

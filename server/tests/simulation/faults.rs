@@ -281,11 +281,7 @@ impl Simulation {
                 let one = self.random.below(members);
                 let is_outgoing = self.random.chance(50);
                 for other in (0..members).filter(|other| from_all || *other == one) {
-                    let (from, to) = if is_outgoing {
-                        (id, other)
-                    } else {
-                        (other, id)
-                    };
+                    let (from, to) = if is_outgoing { (id, other) } else { (other, id) };
                     self.network.block(from, to);
                 }
             }
@@ -333,10 +329,7 @@ impl Simulation {
             }
             "crash during truncation or snapshot installation" => {
                 self.members[id].crash_during = Some(|output| {
-                    matches!(
-                        output,
-                        Output::Truncate { .. } | Output::InstallSnapshot { .. }
-                    )
+                    matches!(output, Output::Truncate { .. } | Output::InstallSnapshot { .. })
                 });
             }
             "failed truncation" => self.members[id].next_truncation_fails = true,

@@ -38,11 +38,7 @@ impl LogBytes {
         // Log files are filled with zeros in advance.
         bytes.resize(bytes.len() + 2 * SECTOR_BYTES, 0);
         let offset = random.below(4 * SECTOR_BYTES);
-        LogBytes {
-            bytes,
-            offset,
-            last,
-        }
+        LogBytes { bytes, offset, last }
     }
 
     /// The ranges of `bytes` that are in one sector each.
@@ -98,10 +94,7 @@ impl LogBytes {
         let rest = &self.bytes[at..];
         let is_empty = rest.iter().all(|byte| *byte == 0);
         let tail = tail::classify(rest, (self.offset + at) as u64, last);
-        ParsedLog {
-            intact,
-            is_damaged: !is_empty && !tail.is_torn,
-        }
+        ParsedLog { intact, is_damaged: !is_empty && !tail.is_torn }
     }
 }
 

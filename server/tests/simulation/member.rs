@@ -16,11 +16,7 @@ pub(crate) struct Clock {
 
 impl Default for Clock {
     fn default() -> Self {
-        Clock {
-            jumped_at: 0,
-            jumped_to: 0,
-            rate: 1000,
-        }
+        Clock { jumped_at: 0, jumped_to: 0, rate: 1000 }
     }
 }
 
@@ -33,8 +29,7 @@ impl Clock {
     /// The first time of the simulation at which the clock shows `local`.
     pub(crate) fn time_of(&self, local: NowMs) -> u64 {
         let ahead = local.0.saturating_sub(self.jumped_to);
-        self.jumped_at
-            .saturating_add(ahead.saturating_mul(1000).div_ceil(self.rate))
+        self.jumped_at.saturating_add(ahead.saturating_mul(1000).div_ceil(self.rate))
     }
 
     pub(crate) fn jump(&mut self, now: u64, ms: u64, rate: u64) {

@@ -83,10 +83,7 @@ impl Simulation {
         let Some(connection) = self.network.connections.get(&conn) else {
             return;
         };
-        let (leader, learner) = (
-            connection[End::Leader].member,
-            connection[End::Learner].member,
-        );
+        let (leader, learner) = (connection[End::Leader].member, connection[End::Learner].member);
         if !connection[End::Leader].is_open || connection.is_broken {
             return;
         }
@@ -96,14 +93,8 @@ impl Simulation {
         let interval = self.params.tick_ms / 2;
         let next = self.now + interval;
         let is_blocked = self.network.is_blocked(leader, learner);
-        let (at, end) = if is_blocked {
-            (next, end + interval)
-        } else {
-            (next.min(end), end)
-        };
-        self.schedule(at, leader, move |sim| {
-            sim.continue_transfer(conn, end, zxid)
-        });
+        let (at, end) = if is_blocked { (next, end + interval) } else { (next.min(end), end) };
+        self.schedule(at, leader, move |sim| sim.continue_transfer(conn, end, zxid));
         if is_blocked {
             return;
         }
@@ -115,11 +106,7 @@ impl Simulation {
 
     fn deliver_packet(&mut self, conn: LearnerConn, to: End) {
         let now = self.now;
-        let Network {
-            connections,
-            blocked,
-            ..
-        } = &mut self.network;
+        let Network { connections, blocked, .. } = &mut self.network;
         let Some(connection) = connections.get_mut(&conn) else {
             return;
         };
@@ -254,9 +241,7 @@ impl Simulation {
             self.input(id, Input::LeaderDisconnected);
         } else {
             let retry = self.now + self.random.between(10, 40);
-            self.schedule(retry, id, move |sim| {
-                sim.connect(id, attempt, leader, deadline)
-            });
+            self.schedule(retry, id, move |sim| sim.connect(id, attempt, leader, deadline));
         }
     }
 

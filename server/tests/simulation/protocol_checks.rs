@@ -21,9 +21,7 @@ impl Simulation {
         let (Some(zab), Some(epoch)) = (&member.zab, member.leading_epoch) else {
             return;
         };
-        let last = outputs
-            .iter()
-            .rposition(|it| matches!(it, Output::Deliver(_)));
+        let last = outputs.iter().rposition(|it| matches!(it, Output::Deliver(_)));
         for (at, output) in outputs.iter().enumerate() {
             let Output::Deliver(batch) = output else {
                 continue;
@@ -131,8 +129,7 @@ impl Simulation {
         };
         if !matches!(zab.state(), ZabState::Learning { .. }) {
             let context = format!("{input:?} while {:?}", zab.state());
-            self.checker
-                .reject(id, IllegalStep::MessageIllegal, &context);
+            self.checker.reject(id, IllegalStep::MessageIllegal, &context);
         }
         let message = match &input {
             Input::FromLeader { message } => Some(message),
@@ -169,16 +166,8 @@ impl Simulation {
             return;
         }
         let history = zab.history();
-        assert_eq!(
-            history.end(),
-            member.disk.end(),
-            "member {id}: end of the log"
-        );
-        assert_eq!(
-            history.committed(),
-            member.last_applied,
-            "member {id}: committed"
-        );
+        assert_eq!(history.end(), member.disk.end(), "member {id}: end of the log");
+        assert_eq!(history.committed(), member.last_applied, "member {id}: committed");
         assert!(
             history.durable() <= member.disk.synced_end(),
             "member {id} regards {} as durable, but its disk has synced {}",

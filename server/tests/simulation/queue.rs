@@ -10,10 +10,7 @@ pub(crate) struct EventQueue<T> {
 
 impl<T> EventQueue<T> {
     pub(crate) fn new() -> Self {
-        EventQueue {
-            events: BTreeMap::new(),
-            insertions: 0,
-        }
+        EventQueue { events: BTreeMap::new(), insertions: 0 }
     }
 
     pub(crate) fn push(&mut self, time: u64, event: T) {

@@ -93,9 +93,8 @@ impl Simulation {
     /// - The members without such a longer log are no quorum of the proposed configuration.
     pub(crate) fn is_deadlocked(&self) -> bool {
         let proposed = |id: usize| self.members[id].zab.as_ref()?.proposed_config();
-        let newest = (0..self.members.len())
-            .filter_map(proposed)
-            .max_by_key(|config| config.version);
+        let newest =
+            (0..self.members.len()).filter_map(proposed).max_by_key(|config| config.version);
         let Some(newest) = newest else {
             return false;
         };
@@ -138,11 +137,8 @@ impl Simulation {
 
     /// Changes the role or the address of any member, including the leader.
     fn change_one_member(&mut self, leader: usize, ensemble: &mut Ensemble) {
-        let id = if self.random.chance(20) {
-            leader
-        } else {
-            self.random.below(self.members.len())
-        };
+        let id =
+            if self.random.chance(20) { leader } else { self.random.below(self.members.len()) };
         match self.random.below(7) {
             0..3 => ensemble.set_voter(id),
             3 => ensemble.set_observer(id),

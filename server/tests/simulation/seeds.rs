@@ -90,10 +90,7 @@ fn random_schedules_violate_no_invariant() {
     let first = env_number("SIMULATION_FIRST").unwrap_or(0);
     let seeds = env_number("SIMULATION_SEEDS").unwrap_or(DEFAULT_SEEDS);
     let last = first + seeds - 1;
-    println!(
-        "seeds {first} to {last}; replay one with {}",
-        replay_command(first)
-    );
+    println!("seeds {first} to {last}; replay one with {}", replay_command(first));
     let (totals, failures) = run_seeds(first, seeds);
     if totals.counters.seeds > 0 {
         println!("{totals}");

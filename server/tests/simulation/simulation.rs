@@ -278,10 +278,7 @@ impl Simulation {
             let is_serving = match zab.state() {
                 ZabState::Looking => false,
                 ZabState::Leading { serving } => serving && id == leader,
-                ZabState::Learning {
-                    leader: followed,
-                    serving,
-                } => {
+                ZabState::Learning { leader: followed, serving } => {
                     serving
                         && (member_of(followed) == leader || self.observes_in_epoch_of(leader, id))
                 }

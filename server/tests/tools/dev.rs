@@ -51,18 +51,12 @@ fn suggestions(dev: &Terminal) -> Vec<String> {
 
 impl Developer {
     fn new() -> Self {
-        Developer {
-            home: harness::scratch().unwrap(),
-            port: first_of_free_ports(),
-        }
+        Developer { home: harness::scratch().unwrap(), port: first_of_free_ports() }
     }
 
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
-        command
-            .env("HOME", self.home.path())
-            .env_remove("XDG_STATE_HOME")
-            .current_dir(&self.home);
+        command.env("HOME", self.home.path()).env_remove("XDG_STATE_HOME").current_dir(&self.home);
         command
     }
 
@@ -92,17 +86,12 @@ impl Developer {
     }
 
     fn state(&self, path: &str) -> PathBuf {
-        self.home
-            .path()
-            .join(".local/state/zookeeper-server")
-            .join(path)
+        self.home.path().join(".local/state/zookeeper-server").join(path)
     }
 
     fn open_ports(&self, host: &str) -> usize {
         let ports = self.port..self.port + PORTS;
-        ports
-            .filter(|port| TcpStream::connect((host, *port)).is_ok())
-            .count()
+        ports.filter(|port| TcpStream::connect((host, *port)).is_ok()).count()
     }
 }
 
@@ -110,19 +99,13 @@ impl Developer {
 fn the_tools_write_and_undo_without_options_and_the_data_survives_a_restart() {
     let mut user = Developer::new();
     let dev = start_dev(user.dev());
-    let outputs: Vec<_> = suggestions(&dev)[..3]
-        .iter()
-        .map(|line| user.sh(line))
-        .collect();
+    let outputs: Vec<_> = suggestions(&dev)[..3].iter().map(|line| user.sh(line)).collect();
     let (_, advice) = outputs[2].split_once("run restore with").unwrap();
     let zxid = advice.split_whitespace().last().unwrap();
     user.sh(&(suggestions(&dev)[3].replace("ZXID", zxid) + " --yes"));
     assert!(user.succeed("top --once").contains("leader"));
     let (_, report, _) = run(&mut user.zk("doctor"));
-    assert!(
-        !report.contains("password") && !report.contains("does not answer"),
-        "{report}"
-    );
+    assert!(!report.contains("password") && !report.contains("does not answer"), "{report}");
     interrupt(dev);
 
     user.port = first_of_free_ports();
@@ -183,10 +166,7 @@ fn ctrl_c_and_signals_end_all_members() {
         let user = Developer::new();
         let dev = start_dev(user.dev());
         dev.signal(signal);
-        wait_until("the members' exit", PATIENCE, || {
-            user.open_ports("127.0.0.1") == 0
-        })
-        .unwrap();
+        wait_until("the members' exit", PATIENCE, || user.open_ports("127.0.0.1") == 0).unwrap();
     }
 }
 
@@ -220,20 +200,12 @@ fn explicit_options_win_and_other_servers_get_no_password() {
     let other = other.connect_string();
     let _dev = start_dev(user.dev());
     assert!(user.succeed("shell whoami").contains("super"));
-    assert!(
-        !user
-            .succeed(&format!("shell --server {other} whoami"))
-            .contains("super")
-    );
+    assert!(!user.succeed(&format!("shell --server {other} whoami")).contains("super"));
     let script = format!("printf 'connect {other}\\nwhoami\\n' | '{PROGRAM}' shell");
     assert!(!user.sh(&script).contains("super"));
-    let ids = user.sh(&format!(
-        "ZOOKEEPER_PASSWORD=x '{PROGRAM}' shell --user eve --digest whoami"
-    ));
-    assert!(
-        ids.contains("digest:eve") && !ids.contains("super"),
-        "{ids}"
-    );
+    let ids =
+        user.sh(&format!("ZOOKEEPER_PASSWORD=x '{PROGRAM}' shell --user eve --digest whoami"));
+    assert!(ids.contains("digest:eve") && !ids.contains("super"), "{ids}");
 }
 
 #[test]

@@ -47,27 +47,16 @@ fn start_on_own_machines(variables: &[(&str, &str)]) -> Ensemble {
     let (code, _, errors) = run(Command::new("cc").args(arguments).arg(&library));
     assert_eq!(code, 0, "{errors}");
     for member in &mut ensemble.members {
-        member
-            .variables
-            .push(("LD_PRELOAD".into(), library.clone().into()));
+        member.variables.push(("LD_PRELOAD".into(), library.clone().into()));
     }
-    let variables = variables
-        .iter()
-        .map(|(name, value)| (name.into(), value.into()));
+    let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));
     ensemble.members[2].variables.extend(variables);
     ensemble.start_all().unwrap();
     ensemble
 }
 
 fn connect(server: &Server) -> Client {
-    Client::connect(
-        server.client,
-        &Connect {
-            timeout_ms: 600_000,
-            ..Connect::default()
-        },
-    )
-    .unwrap()
+    Client::connect(server.client, &Connect { timeout_ms: 600_000, ..Connect::default() }).unwrap()
 }
 
 fn exists(path: &str, watch: bool) -> Vec<u8> {
@@ -80,17 +69,13 @@ fn name(server: &Server) -> String {
 
 fn doctor(ensemble: &Ensemble) -> Command {
     let mut command = tool("doctor", ensemble);
-    command
-        .arg("--user=super")
-        .env("ZOOKEEPER_PASSWORD", "change-me");
+    command.arg("--user=super").env("ZOOKEEPER_PASSWORD", "change-me");
     command
 }
 
 fn doctor_of(option: &str, subject: impl AsRef<Path>) -> Command {
     let mut command = Command::new(PROGRAM);
-    command
-        .args(["doctor", "--timeout=60", ANY_DISK, option])
-        .arg(subject.as_ref());
+    command.args(["doctor", "--timeout=60", ANY_DISK, option]).arg(subject.as_ref());
     command
 }
 
@@ -100,14 +85,9 @@ fn findings(command: &mut Command, check: &str) -> String {
     let report: Value = serde_json::from_str(&out).expect(&errors);
     let all = report["findings"].as_array().unwrap().iter();
     let line = |finding: &Value| {
-        ["severity", "problem"]
-            .map(|key| finding[key].as_str().unwrap())
-            .join(": ")
-            + "\n"
+        ["severity", "problem"].map(|key| finding[key].as_str().unwrap()).join(": ") + "\n"
     };
-    all.filter(|finding| finding["check"] == check)
-        .map(line)
-        .collect()
+    all.filter(|finding| finding["check"] == check).map(line).collect()
 }
 
 #[track_caller]
@@ -117,10 +97,7 @@ fn assert_finds(command: &mut Command, check: &str, text: &str) {
 }
 
 fn wait_for_finding(command: impl Fn() -> Command, check: &str, text: &str) {
-    wait_until(text, PATIENCE, || {
-        findings(&mut command(), check).contains(text)
-    })
-    .unwrap();
+    wait_until(text, PATIENCE, || findings(&mut command(), check).contains(text)).unwrap();
 }
 
 #[track_caller]
@@ -146,14 +123,8 @@ fn a_healthy_ensemble_has_no_findings_and_checks_without_permission_are_named() 
     .unwrap();
 
     let (code, out, _) = run(tool("doctor", &ensemble).args([ANY_FSYNC, ANY_DISK, "--skip=lag"]));
-    assert!(
-        out.starts_with("skipped  This check needs the superuser"),
-        "{out}"
-    );
-    assert!(
-        out.ends_with("no problems found, 1 check skipped\n"),
-        "{out}"
-    );
+    assert!(out.starts_with("skipped  This check needs the superuser"), "{out}");
+    assert!(out.ends_with("no problems found, 1 check skipped\n"), "{out}");
     assert_eq!(code, 0);
 }
 
@@ -174,23 +145,11 @@ fn a_public_page_is_requested_without_the_password() {
     let mut command = doctor_of("--admin", listener.local_addr().unwrap().to_string());
     let head = std::thread::spawn(move || {
         let lines = BufReader::new(listener.accept().unwrap().0).lines();
-        lines
-            .map(Result::unwrap)
-            .take_while(|line| !line.is_empty())
-            .collect::<String>()
+        lines.map(Result::unwrap).take_while(|line| !line.is_empty()).collect::<String>()
     });
-    assert_eq!(
-        run(command
-            .arg("--user=super")
-            .env("ZOOKEEPER_PASSWORD", "hunter2"))
-        .0,
-        1
-    );
+    assert_eq!(run(command.arg("--user=super").env("ZOOKEEPER_PASSWORD", "hunter2")).0, 1);
     let head = head.join().unwrap();
-    assert!(
-        head.starts_with("GET /member") && !head.contains("hunter2"),
-        "{head}"
-    );
+    assert!(head.starts_with("GET /member") && !head.contains("hunter2"), "{head}");
 }
 
 #[test]
@@ -198,33 +157,17 @@ fn a_slow_disk_a_wrong_clock_and_a_stopped_member_are_shown_in_a_terminal() {
     let mut ensemble = start_on_own_machines(&[("FSYNC_MS", "200"), ("CLOCK_AHEAD_S", "3600")]);
     let slow = name(&ensemble.members[2]);
     let mut client = connect(&ensemble.members[2]);
-    assert_eq!(
-        client.create("/catalog", &vec![0; 900 << 10], 0).unwrap(),
-        0
-    );
-    wait_for_finding(
-        || doctor(&ensemble),
-        "fsync",
-        &format!("{slow} has a slow disk"),
-    );
+    assert_eq!(client.create("/catalog", &vec![0; 900 << 10], 0).unwrap(), 0);
+    wait_for_finding(|| doctor(&ensemble), "fsync", &format!("{slow} has a slow disk"));
     let follower = usize::from(ensemble.leader().unwrap() == 0);
     ensemble.members[follower].kill();
 
     let mut terminal = Terminal::start(doctor(&ensemble), 100, 60);
     let screen = terminal.wait_for(" warnings");
     terminal.record("doctor");
-    assert!(
-        screen.starts_with("error    A member does not answer"),
-        "{screen}"
-    );
-    assert!(
-        screen.contains(&format!("The clock of {slow} is at least 3")),
-        "{screen}"
-    );
-    assert!(
-        screen.contains("\n         "),
-        "long lines are wrapped: {screen}"
-    );
+    assert!(screen.starts_with("error    A member does not answer"), "{screen}");
+    assert!(screen.contains(&format!("The clock of {slow} is at least 3")), "{screen}");
+    assert!(screen.contains("\n         "), "long lines are wrapped: {screen}");
     assert_eq!(terminal.wait_for_exit().code(), Some(1));
 }
 
@@ -271,64 +214,30 @@ fn standalone_servers_that_should_be_an_ensemble_are_found() {
 fn two_voters_on_one_machine_an_unknown_host_and_missing_backups_are_found() {
     let ensemble = start("SS", "server.3=missing.invalid:1:2:observer\n");
     assert_finds(&mut doctor(&ensemble), "size", "has 2 voters");
-    assert_finds(
-        &mut doctor(&ensemble),
-        "placement",
-        "2 of 2 voters run on one machine",
-    );
-    assert_finds(
-        &mut doctor(&ensemble),
-        "dns",
-        "can't resolve missing.invalid",
-    );
-    assert_finds(
-        doctor(&ensemble).arg("--max-backup-age-hours=0"),
-        "backups",
-        "No backup",
-    );
-    assert_eq!(
-        findings(doctor(&ensemble).arg("--skip=dns,size"), "size"),
-        ""
-    );
+    assert_finds(&mut doctor(&ensemble), "placement", "2 of 2 voters run on one machine");
+    assert_finds(&mut doctor(&ensemble), "dns", "can't resolve missing.invalid");
+    assert_finds(doctor(&ensemble).arg("--max-backup-age-hours=0"), "backups", "No backup");
+    assert_eq!(findings(doctor(&ensemble).arg("--skip=dns,size"), "size"), "");
 }
 
 #[test]
 fn large_nodes_and_too_many_watches_are_found() {
-    let ensemble = start(
-        "S",
-        "jute.maxbuffer=8192\nwatchMaxBytes=20000\nsessionWatchMaxBytes=20000\n",
-    );
+    let ensemble =
+        start("S", "jute.maxbuffer=8192\nwatchMaxBytes=20000\nsessionWatchMaxBytes=20000\n");
     let mut client = connect(&ensemble.members[0]);
     assert_eq!(client.create("/queue", &[0; 5000], 0).unwrap(), 0);
     for number in 0..10 {
-        assert_eq!(
-            client
-                .create(&format!("/queue/{number:01000}"), b"x", 0)
-                .unwrap(),
-            0
-        );
+        assert_eq!(client.create(&format!("/queue/{number:01000}"), b"x", 0).unwrap(), 0);
     }
-    assert_finds(
-        &mut doctor(&ensemble),
-        "large-nodes",
-        "warning: /queue has 4.9 KiB of data",
-    );
-    assert_finds(
-        &mut doctor(&ensemble),
-        "large-nodes",
-        "error: /queue has 10 children",
-    );
+    assert_finds(&mut doctor(&ensemble), "large-nodes", "warning: /queue has 4.9 KiB of data");
+    assert_finds(&mut doctor(&ensemble), "large-nodes", "error: /queue has 10 children");
 
     let is_set = |number: &i32| {
         let reply = client.ask(op::EXISTS, &exists(&format!("/{number}"), true));
         reply.unwrap().error == harness::wire::code::NO_NODE
     };
     let watches = (0..1000).take_while(is_set).count();
-    assert_finds(
-        &mut doctor(&ensemble),
-        "watches",
-        &format!("has {watches} watches"),
-    );
+    assert_finds(&mut doctor(&ensemble), "watches", &format!("has {watches} watches"));
 }
 
 #[test]
@@ -382,16 +291,8 @@ fn a_certificate_is_reported_two_weeks_before_it_expires_and_when_its_file_is_br
         ensemble.start_all().unwrap();
         ensemble
     };
-    assert_finds(
-        &mut doctor(&start_with_days_left(13)),
-        "certificates",
-        "for clients expires on",
-    );
-    assert_finds(
-        &mut doctor(&start_with_days_left(-1)),
-        "certificates",
-        "error: The certificate",
-    );
+    assert_finds(&mut doctor(&start_with_days_left(13)), "certificates", "for clients expires on");
+    assert_finds(&mut doctor(&start_with_days_left(-1)), "certificates", "error: The certificate");
     let ensemble = start_with_days_left(15);
     assert_eq!(findings(&mut doctor(&ensemble), "certificates"), "");
     fs::write(ensemble.members[0].dir.join("key.pem"), "broken").unwrap();
@@ -435,10 +336,7 @@ fn a_data_directory_is_examined_while_it_is_in_use_and_damage_is_found() {
 
     fs::remove_file(data.join("version-2/snapshot.0")).unwrap();
     let (_, out, _) = run(examine().arg("--output=json"));
-    assert!(
-        out.contains(r#""advice":"If the server has a dataLogDir"#),
-        "{out}"
-    );
+    assert!(out.contains(r#""advice":"If the server has a dataLogDir"#), "{out}");
 
     let empty = server.dir.join("version-2");
     fs::create_dir(&empty).unwrap();
@@ -449,10 +347,7 @@ fn a_data_directory_is_examined_while_it_is_in_use_and_damage_is_found() {
 #[test]
 fn risky_manifests_are_reported_and_the_examples_are_not() {
     for example in ["small", "production", "observers", "external"] {
-        assert_silent(&mut doctor_of(
-            "-f",
-            format!("../deploy/examples/{example}.yaml"),
-        ));
+        assert_silent(&mut doctor_of("-f", format!("../deploy/examples/{example}.yaml")));
     }
     let file = tempfile::NamedTempFile::new().unwrap();
     let examine = |text: &str| {
@@ -463,11 +358,7 @@ fn risky_manifests_are_reported_and_the_examples_are_not() {
         ("1", "size", 3),
         ("4", "size", 3),
         ("three", "size", 1),
-        (
-            "3, pod: {nodeSelector: {kubernetes.io/hostname: a}}",
-            "placement",
-            3,
-        ),
+        ("3, pod: {nodeSelector: {kubernetes.io/hostname: a}}", "placement", 3),
         ("3, pod: {affinity: {nodeAffinity: {}}}", "placement", 3),
         ("3, storage: {ephemeral: true}", "storage", 3),
         ("3, config: {autopurge.purgeInterval: 0}", "storage", 3),
@@ -476,10 +367,7 @@ fn risky_manifests_are_reported_and_the_examples_are_not() {
         let head = "kind: Secret\n---\n---\nkind: ZooKeeperCluster\nmetadata: {name: \"a\\e\"}";
         let (code, out, errors) = examine(&format!("{head}\nspec: {{replicas: {spec}}}"));
         assert_eq!(code, expected, "{spec}: {out}{errors}");
-        assert!(
-            out.contains(&format!("[{check}]")) && !out.contains('\x1b'),
-            "{out}"
-        );
+        assert!(out.contains(&format!("[{check}]")) && !out.contains('\x1b'), "{out}");
     }
     examine(r#"{kind: ZooKeeperCluster, metadata: {name: "\x9b"}, spec: {replicas: 1}}"#);
     let (_, out, _) = run(doctor_of("--manifest", &file).arg("--output=json"));

@@ -26,10 +26,7 @@ impl Cluster {
         let users = dir.path().join("users");
         fs::write(&users, "alice=hers").unwrap();
         let config = format!("{SUPERUSER_CONFIG}\nsasl.usersFile={}", users.display());
-        let cluster = Cluster {
-            dir,
-            ensemble: start("S", &config),
-        };
+        let cluster = Cluster { dir, ensemble: start("S", &config) };
         let resource = json!({
             "metadata": {"name": "demo", "namespace": "shop"},
             "spec": {"auth": {"users": [{"name": "alice", "secretName": "alices"}]}},
@@ -89,11 +86,7 @@ fn the_plugin_finds_the_cluster_a_running_pod_and_the_password() {
         assert!(call.ends_with("--kubeconfig=k --namespace=shop --context=c"));
     }
     assert!(shell("--user=alice whoami").1.contains("sasl:alice"));
-    assert!(
-        cluster
-            .read("calls")
-            .ends_with("--context=current --namespace=shop\n")
-    );
+    assert!(cluster.read("calls").ends_with("--context=current --namespace=shop\n"));
     assert_eq!(shell("--anonymous whoami").1, "ip:127.0.0.1\n");
     assert_fails(shell("--user=bob whoami"), "demo has no user bob");
     assert_fails(shell("dmeo whoami"), "dmeo not found");

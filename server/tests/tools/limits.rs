@@ -7,16 +7,10 @@ use harness::{Client, Connect, Encoder, Server, request};
 use std::io::Write as _;
 
 pub(crate) fn log_in(server: &Server, user: &str) -> Client {
-    let request = Connect {
-        timeout_ms: 180_000,
-        ..Connect::default()
-    };
+    let request = Connect { timeout_ms: 180_000, ..Connect::default() };
     let mut client = Client::connect(server.client, &request).unwrap();
     let mut login = Encoder::default();
-    login
-        .int(0)
-        .string("digest")
-        .string(&format!("{user}:change-me"));
+    login.int(0).string("digest").string(&format!("{user}:change-me"));
     assert_eq!(client.ask(op::AUTH, &login.0).unwrap().error, code::OK);
     client
 }
@@ -26,12 +20,7 @@ pub(crate) fn read(path: &str, watch: bool) -> Vec<u8> {
 }
 
 pub(crate) fn write(path: &str) -> Vec<u8> {
-    Encoder::default()
-        .string(path)
-        .buffer(b"new")
-        .int(-1)
-        .0
-        .clone()
+    Encoder::default().string(path).buffer(b"new").int(-1).0.clone()
 }
 
 pub(crate) fn ask(client: &mut Client, op: i32, body: &[u8]) -> i32 {
@@ -40,11 +29,7 @@ pub(crate) fn ask(client: &mut Client, op: i32, body: &[u8]) -> i32 {
 
 pub(crate) fn create_all(client: &mut Client, paths: &[&str]) {
     for path in paths {
-        assert_eq!(
-            client.create(path, &[0; 1000], PERSISTENT).unwrap(),
-            code::OK,
-            "{path}"
-        );
+        assert_eq!(client.create(path, &[0; 1000], PERSISTENT).unwrap(), code::OK, "{path}");
     }
 }
 
@@ -60,10 +45,8 @@ fn creates(paths: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<u8> {
 
 #[test]
 fn requests_above_a_subtrees_rate_are_refused_in_order_and_change_nothing() {
-    let ensemble = start(
-        "S",
-        &format!("{SUPERUSER_CONFIG}\nlimit.app.path=/app\nlimit.app.bytesPerSecond=1"),
-    );
+    let ensemble =
+        start("S", &format!("{SUPERUSER_CONFIG}\nlimit.app.path=/app\nlimit.app.bytesPerSecond=1"));
     let server = &ensemble.members[0];
     let [mut admin, mut client] = ["super", "alice"].map(|user| log_in(server, user));
     create_all(&mut admin, &["/app", "/apple"]);
@@ -77,18 +60,13 @@ fn requests_above_a_subtrees_rate_are_refused_in_order_and_change_nothing() {
         (op::GET_DATA, read("/app/a", false), code::THROTTLED_OP),
         (op::SET_DATA, write("/apple"), code::OK),
         (op::MULTI, creates(["/b", "/app/b"]), code::THROTTLED_OP),
-        (
-            op::MULTI_READ,
-            reads.multi_end().0.clone(),
-            code::THROTTLED_OP,
-        ),
+        (op::MULTI_READ, reads.multi_end().0.clone(), code::THROTTLED_OP),
         (op::EXISTS, read("/b", false), code::NO_NODE),
     ];
     let before = client.ask(op::GET_DATA, &read("/app", false)).unwrap();
     let numbered = || (100..).zip(&requests);
-    let frames: Vec<_> = numbered()
-        .flat_map(|(xid, (op, body, _))| request(xid, *op, body))
-        .collect();
+    let frames: Vec<_> =
+        numbered().flat_map(|(xid, (op, body, _))| request(xid, *op, body)).collect();
     client.stream.write_all(&frames).unwrap();
     for (xid, (_, _, error)) in numbered() {
         let reply = client.receive().unwrap();
@@ -102,10 +80,7 @@ fn requests_above_a_subtrees_rate_are_refused_in_order_and_change_nothing() {
 
 #[test]
 fn a_users_sessions_share_a_rate_but_can_always_ping_and_close() {
-    let ensemble = start(
-        "S",
-        "limit.a.user=digest:alice\nlimit.a.requestsPerSecond=1",
-    );
+    let ensemble = start("S", "limit.a.user=digest:alice\nlimit.a.requestsPerSecond=1");
     let [mut first, mut second, mut bob] =
         ["alice", "alice", "bob"].map(|user| log_in(&ensemble.members[0], user));
     let thousand = creates((0..1000).map(|number| format!("/{number}")));
@@ -146,10 +121,7 @@ fn set_watches_may_exceed_limits_only_after_a_reconnect() {
 
 #[test]
 fn a_long_list_of_children_counts_against_the_rate_of_its_own_session() {
-    let ensemble = start(
-        "S",
-        "limit.all.perSession=true\nlimit.all.bytesPerSecond=100",
-    );
+    let ensemble = start("S", "limit.all.perSession=true\nlimit.all.bytesPerSecond=100");
     let [mut writer, mut reader] = ["alice"; 2].map(|user| log_in(&ensemble.members[0], user));
     let children = creates((0..5000).map(|number| format!("/{number}")));
     assert_eq!(ask(&mut writer, op::MULTI, &children), code::OK);
@@ -160,10 +132,8 @@ fn a_long_list_of_children_counts_against_the_rate_of_its_own_session() {
 
 #[test]
 fn a_session_at_its_limit_of_watches_gets_another_when_one_has_fired() {
-    let ensemble = start(
-        "S",
-        &format!("{SUPERUSER_CONFIG}\nlimit.a.path=/a\nlimit.a.watchesPerSession=2"),
-    );
+    let ensemble =
+        start("S", &format!("{SUPERUSER_CONFIG}\nlimit.a.path=/a\nlimit.a.watchesPerSession=2"));
     let [mut admin, mut client] = ["super", "alice"].map(|user| log_in(&ensemble.members[0], user));
     create_all(&mut admin, &["/a", "/a/1", "/a/2"]);
     let recursive = Encoder::default().string("/a").int(1).0.clone();
@@ -185,10 +155,7 @@ fn a_session_at_its_limit_of_watches_gets_another_when_one_has_fired() {
 
 #[test]
 fn the_limit_on_children_holds_on_every_member_and_within_a_multi() {
-    let ensemble = start(
-        "SSS",
-        "limit.q.user=digest:alice\nlimit.q.path=/q\nlimit.q.children=2",
-    );
+    let ensemble = start("SSS", "limit.q.user=digest:alice\nlimit.q.path=/q\nlimit.q.children=2");
     let [mut alice, mut bob] = ["alice", "bob"].map(|user| log_in(&ensemble.members[0], user));
     create_all(&mut alice, &["/a", "/b", "/q", "/q/1"]);
     ask(&mut alice, op::MULTI, &creates(["/q/2", "/q/3"]));

@@ -16,9 +16,7 @@ use std::process::{Command, Stdio};
 
 fn shell(ensemble: &Ensemble, arguments: &str) -> Command {
     let mut command = tool("shell", ensemble);
-    command
-        .args(arguments.split_whitespace())
-        .current_dir(ensemble.dir());
+    command.args(arguments.split_whitespace()).current_dir(ensemble.dir());
     command
 }
 
@@ -103,16 +101,9 @@ fn zkcli_commands_read_and_change_nodes() {
         > quit
         > ls /never"#,
     );
-    assert!(
-        script(&ensemble, "stat /a")
-            .1
-            .contains("\ndataLength = 10\n")
-    );
+    assert!(script(&ensemble, "stat /a").1.contains("\ndataLength = 10\n"));
     assert!(script(&ensemble, "version").1.contains("3.9.5"));
-    assert_fails(
-        script(&ensemble, "\nset -v 7 /a x\ndelete /a"),
-        "line 2: /a: the version",
-    );
+    assert_fails(script(&ensemble, "\nset -v 7 /a x\ndelete /a"), "line 2: /a: the version");
     assert_fails(script(&ensemble, "deleteall /"), "can't be deleted");
     assert_fails(script(&ensemble, "close\nls /"), "the session is closed");
     assert_fails(script(&ensemble, "redo 0"), "no command 0");
@@ -120,10 +111,7 @@ fn zkcli_commands_read_and_change_nodes() {
     assert!(code == 2 && !errors.contains("hunter2"), "{errors}");
     let (code, _, errors) = script(&ensemble, "craete /b");
     assert!(code == 2 && errors.contains("'create'"), "{errors}");
-    check(
-        &ensemble,
-        "> ls /\n[a, zookeeper]\n> history\n0 - ls /\n1 - history",
-    );
+    check(&ensemble, "> ls /\n[a, zookeeper]\n> history\n0 - ls /\n1 - history");
 }
 
 #[test]
@@ -158,10 +146,7 @@ fn watches_print_events_with_paths_below_the_connect_strings_root() {
         > removewatches /a
         > addWatch -m PERSISTENT /a
         > set /a/b 3";
-    check(
-        &ensemble,
-        &transcript.replace("SERVER", &ensemble.connect_string()),
-    );
+    check(&ensemble, &transcript.replace("SERVER", &ensemble.connect_string()));
     let mut waiting = Terminal::start(shell(&ensemble, "ls -w /team/a"), 80, 24);
     waiting.wait_for("[b]");
     check(&ensemble, "> delete /team/a/b");
@@ -183,16 +168,10 @@ fn a_quota_is_enforced_and_leaves_no_nodes_when_deleted() {
         nodes: 2, soft limit none, hard limit 2
         bytes: 3, soft limit 9, hard limit none",
     );
-    assert_fails(
-        script(&ensemble, "deleteall /zookeeper/quota"),
-        "can't be deleted",
-    );
+    assert_fails(script(&ensemble, "deleteall /zookeeper/quota"), "can't be deleted");
     assert_fails(script(&ensemble, "create /a/b/d"), "QuotaExceeded");
     assert_fails(script(&ensemble, "setquota -n 1 /a"), "/a/b has a quota");
-    assert_fails(
-        script(&ensemble, "setquota -n 1 /a/b/c"),
-        "/a/b has a quota",
-    );
+    assert_fails(script(&ensemble, "setquota -n 1 /a/b/c"), "/a/b has a quota");
     check(
         &ensemble,
         "
@@ -211,22 +190,15 @@ fn a_quota_is_enforced_and_leaves_no_nodes_when_deleted() {
 fn reconfig_takes_zkclis_options() {
     let config = format!("standaloneEnabled=false\nreconfigEnabled=true\n{SUPERUSER_CONFIG}");
     let ensemble = start("S", &config);
-    let as_super = |line: &str| {
-        script(
-            &ensemble,
-            &format!("addauth digest super:change-me\n{line}"),
-        )
-    };
+    let as_super =
+        |line: &str| script(&ensemble, &format!("addauth digest super:change-me\n{line}"));
     let ports = free_ports(2);
     let observer = format!("server.2=127.0.0.1:{}:{}:observer;7", ports[0], ports[1]);
     let (_, added, errors) = as_super(&format!("reconfig -add {observer}"));
     assert!(added.contains("server.2="), "{errors}");
     fs::write(ensemble.dir().join("members"), as_super("config").1).unwrap();
     assert_fails(as_super("reconfig -v ff -remove 2"), "BadVersion");
-    assert_eq!(
-        as_super("reconfig -remove 2").1.matches("server.").count(),
-        1
-    );
+    assert_eq!(as_super("reconfig -remove 2").1.matches("server.").count(), 1);
     let (_, output, errors) = as_super("reconfig -file members\nconfig -c");
     assert!(output.ends_with("127.0.0.1:7\n"), "{output}{errors}");
 }
@@ -240,10 +212,7 @@ fn a_pipe_gets_exact_data_or_json_and_a_terminal_no_control_characters() {
     assert_eq!(run(&mut shell(&ensemble, "get /a")).1, data);
     let output = run(&mut shell(&ensemble, "get /a --output json")).1;
     let node: Value = serde_json::from_str(&output).unwrap();
-    assert_eq!(
-        (&node["data"], &node["stat"]["version"]),
-        (&json!(data), &json!(1))
-    );
+    assert_eq!((&node["data"], &node["stat"]["version"]), (&json!(data), &json!(1)));
     assert!(!output.contains('\u{9b}'));
     Terminal::start(shell(&ensemble, "get /a"), 80, 24).wait_for(r"\u{1b}[2J\u{9b}ä");
     // Unlike a pipe, a socket stays closed while another test's child holds a copy of its other end.
@@ -295,10 +264,7 @@ fn subtrees_are_searched_and_measured_as_far_as_they_are_readable() {
     let result = script(&ensemble, "find /a");
     assert_eq!(result.1, "/a\n/a/b\n/a/b/lock-1\n");
     assert_fails(result, "/a/a: permission denied");
-    assert_fails(
-        script(&ensemble, "export /a file"),
-        "/a/a: permission denied",
-    );
+    assert_fails(script(&ensemble, "export /a file"), "/a/a: permission denied");
     assert!(!ensemble.dir().join("file").exists());
 }
 
@@ -306,10 +272,7 @@ fn subtrees_are_searched_and_measured_as_far_as_they_are_readable() {
 fn an_import_reproduces_an_export_and_overwrites_only_on_request() {
     let ensemble = start("S", "");
     let creates = (0..100).map(|n| format!("create -p /a/{n}/x {n}"));
-    assert_eq!(
-        script(&ensemble, &creates.collect::<Vec<_>>().join("\n")).0,
-        0
-    );
+    assert_eq!(script(&ensemble, &creates.collect::<Vec<_>>().join("\n")).0, 0);
     check(
         &ensemble,
         "
@@ -333,15 +296,9 @@ fn an_import_reproduces_an_export_and_overwrites_only_on_request() {
         Created /b/extra",
     );
     assert_fails(script(&ensemble, "export /b file"), "File exists");
-    assert_fails(
-        script(&ensemble, "import /b file"),
-        "/b/1 exists and differs (2 in",
-    );
+    assert_fails(script(&ensemble, "import /b file"), "/b/1 exists and differs (2 in");
     let (code, output, _) = script(&ensemble, "diff /b --file file");
-    assert_eq!(
-        (code, &*output),
-        (1, "~ /1 data\n~ /2 acl\n+ /3/x\n- /extra\n")
-    );
+    assert_eq!((code, &*output), (1, "~ /1 data\n~ /2 acl\n+ /3/x\n- /extra\n"));
     check(
         &ensemble,
         "
@@ -367,10 +324,7 @@ fn import_and_deleteall_report_nodes_that_they_cannot_change() {
             &format!("create {path} {create}\nimport {path} file --overwrite\nget {path}"),
         )
     };
-    assert_fails(
-        import("new -e", "/e", "world:anyone:cdrwa"),
-        "/e is ephemeral",
-    );
+    assert_fails(import("new -e", "/e", "world:anyone:cdrwa"), "/e is ephemeral");
     for (_, output, errors) in [
         import("old", "/a", "world:anyone:r"),
         import("old world:anyone:ra", "/b", "world:anyone:rw"),
@@ -381,10 +335,7 @@ fn import_and_deleteall_report_nodes_that_they_cannot_change() {
     check(&ensemble, "> get /c\nold");
 
     let lines = "create -p /d/a/b\nsetAcl /d world:anyone:r\ndeleteall /d";
-    assert_fails(
-        script(&ensemble, lines),
-        "1 of 3 nodes are already deleted: /d/a: permission",
-    );
+    assert_fails(script(&ensemble, lines), "1 of 3 nodes are already deleted: /d/a: permission");
 }
 
 #[test]
@@ -424,11 +375,7 @@ fn the_shell_verifies_the_server_and_logs_in_with_a_certificate_or_a_password() 
     }
     for (host, options, reason) in [
         ("127.0.0.1", "--cacert=trust.pem --user=bob", "login failed"),
-        (
-            "127.0.0.1",
-            "--cacert=trust.pem --user=super",
-            "refuses the superuser's login",
-        ),
+        ("127.0.0.1", "--cacert=trust.pem --user=super", "refuses the superuser's login"),
         ("127.0.0.1", "--cacert=other.crt", "UnknownIssuer"),
         ("localhost", "--cacert=trust.pem", "is not for localhost"),
         ("127.0.0.1", "", "TLS"),
@@ -459,11 +406,7 @@ fn a_terminal_has_completion_and_a_history_without_passwords() {
     terminal.send("\x15");
     enter(&mut terminal, "create '/a b' blank");
     assert!(enter(&mut terminal, "get /a\t").contains("\nblank"));
-    for line in [
-        "addauth digest a:hunter2",
-        "adauth digest a:hunter2",
-        " set /shop hunter2",
-    ] {
+    for line in ["addauth digest a:hunter2", "adauth digest a:hunter2", " set /shop hunter2"] {
         enter(&mut terminal, line);
     }
     drop(terminal);
@@ -482,12 +425,8 @@ fn a_terminal_has_completion_and_a_history_without_passwords() {
 fn the_session_its_logins_and_its_watches_survive_a_killed_server() {
     let mut ensemble = start("S", "");
     let mut terminal = Terminal::start(shell(&ensemble, ""), 100, 40);
-    for line in [
-        "addauth digest a:b",
-        "create -e /e mine auth::r",
-        "stat -w /new",
-        "addWatch /all",
-    ] {
+    for line in ["addauth digest a:b", "create -e /e mine auth::r", "stat -w /new", "addWatch /all"]
+    {
         enter(&mut terminal, line);
     }
     ensemble.members[0].kill();

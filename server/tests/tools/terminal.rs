@@ -16,9 +16,8 @@ use vt100::{Cell, Color, Parser};
 
 const BACKGROUND: &str = "#1e2127";
 const FOREGROUND: &str = "#dcdfe4";
-const PALETTE: [&str; 8] = [
-    "#7f848e", "#e06c75", "#98c379", "#e5c07b", "#61afef", "#c678dd", "#56b6c2", FOREGROUND,
-];
+const PALETTE: [&str; 8] =
+    ["#7f848e", "#e06c75", "#98c379", "#e5c07b", "#61afef", "#c678dd", "#56b6c2", FOREGROUND];
 const CELL_WIDTH: usize = 8;
 const CELL_HEIGHT: usize = 18;
 
@@ -37,12 +36,7 @@ impl Terminal {
         grantpt(&keyboard).unwrap();
         unlockpt(&keyboard).unwrap();
         let name = ptsname(&keyboard, Vec::new()).unwrap();
-        let size = Winsize {
-            ws_row: rows,
-            ws_col: columns,
-            ws_xpixel: 0,
-            ws_ypixel: 0,
-        };
+        let size = Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
         let device = || open(&name, flags, Mode::empty()).unwrap();
         command.stdin(device()).stdout(device()).stderr(device());
         command.env("TERM", "xterm-256color").env_remove("NO_COLOR");
@@ -53,9 +47,7 @@ impl Terminal {
             Ok(rustix::process::ioctl_tiocsctty(&device)?)
         };
         // SAFETY: The closure makes two system calls. It allocates nothing and takes no lock.
-        let program = unsafe { command.pre_exec(control_terminal) }
-            .spawn()
-            .unwrap();
+        let program = unsafe { command.pre_exec(control_terminal) }.spawn().unwrap();
         let (sender, output) = mpsc::channel();
         let mut reader = keyboard.try_clone().unwrap();
         std::thread::spawn(move || {
@@ -65,12 +57,7 @@ impl Terminal {
             }
         });
         let parser = Parser::new(rows.try_into().unwrap(), columns.try_into().unwrap(), 0);
-        Terminal {
-            program,
-            keyboard,
-            output,
-            parser,
-        }
+        Terminal { program, keyboard, output, parser }
     }
 
     /// Types keys. Enter is `\r`.
@@ -168,16 +155,9 @@ fn style(cell: &Cell) -> (&'static str, &'static str, bool) {
         Color::Idx(index) => PALETTE[usize::from(index) % PALETTE.len()],
         _ => default,
     };
-    let text = color(
-        cell.fgcolor(),
-        if cell.dim() { PALETTE[0] } else { FOREGROUND },
-    );
+    let text = color(cell.fgcolor(), if cell.dim() { PALETTE[0] } else { FOREGROUND });
     let background = color(cell.bgcolor(), BACKGROUND);
-    if cell.inverse() {
-        (background, text, cell.bold())
-    } else {
-        (text, background, cell.bold())
-    }
+    if cell.inverse() { (background, text, cell.bold()) } else { (text, background, cell.bold()) }
 }
 
 impl Drop for Terminal {

@@ -28,9 +28,7 @@ fn first_row<'a>(screen: &'a str, heading: &str) -> &'a str {
 /// Reads as fast as possible until `stop` is closed. Returns the rates of answers and refusals.
 fn flood(mut client: Client, stop: &Receiver<()>) -> [f64; 2] {
     let body = read("/jobs/queue", false);
-    let frames: Vec<_> = (0..1000)
-        .flat_map(|xid| request(xid, op::GET_CHILDREN, &body))
-        .collect();
+    let frames: Vec<_> = (0..1000).flat_map(|xid| request(xid, op::GET_CHILDREN, &body)).collect();
     let (started, mut counts) = (Instant::now(), [0.0; 2]);
     while stop.try_recv() == Err(TryRecvError::Empty) {
         client.stream.write_all(&frames).unwrap();
@@ -76,10 +74,7 @@ fn name_one_among_500(limit: &str, inspect: impl FnOnce(&mut Terminal)) -> [f64;
         assert_eq!(ask(client, op::SET_DATA, &write("/status")), code::OK);
     }
     let session = format!("{:#x}", culprit.session.id);
-    let name = format!(
-        "{} {session} digest:batch",
-        culprit.stream.local_addr().unwrap()
-    );
+    let name = format!("{} {session} digest:batch", culprit.stream.local_addr().unwrap());
     let mut top = Terminal::start(tool("top", &ensemble), 100, 30);
     top.wait_for("leader");
     thread::scope(|scope| {
@@ -150,17 +145,10 @@ fn json_has_each_measure_for_clients_users_paths_and_operations() {
         ("operations", "getData", "bytes", 5 * (21 + 1092)),
         ("operations", "notification", "bytes", 36),
     ] {
-        assert_eq!(
-            count(list, key, measure).round(),
-            f64::from(expected),
-            "{key} {measure}"
-        );
+        assert_eq!(count(list, key, measure).round(), f64::from(expected), "{key} {measure}");
         assert!(count(list, key, "time_ms") > 0.0);
     }
-    assert_eq!(
-        view["clients"][0]["key"]["session"],
-        format!("{:#x}", alice.session.id)
-    );
+    assert_eq!(view["clients"][0]["key"]["session"], format!("{:#x}", alice.session.id));
     assert_eq!(view["members"][0]["role"], "standalone");
     assert!(view["members"][0]["disk_free_bytes"].as_u64() > Some(0));
 }
@@ -183,9 +171,7 @@ fn the_live_view_follows_keys_escapes_names_and_shows_a_member_that_hangs() {
             && first_row(screen, "PATH").starts_with("/x/y")
     });
     top.send("s");
-    top.wait_until("the large user", |screen| {
-        first_row(screen, "USER").contains("large")
-    });
+    top.wait_until("the large user", |screen| first_row(screen, "USER").contains("large"));
     server.pause().unwrap();
     top.wait_for("has not answered for");
     server.resume().unwrap();
@@ -198,20 +184,9 @@ fn the_live_view_follows_keys_escapes_names_and_shows_a_member_that_hangs() {
 #[test]
 fn a_pipe_gets_plain_text_until_it_is_closed() {
     let ensemble = start("S", "");
-    let mut top = tool("top", &ensemble)
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let lines = BufReader::new(top.stdout.take().unwrap())
-        .lines()
-        .map(Result::unwrap);
-    assert_eq!(
-        lines
-            .filter(|line| line.starts_with("MEMBER"))
-            .take(2)
-            .count(),
-        2
-    );
+    let mut top = tool("top", &ensemble).stdout(Stdio::piped()).spawn().unwrap();
+    let lines = BufReader::new(top.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert_eq!(lines.filter(|line| line.starts_with("MEMBER")).take(2).count(), 2);
     assert!(top.wait().unwrap().success());
 }
 

@@ -27,10 +27,7 @@ fn start_with(layout: &str, config: &str) -> Ensemble {
 fn command(ensemble: &Ensemble, line: &str) -> Command {
     let mut words = line.split_whitespace();
     let mut command = tool(words.next().unwrap(), ensemble);
-    command
-        .arg("--user=super")
-        .args(words)
-        .env("ZOOKEEPER_PASSWORD", "change-me");
+    command.arg("--user=super").args(words).env("ZOOKEEPER_PASSWORD", "change-me");
     command
 }
 
@@ -51,36 +48,26 @@ fn zk(ensemble: &Ensemble, line: &str) -> String {
 fn zk_json(ensemble: &Ensemble, line: &str) -> Vec<Value> {
     let (code, output, errors) = run(command(ensemble, line).arg("--output=json"));
     assert_eq!(code, 0, "{errors}");
-    output
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect()
+    output.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 /// Runs commands of the shell, separated by semicolons.
 #[track_caller]
 fn script(ensemble: &Ensemble, commands: &str) -> String {
     let mut input = tempfile::tempfile().unwrap();
-    input
-        .write_all(commands.replace(';', "\n").as_bytes())
-        .unwrap();
+    input.write_all(commands.replace(';', "\n").as_bytes()).unwrap();
     input.rewind().unwrap();
     succeed(command(ensemble, "shell").stdin(input))
 }
 
 fn last_change(ensemble: &Ensemble) -> String {
-    zk_json(ensemble, "history / -R --limit=1")[0]["zxid"]
-        .as_str()
-        .unwrap()
-        .to_owned()
+    zk_json(ensemble, "history / -R --limit=1")[0]["zxid"].as_str().unwrap().to_owned()
 }
 
 /// The command that follows `advice` in a tool's output.
 #[track_caller]
 fn advised(output: &str, advice: &str) -> String {
-    let (_, rest) = output
-        .split_once(&format!("{advice}, run restore with"))
-        .expect(output);
+    let (_, rest) = output.split_once(&format!("{advice}, run restore with")).expect(output);
     format!("restore --yes {}", rest.lines().next().unwrap())
 }
 
@@ -90,14 +77,7 @@ fn assert_has(output: &str, text: &str) {
 }
 
 fn connect(member: &Server) -> Client {
-    Client::connect(
-        member.client,
-        &Connect {
-            timeout_ms: 180_000,
-            ..Connect::default()
-        },
-    )
-    .unwrap()
+    Client::connect(member.client, &Connect { timeout_ms: 180_000, ..Connect::default() }).unwrap()
 }
 
 fn log_in(client: &mut Client, name: &str) {
@@ -134,13 +114,8 @@ fn get(member: &Server, page: &str, password: &str) -> String {
 
 fn take_snapshot(member: &Server) -> PathBuf {
     let response = get(member, "/commands/snapshot?streaming=false", "change-me");
-    let zxid = response
-        .lines()
-        .find_map(|line| line.strip_prefix("last_zxid: 0x"));
-    member.dir.join(format!(
-        "data/version-2/snapshot.{}",
-        zxid.expect(&response)
-    ))
+    let zxid = response.lines().find_map(|line| line.strip_prefix("last_zxid: 0x"));
+    member.dir.join(format!("data/version-2/snapshot.{}", zxid.expect(&response)))
 }
 
 /// Leaves only a snapshot of the present.
@@ -171,10 +146,7 @@ fn a_deleteall_is_found_and_undone_and_so_is_the_restore() {
         &ensemble,
         "deleteall /app; create -p /new/a; set /app-2 x; setAcl /app-2 world:anyone:r; set / x",
     );
-    script(
-        &ensemble,
-        "create -c /app; create /app/ttl; setquota -n 100 /app-2",
-    );
+    script(&ensemble, "create -c /app; create /app/ttl; setquota -n 100 /app-2");
     let after = script(&ensemble, "export /");
 
     let history = zk(&ensemble, "history / --recursive");
@@ -183,20 +155,13 @@ fn a_deleteall_is_found_and_undone_and_so_is_the_restore() {
     let restore = advised(&history, "To undo it").replace("/app", "/");
     let dry_run = zk(&ensemble, &restore.replace("--yes", "--dry-run"));
     assert_has(&dry_run, "2 added, 2 changed, 2 deleted");
-    assert_fails(
-        run(&mut command(&ensemble, &restore.replace("--yes", ""))),
-        "add --yes",
-    );
+    assert_fails(run(&mut command(&ensemble, &restore.replace("--yes", ""))), "add --yes");
     assert_eq!(script(&ensemble, "export /"), after);
 
     let restored = zk(&ensemble, &restore);
     assert_eq!(script(&ensemble, "export /"), before);
     assert_eq!(script(&ensemble, "ls /zookeeper/quota"), "[app-2]\n");
-    for (path, kind) in [
-        ("/app", "persistent"),
-        ("/app/box", "container"),
-        ("/app/ttl", "ttl"),
-    ] {
+    for (path, kind) in [("/app", "persistent"), ("/app/box", "container"), ("/app/ttl", "ttl")] {
         assert_eq!(
             zk_json(&ensemble, &format!("history {path} --limit=1"))[0]["after"]["kind"],
             kind
@@ -214,25 +179,13 @@ fn sequence_numbers_never_repeat_and_ancestors_return_with_their_lists() {
         &ensemble,
         "create /a x ip:10.0.0.1:r; create /a/other; create -p /a/b/queue; create /a/b/lock",
     );
-    script(
-        &ensemble,
-        "create -s /a/b/queue/; create -s /a/b/queue/; delete /a/b/queue/0000000000",
-    );
+    script(&ensemble, "create -s /a/b/queue/; create -s /a/b/queue/; delete /a/b/queue/0000000000");
     let moment = now();
     wait_until("a later time", PATIENCE, || now() > moment).unwrap();
-    script(
-        &ensemble,
-        &"create -s /a/b/queue/; create -s -e /a/b/lock/;".repeat(3),
-    );
+    script(&ensemble, &"create -s /a/b/queue/; create -s -e /a/b/lock/;".repeat(3));
     script(&ensemble, "deleteall /a");
-    zk(
-        &ensemble,
-        &format!("restore --yes --path /a/b --at {}", format_time(moment)),
-    );
-    assert_eq!(
-        ensemble.members[0].metric("zk_digest_mismatches_count"),
-        Ok(0)
-    );
+    zk(&ensemble, &format!("restore --yes --path /a/b --at {}", format_time(moment)));
+    assert_eq!(ensemble.members[0].metric("zk_digest_mismatches_count"), Ok(0));
     ensemble.members[0].kill();
     ensemble.start_all().unwrap();
     assert_eq!(
@@ -257,36 +210,19 @@ fn live_ephemeral_nodes_stay_and_dead_ones_do_not_return() {
     for path in ["/a/taken", "/a/new/live"] {
         live.create(path, b"", create_mode::EPHEMERAL).unwrap();
     }
-    let (code, output, errors) = run(&mut command(
-        &ensemble,
-        &format!("restore --yes --path /a --at {moment}"),
-    ));
+    let (code, output, errors) =
+        run(&mut command(&ensemble, &format!("restore --yes --path /a --at {moment}")));
     assert_eq!(code, 1);
     assert_has(&output, "3 kept");
-    assert_has(
-        &errors,
-        &format!(
-            "session {:#x} has the ephemeral node /a/taken",
-            live.session.id
-        ),
-    );
-    assert_eq!(
-        script(&ensemble, "ls -R /a"),
-        "/a\n/a/new\n/a/new/live\n/a/taken\n"
-    );
-    assert_eq!(
-        zk_json(&ensemble, "history /a/dead")[1]["operation"],
-        "delete"
-    );
+    assert_has(&errors, &format!("session {:#x} has the ephemeral node /a/taken", live.session.id));
+    assert_eq!(script(&ensemble, "ls -R /a"), "/a\n/a/new\n/a/new/live\n/a/taken\n");
+    assert_eq!(zk_json(&ensemble, "history /a/dead")[1]["operation"], "delete");
 }
 
 #[test]
 fn a_terminal_is_asked_and_writes_during_the_question_are_not_overwritten() {
     let ensemble = start_with("S", "");
-    script(
-        &ensemble,
-        "create /a old; create /a/set old; create /a/gone old; create /a/acl old",
-    );
+    script(&ensemble, "create /a old; create /a/set old; create /a/gone old; create /a/acl old");
     let before = script(&ensemble, "export /a");
     let restore = format!("restore --path /a --at {}", last_change(&ensemble));
     script(
@@ -308,10 +244,7 @@ fn a_terminal_is_asked_and_writes_during_the_question_are_not_overwritten() {
         "set /a/set 1; create /a/gone 2; delete /a/new; create /a/new 3; delete /a/acl; create /a/acl",
     );
     assert_has(&screen, "skipped 4 nodes");
-    assert_eq!(
-        script(&ensemble, "get /a; get /a/set; get /a/gone; get /a/new"),
-        "old\n1\n2\n3\n"
-    );
+    assert_eq!(script(&ensemble, "get /a; get /a/set; get /a/gone; get /a/new"), "old\n1\n2\n3\n");
     zk(&ensemble, &advised(&screen, "clients' changes"));
     assert_eq!(script(&ensemble, "export /a"), before);
 }
@@ -319,16 +252,8 @@ fn a_terminal_is_asked_and_writes_during_the_question_are_not_overwritten() {
 #[test]
 fn a_restore_larger_than_a_request_can_be_finished_after_a_failure() {
     let ensemble = start_with("S", "jute.maxbuffer=2000\nenforceQuota=true");
-    let creates: String = (0..40)
-        .map(|n| format!("create /a/{n} {n:0200};"))
-        .collect();
-    script(
-        &ensemble,
-        &format!(
-            "create /a; {creates} set /a {0:01970}; set /a/1 {0:01970}",
-            1
-        ),
-    );
+    let creates: String = (0..40).map(|n| format!("create /a/{n} {n:0200};")).collect();
+    script(&ensemble, &format!("create /a; {creates} set /a {0:01970}; set /a/1 {0:01970}", 1));
     let before = script(&ensemble, "export /a");
     let restore = format!("restore --yes --path /a --at {}", last_change(&ensemble));
     script(&ensemble, "deleteall /a; create /a; setquota -N 10 /a");
@@ -343,27 +268,15 @@ fn a_restore_larger_than_a_request_can_be_finished_after_a_failure() {
 fn history_names_the_clients_of_all_members_and_any_disk_can_restore() {
     let ensemble = start_with("SSS", "");
     let mut client = connect(&ensemble.members[2]);
-    client
-        .create("/a", b"one", create_mode::PERSISTENT)
-        .unwrap();
+    client.create("/a", b"one", create_mode::PERSISTENT).unwrap();
     log_in(&mut client, "bob\x1b");
     for (data, version) in [("refused", 7), ("two\x1b", 1)] {
         let mut multi = Encoder::default();
-        multi
-            .multi_header(op::SET_DATA)
-            .string("/a")
-            .string(data)
-            .int(-1);
-        multi
-            .multi_header(op::CHECK)
-            .string("/a")
-            .int(version)
-            .multi_end();
+        multi.multi_header(op::SET_DATA).string("/a").string(data).int(-1);
+        multi.multi_header(op::CHECK).string("/a").int(version).multi_end();
         client.ask(op::MULTI, &multi.0).unwrap();
     }
-    client
-        .create("/a/child", b"", create_mode::PERSISTENT)
-        .unwrap();
+    client.create("/a/child", b"", create_mode::PERSISTENT).unwrap();
     let lines = zk_json(&ensemble, "history /a");
     let summary = |it: &Value| json!([it["identities"], it["before"]["data"], it["after"]["data"]]);
     assert_eq!(
@@ -373,22 +286,13 @@ fn history_names_the_clients_of_all_members_and_any_disk_can_restore() {
     assert_eq!(lines[1]["session"], format!("{:#x}", client.session.id));
     let created = lines[0]["zxid"].as_str().unwrap();
     let text = zk(&ensemble, &format!("history /a --since {created}"));
-    assert_has(
-        &text,
-        r"digest:bob\u{1b}@127.0.0.1  setData    /a  'one' -> 'two\u{1b}'",
-    );
+    assert_has(&text, r"digest:bob\u{1b}@127.0.0.1  setData    /a  'one' -> 'two\u{1b}'");
     assert!(!text.contains("create"), "{text}");
 
     script(&ensemble, "deleteall /a");
     delete_history(&ensemble.members[0]);
-    zk(
-        &ensemble,
-        &format!("restore --yes --path /a --at {created}"),
-    );
-    assert_eq!(
-        script(&ensemble, "get /a; create -s /a/"),
-        "one\nCreated /a/0000000001\n"
-    );
+    zk(&ensemble, &format!("restore --yes --path /a --at {created}"));
+    assert_eq!(script(&ensemble, "get /a; create -s /a/"), "one\nCreated /a/0000000001\n");
 }
 
 #[test]
@@ -396,26 +300,16 @@ fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
     let dir = harness::scratch().unwrap();
     let url = format!("file://{}", dir.path().display());
     let ensemble = start_with("S", &format!("archive.url={url}\narchive.intervalMs=100"));
-    let (member, location) = (
-        &ensemble.members[0],
-        Location {
-            url,
-            ..Location::default()
-        },
-    );
+    let (member, location) = (&ensemble.members[0], Location { url, ..Location::default() });
     let mut client = connect(member);
     let has_begun = || {
         let page = get(member, "/member", "");
         page.contains(r#""restorable":{"#) && page.contains(r#""canContinue":true"#)
     };
     wait_until("the first snapshot", PATIENCE, has_begun).unwrap();
-    client
-        .create("/a", b"old", create_mode::PERSISTENT)
-        .unwrap();
+    client.create("/a", b"old", create_mode::PERSISTENT).unwrap();
     let moment = last_change(&ensemble);
-    let deleted = client
-        .ask(op::DELETE, &Encoder::default().string("/a").int(-1).0)
-        .unwrap();
+    let deleted = client.ask(op::DELETE, &Encoder::default().string("/a").int(-1).0).unwrap();
     let is_archived = || {
         let archive = Archive::open(&location).unwrap();
         let mut files = archive.read_sessions(now(), now()).unwrap();
@@ -430,10 +324,7 @@ fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
     delete_history(member);
     fs::remove_dir_all(member.dir.join("data/sessions")).unwrap();
     assert_has(&zk(&ensemble, "history /a"), "has not existed");
-    assert_has(
-        &zk(&ensemble, "history /a --since 2001-01-01T00:00:00Z"),
-        "'old'",
-    );
+    assert_has(&zk(&ensemble, "history /a --since 2001-01-01T00:00:00Z"), "'old'");
     let history = zk(&ensemble, &format!("history /a -R --since {moment}"));
     assert_has(&history, "anonymous@127.0.0.1");
     zk(&ensemble, &advised(&history, "To undo it"));
@@ -450,10 +341,7 @@ fn a_damaged_snapshot_is_replaced_by_an_older_one() {
     bytes[name] = b'b';
     fs::write(snapshot, bytes).unwrap();
     script(&ensemble, "delete /a-node");
-    zk(
-        &ensemble,
-        &format!("restore --yes --path / --before {}", last_change(&ensemble)),
-    );
+    zk(&ensemble, &format!("restore --yes --path / --before {}", last_change(&ensemble)));
     assert_eq!(script(&ensemble, "ls /"), "[a-node, zookeeper]\n");
 }
 
@@ -462,27 +350,16 @@ fn only_the_superuser_reads_the_history_or_raises_a_counter() {
     let ensemble = start_with("S", "audit.enable=true");
     let member = &ensemble.members[0];
     zk(&ensemble, "history /");
-    member
-        .wait_for_line(&["GET /commands/history", "success"])
-        .unwrap();
+    member.wait_for_line(&["GET /commands/history", "success"]).unwrap();
     assert_fails(run(tool("history", &ensemble).arg("/")), "--user super");
     for page in ["/commands/session_journal", "/commands/has_session"] {
         assert_has(&get(member, page, "guess"), "403 Forbidden");
     }
     let mut multi = Encoder::default();
-    multi
-        .multi_header(op::CREATE)
-        .string("/a")
-        .null()
-        .open_acl()
-        .int(0)
-        .multi_end();
+    multi.multi_header(op::CREATE).string("/a").null().open_acl().int(0).multi_end();
     multi.0.extend(b"restore1");
     multi.int(1).boolean(false).int(1000);
-    assert_eq!(
-        connect(member).ask(op::MULTI, &multi.0).unwrap().error,
-        code::OK
-    );
+    assert_eq!(connect(member).ask(op::MULTI, &multi.0).unwrap().error, code::OK);
     assert_eq!(script(&ensemble, "create -s /"), "Created /0000000001\n");
 }
 
@@ -498,15 +375,9 @@ fn mistakes_are_explained() {
         ("--path /a --at 0x7700000000", "no transaction"),
         ("--path /typo --at latest", "check the path"),
     ] {
-        assert_fails(
-            run(&mut command(&ensemble, &format!("restore --yes {options}"))),
-            reason,
-        );
+        assert_fails(run(&mut command(&ensemble, &format!("restore --yes {options}"))), reason);
     }
-    assert_has(
-        &zk(&ensemble, "history /a --since 2001-01-01T00:00:00Z"),
-        "later than --since",
-    );
+    assert_has(&zk(&ensemble, "history /a --since 2001-01-01T00:00:00Z"), "later than --since");
     ensemble.members[0].kill();
     assert_fails(run(&mut command(&ensemble, "history /a")), "can't reach");
 }
@@ -522,10 +393,7 @@ fn an_old_list_does_not_publish_newer_data() {
 #[test]
 fn a_replacement_is_announced_and_its_failure_deletes_nothing() {
     let ensemble = start_with("S", "enforceQuota=true");
-    let children = format!(
-        "create /a/1 {0:040000}; create /a/2 {0:040000}; create /a/3",
-        0
-    );
+    let children = format!("create /a/1 {0:040000}; create /a/2 {0:040000}; create /a/3", 0);
     let good = format!("create /a; {children}; create /a/4 {:050000}", 0);
     let bad = format!("deleteall /a; create -c /a; {children}; create /a/4; setquota -B 125000 /a");
     let (code, output, _) = run(make_mistake(&ensemble, &good, &bad).arg("--yes"));
@@ -585,9 +453,7 @@ fn a_kind_that_an_ephemeral_child_preserves_is_a_failure() {
     let ensemble = start_with("S", "");
     let mut restore = make_mistake(&ensemble, "create /a old", "delete /a; create -c /a");
     let mut client = connect(&ensemble.members[0]);
-    client
-        .create("/a/live", b"", create_mode::EPHEMERAL)
-        .unwrap();
+    client.create("/a/live", b"", create_mode::EPHEMERAL).unwrap();
     assert_fails(run(restore.arg("--yes")), "ephemeral node /a/live");
     assert_eq!(script(&ensemble, "get /a"), "old\n");
 }
@@ -598,11 +464,7 @@ fn a_restore_does_not_write_to_another_ensemble() {
     let right = make_mistake(&ensemble, "create /a", "delete /a");
     let [from, to] = [&ensemble, &other].map(|it| it.members[0].client.to_string());
     let mut wrong = Command::new(right.get_program());
-    wrong.args(
-        right
-            .get_args()
-            .map(|it| it.to_str().unwrap().replace(&from, &to)),
-    );
+    wrong.args(right.get_args().map(|it| it.to_str().unwrap().replace(&from, &to)));
     wrong.arg("--yes").env("ZOOKEEPER_PASSWORD", "change-me");
     assert_fails(run(&mut wrong), "the same ensemble");
     assert_eq!(script(&other, "ls /"), "[zookeeper]\n");
@@ -614,10 +476,7 @@ fn nodes_too_large_for_a_multi_do_not_stop_a_restore() {
     let [old, new] = [1, 2].map(|n| format!("/a/{n:01950}"));
     let good = format!("create /a; create {old}; create /a/b");
     let bad = format!("delete {old}; delete /a/b; create {new}");
-    assert_fails(
-        run(make_mistake(&ensemble, &good, &bad).arg("--yes")),
-        "skipped 1 node",
-    );
+    assert_fails(run(make_mistake(&ensemble, &good, &bad).arg("--yes")), "skipped 1 node");
     assert_eq!(script(&ensemble, "ls /a"), "[b]\n");
 }
 
@@ -648,10 +507,7 @@ fn a_snapshot_with_a_wrong_file_time_does_not_hide_the_mistake() {
     script(&ensemble, "set /a bad");
     let snapshot = fs::File::open(take_snapshot(&ensemble.members[0])).unwrap();
     snapshot.set_modified(UNIX_EPOCH).unwrap();
-    zk(
-        &ensemble,
-        &format!("restore --yes --path /a --at {}", format_time(moment)),
-    );
+    zk(&ensemble, &format!("restore --yes --path /a --at {}", format_time(moment)));
     assert_eq!(script(&ensemble, "get /a"), "good\n");
 }
 
@@ -668,10 +524,7 @@ fn a_deletion_continues_across_other_writes_and_the_start_of_the_list() {
         let history = zk(&ensemble, &format!("history / -R --since {since}"));
         assert_has(&history, &format!("--path /a --before {first}\n"));
     }
-    assert_has(
-        &zk(&ensemble, &format!("history /b --until {first}")),
-        "not existed between",
-    );
+    assert_has(&zk(&ensemble, &format!("history /b --until {first}")), "not existed between");
 }
 
 #[test]
@@ -680,9 +533,7 @@ fn digest_names_neither_forge_columns_nor_fill_the_journal() {
     let mut client = connect(&ensemble.members[0]);
     for n in 0..10 {
         log_in(&mut client, &format!("{n}@b c,{}", "\x01".repeat(200)));
-        client
-            .create(&format!("/{n}"), b"", create_mode::PERSISTENT)
-            .unwrap();
+        client.create(&format!("/{n}"), b"", create_mode::PERSISTENT).unwrap();
     }
     let history = zk(&ensemble, "history /9");
     let files = fs::read_dir(ensemble.members[0].dir.join("data/sessions")).unwrap();
@@ -696,12 +547,5 @@ fn a_dry_run_into_a_closed_pipe_succeeds() {
     let ensemble = start_with("S", "");
     let mut restore = make_mistake(&ensemble, "create /a", "delete /a");
     let (_, closed) = std::io::pipe().unwrap();
-    assert!(
-        restore
-            .arg("--dry-run")
-            .stdout(closed)
-            .status()
-            .unwrap()
-            .success()
-    );
+    assert!(restore.arg("--dry-run").stdout(closed).status().unwrap().success());
 }

@@ -28,9 +28,7 @@ fn operate_once(world: &mut World) -> Result<Plan, String> {
 }
 
 fn operate(world: &mut World, turns: usize) -> Vec<Plan> {
-    (0..turns)
-        .map(|_| operate_once(world).expect("safe"))
-        .collect()
+    (0..turns).map(|_| operate_once(world).expect("safe")).collect()
 }
 
 /// Runs a history, then repairs all faults and waits until the cluster is as the spec asks.
@@ -65,10 +63,7 @@ fn run_history(voters: usize, observers: usize, turns: &[Event]) -> Result<(), S
 
 /// The number of generated histories: 60, or PROPTEST_CASES. 1,500 and more have passed.
 fn history_count() -> u32 {
-    std::env::var("PROPTEST_CASES")
-        .ok()
-        .and_then(|cases| cases.parse().ok())
-        .unwrap_or(60)
+    std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(60)
 }
 
 proptest! {
@@ -102,11 +97,7 @@ fn a_roll_without_faults_restarts_each_member_once_and_the_leader_last() {
             }
             panic!("{replicas} members never settled");
         };
-        assert_eq!(
-            settle(&mut world),
-            Vec::new(),
-            "a fresh ensemble restarts nobody"
-        );
+        assert_eq!(settle(&mut world), Vec::new(), "a fresh ensemble restarts nobody");
         world.change_config(true);
         let restarted = settle(&mut world);
         assert_eq!(restarted.len(), replicas, "{restarted:?}");
@@ -114,9 +105,7 @@ fn a_roll_without_faults_restarts_each_member_once_and_the_leader_last() {
         assert_eq!(pods.len(), replicas);
         // The leader has handed over before its restart, so it restarts as a follower.
         assert!(
-            restarted[..replicas - 1]
-                .iter()
-                .all(|(_, role)| *role == "follower"),
+            restarted[..replicas - 1].iter().all(|(_, role)| *role == "follower"),
             "{restarted:?}"
         );
     }
@@ -129,16 +118,9 @@ fn a_bad_configuration_costs_one_member_and_its_correction_brings_it_back() {
     assert!(world.is_done());
     world.change_config(false);
     operate(&mut world, 600);
-    let crashing = world
-        .pods
-        .iter()
-        .flatten()
-        .filter(|pod| pod.state == ProcessState::Crashing)
-        .count();
-    assert_eq!(
-        crashing, 1,
-        "the rollout stops at the first member that does not serve again"
-    );
+    let crashing =
+        world.pods.iter().flatten().filter(|pod| pod.state == ProcessState::Crashing).count();
+    assert_eq!(crashing, 1, "the rollout stops at the first member that does not serve again");
     assert_eq!(world.synced_voters().len(), 2);
     let stopped = plan(&world.spec, &world.observe());
     assert!(
@@ -163,9 +145,7 @@ fn a_roll_restarts_every_member_despite_crashing_sidecars() {
     world.failing_sidecars = [0, 1, 2].into();
     world.change_config(true);
     let plans = operate(&mut world, 200);
-    let restarts = plans
-        .iter()
-        .filter(|plan| matches!(plan.action, Action::Restart(_)));
+    let restarts = plans.iter().filter(|plan| matches!(plan.action, Action::Restart(_)));
     assert_eq!(restarts.count(), 3);
     assert!(world.is_done(), "{world:#?}");
 }
@@ -195,10 +175,7 @@ fn the_simulation_checks_most_restarts() {
     let before = CHECKED.load(Ordering::Relaxed);
     let mut turns = Vec::new();
     for round in 0..40 {
-        turns.push(Event::Operate {
-            age: 0,
-            crash: false,
-        });
+        turns.push(Event::Operate { age: 0, crash: false });
         turns.push(Event::Tick(5));
         if round == 20 {
             turns.push(Event::ChangeConfig { good: true });
@@ -281,20 +258,15 @@ fn a_newcomer_that_cannot_run_from_the_newest_template_holds_a_roll_up() {
     operate(&mut world, 300);
     let crashing = |world: &World| {
         let pods = world.pods.iter().enumerate();
-        pods.filter(|(_, pod)| {
-            pod.as_ref()
-                .is_some_and(|pod| pod.state == ProcessState::Crashing)
-        })
-        .map(|(index, _)| index)
-        .collect::<Vec<_>>()
+        pods.filter(|(_, pod)| pod.as_ref().is_some_and(|pod| pod.state == ProcessState::Crashing))
+            .map(|(index, _)| index)
+            .collect::<Vec<_>>()
     };
     assert_eq!(crashing(&world), [3], "no voter was restarted");
     let stopped = plan(&world.spec, &world.observe());
     let blocked = stopped.refusals.iter();
     assert!(
-        blocked
-            .map(|r| r.predicate)
-            .any(|p| p == Predicate::RestartedMembersAreBack),
+        blocked.map(|r| r.predicate).any(|p| p == Predicate::RestartedMembersAreBack),
         "{:?}",
         stopped.refusals
     );

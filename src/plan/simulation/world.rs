@@ -142,11 +142,7 @@ fn cluster((replicas, observers): (usize, usize), config: u64) -> ValidCluster {
             replicas: i32::try_from(replicas).expect("few"),
             observers: Some(i32::try_from(observers).expect("few")),
             config: Some(
-                [(
-                    "snapCount".to_owned(),
-                    IntOrString::String(config.to_string()),
-                )]
-                .into(),
+                [("snapCount".to_owned(), IntOrString::String(config.to_string()))].into(),
             ),
             ..Default::default()
         },
@@ -194,10 +190,7 @@ impl World {
     }
 
     fn voters(&self) -> BTreeSet<usize> {
-        let voters = self
-            .roles
-            .iter()
-            .filter(|(_, role)| **role == Role::Participant);
+        let voters = self.roles.iter().filter(|(_, role)| **role == Role::Participant);
         voters.map(|(index, _)| *index).collect()
     }
 
@@ -206,30 +199,20 @@ impl World {
     }
 
     fn is_in_state(&self, index: usize, run: &ProcessState) -> bool {
-        self.pods[index]
-            .as_ref()
-            .is_some_and(|pod| pod.terminating.is_none() && pod.state == *run)
+        self.pods[index].as_ref().is_some_and(|pod| pod.terminating.is_none() && pod.state == *run)
     }
 
     /// The members that serve, observers included. Empty without a quorum.
     fn serving(&self) -> BTreeSet<usize> {
-        let all: BTreeSet<usize> = (0..PODS_MAX)
-            .filter(|i| self.is_in_state(*i, &ProcessState::Synced))
-            .collect();
+        let all: BTreeSet<usize> =
+            (0..PODS_MAX).filter(|i| self.is_in_state(*i, &ProcessState::Synced)).collect();
         let voters = all.intersection(&self.voters()).count();
         let led = self.leader.is_some_and(|leader| all.contains(&leader));
-        if led && voters >= self.majority() {
-            all
-        } else {
-            BTreeSet::new()
-        }
+        if led && voters >= self.majority() { all } else { BTreeSet::new() }
     }
 
     pub(super) fn synced_voters(&self) -> BTreeSet<usize> {
-        self.serving()
-            .intersection(&self.voters())
-            .copied()
-            .collect()
+        self.serving().intersection(&self.voters()).copied().collect()
     }
 
     pub(super) fn tick(&mut self) {
@@ -430,10 +413,7 @@ impl World {
         let annotations = [
             (ANNOTATION_CONFIG_HASH, Some(&pod.config_hash)),
             (ANNOTATION_TEMPLATE_HASH, Some(&pod.template_hash)),
-            (
-                ANNOTATION_RESTART_POD,
-                pod.restart_requested.then_some(&pod.template_hash),
-            ),
+            (ANNOTATION_RESTART_POD, pod.restart_requested.then_some(&pod.template_hash)),
         ];
         core::Pod {
             metadata: ObjectMeta {
@@ -472,9 +452,7 @@ impl World {
             if self.unreachable.contains(&index) {
                 return Err(ReportError::Unreachable("hidden".to_owned()));
             }
-            let runs = self.pods[index]
-                .as_ref()
-                .filter(|pod| pod.terminating.is_none());
+            let runs = self.pods[index].as_ref().filter(|pod| pod.terminating.is_none());
             let state = match runs.map(|pod| &pod.state) {
                 Some(ProcessState::Synced) if self.leader == Some(index) => MemberState::Leading,
                 Some(ProcessState::Synced) => MemberState::Following,
@@ -485,25 +463,18 @@ impl World {
                 }
             };
             let role = |index: usize| {
-                let wanted = if index < self.size.0 {
-                    Role::Participant
-                } else {
-                    Role::Observer
-                };
+                let wanted = if index < self.size.0 { Role::Participant } else { Role::Observer };
                 self.roles.get(&index).copied().unwrap_or(wanted)
             };
             let state = match state {
                 MemberState::Following if role(index) == Role::Observer => MemberState::Observing,
                 state => state,
             };
-            let learners = synced
-                .iter()
-                .filter(|other| **other != index)
-                .map(|other| Learner {
-                    id: id(*other),
-                    role: role(*other),
-                    synced: true,
-                });
+            let learners = synced.iter().filter(|other| **other != index).map(|other| Learner {
+                id: id(*other),
+                role: role(*other),
+                synced: true,
+            });
             Ok(MemberReport {
                 server_id: id(index),
                 state,
@@ -539,10 +510,7 @@ impl World {
             pods: (0..PODS_MAX)
                 .filter_map(|i| {
                     let pod = self.api_pod(i, self.pods[i].as_ref()?);
-                    Some((
-                        format!("demo-{i}"),
-                        view(&pod, self.time(self.last_quorum_at)),
-                    ))
+                    Some((format!("demo-{i}"), view(&pod, self.time(self.last_quorum_at))))
                 })
                 .collect(),
             claims: BTreeMap::new(),
@@ -566,15 +534,8 @@ impl World {
     fn config_text(&self) -> String {
         let mut text = String::new();
         for (index, role) in &self.roles {
-            let member = self
-                .spec
-                .member_with_id(ServerId(id(*index)))
-                .expect("a member");
-            let line = format!(
-                "server.{}={}\n",
-                member.id,
-                self.spec.server_entry(&member, *role)
-            );
+            let member = self.spec.member_with_id(ServerId(id(*index))).expect("a member");
+            let line = format!("server.{}={}\n", member.id, self.spec.server_entry(&member, *role));
             text.push_str(&line);
         }
         text + &format!("version={:x}", self.membership_version)
@@ -657,11 +618,8 @@ impl World {
         if object.kind == Kind::ConfigMap && self.roles.is_empty() {
             // The first server list is the ensemble's first membership.
             let list = stored_membership(&self.observe()).ok_or("the server list is empty")?;
-            self.roles = list
-                .roles
-                .into_iter()
-                .map(|(id, role)| (usize::from(id.0) - 1, role))
-                .collect();
+            self.roles =
+                list.roles.into_iter().map(|(id, role)| (usize::from(id.0) - 1, role)).collect();
             // Later members start with empty disks.
             self.disks_with_data = self.roles.keys().copied().collect();
         }
@@ -679,11 +637,7 @@ impl World {
 
     fn restart(&mut self, restart: &Restart, crash: bool, seen_faults: u64) -> Result<(), String> {
         let target = restart.permit.target();
-        if !self.announce(
-            ANNOTATION_RESTARTING,
-            &target.uid,
-            &target.stateful_set_version,
-        ) || crash
+        if !self.announce(ANNOTATION_RESTARTING, &target.uid, &target.stateful_set_version) || crash
         {
             return Ok(());
         }
@@ -722,11 +676,8 @@ impl World {
 
     fn hand_over(&mut self, asking: &HandOver, crash: bool) {
         let index = usize::from(asking.member.id.0) - 1;
-        if !self.announce(
-            ANNOTATION_HAND_OVER,
-            &asking.uid,
-            &asking.stateful_set_version,
-        ) || crash
+        if !self.announce(ANNOTATION_HAND_OVER, &asking.uid, &asking.stateful_set_version)
+            || crash
             || self.leader != Some(index)
         {
             return;
@@ -786,10 +737,7 @@ impl World {
     }
 
     fn elect_after_loss(&mut self) {
-        if self
-            .leader
-            .is_some_and(|leader| !self.is_in_state(leader, &ProcessState::Synced))
-        {
+        if self.leader.is_some_and(|leader| !self.is_in_state(leader, &ProcessState::Synced)) {
             self.leader = None;
             self.election_ticks_left = 3;
         }
@@ -824,9 +772,7 @@ impl World {
                 })
                 .collect();
             if !others.is_empty() {
-                return Err(format!(
-                    "the leader {index} was restarted before {others:?}"
-                ));
+                return Err(format!("the leader {index} was restarted before {others:?}"));
             }
         }
         Ok(())
@@ -844,8 +790,7 @@ impl World {
         self.spec = cluster(self.size, self.config);
         if !good {
             let text = crate::objects::zoo_cfg(&self.spec);
-            self.bad_config_hashes
-                .insert(crate::objects::short_hash(text.as_bytes()));
+            self.bad_config_hashes.insert(crate::objects::short_hash(text.as_bytes()));
         }
     }
 
@@ -925,14 +870,8 @@ impl World {
         let wanted = voters + observers;
         let roles: Vec<Role> = self.roles.values().copied().collect();
         let as_asked = self.roles.keys().copied().eq(0..wanted)
-            && roles
-                .iter()
-                .filter(|role| **role == Role::Participant)
-                .count()
-                == voters
-            && roles[..voters]
-                .iter()
-                .all(|role| *role == Role::Participant);
+            && roles.iter().filter(|role| **role == Role::Participant).count() == voters
+            && roles[..voters].iter().all(|role| *role == Role::Participant);
         as_asked
             && self.serving().len() == wanted
             && self.pods.iter().flatten().count() == wanted

@@ -30,10 +30,7 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
     if !names.iter().any(|name| is_selected(name)) {
         return Err(no_match(&names));
     }
-    for load in LOADS
-        .into_iter()
-        .filter(|load| is_selected(&load.to_string()))
-    {
+    for load in LOADS.into_iter().filter(|load| is_selected(&load.to_string())) {
         let mut results = [("without", Vec::new()), ("with", Vec::new())];
         for round in 1..=options.rounds {
             for ((name, rounds), archives) in results.iter_mut().zip([false, true]) {
@@ -43,10 +40,7 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
             }
         }
         for (name, rounds) in results {
-            println!(
-                "{load}, {name} an archive: {}",
-                line(&medians(rounds.iter()))
-            );
+            println!("{load}, {name} an archive: {}", line(&medians(rounds.iter())));
         }
     }
     for (nodes, name) in trees {
@@ -58,11 +52,7 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
 }
 
 fn config(s3: &S3) -> String {
-    format!(
-        "{}{}\narchive.standby=true",
-        tree::CONFIG,
-        s3.config("demo")
-    )
+    format!("{}{}\narchive.standby=true", tree::CONFIG, s3.config("demo"))
 }
 
 fn status(member: &Server) -> Outcome<Value> {
@@ -122,24 +112,16 @@ fn measure_restore(programs: &Programs, nodes: usize) -> Outcome<String> {
         tree::take_snapshot(member.admin_port)?;
         start_archiving(member)
     })?;
-    let megabytes = status(member)?["sizeBytes"]
-        .as_f64()
-        .ok_or("the archive has no size")?
-        / 1e6;
+    let megabytes = status(member)?["sizeBytes"].as_f64().ok_or("the archive has no size")? / 1e6;
     member.kill();
     let data = member.dir.join("data");
     std::fs::remove_dir_all(data.join("version-2")).context("empty the disk")?;
     let restore = tree::time(|| {
         let mut command = Command::new(&programs.server);
-        command
-            .args(["archive", "restore"])
-            .args(s3.arguments("demo"));
+        command.args(["archive", "restore"]).args(s3.arguments("demo"));
         command.args(["--at", "latest", "--data-dir"]).arg(&data);
         let status = command.stdout(Stdio::null()).status().context("restore")?;
-        status
-            .success()
-            .then_some(())
-            .ok_or_else(|| format!("the restore failed with {status}"))
+        status.success().then_some(()).ok_or_else(|| format!("the restore failed with {status}"))
     })?;
     let start = tree::time(|| tree::start(member))?;
     let restored = member.metric("zk_znode_count")?;
@@ -147,7 +129,5 @@ fn measure_restore(programs: &Programs, nodes: usize) -> Outcome<String> {
         return Err(format!("{restored} of {nodes} nodes were restored"));
     }
     let size = number(megabytes);
-    Ok(format!(
-        "{size} MB, backup {backup:.1?}, restore {restore:.1?}, first start {start:.1?}"
-    ))
+    Ok(format!("{size} MB, backup {backup:.1?}, restore {restore:.1?}, first start {start:.1?}"))
 }

@@ -30,10 +30,7 @@ pub(crate) struct ReconnectingClient {
 impl ReconnectingClient {
     /// A client that connects when it sends its first request.
     pub(crate) fn new(server: SocketAddr) -> Self {
-        ReconnectingClient {
-            server,
-            connection: None,
-        }
+        ReconnectingClient { server, connection: None }
     }
 
     /// Sends a request and returns its reply.

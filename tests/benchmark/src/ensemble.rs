@@ -63,11 +63,7 @@ impl Candidate {
             };
             return Ok(servers);
         };
-        let (voter, observer) = if self.is_apache {
-            ("J", "j")
-        } else {
-            ("S", "s")
-        };
+        let (voter, observer) = if self.is_apache { ("J", "j") } else { ("S", "s") };
         let layout = setup.layout.replace('x', voter).replace('o', observer);
         let secure_port = free_ports(1)[0];
         let mut config = match setup.tls {
@@ -115,11 +111,8 @@ fn configure(programs: &Programs, layout: &str, config: &str) -> Outcome<Ensembl
     let config = defaults.chain(config.lines()).collect::<Vec<_>>();
     let mut ensemble = Ensemble::configure_in(dir, programs, layout, &config.join("\n"))?;
     for member in &mut ensemble.members {
-        let options: &[&str] = if member.is_java() {
-            &JVM_OPTIONS
-        } else {
-            &["--log-level", "warn"]
-        };
+        let options: &[&str] =
+            if member.is_java() { &JVM_OPTIONS } else { &["--log-level", "warn"] };
         member.options = options.iter().map(ToString::to_string).collect();
     }
     Ok(ensemble)
@@ -143,22 +136,14 @@ impl Servers {
     /// Where clients connect without TLS. Followers come first, so that a single client always has
     /// the longer way.
     pub(crate) fn targets(&self) -> Outcome<Vec<Target>> {
-        let target = |client, pid| Target {
-            client,
-            pid,
-            authority: None,
-        };
+        let target = |client, pid| Target { client, pid, authority: None };
         let references = self.references.iter();
         let references = references.map(|server| Ok(target(server.client, server.process.id())));
         let members = self.ensemble.iter().flat_map(|ensemble| &ensemble.members);
         let mut members = members.collect::<Vec<_>>();
         members.sort_by_cached_key(|member| member.mode().as_deref() != Some("follower"));
         references
-            .chain(
-                members
-                    .into_iter()
-                    .map(|member| Ok(target(member.client, member.pid()?))),
-            )
+            .chain(members.into_iter().map(|member| Ok(target(member.client, member.pid()?))))
             .collect()
     }
 
@@ -175,11 +160,7 @@ impl Servers {
 
 impl From<Ensemble> for Servers {
     fn from(ensemble: Ensemble) -> Self {
-        Servers {
-            references: Vec::new(),
-            ensemble: Some(ensemble),
-            secure: None,
-        }
+        Servers { references: Vec::new(), ensemble: Some(ensemble), secure: None }
     }
 }
 
@@ -204,8 +185,5 @@ pub(crate) struct Target {
 /// Where clients connect to all members but one.
 pub(crate) fn clients_except(ensemble: &Ensemble, except: Option<usize>) -> Vec<SocketAddr> {
     let members = ensemble.members.iter().enumerate();
-    members
-        .filter(|(index, _)| Some(*index) != except)
-        .map(|(_, member)| member.client)
-        .collect()
+    members.filter(|(index, _)| Some(*index) != except).map(|(_, member)| member.client).collect()
 }

@@ -41,10 +41,7 @@ impl ReferenceServer {
     pub(crate) fn start(role: Option<Role>) -> Outcome<Self> {
         const DOING: &str = "start a reference server";
         let mut process = Command::new(std::env::current_exe().context(DOING)?)
-            .env(
-                REFERENCE_SERVER,
-                serde_json::to_string(&role).context(DOING)?,
-            )
+            .env(REFERENCE_SERVER, serde_json::to_string(&role).context(DOING)?)
             .stdout(Stdio::piped())
             .spawn()
             .context(DOING)?;

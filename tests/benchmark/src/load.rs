@@ -111,12 +111,7 @@ impl Window {
 impl Load {
     /// `clients` clients that each send `outstanding` requests with the usual data.
     pub(crate) const fn new(requests: Requests, clients: usize, outstanding: usize) -> Self {
-        Load {
-            requests,
-            clients,
-            outstanding,
-            data_bytes: DATA_BYTES,
-        }
+        Load { requests, clients, outstanding, data_bytes: DATA_BYTES }
     }
 
     /// Runs the load, and measures it for `length` after at least `warm_up`. There are no figures if
@@ -197,9 +192,7 @@ impl Load {
                 return Ok(());
             }
         }
-        Err(format!(
-            "the JVMs still compile after {WARM_UP_MAX:?} of {self}"
-        ))
+        Err(format!("the JVMs still compile after {WARM_UP_MAX:?} of {self}"))
     }
 
     /// Returns the latencies of the replies in the window, in microseconds.
@@ -241,10 +234,7 @@ impl Load {
             None => Box::new(connect_tcp(server.client)?),
             Some(authority) => Box::new(authority.connect(server.client)?),
         };
-        let session = Connect {
-            timeout_ms: 40_000,
-            ..Connect::default()
-        };
+        let session = Connect { timeout_ms: 40_000, ..Connect::default() };
         let mut client = Client::open(stream, &session)?;
         // Creates and deletes share their nodes, and no other loads.
         let kind = match self.requests {
@@ -306,9 +296,7 @@ impl Requester {
         }
         let first = self.numbers.start;
         self.numbers.start += outstanding;
-        (first..self.numbers.start)
-            .flat_map(|number| self.request(number))
-            .collect()
+        (first..self.numbers.start).flat_map(|number| self.request(number)).collect()
     }
 
     /// The frame of a request. All have the same xid: the server returns it without a look.
@@ -329,9 +317,7 @@ impl Requester {
                 op::SET_DATA
             }
             Requests::ScatteredWrites { nodes } => {
-                body.string(&tree::random_path(nodes, number))
-                    .buffer(&self.data)
-                    .int(-1);
+                body.string(&tree::random_path(nodes, number)).buffer(&self.data).int(-1);
                 op::SET_DATA
             }
             Requests::Creates => {

@@ -40,10 +40,8 @@ const NETTY: &str = "Apache, Netty";
 const NETTY_OPTION: &str =
     "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory";
 /// On two cores, Apache's default network layer is faster without worker threads. Netty is not.
-const NO_WORKERS: [&str; 2] = [
-    "-Dzookeeper.nio.numWorkerThreads=0",
-    "-Dzookeeper.commitProcessor.numWorkerThreads=0",
-];
+const NO_WORKERS: [&str; 2] =
+    ["-Dzookeeper.nio.numWorkerThreads=0", "-Dzookeeper.commitProcessor.numWorkerThreads=0"];
 
 /// Measure the server beside Apache ZooKeeper, and write the results to the documentation
 #[derive(Debug, Parser)]
@@ -65,22 +63,13 @@ struct Options {
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     rounds: u32,
     /// A further option of Apache's JVM; the results are only printed
-    #[arg(
-        long,
-        value_name = "OPTION",
-        allow_hyphen_values = true,
-        conflicts_with = "baseline"
-    )]
+    #[arg(long, value_name = "OPTION", allow_hyphen_values = true, conflicts_with = "baseline")]
     jvm: Vec<String>,
     /// Measure nothing, and generate the tables and plots from the last results
     #[arg(long)]
     report: bool,
     /// The page for the tables; plots and results.json are in the directory of the same name
-    #[arg(
-        long,
-        value_name = "FILE",
-        default_value = "docs/inside/performance.md"
-    )]
+    #[arg(long, value_name = "FILE", default_value = "docs/inside/performance.md")]
     page: PathBuf,
 }
 
@@ -159,12 +148,8 @@ fn no_match(labels: &[String]) -> String {
 
 /// This project's server is the last one.
 fn candidates(options: &Options, server: String) -> Vec<Candidate> {
-    let candidate = |name, programs| Candidate {
-        name,
-        programs,
-        is_apache: false,
-        jvm_options: Vec::new(),
-    };
+    let candidate =
+        |name, programs| Candidate { name, programs, is_apache: false, jvm_options: Vec::new() };
     // The last option wins, so `--jvm` can override the others.
     let jvm_options = |own: &[&str]| {
         let own = own.iter().map(ToString::to_string);
@@ -184,11 +169,8 @@ fn candidates(options: &Options, server: String) -> Vec<Candidate> {
             )
         },
     };
-    let mut candidates = vec![
-        candidate(report::NOTHING, None),
-        candidate(report::REPLICATES, None),
-        other.clone(),
-    ];
+    let mut candidates =
+        vec![candidate(report::NOTHING, None), candidate(report::REPLICATES, None), other.clone()];
     if other.is_apache {
         // Each of Apache's two network layers is the faster one under some loads.
         candidates.push(Candidate {
@@ -251,10 +233,7 @@ fn measure(
             samples.push(sample(run.topic, &turn.step, name, figures));
             past += turn.expected_length(length);
         }
-        if runs
-            .get(index + 1)
-            .is_none_or(|next| next.setup != run.setup)
-        {
+        if runs.get(index + 1).is_none_or(|next| next.setup != run.setup) {
             save(&samples)?;
         }
     }

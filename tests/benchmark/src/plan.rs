@@ -91,11 +91,7 @@ impl<'a> Run<'a> {
                 }
             }
         }
-        Run {
-            topic,
-            setup: setup.clone(),
-            turns,
-        }
+        Run { topic, setup: setup.clone(), turns }
     }
 }
 
@@ -148,8 +144,7 @@ mod tests {
             format!("{} {word} {seconds}", turn.candidate.name)
         };
         let runs = plan(&options, &[topic], &candidates).into_iter();
-        runs.map(|run| Vec::from_iter(run.turns.iter().map(describe)).join(", "))
-            .collect()
+        runs.map(|run| Vec::from_iter(run.turns.iter().map(describe)).join(", ")).collect()
     }
 
     #[test]

@@ -49,10 +49,7 @@ fn document(height: f64, content: &str) -> String {
 }
 
 fn text(out: &mut String, (x, y): (f64, f64), attributes: &str, text: &str) {
-    let _ = writeln!(
-        out,
-        "<text x=\"{x:.0}\" y=\"{y:.0}\" {attributes}>{text}</text>"
-    );
+    let _ = writeln!(out, "<text x=\"{x:.0}\" y=\"{y:.0}\" {attributes}>{text}</text>");
 }
 
 /// A group of horizontal bars for each panel, relative to its longest.
@@ -94,11 +91,7 @@ fn decades(values: impl Iterator<Item = f64> + Clone) -> (f64, f64) {
 pub(crate) fn curves(panels: &[Panel], size_unit: &str) -> String {
     let mut out = String::new();
     for (at, panel) in panels.iter().enumerate() {
-        let left = if at % 2 == 0 {
-            60.0
-        } else {
-            60.0 + WIDTH / 2.0
-        };
+        let left = if at % 2 == 0 { 60.0 } else { 60.0 + WIDTH / 2.0 };
         let top = 40.0 + PANEL_HEIGHT * (at / 2) as f64;
         curve_panel(&mut out, panel, size_unit, (left, top));
     }
@@ -114,35 +107,18 @@ fn curve_panel(out: &mut String, panel: &Panel, size_unit: &str, (left, top): (f
         let share = (value.max(1e-3).log10() - first_y) / (last_y - first_y);
         top + height * (1.0 - share)
     };
-    text(
-        out,
-        (left - 50.0, top - 16.0),
-        "class=\"title\"",
-        &panel.title,
-    );
+    text(out, (left - 50.0, top - 16.0), "class=\"title\"", &panel.title);
     let ticks = |first: f64, last: f64| (first as i32..=last as i32).map(|it| 10_f64.powi(it));
     for tick in ticks(first_y, last_y) {
         let at = y(tick);
         let right = left + width;
-        let _ = writeln!(
-            out,
-            "<path class=\"grid\" d=\"M{left:.0} {at:.1}H{right:.0}\"/>"
-        );
-        let label = if tick < 1.0 {
-            format!("{tick}")
-        } else {
-            short(tick)
-        };
+        let _ = writeln!(out, "<path class=\"grid\" d=\"M{left:.0} {at:.1}H{right:.0}\"/>");
+        let label = if tick < 1.0 { format!("{tick}") } else { short(tick) };
         text(out, (left - 6.0, at + 4.0), "text-anchor=\"end\"", &label);
     }
     for tick in ticks(first_x, last_x) {
         let label = short(tick);
-        text(
-            out,
-            (x(tick), top + height + 16.0),
-            "text-anchor=\"middle\"",
-            &label,
-        );
+        text(out, (x(tick), top + height + 16.0), "text-anchor=\"middle\"", &label);
     }
     let middle = (left + width / 2.0, top + height + 31.0);
     text(out, middle, "text-anchor=\"middle\"", size_unit);
@@ -157,10 +133,8 @@ fn curve_panel(out: &mut String, panel: &Panel, size_unit: &str, (left, top): (f
         let path = path.collect::<Vec<_>>().join("L");
         let _ = writeln!(out, "<path class=\"line {class}\" d=\"M{path}\"/>");
         for (x, y) in &points {
-            let _ = writeln!(
-                out,
-                "<circle class=\"{class}\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3\"/>"
-            );
+            let _ =
+                writeln!(out, "<circle class=\"{class}\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3\"/>");
         }
         if let Some((x, y)) = points.last() {
             let mut y = *y;

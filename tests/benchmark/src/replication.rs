@@ -129,8 +129,7 @@ impl Member {
 
     fn add(&mut self, socket: TcpStream) -> io::Result<()> {
         socket.set_nodelay(true)?;
-        self.epoll
-            .add(&socket, readable(self.connections.len() as u64))?;
+        self.epoll.add(&socket, readable(self.connections.len() as u64))?;
         self.connections.push(Connection {
             socket,
             input: Vec::new(),
@@ -309,12 +308,7 @@ impl Log {
             }
             Ok(())
         });
-        Ok(Log {
-            file,
-            batches,
-            synced,
-            unsynced: None,
-        })
+        Ok(Log { file, batches, synced, unsynced: None })
     }
 
     fn is_idle(&self) -> bool {

@@ -30,10 +30,7 @@ struct Row<'a> {
 fn rows(samples: &[Sample], topic: Topic) -> Vec<Row<'_>> {
     let mut rows = Vec::<Row<'_>>::new();
     for sample in samples.iter().filter(|sample| sample.topic == topic) {
-        if rows
-            .iter()
-            .any(|row| (row.name, row.size) == (&sample.name, sample.size))
-        {
+        if rows.iter().any(|row| (row.name, row.size) == (&sample.name, sample.size)) {
             continue;
         }
         let mut servers = Vec::<(&str, Figures)>::new();
@@ -44,11 +41,7 @@ fn rows(samples: &[Sample], topic: Topic) -> Vec<Row<'_>> {
                 servers.push((&other.server, medians(of_server.map(|it| &it.figures))));
             }
         }
-        rows.push(Row {
-            name: &sample.name,
-            size: sample.size,
-            servers,
-        });
+        rows.push(Row { name: &sample.name, size: sample.size, servers });
     }
     rows.sort_by_key(|row| row.size);
     rows
@@ -111,10 +104,8 @@ fn table(samples: &[Sample], topic: Topic) -> String {
     let mut text = format!("| {} |\n", headings.join(" | "));
     text += &format!("|{}\n", " --- |".repeat(headings.len()));
     for row in rows {
-        let others = row
-            .servers
-            .iter()
-            .filter(|(server, _)| ![THIS, NOTHING, REPLICATES].contains(server));
+        let others =
+            row.servers.iter().filter(|(server, _)| ![THIS, NOTHING, REPLICATES].contains(server));
         for (server, values) in &row.servers {
             let mut cells = vec![row.name.to_owned()];
             cells.extend(row.size.map(count));
@@ -127,9 +118,8 @@ fn table(samples: &[Sample], topic: Topic) -> String {
                 let mut cell = format!("{}{}", number(*value), figure.unit());
                 // Compared with the best of the others.
                 let compared = others.clone().filter_map(|(_, values)| values.get(figure));
-                let ratio = compared
-                    .map(|other| figure.ratio(*value, *other))
-                    .min_by(f64::total_cmp);
+                let ratio =
+                    compared.map(|other| figure.ratio(*value, *other)).min_by(f64::total_cmp);
                 if let Some(ratio) = ratio.filter(|_| [THIS, REPLICATES].contains(server)) {
                     let _ = write!(cell, " ({ratio:.1} ×)");
                 }
@@ -190,10 +180,7 @@ pub(crate) fn write(page: &Path, samples: &[Sample]) -> Outcome {
         Some((before, after))
     });
     let (before, after) = parts.ok_or_else(|| {
-        format!(
-            "{} lacks the lines around the tables: {BEGIN}{END}",
-            page.display()
-        )
+        format!("{} lacks the lines around the tables: {BEGIN}{END}", page.display())
     })?;
     let new = format!("{before}{BEGIN}{text}{END}{after}");
     fs::write(page, new).context(page.display())
@@ -279,10 +266,7 @@ mod tests {
         let table = table(&samples, Topic::Values);
         let lines = table.lines().collect::<Vec<_>>();
         assert_eq!(lines[2], "| writes | 1,000 | Apache | 2,000 | 0.50 ms |");
-        assert_eq!(
-            lines[3],
-            "| writes | 1,000 | this | 26,000 (13.0 ×) | 0.50 ms (1.0 ×) |"
-        );
+        assert_eq!(lines[3], "| writes | 1,000 | this | 26,000 (13.0 ×) | 0.50 ms (1.0 ×) |");
         assert!(lines[6].contains("only replicates | 80,000 (40.0 ×)"));
         assert_eq!(lines.len(), 7);
     }

@@ -146,7 +146,5 @@ pub(crate) fn medians<'a>(samples: impl Iterator<Item = &'a Figures>) -> Figures
         (values[(values.len() - 1) / 2] + upper) / 2.0
     };
     let figures = rounds.into_iter();
-    figures
-        .map(|(figure, values)| (figure, median(values)))
-        .collect()
+    figures.map(|(figure, values)| (figure, median(values))).collect()
 }

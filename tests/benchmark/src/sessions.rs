@@ -56,9 +56,7 @@ fn open(members: &[SocketAddr], count: usize) -> Outcome<Vec<Client>> {
 
 fn memory(ensemble: &Ensemble) -> Outcome<u64> {
     let members = ensemble.members.iter();
-    members
-        .map(|member| member.memory_bytes(Memory::Anonymous))
-        .sum()
+    members.map(|member| member.memory_bytes(Memory::Anonymous)).sum()
 }
 
 /// Opens sessions that only send pings.
@@ -79,19 +77,14 @@ pub(crate) fn measure_idle(
         // Spread over the interval, as those of independent clients.
         let at = PING_INTERVAL.mul_f64(number as f64 / clients as f64);
         std::thread::sleep(at.saturating_sub(begun.elapsed()));
-        session
-            .send_as(xid::PING, op::PING, &[])
-            .context("a ping")?;
+        session.send_as(xid::PING, op::PING, &[]).context("a ping")?;
         session.receive().context("a ping's reply")?;
     }
     let cpu = cpu_time(targets)?.saturating_sub(cpu_before);
     Ok(Figures::from([
         (Figure::OpenedPerSecond, opened_per_second),
         (Figure::MemoryMib, grown as f64 / f64::from(1 << 20)),
-        (
-            Figure::IdleCpuPercent,
-            100.0 * cpu.as_secs_f64() / begun.elapsed().as_secs_f64(),
-        ),
+        (Figure::IdleCpuPercent, 100.0 * cpu.as_secs_f64() / begun.elapsed().as_secs_f64()),
     ]))
 }
 
@@ -130,8 +123,5 @@ pub(crate) fn measure_watches(targets: &[Target], watches: usize) -> Outcome<Fig
         total += begun.elapsed();
     }
     let last_event = total / CHANGES;
-    Ok(Figures::from([(
-        Figure::LastEventMs,
-        last_event.as_secs_f64() * 1e3,
-    )]))
+    Ok(Figures::from([(Figure::LastEventMs, last_event.as_secs_f64() * 1e3)]))
 }

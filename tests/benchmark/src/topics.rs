@@ -97,11 +97,7 @@ pub(crate) struct Setup {
 
 impl Setup {
     fn new(layout: &'static str, steps: Vec<Step>) -> Self {
-        Setup {
-            layout,
-            tls: None,
-            steps,
-        }
+        Setup { layout, tls: None, steps }
     }
 }
 
@@ -118,11 +114,8 @@ fn loads(layout: &'static str, loads: &[Load]) -> Setup {
 }
 
 fn sized(layout: &'static str, steps: impl IntoIterator<Item = (String, usize, Work)>) -> Setup {
-    let steps = steps.into_iter().map(|(name, size, work)| Step {
-        name,
-        size: Some(size as u64),
-        work,
-    });
+    let steps =
+        steps.into_iter().map(|(name, size, work)| Step { name, size: Some(size as u64), work });
     Setup::new(layout, steps.collect())
 }
 
@@ -229,11 +222,7 @@ impl Topic {
                 layouts.map(setup).collect()
             }
             Topic::Tls => {
-                let step = |name, work| Step {
-                    name,
-                    size: None,
-                    work,
-                };
+                let step = |name, work| Step { name, size: None, work };
                 let steps = both(30, 32).into_iter().flat_map(|load| {
                     [
                         step(load.to_string(), Work::Load(load)),
@@ -242,16 +231,10 @@ impl Topic {
                 });
                 let between_members = [(30, 32), (1, 1)].map(|(clients, outstanding)| {
                     let load = Load::new(Writes, clients, outstanding);
-                    step(
-                        format!("{load}, TLS between three members"),
-                        Work::Load(load),
-                    )
+                    step(format!("{load}, TLS between three members"), Work::Load(load))
                 });
                 vec![
-                    Setup {
-                        tls: Some(TlsFor::Clients),
-                        ..Setup::new("x", steps.collect())
-                    },
+                    Setup { tls: Some(TlsFor::Clients), ..Setup::new("x", steps.collect()) },
                     Setup {
                         tls: Some(TlsFor::Members),
                         ..Setup::new("xxx", between_members.into())
@@ -262,11 +245,7 @@ impl Topic {
                 let counts = [10, 100, 1_000].into_iter();
                 let steps = counts.flat_map(|clients| {
                     both(clients, 1).map(|load| {
-                        let name = if load.requests == Writes {
-                            "writes"
-                        } else {
-                            "reads"
-                        };
+                        let name = if load.requests == Writes { "writes" } else { "reads" };
                         let name = format!("{name}, one request on each connection");
                         (name, clients, Work::Load(load))
                     })
@@ -278,11 +257,7 @@ impl Topic {
                 let setup = |nodes| {
                     sized(
                         "xo",
-                        [(
-                            "all nodes without data".to_owned(),
-                            nodes,
-                            Work::Tree { nodes },
-                        )],
+                        [("all nodes without data".to_owned(), nodes, Work::Tree { nodes })],
                     )
                 };
                 sizes.map(setup).collect()
@@ -301,11 +276,7 @@ impl Topic {
             Topic::Sessions => {
                 let sizes = [1_000, 10_000].into_iter();
                 let step = |clients| {
-                    (
-                        "clients that only send pings".to_owned(),
-                        clients,
-                        Work::Sessions { clients },
-                    )
+                    ("clients that only send pings".to_owned(), clients, Work::Sessions { clients })
                 };
                 vec![sized("xxx", sizes.map(step))]
             }

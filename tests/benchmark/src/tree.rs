@@ -47,39 +47,22 @@ pub(crate) fn measure(
     let memory = leader.memory_bytes(Memory::Resident)?;
     figures.insert(Figure::MemoryMib, (memory >> 20) as f64);
 
-    let target = [Target {
-        client: leader.client,
-        pid: leader.pid()?,
-        authority: None,
-    }];
+    let target = [Target { client: leader.client, pid: leader.pid()?, authority: None }];
     let per_second = |load: Load, warm_up, length| {
         let figures = load.run(&target, warm_up, length)?;
-        figures
-            .get(&Figure::PerSecond)
-            .copied()
-            .ok_or(format!("{load} had no result"))
+        figures.get(&Figure::PerSecond).copied().ok_or(format!("{load} had no result"))
     };
-    let scattered = Load {
-        data_bytes: 0,
-        ..Load::new(Requests::ScatteredWrites { nodes }, 30, 32)
-    };
-    figures.insert(
-        Figure::ScatteredPerSecond,
-        per_second(scattered, warm_up, length)?,
-    );
+    let scattered =
+        Load { data_bytes: 0, ..Load::new(Requests::ScatteredWrites { nodes }, 30, 32) };
+    figures.insert(Figure::ScatteredPerSecond, per_second(scattered, warm_up, length)?);
     figures.insert(Figure::PerSecond, per_second(LOAD, warm_up / 5, length)?);
     let port = leader.admin_port;
     let alone = time(|| take_snapshot(port))?;
     figures.insert(Figure::SnapshotS, alone.as_secs_f64());
     // The snapshot takes longer beside the writes, so they are measured only while it is written.
     let snapshot = std::thread::spawn(move || time(|| take_snapshot(port)));
-    figures.insert(
-        Figure::PerSecondDuringSnapshot,
-        per_second(LOAD, Duration::ZERO, alone)?,
-    );
-    snapshot
-        .join()
-        .map_err(|_| "taking a snapshot panicked")??;
+    figures.insert(Figure::PerSecondDuringSnapshot, per_second(LOAD, Duration::ZERO, alone)?);
+    snapshot.join().map_err(|_| "taking a snapshot panicked")??;
     let (_, gap_ms) = time_beside_writer(leader, || take_snapshot(port))?;
     figures.insert(Figure::GapDuringSnapshotMs, gap_ms);
 

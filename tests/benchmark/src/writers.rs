@@ -96,12 +96,7 @@ impl Writers {
         }
         let mut writes = self.shared.writes().clone();
         writes.sort_unstable_by_key(|write| write.at);
-        Ok(Record {
-            writers,
-            writes,
-            since,
-            end,
-        })
+        Ok(Record { writers, writes, since, end })
     }
 }
 
@@ -162,11 +157,7 @@ fn write(shared: &Shared, writer: usize, server: SocketAddr) -> io::Result<()> {
             return Err(io::Error::other(format!("error {error}")));
         }
         let at = shared.started.elapsed();
-        shared.writes().push(Write {
-            writer,
-            at,
-            latency: at - sent_at,
-        });
+        shared.writes().push(Write { writer, at, latency: at - sent_at });
         sleep(PAUSE);
     }
     client.close().map(drop)

@@ -26,16 +26,8 @@ pub(crate) struct Difference {
 
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Difference {
-            slot,
-            step,
-            java,
-            ours,
-        } = self;
-        write!(
-            f,
-            "slot {slot}, step {step}\n  Java: {java}\n  ours: {ours}"
-        )
+        let Difference { slot, step, java, ours } = self;
+        write!(f, "slot {slot}, step {step}\n  Java: {java}\n  ours: {ours}")
     }
 }
 
@@ -71,16 +63,8 @@ impl Counts {
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Counts {
-            replies,
-            errors,
-            events,
-            connects,
-        } = self;
-        write!(
-            f,
-            "{replies} replies ({errors} errors), {events} events, {connects} connects"
-        )
+        let Counts { replies, errors, events, connects } = self;
+        write!(f, "{replies} replies ({errors} errors), {events} events, {connects} connects")
     }
 }
 
@@ -211,12 +195,7 @@ impl Comparison<'_> {
                     Some((at, text)) => format!("at step {at}: {text}"),
                     None => "nothing".to_owned(),
                 };
-                first = Some(Difference {
-                    slot,
-                    step,
-                    java: text(java),
-                    ours: text(ours),
-                });
+                first = Some(Difference { slot, step, java: text(java), ours: text(ours) });
             }
         }
         first.map_or(Ok(counts), Err)

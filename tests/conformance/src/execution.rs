@@ -134,11 +134,7 @@ impl<'a> Execution<'a> {
         match step {
             Step::Connect(slot, connect) => self.connect(*slot, connect)?,
             Step::Disconnect(slot) => self.disconnect(*slot),
-            Step::Send {
-                slot,
-                requests,
-                ping,
-            } => self.send_requests(*slot, requests, *ping),
+            Step::Send { slot, requests, ping } => self.send_requests(*slot, requests, *ping),
         }
         Ok(())
     }
@@ -193,20 +189,14 @@ impl<'a> Execution<'a> {
         }
         self.disconnect(slot);
         let mut stream = self.open_connection(slot).context("connect")?;
-        stream
-            .write_all(&frame(&out.0))
-            .context("send a connect request")?;
+        stream.write_all(&frame(&out.0)).context("send a connect request")?;
         let state = &mut self.slots[slot];
         state.stream = Some(stream);
         if connect.session != RequestedSession::OfSlot(slot) {
             self.abandoned.extend(state.session.take());
             state.last_xid = 0;
         }
-        self.pending = Some(Pending {
-            slot,
-            ops: Vec::new(),
-            ping: false,
-        });
+        self.pending = Some(Pending { slot, ops: Vec::new(), ping: false });
         Ok(())
     }
 
@@ -240,11 +230,8 @@ impl<'a> Execution<'a> {
         }
         // If the server has closed the connection, its last replies can still be read.
         let _closed = stream.write_all(&bytes);
-        self.pending = Some(Pending {
-            slot,
-            ops: requests.iter().map(|request| request.op).collect(),
-            ping,
-        });
+        self.pending =
+            Some(Pending { slot, ops: requests.iter().map(|request| request.op).collect(), ping });
     }
 
     /// Records what the server sends in response to a step.
@@ -367,14 +354,7 @@ impl<'a> Execution<'a> {
             }
             // The sequence's own pings are answered first.
             if xid == xid::PING && ping && ops.peek() != Some(&op::PING) {
-                return self.record(
-                    at,
-                    slot,
-                    Received::Reply {
-                        op: op::PING,
-                        frame,
-                    },
-                );
+                return self.record(at, slot, Received::Reply { op: op::PING, frame });
             }
             let op = ops.next().unwrap_or_default();
             self.writes.extend(write_zxid(op, zxid, error));

@@ -116,21 +116,13 @@ impl Generator {
                 requests.push(requests::create_open(op::CREATE, path, self.data()));
             }
         }
-        Step::Send {
-            slot: 0,
-            requests,
-            ping: false,
-        }
+        Step::Send { slot: 0, requests, ping: false }
     }
 
     /// A slot that probably has a connection.
     fn slot(&mut self) -> usize {
         let connected: Vec<usize> = (0..SLOTS).filter(|slot| self.connected[*slot]).collect();
-        if connected.is_empty() {
-            0
-        } else {
-            self.any(&connected)
-        }
+        if connected.is_empty() { 0 } else { self.any(&connected) }
     }
 
     fn step(&mut self) -> Step {
@@ -139,17 +131,9 @@ impl Generator {
             return self.change_connection();
         }
         let slot = self.slot();
-        let malformed = if self.focus == Focus::Malformed {
-            2
-        } else {
-            40
-        };
+        let malformed = if self.focus == Focus::Malformed { 2 } else { 40 };
         if !self.is_ensemble && self.once_in(malformed) {
-            return Step::Send {
-                slot,
-                requests: vec![self.malformed()],
-                ping: true,
-            };
+            return Step::Send { slot, requests: vec![self.malformed()], ping: true };
         }
         if self.focus != Focus::Quotas && self.once_in(8) {
             let count = self.rng.usize(2..6);
@@ -232,9 +216,5 @@ fn read_all(slot: usize) -> Step {
     }
     requests.push(read_unwatched(op::GET_CHILDREN2, "~"));
     requests.push(read(op::GET_ALL_CHILDREN_NUMBER, "~"));
-    Step::Send {
-        slot,
-        requests,
-        ping: false,
-    }
+    Step::Send { slot, requests, ping: false }
 }

@@ -187,11 +187,8 @@ impl Run<'_> {
         // Each lane has its own address, since access lists contain addresses.
         let client = Ipv4Addr::new(127, 0, 1, u8::try_from(lane + 1).unwrap_or(255));
         let addresses = |servers| Addresses { client, servers };
-        let target = Target {
-            java: addresses(self.java),
-            ours: addresses(self.ours),
-            is_exclusive,
-        };
+        let target =
+            Target { java: addresses(self.java), ours: addresses(self.ours), is_exclusive };
         let mut total = Counts::default();
         while !self.has_failed()
             && let Some(seed) = next_seed()
@@ -225,15 +222,14 @@ impl Run<'_> {
     /// Reports a difference with the shortest sequence that shows it.
     fn explain(&self, target: &Target, seed: u64, steps: Vec<Step>, difference: Difference) {
         let mut last = difference;
-        let steps = shrink(steps, |candidate| {
-            match compare(target, &self.next_root(), candidate) {
+        let steps =
+            shrink(steps, |candidate| match compare(target, &self.next_root(), candidate) {
                 Ok(Err(found)) => {
                     last = found;
                     true
                 }
                 _ => false,
-            }
-        });
+            });
         let mut text = format!(
             "seed {seed} (to run it again: CONFORMANCE_SEED={seed} CONFORMANCE_SEQUENCES=1): {last}"
         );

@@ -31,12 +31,7 @@ const PLANS: [(&str, Plan); 3] = [
     ),
     (
         "standalone_with_defaults",
-        Plan {
-            config: "",
-            is_ensemble: false,
-            exclusive: 300,
-            parallel: 700,
-        },
+        Plan { config: "", is_ensemble: false, exclusive: 300, parallel: 700 },
     ),
     (
         "ensemble_of_three",

@@ -191,17 +191,13 @@ impl Normalizer {
             op::GET_ACL => {
                 let entries = sorted(input, |input| {
                     let permissions = input.int()?;
-                    Ok(format!(
-                        "{permissions}:{}:{}",
-                        string(input)?,
-                        string(input)?
-                    ))
+                    Ok(format!("{permissions}:{}:{}", string(input)?, string(input)?))
                 })?;
                 format!("{entries} {}", self.stat(input)?)
             }
-            op::WHO_AM_I => sorted(input, |input| {
-                Ok(format!("{}:{}", string(input)?, string(input)?))
-            })?,
+            op::WHO_AM_I => {
+                sorted(input, |input| Ok(format!("{}:{}", string(input)?, string(input)?)))?
+            }
             op::GET_CHILDREN | op::GET_EPHEMERALS => sorted(input, string)?,
             op::GET_CHILDREN2 => format!("{} {}", sorted(input, string)?, self.stat(input)?),
             op::MULTI | op::MULTI_READ => self.results(input)?,
@@ -276,16 +272,7 @@ fn join_surrogates(bytes: &[u8]) -> Vec<u8> {
     let mut joined = Vec::with_capacity(bytes.len());
     let mut rest = bytes;
     while let [first, after @ ..] = rest {
-        if let [
-            0xed,
-            a @ 0xa0..=0xaf,
-            b,
-            0xed,
-            c @ 0xb0..=0xbf,
-            d,
-            after @ ..,
-        ] = rest
-        {
+        if let [0xed, a @ 0xa0..=0xaf, b, 0xed, c @ 0xb0..=0xbf, d, after @ ..] = rest {
             let high = u32::from(a & 0x0f) << 6 | u32::from(b & 0x3f);
             let low = u32::from(c & 0x0f) << 6 | u32::from(d & 0x3f);
             let code = 0x1_0000 + (high << 10 | low);

@@ -144,19 +144,11 @@ pub(crate) struct Request {
 
 impl Request {
     pub(crate) fn new(op: i32, fields: Vec<Field>) -> Self {
-        Request {
-            op,
-            fields,
-            damage: Damage::None,
-            xid: None,
-        }
+        Request { op, fields, damage: Damage::None, xid: None }
     }
 
     pub(crate) fn with_xid(self, xid: i32) -> Self {
-        Request {
-            xid: Some(xid),
-            ..self
-        }
+        Request { xid: Some(xid), ..self }
     }
 
     /// The body for a sequence with this root node and writes with these zxids.
@@ -265,21 +257,13 @@ pub(crate) enum Step {
     Disconnect(usize),
     /// Sends requests together and waits for all replies. With `ping` a ping follows them: its
     /// reply shows at once that a request has none.
-    Send {
-        slot: usize,
-        requests: Vec<Request>,
-        ping: bool,
-    },
+    Send { slot: usize, requests: Vec<Request>, ping: bool },
 }
 
 impl Step {
     /// Sends one request.
     pub(crate) fn send(slot: usize, request: Request) -> Self {
-        Step::Send {
-            slot,
-            requests: vec![request],
-            ping: false,
-        }
+        Step::Send { slot, requests: vec![request], ping: false }
     }
 
     /// Closes the session of a slot.
@@ -293,11 +277,7 @@ impl fmt::Display for Step {
         match self {
             Step::Connect(slot, connect) => write!(f, "{slot}: {connect:?}"),
             Step::Disconnect(slot) => write!(f, "{slot}: disconnect"),
-            Step::Send {
-                slot,
-                requests,
-                ping,
-            } => {
+            Step::Send { slot, requests, ping } => {
                 let requests = requests.iter().map(Request::to_string).collect::<Vec<_>>();
                 let ping = if *ping { "; ping" } else { "" };
                 write!(f, "{slot}: {}{ping}", requests.join("; "))

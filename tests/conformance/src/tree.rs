@@ -71,9 +71,7 @@ fn read_acl(body: &[u8]) -> io::Result<Vec<String>> {
 /// The first node in which two trees differ.
 pub(crate) fn difference(one: &Tree, other: &Tree) -> Option<String> {
     let paths = one.keys().chain(other.keys());
-    let path = paths
-        .filter(|path| one.get(*path) != other.get(*path))
-        .min()?;
+    let path = paths.filter(|path| one.get(*path) != other.get(*path)).min()?;
     let (one, other) = (one.get(path), other.get(path));
     Some(format!("{path}: {one:?} and {other:?}"))
 }

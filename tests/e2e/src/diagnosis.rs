@@ -15,14 +15,10 @@ pub(crate) fn print(kube: &Kube) {
     show("get pods,statefulset,pvc --output=wide");
     show("get events --sort-by=.metadata.creationTimestamp");
     show(&format!("get pods --namespace {NAMESPACE} --output=wide"));
-    show(&format!(
-        "logs --namespace {NAMESPACE} deployment/{RELEASE} --tail=50"
-    ));
+    show(&format!("logs --namespace {NAMESPACE} deployment/{RELEASE} --tail=50"));
     let pods = kube.run(&["get", "pods", "--output=name"]);
     for pod in pods.unwrap_or_default().lines() {
         show(&format!("logs {pod} --all-containers --tail=50"));
-        show(&format!(
-            "logs {pod} --container=zookeeper --previous --tail=20"
-        ));
+        show(&format!("logs {pod} --container=zookeeper --previous --tail=20"));
     }
 }

@@ -47,9 +47,7 @@ impl Ensemble {
 
     /// Waits until an ensemble is Ready and every member reports that it serves.
     pub(crate) fn wait_until_ready(kube: &Kube, cluster: &str) -> Outcome<Self> {
-        wait_until("every member serves", READY_TIMEOUT, || {
-            Self::read(kube, cluster)
-        })
+        wait_until("every member serves", READY_TIMEOUT, || Self::read(kube, cluster))
     }
 
     pub(crate) fn member(&self, pod: &str) -> Outcome<&Member> {
@@ -61,27 +59,18 @@ impl Ensemble {
 
     /// The names of the members' pods.
     pub(crate) fn pods(&self) -> Vec<&str> {
-        self.members
-            .iter()
-            .map(|member| member.pod.as_str())
-            .collect()
+        self.members.iter().map(|member| member.pod.as_str()).collect()
     }
 
     /// The UIDs of the members' pods.
     pub(crate) fn uids(&self) -> Vec<&str> {
-        self.members
-            .iter()
-            .map(|member| member.uid.as_str())
-            .collect()
+        self.members.iter().map(|member| member.uid.as_str()).collect()
     }
 
     /// Fails if a member was added or removed, or if a pod or container was restarted.
     pub(crate) fn ensure_same_members(&self, before: &Self) -> Outcome {
         ensure(self.members == before.members, || {
-            format!(
-                "the members changed from {:?} to {:?}",
-                before.members, self.members
-            )
+            format!("the members changed from {:?} to {:?}", before.members, self.members)
         })
     }
 
@@ -116,10 +105,7 @@ struct Snapshot<'a> {
 
 impl<'a> Snapshot<'a> {
     fn read(kube: &Kube, cluster: &'a str) -> Outcome<Self> {
-        Ok(Self {
-            cluster,
-            objects: kube.list(&["zk,service,pods,pvc"])?,
-        })
+        Ok(Self { cluster, objects: kube.list(&["zk,service,pods,pvc"])? })
     }
 
     fn object(&self, kind: &str, name: &str) -> Outcome<&Value> {
@@ -132,14 +118,11 @@ impl<'a> Snapshot<'a> {
     fn ensemble(&self) -> Outcome<Ensemble> {
         let resource = self.object("ZooKeeperCluster", self.cluster)?;
         ensure_ready(resource)?;
-        let voters = resource["spec"]["replicas"]
-            .as_u64()
-            .ok_or("the resource has no replicas")?;
+        let voters = resource["spec"]["replicas"].as_u64().ok_or("the resource has no replicas")?;
         let members = voters + resource["spec"]["observers"].as_u64().unwrap_or(0);
         let service = self.object("Service", &format!("{}-client", self.cluster))?;
-        let cluster_ip = service["spec"]["clusterIP"]
-            .as_str()
-            .ok_or("the client Service has no address")?;
+        let cluster_ip =
+            service["spec"]["clusterIP"].as_str().ok_or("the client Service has no address")?;
         Ok(Ensemble {
             members: (0..members)
                 .map(|ordinal| self.member(&format!("{}-{ordinal}", self.cluster)))
@@ -159,10 +142,7 @@ impl<'a> Snapshot<'a> {
         }
         let claim = self.object("PersistentVolumeClaim", &format!("data-{name}"))?;
         let text = |value: &Value, what: &str| {
-            value
-                .as_str()
-                .map(str::to_owned)
-                .ok_or_else(|| format!("{name} has no {what} yet"))
+            value.as_str().map(str::to_owned).ok_or_else(|| format!("{name} has no {what} yet"))
         };
         let address = text(&pod["status"]["podIP"], "address")?;
         let uid = text(&pod["metadata"]["uid"], "UID")?;
@@ -205,22 +185,18 @@ pub(crate) fn ensure_ready(resource: &Value) -> Outcome {
 /// Waits until none of these pods of the shared ensemble exists, and every member serves. An older
 /// status does not count, because it may not show yet that the pods were deleted.
 pub(crate) fn wait_until_replaced(kube: &Kube, old_uids: &[&str]) -> Outcome<Ensemble> {
-    wait_until(
-        "the pods are replaced and every member serves",
-        READY_TIMEOUT,
-        || {
-            let snapshot = Snapshot::read(kube, NAME)?;
-            let old = snapshot
-                .objects
-                .iter()
-                .filter_map(|object| object["metadata"]["uid"].as_str())
-                .find(|uid| old_uids.contains(uid));
-            if let Some(uid) = old {
-                return Err(format!("the pod {uid} still exists"));
-            }
-            snapshot.ensemble()
-        },
-    )
+    wait_until("the pods are replaced and every member serves", READY_TIMEOUT, || {
+        let snapshot = Snapshot::read(kube, NAME)?;
+        let old = snapshot
+            .objects
+            .iter()
+            .filter_map(|object| object["metadata"]["uid"].as_str())
+            .find(|uid| old_uids.contains(uid));
+        if let Some(uid) = old {
+            return Err(format!("the pod {uid} still exists"));
+        }
+        snapshot.ensemble()
+    })
 }
 
 /// `GET /member`: a member's own report.
@@ -231,9 +207,7 @@ pub(crate) fn member_report(pod_uid: &str) -> Outcome<Value> {
 /// The restarts that the operator has reported by Events: pods and notes, in order of time.
 pub(crate) fn restart_events(kube: &Kube) -> Outcome<Vec<(String, String)>> {
     let events = kube.list(&["events.events.k8s.io"])?;
-    let restarts = events
-        .iter()
-        .filter(|event| event["reason"] == "RestartingMember");
+    let restarts = events.iter().filter(|event| event["reason"] == "RestartingMember");
     let mut restarts = restarts
         .map(|event| {
             let text = |value: &Value, what: &str| {
@@ -251,10 +225,7 @@ pub(crate) fn restart_events(kube: &Kube) -> Outcome<Vec<(String, String)>> {
         .collect::<Outcome<Vec<_>>>()?;
     // The API server writes these times in UTC with microseconds, so they sort as text.
     restarts.sort();
-    Ok(restarts
-        .into_iter()
-        .map(|(_, pod, note)| (pod, note))
-        .collect())
+    Ok(restarts.into_iter().map(|(_, pod, note)| (pod, note)).collect())
 }
 
 /// The operator's warnings about ZooKeeperClusters, from Events.
@@ -275,7 +246,5 @@ pub(crate) fn warning_events(kube: &Kube) -> Outcome<Vec<String>> {
 pub(crate) fn ensure_no_new_warning(kube: &Kube, before: &[String]) -> Outcome {
     let mut new = warning_events(kube)?;
     new.retain(|warning| !before.contains(warning));
-    ensure(new.is_empty(), || {
-        format!("the operator warned although no action was needed: {new:?}")
-    })
+    ensure(new.is_empty(), || format!("the operator warned although no action was needed: {new:?}"))
 }

@@ -94,8 +94,7 @@ impl Environment {
         let record = std::fs::read_to_string(&path)
             .map_err(|error| format!("read {}: {error}", path.display()))?;
         let id = record.split_whitespace().next().unwrap_or_default();
-        id.parse()
-            .map_err(|_| format!("{} contains no process id: {record}", path.display()))
+        id.parse().map_err(|_| format!("{} contains no process id: {record}", path.display()))
     }
 
     /// The id of the process that holds the namespaces of a node.

@@ -18,10 +18,7 @@ pub(crate) struct Kube {
 
 impl Kube {
     pub(crate) fn new(environment: &Environment, namespace: &str) -> Self {
-        Self {
-            environment: environment.clone(),
-            namespace: namespace.to_owned(),
-        }
+        Self { environment: environment.clone(), namespace: namespace.to_owned() }
     }
 
     fn kubectl(&self, arguments: &[&str]) -> Command {
@@ -96,9 +93,7 @@ impl Kube {
     pub(crate) fn expect_rejection(&self, arguments: &[&str], input: &str) -> Outcome<String> {
         let output = output(&mut self.kubectl(arguments), input)?;
         if output.status.success() {
-            return Err(format!(
-                "kubectl {arguments:?} succeeded with invalid input:\n{input}"
-            ));
+            return Err(format!("kubectl {arguments:?} succeeded with invalid input:\n{input}"));
         }
         Ok(String::from_utf8_lossy(&output.stderr).into_owned())
     }
@@ -118,27 +113,23 @@ impl Kube {
 
     /// Requests the deletion of a namespace.
     pub(crate) fn delete_namespace(&self, name: &str) -> Outcome {
-        self.run(&["delete", "namespace", name, "--wait=false"])
-            .map(drop)
+        self.run(&["delete", "namespace", name, "--wait=false"]).map(drop)
     }
 
     /// `kubectl create` of any object.
     pub(crate) fn create(&self, object: &Value) -> Outcome {
-        self.run_with_input(&["create", "--filename=-"], &object.to_string())
-            .map(drop)
+        self.run_with_input(&["create", "--filename=-"], &object.to_string()).map(drop)
     }
 
     /// `kubectl apply` of any object.
     pub(crate) fn apply(&self, object: &Value) -> Outcome {
-        self.run_with_input(&["apply", "--filename=-"], &object.to_string())
-            .map(drop)
+        self.run_with_input(&["apply", "--filename=-"], &object.to_string()).map(drop)
     }
 
     /// Merges `patch` into an object.
     pub(crate) fn patch(&self, kind: &str, name: &str, patch: &Value) -> Outcome {
         let patch = patch.to_string();
-        self.run(&["patch", kind, name, "--type=merge", "--patch", &patch])
-            .map(drop)
+        self.run(&["patch", kind, name, "--type=merge", "--patch", &patch]).map(drop)
     }
 
     /// Merges `spec` into the spec of a ZooKeeperCluster.
@@ -149,15 +140,13 @@ impl Kube {
     /// `kubectl scale`.
     pub(crate) fn scale(&self, cluster: &str, voters: usize) -> Outcome {
         let replicas = format!("--replicas={voters}");
-        self.run(&["scale", &format!("zk/{cluster}"), &replicas])
-            .map(drop)
+        self.run(&["scale", &format!("zk/{cluster}"), &replicas]).map(drop)
     }
 
     /// Requests a restart of every member by an annotation. `id` is unique among the cases.
     pub(crate) fn restart_members(&self, cluster: &str, id: &str) -> Outcome {
         let restart = format!("zookeeper.ensemble.dev/restart={id}-{}", self.namespace);
-        self.run(&["annotate", "zk", cluster, "--overwrite", &restart])
-            .map(drop)
+        self.run(&["annotate", "zk", cluster, "--overwrite", &restart]).map(drop)
     }
 }
 
@@ -216,10 +205,7 @@ fn run_command_with_input(command: &mut Command, input: &str) -> Outcome<String>
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
-    let arguments: Vec<_> = command
-        .get_args()
-        .map(|argument| argument.to_string_lossy())
-        .collect();
+    let arguments: Vec<_> = command.get_args().map(|argument| argument.to_string_lossy()).collect();
     Err(format!(
         "{} {}: {}: {}",
         command.get_program().to_string_lossy(),
@@ -242,9 +228,7 @@ fn output(command: &mut Command, input: &str) -> Outcome<Output> {
     // A program that ends early closes the pipe. Its own error message says more.
     let _ = stdin.write_all(input.as_bytes());
     drop(stdin);
-    child
-        .wait_with_output()
-        .map_err(|error| format!("wait for {name}: {error}"))
+    child.wait_with_output().map_err(|error| format!("wait for {name}: {error}"))
 }
 
 /// A ZooKeeperCluster.
@@ -275,11 +259,7 @@ pub(crate) fn condition(object: &Value, type_: &str) -> Option<Condition> {
     let conditions = object["status"]["conditions"].as_array()?;
     let found = conditions.iter().find(|found| found["type"] == type_)?;
     let text = |field: &str| found[field].as_str().unwrap_or_default().to_owned();
-    Some(Condition {
-        status: text("status"),
-        reason: text("reason"),
-        message: text("message"),
-    })
+    Some(Condition { status: text("status"), reason: text("reason"), message: text("message") })
 }
 
 /// Whether the condition of this type is True.

@@ -51,9 +51,7 @@ fn in_network<T: Send + 'static>(
         enter_network(&namespace).map_err(|error| format!("enter {}: {error}", path.display()))?;
         work()
     });
-    thread
-        .join()
-        .unwrap_or_else(|_| Err("the thread in another network panicked".to_owned()))
+    thread.join().unwrap_or_else(|_| Err("the thread in another network panicked".to_owned()))
 }
 
 #[cfg(target_os = "linux")]
@@ -71,9 +69,8 @@ fn enter_network(_: &File) -> std::io::Result<()> {
 
 /// Connects from the network of the current thread.
 pub(crate) fn connect(address: &str) -> Outcome<TcpStream> {
-    let address: SocketAddr = address
-        .parse()
-        .map_err(|error| format!("{address} is not an address: {error}"))?;
+    let address: SocketAddr =
+        address.parse().map_err(|error| format!("{address} is not an address: {error}"))?;
     let stream = TcpStream::connect_timeout(&address, TIMEOUT)
         .map_err(|error| format!("connect to {address}: {error}"))?;
     stream
@@ -104,11 +101,7 @@ fn exchange_from_here(address: &str, request: &[u8]) -> Outcome<String> {
     let mut response = Vec::new();
     stream
         .write_all(request)
-        .and_then(|()| {
-            (&stream)
-                .take(RESPONSE_BYTES_MAX)
-                .read_to_end(&mut response)
-        })
+        .and_then(|()| (&stream).take(RESPONSE_BYTES_MAX).read_to_end(&mut response))
         .map_err(|error| format!("send a request to {address}: {error}"))?;
     // The server may have closed the connection already.
     let _ = stream.shutdown(Shutdown::Both);

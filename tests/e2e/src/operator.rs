@@ -60,14 +60,10 @@ pub(crate) fn wait_for_rollout(kube: &Kube, namespace: &str) -> Outcome {
 /// `helm uninstall`. Returns when the operator's pods are deleted.
 pub(crate) fn uninstall(kube: &Kube) -> Outcome {
     kube.helm(&["uninstall", RELEASE])?;
-    wait_until(
-        "the operator's pods are deleted",
-        Duration::from_secs(60),
-        || {
-            let left = pod_names(kube)?;
-            ensure(left.is_empty(), || left.join(", "))
-        },
-    )
+    wait_until("the operator's pods are deleted", Duration::from_secs(60), || {
+        let left = pod_names(kube)?;
+        ensure(left.is_empty(), || left.join(", "))
+    })
 }
 
 /// Scales the operator's Deployment and waits until all its pods are ready.
@@ -75,17 +71,13 @@ pub(crate) fn scale(kube: &Kube, replicas: usize) -> Outcome {
     let deployment = format!("deployment/{RELEASE}");
     let count = format!("--replicas={replicas}");
     kube.run(&["scale", &deployment, &count, "--namespace", NAMESPACE])?;
-    wait_until(
-        "the operator's Deployment is scaled",
-        Duration::from_secs(60),
-        || {
-            let pods = pods(kube)?;
-            let ready = pods.iter().filter(|pod| is_true(pod, "Ready")).count();
-            ensure(pods.len() == replicas && ready == replicas, || {
-                format!("{ready} of {} pods are ready", pods.len())
-            })
-        },
-    )
+    wait_until("the operator's Deployment is scaled", Duration::from_secs(60), || {
+        let pods = pods(kube)?;
+        let ready = pods.iter().filter(|pod| is_true(pod, "Ready")).count();
+        ensure(pods.len() == replicas && ready == replicas, || {
+            format!("{ready} of {} pods are ready", pods.len())
+        })
+    })
 }
 
 /// The operator's pods.
@@ -96,9 +88,7 @@ pub(crate) fn pods(kube: &Kube) -> Outcome<Vec<Value>> {
 /// The operator's only pod.
 pub(crate) fn pod(kube: &Kube) -> Outcome<Value> {
     let mut pods = pods(kube)?;
-    ensure(pods.len() == 1, || {
-        format!("there are {} operator pods instead of one", pods.len())
-    })?;
+    ensure(pods.len() == 1, || format!("there are {} operator pods instead of one", pods.len()))?;
     Ok(pods.remove(0))
 }
 
@@ -106,9 +96,7 @@ pub(crate) fn pod(kube: &Kube) -> Outcome<Value> {
 pub(crate) fn pod_names(kube: &Kube) -> Outcome<Vec<String>> {
     let pods = pods(kube)?;
     let names = pods.iter().map(|pod| &pod["metadata"]["name"]);
-    Ok(names
-        .filter_map(|name| name.as_str().map(str::to_owned))
-        .collect())
+    Ok(names.filter_map(|name| name.as_str().map(str::to_owned)).collect())
 }
 
 /// Deletes the operator's pods, with more options for `kubectl delete`.
@@ -123,9 +111,7 @@ pub(crate) fn delete_pods(kube: &Kube, pods: &[String], options: &[&str]) -> Out
 /// How many reconciliations have succeeded since the operator's process started.
 pub(crate) fn reconcile_count(kube: &Kube, environment: &Environment) -> Outcome<u64> {
     let pod = pod(kube)?;
-    let address = pod["status"]["podIP"]
-        .as_str()
-        .ok_or("the operator's pod has no address")?;
+    let address = pod["status"]["podIP"].as_str().ok_or("the operator's pod has no address")?;
     let metrics = crate::network::get(environment, &format!("{address}:8080"), "/metrics")?;
     let prefix = "zookeeper_operator_reconciles_total{outcome=\"success\"} ";
     metrics

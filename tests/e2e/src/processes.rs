@@ -25,11 +25,7 @@ fn pid(program: &str, pod_uid: &str) -> Outcome<u32> {
     let uids = [pod_uid.to_owned(), pod_uid.replace('-', "_")];
     let mut found = Vec::new();
     for entry in entries.flatten() {
-        let Some(pid) = entry
-            .file_name()
-            .to_str()
-            .and_then(|name| name.parse().ok())
-        else {
+        let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse().ok()) else {
             continue;
         };
         // The files of a process that has ended meanwhile are missing.

@@ -43,11 +43,7 @@ pub(crate) fn schedule(
         let (report, reports) = channel();
         trials.push(trial(name, reports));
         if is_selected(name, arguments) {
-            planned.push(Planned {
-                name,
-                case: *case,
-                report,
-            });
+            planned.push(Planned { name, case: *case, report });
         }
     }
     (Schedule(planned), trials)
@@ -56,9 +52,7 @@ pub(crate) fn schedule(
 /// A trial that waits for the report of its case.
 fn trial(name: &'static str, reports: Receiver<Report>) -> Trial {
     Trial::test(name, move || {
-        let report = reports
-            .recv()
-            .map_err(|_| Failed::from("the case did not run"))?;
+        let report = reports.recv().map_err(|_| Failed::from("the case did not run"))?;
         print!("\n{}", report.notes);
         report.outcome.map_err(Failed::from)
     })
@@ -123,9 +117,8 @@ impl Schedule {
                     while let Some(Case::InLane(lane, case)) = cases.peek().map(|next| next.case) {
                         group.extend(cases.next().map(|planned| (planned, lane, case)));
                     }
-                    let (of_first, of_second): (Vec<_>, Vec<_>) = group
-                        .into_iter()
-                        .partition(|(_, lane, _)| *lane == Lane::First);
+                    let (of_first, of_second): (Vec<_>, Vec<_>) =
+                        group.into_iter().partition(|(_, lane, _)| *lane == Lane::First);
                     thread::scope(|scope| {
                         for (cases, suite) in [(of_first, &mut *first), (of_second, &mut *second)] {
                             scope.spawn(|| {

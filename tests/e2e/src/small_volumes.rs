@@ -69,8 +69,7 @@ impl SmallVolumes {
                 },
             }));
         }
-        self.kube
-            .create(&json!({"apiVersion": "v1", "kind": "List", "items": volumes}))
+        self.kube.create(&json!({"apiVersion": "v1", "kind": "List", "items": volumes}))
     }
 
     /// Fills the volume of a member until a write fails.
@@ -82,9 +81,7 @@ impl SmallVolumes {
         let path = self.path(number);
         let relative = path.strip_prefix("/").unwrap_or(&path);
         // Only the node itself sees its mounts.
-        let filler = PathBuf::from(format!("/proc/{process}/root"))
-            .join(relative)
-            .join("filler");
+        let filler = PathBuf::from(format!("/proc/{process}/root")).join(relative).join("filler");
         let describe = |error: std::io::Error| format!("fill {}: {error}", filler.display());
         let mut file = fs::File::create(&filler).map_err(describe)?;
         loop {

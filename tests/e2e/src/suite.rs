@@ -44,10 +44,8 @@ pub(crate) struct Suite {
 impl Suite {
     pub(crate) fn new(environment: &Environment, suffix: &str) -> Outcome<Self> {
         let namespace = format!("e2e-{}{suffix}", process::id());
-        let directory = tempfile::Builder::new()
-            .prefix("e2e-")
-            .tempdir()
-            .map_err(|error| error.to_string())?;
+        let directory =
+            tempfile::Builder::new().prefix("e2e-").tempdir().map_err(|error| error.to_string())?;
         Ok(Self {
             environment: environment.clone(),
             kube: Kube::new(environment, &namespace),
@@ -126,14 +124,7 @@ impl Suite {
         root: &str,
         rate: u32,
     ) -> Outcome<Writer> {
-        Writer::start(
-            &self.environment,
-            ensemble,
-            self.directory(),
-            root,
-            rate,
-            None,
-        )
+        Writer::start(&self.environment, ensemble, self.directory(), root, rate, None)
     }
 
     /// Stops a writer and verifies all its writes on every member.

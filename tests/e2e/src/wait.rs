@@ -18,9 +18,7 @@ pub(crate) fn wait_until<T>(
             Ok(value) => return Ok(value),
             Err(last) if started.elapsed() > timeout => {
                 let seconds = timeout.as_secs();
-                return Err(format!(
-                    "timed out after {seconds} s waiting until {state}: {last}"
-                ));
+                return Err(format!("timed out after {seconds} s waiting until {state}: {last}"));
             }
             Err(_) => thread::sleep(POLL_INTERVAL),
         }
@@ -35,11 +33,8 @@ pub(crate) fn ensure(condition: bool, message: impl FnOnce() -> String) -> Outco
 /// A time limit in seconds, extended in proportion if other programs keep the machine busy.
 pub(crate) fn adjust_for_load(seconds: f64) -> f64 {
     let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    let load: f64 = load
-        .split_whitespace()
-        .next()
-        .and_then(|average| average.parse().ok())
-        .unwrap_or(0.0);
+    let load: f64 =
+        load.split_whitespace().next().and_then(|average| average.parse().ok()).unwrap_or(0.0);
     let cores = thread::available_parallelism().map_or(1.0, |cores| cores.get() as f64);
     // Up to 1.5 per core is normal: the cluster itself causes a part of it.
     seconds * (load / cores / 1.5).max(1.0)

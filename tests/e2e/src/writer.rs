@@ -14,9 +14,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The current time in seconds since 1970, as in the journal.
 pub(crate) fn now() -> f64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0.0, |elapsed| elapsed.as_secs_f64())
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0.0, |elapsed| elapsed.as_secs_f64())
 }
 
 /// A running writer.
@@ -68,11 +66,7 @@ impl Writer {
             .stderr(log)
             .spawn()
             .map_err(|error| format!("start writer.py: {error}"))?;
-        let mut writer = Self {
-            process,
-            environment: environment.clone(),
-            journal,
-        };
+        let mut writer = Self { process, environment: environment.clone(), journal };
         writer.wait_for_writes(50)?;
         Ok(writer)
     }
@@ -80,9 +74,7 @@ impl Writer {
     /// The journal's events so far.
     fn events(&self) -> Vec<Value> {
         let text = fs::read_to_string(&self.journal).unwrap_or_default();
-        text.lines()
-            .filter_map(|line| serde_json::from_str(line).ok())
-            .collect()
+        text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect()
     }
 
     /// The times of all acknowledgements.
@@ -148,9 +140,7 @@ impl Writer {
     pub(crate) fn check_longest_gap(&self, since: f64, limit: f64) -> Outcome {
         let gap = self.longest_gap(since);
         note!("  longest gap between two writes: {gap:.2} s");
-        ensure(gap < adjust_for_load(limit), || {
-            format!("no write was acknowledged for {gap:.2} s")
-        })
+        ensure(gap < adjust_for_load(limit), || format!("no write was acknowledged for {gap:.2} s"))
     }
 
     /// Verifies on every member that all acknowledged writes exist; see [`verify`].
@@ -200,15 +190,10 @@ pub(crate) fn verify(
     let result: Value =
         serde_json::from_str(&output).map_err(|error| format!("{error}: {output}"))?;
     let count = |field: &str| {
-        result[field]
-            .as_u64()
-            .ok_or_else(|| format!("the verification has no {field}: {result}"))
+        result[field].as_u64().ok_or_else(|| format!("the verification has no {field}: {result}"))
     };
     ensure(count("members")? == members.len() as u64, || {
         format!("not every member was verified: {result}")
     })?;
-    Ok(Verified {
-        acknowledged: count("acknowledged")?,
-        unknown: count("unknown")?,
-    })
+    Ok(Verified { acknowledged: count("acknowledged")?, unknown: count("unknown")? })
 }

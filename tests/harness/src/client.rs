@@ -128,16 +128,8 @@ impl<S: Read + Write> Client<S> {
         let mut input = Decoder(&response);
         let _protocol_version = input.int()?;
         let timeout_ms = input.int()?;
-        let session = Session {
-            id: input.long()?,
-            password: input.buffer()?.to_vec(),
-            timeout_ms,
-        };
-        Ok(Client {
-            stream,
-            session,
-            last_xid: 0,
-        })
+        let session = Session { id: input.long()?, password: input.buffer()?.to_vec(), timeout_ms };
+        Ok(Client { stream, session, last_xid: 0 })
     }
 
     /// Sends a request with the next number, and returns that number.

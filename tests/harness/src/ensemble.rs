@@ -94,9 +94,7 @@ impl Ensemble {
     /// Starts servers that are all stopped and have equal disks so that the last voter leads.
     pub fn start_led_by_the_last_voter(&mut self) -> Outcome {
         let indexes = 0..self.members.len();
-        let voters = indexes
-            .filter(|index| !self.members[*index].is_observer)
-            .collect::<Vec<_>>();
+        let voters = indexes.filter(|index| !self.members[*index].is_observer).collect::<Vec<_>>();
         let last = *voters.last().ok_or("the ensemble has no voter")?;
         // Of the first quorum, the voter with the highest id wins.
         for index in voters[..voters.len() / 2].iter().copied().chain([last]) {
@@ -153,10 +151,8 @@ impl Ensemble {
 
     /// Copies all files of the ensemble to a directory, for a person to look at.
     pub fn keep(&self, to: &Path) -> Outcome {
-        let copied = std::process::Command::new("cp")
-            .arg("-a")
-            .args([self.dir.path(), to])
-            .status();
+        let copied =
+            std::process::Command::new("cp").arg("-a").args([self.dir.path(), to]).status();
         match copied {
             Ok(status) if status.success() => Ok(()),
             failed => Err(format!("can't copy to {}: {failed:?}", to.display())),
@@ -198,11 +194,7 @@ impl Server {
     /// Writes `zoo.cfg` and `data/myid`.
     fn write_config(&self, servers: &str, config: &str) -> std::io::Result<()> {
         let data = self.dir.join("data");
-        let role = if self.is_observer {
-            "peerType=observer\n"
-        } else {
-            ""
-        };
+        let role = if self.is_observer { "peerType=observer\n" } else { "" };
         // In memory, allocating the usual 64 MiB of a log takes so long on a busy machine that a follower leaves
         // its leader.
         let defaults = format!(

@@ -19,8 +19,6 @@ pub fn four_letter_word(server: SocketAddr, word: &str, limit: Duration) -> Opti
 #[must_use]
 pub fn mode(server: SocketAddr, limit: Duration) -> Option<String> {
     let response = four_letter_word(server, "srvr", limit)?;
-    let mode = response
-        .lines()
-        .find_map(|line| line.strip_prefix("Mode: "))?;
+    let mode = response.lines().find_map(|line| line.strip_prefix("Mode: "))?;
     Some(mode.to_owned())
 }

@@ -44,11 +44,7 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 /// The system can't create one.
 pub fn scratch() -> std::io::Result<TempDir> {
     let memory = Path::new("/dev/shm");
-    if memory.is_dir() {
-        TempDir::new_in(memory)
-    } else {
-        TempDir::new()
-    }
+    if memory.is_dir() { TempDir::new_in(memory) } else { TempDir::new() }
 }
 
 /// Creates a named pipe.

@@ -54,9 +54,7 @@ impl MetricsPort {
                 _ => {
                     let (series, value) = line.rsplit_once(' ').ok_or(line)?;
                     // Java ends labels with a comma.
-                    scrape
-                        .values
-                        .insert(series.replace(",}", "}"), value.parse().context(line)?);
+                    scrape.values.insert(series.replace(",}", "}"), value.parse().context(line)?);
                 }
             }
         }

@@ -36,10 +36,7 @@ impl Authority {
         let mut params = with_common_name(name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = params.self_signed(&key).expect("a certificate").pem();
-        Authority {
-            certificate,
-            issuer: Issuer::new(params, key),
-        }
+        Authority { certificate, issuer: Issuer::new(params, key) }
     }
 
     /// Issues a certificate for a common name and 127.0.0.1.
@@ -67,10 +64,7 @@ impl Authority {
     fn sign(&self, params: &CertificateParams) -> Holder {
         let key = KeyPair::generate().expect("a key");
         let certificate = params.signed_by(&key, &self.issuer);
-        Holder {
-            certificate: certificate.expect("a certificate").pem(),
-            key: key.serialize_pem(),
-        }
+        Holder { certificate: certificate.expect("a certificate").pem(), key: key.serialize_pem() }
     }
 
     /// Writes a server's stores, `key.pem` and `trust.pem`.

@@ -17,10 +17,7 @@ struct Taken {
     left: Range<u16>,
 }
 
-static TAKEN: Mutex<Taken> = Mutex::new(Taken {
-    holders: Vec::new(),
-    left: 0..0,
-});
+static TAKEN: Mutex<Taken> = Mutex::new(Taken { holders: Vec::new(), left: 0..0 });
 
 /// Ports on 127.0.0.1 that nobody listens on, none of them handed out twice, by this process or by
 /// another one that runs.

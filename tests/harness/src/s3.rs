@@ -98,11 +98,7 @@ impl S3 {
     #[must_use]
     pub fn arguments(&self, prefix: &str) -> Vec<String> {
         let [url, endpoint, dir] = self.location(prefix);
-        vec![
-            url,
-            format!("--endpoint={endpoint}"),
-            format!("--credentials-dir={dir}"),
-        ]
+        vec![url, format!("--endpoint={endpoint}"), format!("--credentials-dir={dir}")]
     }
 }
 

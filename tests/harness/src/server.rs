@@ -46,10 +46,7 @@ impl Programs {
     /// This project's server alone.
     #[must_use]
     pub fn ours(server: impl Into<PathBuf>) -> Self {
-        Programs {
-            server: server.into(),
-            classpath: None,
-        }
+        Programs { server: server.into(), classpath: None }
     }
 
     /// Both programs, from the environment variables `ZOOKEEPER_SERVER` and `ZOOKEEPER_CLASSPATH`.
@@ -219,10 +216,7 @@ impl Server {
         };
         match child.try_wait() {
             Ok(None) => Ok(()),
-            ended => Err(format!(
-                "{self} ended by itself: {ended:?}\n{}",
-                self.log_tail(20)
-            )),
+            ended => Err(format!("{self} ended by itself: {ended:?}\n{}", self.log_tail(20))),
         }
     }
 
@@ -247,9 +241,7 @@ impl Server {
         let status = self.terminate()?;
         // A Java virtual machine exits with 128 and the signal's number.
         let is_expected = status.success() || self.is_java() && status.code() == Some(128 + 15);
-        is_expected
-            .then_some(())
-            .ok_or_else(|| format!("{self} ended with {status}"))
+        is_expected.then_some(()).ok_or_else(|| format!("{self} ended with {status}"))
     }
 
     /// Sends SIGSTOP and waits until the process has stopped. Its connections stay open.
@@ -295,8 +287,7 @@ impl Server {
             .lines()
             .find_map(|line| line.strip_prefix(field)?.trim().strip_suffix(" kB"))
             .and_then(|number| number.parse::<u64>().ok());
-        kib.map(|kib| kib << 10)
-            .ok_or_else(|| format!("{self} has ended"))
+        kib.map(|kib| kib << 10).ok_or_else(|| format!("{self} has ended"))
     }
 
     /// The response to a four-letter word, if there is one.
@@ -314,9 +305,7 @@ impl Server {
 
     /// A value of `mntr`, without its fraction. `name` begins with `zk_`.
     pub fn metric(&self, name: &str) -> Outcome<i64> {
-        let response = self
-            .ask("mntr")
-            .ok_or_else(|| format!("{self} does not answer mntr"))?;
+        let response = self.ask("mntr").ok_or_else(|| format!("{self} does not answer mntr"))?;
         let value = response
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix('\t')?.parse().ok());

@@ -227,9 +227,7 @@ impl<'a> Decoder<'a> {
 
     /// Reads an access list of `(permissions, scheme, id)`.
     pub fn acl(&mut self) -> io::Result<Vec<(i32, String, String)>> {
-        (0..self.int()?)
-            .map(|_| Ok((self.int()?, self.string()?, self.string()?)))
-            .collect()
+        (0..self.int()?).map(|_| Ok((self.int()?, self.string()?, self.string()?))).collect()
     }
 
     /// Reads a node's stat.

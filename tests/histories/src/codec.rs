@@ -33,9 +33,7 @@ pub struct Context<'a> {
 pub fn encode(request: &Request, context: Context<'_>) -> (i32, Vec<u8>) {
     let mut out = Encoder::default();
     let kind = match request {
-        Request::Registers {
-            group, ops, watch, ..
-        } => match ops.as_slice() {
+        Request::Registers { group, ops, watch, .. } => match ops.as_slice() {
             [single] => {
                 encode_op(&mut out, *group, *single, *watch);
                 type_of(*single)
@@ -46,11 +44,7 @@ pub fn encode(request: &Request, context: Context<'_>) -> (i32, Vec<u8>) {
                     encode_op(&mut out, *group, *part, false);
                 }
                 out.multi_end();
-                if request.is_write() {
-                    op::MULTI
-                } else {
-                    op::MULTI_READ
-                }
+                if request.is_write() { op::MULTI } else { op::MULTI_READ }
             }
         },
         Request::Fence => {
@@ -205,14 +199,10 @@ fn decode_multi(ops: &[MicroOp], input: &mut Decoder<'_>) -> io::Result<Response
     if errors.len() == ops.len()
         && let Some(at) = errors.iter().position(has_failed)
         && errors[..at].iter().all(|error| *error == code::OK)
-        && errors[at + 1..]
-            .iter()
-            .all(|error| *error == code::RUNTIME_INCONSISTENCY)
+        && errors[at + 1..].iter().all(|error| *error == code::RUNTIME_INCONSISTENCY)
     {
         let error = errors[at];
         return Ok(Response::Failed { at, error });
     }
-    Err(io::Error::other(format!(
-        "a multi has both errors {errors:?} and results {results:?}"
-    )))
+    Err(io::Error::other(format!("a multi has both errors {errors:?} and results {results:?}")))
 }

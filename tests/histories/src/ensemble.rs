@@ -136,12 +136,10 @@ impl Ensemble {
 
     /// Makes the names of all members resolve to an address at which no member listens.
     pub fn write_wrong_hosts(&self) -> Outcome {
-        let lines = self
-            .members
-            .iter()
-            .map(|member| format!("127.0.0.2 member{}\n", member.id));
+        let lines = self.members.iter().map(|member| format!("127.0.0.2 member{}\n", member.id));
         let text = lines.collect::<String>();
-        { self.members.iter() }
+        self.members
+            .iter()
             .try_for_each(|member| fs::write(hosts_file(member), &text))
             .map_err(|error| format!("can't write a hosts file: {error}"))
     }
@@ -151,11 +149,8 @@ impl Ensemble {
         let member = &mut self.members[index];
         // The server rewrites zoo.cfg on a reconfig, but the operator's pods always start with the
         // original.
-        fs::copy(
-            member.dir.join("zoo.cfg.original"),
-            member.dir.join("zoo.cfg"),
-        )
-        .map_err(|error| format!("can't write the configuration of {member}: {error}"))?;
+        fs::copy(member.dir.join("zoo.cfg.original"), member.dir.join("zoo.cfg"))
+            .map_err(|error| format!("can't write the configuration of {member}: {error}"))?;
         self.paused.remove(&index);
         member.start()
     }
@@ -243,9 +238,7 @@ impl Ensemble {
     /// are dropped. Clients reach all members.
     pub fn partition(&self, is_dropped: impl Fn(usize, usize) -> bool) -> Partition {
         let members = 0..self.members.len();
-        let pairs = members
-            .clone()
-            .flat_map(|from| members.clone().map(move |to| (from, to)));
+        let pairs = members.clone().flat_map(|from| members.clone().map(move |to| (from, to)));
         pairs
             .filter(|(from, to)| from != to && is_dropped(*from, *to))
             .map(|(from, to)| (self.network.host(from), self.network.host(to)))
@@ -298,9 +291,7 @@ pub fn server_line(id: usize, role: &str) -> String {
 /// The command that starts a program in a member's network namespace, with the member's hosts file.
 /// The kernel kills the program when the thread that started it ends.
 fn wrapper(network: &Network, member: &Server) -> Vec<OsString> {
-    let mut wrapper = ["setpriv", "--pdeathsig", "KILL"]
-        .map(OsString::from)
-        .to_vec();
+    let mut wrapper = ["setpriv", "--pdeathsig", "KILL"].map(OsString::from).to_vec();
     wrapper.extend(network.nsenter(member.id - 1).map(OsString::from));
     wrapper.extend(["unshare", "--mount", "sh", "-c"].map(OsString::from));
     wrapper.push("mount --bind \"$0\" /etc/hosts && exec \"$@\"".into());

@@ -67,11 +67,7 @@ impl Environment {
     /// The members' snapCount: small, so that faults hit many snapshots, but larger in long runs,
     /// whose snapshots would fill the memory.
     pub fn snap_count(&self) -> u32 {
-        if self.length <= Duration::from_secs(60) {
-            500
-        } else {
-            10_000
-        }
+        if self.length <= Duration::from_secs(60) { 500 } else { 10_000 }
     }
 }
 

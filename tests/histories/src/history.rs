@@ -37,10 +37,7 @@ impl Register {
     /// The register with this path.
     pub fn from_path(path: &str) -> Option<Self> {
         let (group, node) = path.strip_prefix("/registers/")?.split_once('-')?;
-        Some(Register {
-            group: group.parse().ok()?,
-            node: node.parse().ok()?,
-        })
+        Some(Register { group: group.parse().ok()?, node: node.parse().ok()? })
     }
 }
 
@@ -226,15 +223,9 @@ impl Operation {
         let Some((_, Response::Results(results))) = self.response() else {
             return Vec::new();
         };
-        let register = |op: &MicroOp| Register {
-            group: *group,
-            node: op.node(),
-        };
+        let register = |op: &MicroOp| Register { group: *group, node: op.node() };
         let results = ops.iter().zip(results);
-        results
-            .filter(|(op, _)| op.is_read())
-            .map(|(op, result)| (register(op), *result))
-            .collect()
+        results.filter(|(op, _)| op.is_read()).map(|(op, result)| (register(op), *result)).collect()
     }
 
     /// When the operation completed. An indeterminate one never does.
@@ -245,8 +236,7 @@ impl Operation {
 
     /// Whether the operation completed without an error.
     pub fn succeeded(&self) -> bool {
-        self.response()
-            .is_some_and(|(_, response)| !matches!(response, Response::Failed { .. }))
+        self.response().is_some_and(|(_, response)| !matches!(response, Response::Failed { .. }))
     }
 }
 

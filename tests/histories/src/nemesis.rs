@@ -132,8 +132,7 @@ impl Nemesis {
             for _ in 0..count {
                 let fault = self.next_fault(ensemble);
                 faults.push(fault);
-                self.inject(fault, ensemble)
-                    .map_err(|error| format!("{fault:?}: {error}"))?;
+                self.inject(fault, ensemble).map_err(|error| format!("{fault:?}: {error}"))?;
                 *self.summary.faults.entry(fault).or_default() += 1;
                 self.sleep(150, 2_000);
             }
@@ -188,11 +187,7 @@ impl Nemesis {
                     !ensemble.members[member].is_java() && ensemble.mode(member).is_some()
                 })
         };
-        if fault == Fault::DamageLog && !may_damage() {
-            Fault::KillMember
-        } else {
-            fault
-        }
+        if fault == Fault::DamageLog && !may_damage() { Fault::KillMember } else { fault }
     }
 
     fn sleep(&mut self, min_ms: u64, max_ms: u64) {
@@ -247,9 +242,7 @@ impl Nemesis {
                 }
                 let partition = self.partition(fault, member, ensemble);
                 self.partition.extend(partition);
-                ensemble
-                    .network
-                    .set_faults(&self.partition, self.loss_percent)?;
+                ensemble.network.set_faults(&self.partition, self.loss_percent)?;
             }
         }
         Ok(())

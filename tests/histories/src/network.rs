@@ -186,10 +186,7 @@ impl Network {
     fn filter_members(&self, table: &str) -> Outcome {
         (0..self.hosts.len()).try_for_each(|member| {
             let table = table.replace("OWN", &self.address(member).to_string());
-            run(
-                self.command(member, "iptables-restore").arg("--wait"),
-                &table,
-            )
+            run(self.command(member, "iptables-restore").arg("--wait"), &table)
         })
     }
 
@@ -210,10 +207,7 @@ impl Network {
             self.configure_links(other, "neighbour flush dev eth0\n")?;
         }
         let bridge = format!("bridge{}", self.number);
-        run(
-            Command::new("ip").args(["neighbour", "flush", "dev", &bridge]),
-            "",
-        )
+        run(Command::new("ip").args(["neighbour", "flush", "dev", &bridge]), "")
     }
 
     fn configure_links(&self, member: usize, batch: &str) -> Outcome {
@@ -266,11 +260,8 @@ fn run(command: &mut Command, input: &str) -> Outcome {
 }
 
 fn run_with_input(command: &mut Command, input: &str) -> std::io::Result<Output> {
-    let mut child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()?;
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
     if let Some(mut stdin) = child.stdin.take() {
         // If the program ends early, its own error explains more than the broken pipe.
         let _ended = stdin.write_all(input.as_bytes());

@@ -153,11 +153,7 @@ impl Reconfigurer {
         let shrinks = voters.len() > VOTERS_MIN && (!grows || self.random.chance(30));
         if (grows || !shrinks) && !others.is_empty() {
             let id = self.random.pick(&others);
-            let role = if self.random.chance(75) {
-                Role::Participant
-            } else {
-                Role::Observer
-            };
+            let role = if self.random.chance(75) { Role::Participant } else { Role::Observer };
             reconfig.joining.push((id, role));
         }
         if shrinks {
@@ -198,11 +194,8 @@ fn parse_roles(text: &str) -> Roles {
     text.lines()
         .filter_map(|line| {
             let (id, server) = line.strip_prefix("server.")?.split_once('=')?;
-            let role = if server.contains(":observer") {
-                Role::Observer
-            } else {
-                Role::Participant
-            };
+            let role =
+                if server.contains(":observer") { Role::Observer } else { Role::Participant };
             Some((id.parse().ok()?, role))
         })
         .collect()

@@ -37,11 +37,8 @@ fn main() -> ExitCode {
     };
     let has_java = std::env::var_os("ZOOKEEPER_CLASSPATH").is_some();
     let mixed = if has_java { cases::MIXED } else { &[] };
-    let trials = cases::ALL
-        .iter()
-        .chain(mixed)
-        .map(|case| trial(case, environment.clone()))
-        .collect();
+    let trials =
+        cases::ALL.iter().chain(mixed).map(|case| trial(case, environment.clone())).collect();
     suite::run(&arguments, "root and Go", trials)
 }
 

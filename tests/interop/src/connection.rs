@@ -16,9 +16,7 @@ pub(crate) fn resume(server: &Server, session: &Session, last_xid: i32) -> Outco
     let client = Client::connect(server.client, &Connect::resume(session)).context(server)?;
     if client.session != *session {
         let granted = client.session;
-        return Err(format!(
-            "{server} granted {granted:?} instead of {session:?}"
-        ));
+        return Err(format!("{server} granted {granted:?} instead of {session:?}"));
     }
     Ok(Client { last_xid, ..client })
 }
@@ -50,9 +48,7 @@ pub(crate) fn expect(
 ) -> Outcome {
     match code {
         Ok(code) if code == expected => Ok(()),
-        other => Err(format!(
-            "{server} answered {other:?} to {request}, not {expected}"
-        )),
+        other => Err(format!("{server} answered {other:?} to {request}, not {expected}")),
     }
 }
 

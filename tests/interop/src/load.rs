@@ -151,11 +151,7 @@ impl LongSession {
                 .await
                 .context(format!("create {path}"))?;
             let czxid = stat.czxid;
-            sessions.push(LongSession {
-                client,
-                path,
-                czxid,
-            });
+            sessions.push(LongSession { client, path, czxid });
         }
         Ok(sessions)
     }

@@ -34,9 +34,7 @@ pub(crate) async fn move_through_all(ensemble: &Ensemble) -> Outcome<usize> {
     let mut nodes = Vec::new();
     for next in ensemble.members.iter().skip(1).chain([server]) {
         let path = format!("/moved/before-{}", nodes.len());
-        let created = client
-            .create(&path, b"", &open(CreateMode::Ephemeral))
-            .await;
+        let created = client.create(&path, b"", &open(CreateMode::Ephemeral)).await;
         created.context(server)?;
         nodes.push(path);
         server = next;
@@ -102,12 +100,7 @@ pub(crate) async fn expire_at_each(ensemble: &Ensemble) -> Outcome {
     for server in &ensemble.members {
         let mut client = connection::open(server)?;
         let path = format!("/expires-{}", server.id);
-        expect(
-            server,
-            &path,
-            client.create(&path, b"", EPHEMERAL),
-            code::OK,
-        )?;
+        expect(server, &path, client.create(&path, b"", EPHEMERAL), code::OK)?;
         connection::abandon(server, client);
         nodes.push(path);
     }

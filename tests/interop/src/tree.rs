@@ -26,12 +26,7 @@ async fn read(server: &Server) -> Outcome<Tree> {
             let requests = paths
                 .iter()
                 .map(|path| {
-                    (
-                        path,
-                        client.get_data(path),
-                        client.get_acl(path),
-                        client.list_children(path),
-                    )
+                    (path, client.get_data(path), client.get_acl(path), client.list_children(path))
                 })
                 .collect::<Vec<_>>();
             for (path, data, acl, children) in requests {
@@ -39,10 +34,8 @@ async fn read(server: &Server) -> Outcome<Tree> {
                 let (acl, _) = acl.await.context(format!("getACL {path}"))?;
                 let children = children.await.context(format!("getChildren {path}"))?;
                 let parent = path.trim_end_matches('/');
-                let mut children = children
-                    .iter()
-                    .map(|name| format!("{parent}/{name}"))
-                    .collect::<Vec<_>>();
+                let mut children =
+                    children.iter().map(|name| format!("{parent}/{name}")).collect::<Vec<_>>();
                 if let Some(at) = children.iter().position(|path| path == SECRET_NODE) {
                     children.swap_remove(at);
                     stat.num_children -= 1;

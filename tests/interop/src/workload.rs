@@ -47,10 +47,7 @@ async fn write_nodes(client: &Client, parent: &str) -> Outcome {
     ensure(client, parent).await?;
     let persistent = open(CreateMode::Persistent);
     let path = format!("{parent}/data");
-    client
-        .create(&path, b"first", &persistent)
-        .await
-        .context("create")?;
+    client.create(&path, b"first", &persistent).await.context("create")?;
     for version in 0..3 {
         client
             .set_data(&path, version.to_string().as_bytes(), Some(version))
@@ -79,10 +76,7 @@ async fn write_nodes(client: &Client, parent: &str) -> Outcome {
         let path = format!("{parent}/{name}");
         // Not UTF-8.
         let data = [name.as_bytes(), &[0, 255, 1]].concat();
-        client
-            .create(&path, &data, options)
-            .await
-            .context(format!("create {path}"))?;
+        client.create(&path, &data, options).await.context(format!("create {path}"))?;
     }
     let child = format!("{parent}/ephemeral/child");
     expect_error(
@@ -90,36 +84,20 @@ async fn write_nodes(client: &Client, parent: &str) -> Outcome {
         client.create(&child, b"", &persistent).await,
         &Error::NoChildrenForEphemerals,
     )?;
-    expect_error(
-        "delete of a parent",
-        client.delete(parent, None).await,
-        &Error::NotEmpty,
-    )?;
+    expect_error("delete of a parent", client.delete(parent, None).await, &Error::NotEmpty)?;
     let path = format!("{parent}/deleted");
     ensure(client, &path).await?;
     client.delete(&path, Some(0)).await.context("delete")?;
-    expect_error(
-        "delete of a missing node",
-        client.delete(&path, None).await,
-        &Error::NoNode,
-    )
+    expect_error("delete of a missing node", client.delete(&path, None).await, &Error::NoNode)
 }
 
 async fn write_acls(client: &Client, parent: &str) -> Outcome {
     let path = format!("{parent}/owned");
     let owned = CreateMode::Persistent.with_acls(Acls::creator_all());
-    client
-        .create(&path, b"mine", &owned)
-        .await
-        .context("create with an ACL")?;
-    let acl = [
-        Acl::new(Permission::ALL, AuthId::authed()),
-        Acl::new(Permission::READ, AuthId::anyone()),
-    ];
-    client
-        .set_acl(&path, &acl, Some(0))
-        .await
-        .context("setACL")?;
+    client.create(&path, b"mine", &owned).await.context("create with an ACL")?;
+    let acl =
+        [Acl::new(Permission::ALL, AuthId::authed()), Acl::new(Permission::READ, AuthId::anyone())];
+    client.set_acl(&path, &acl, Some(0)).await.context("setACL")?;
     expect_error(
         "setACL with an old version",
         client.set_acl(&path, &acl, Some(0)).await,

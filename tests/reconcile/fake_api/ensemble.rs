@@ -54,7 +54,8 @@ pub(crate) struct Ensemble {
 
 impl Ensemble {
     fn voters(&self) -> Vec<u8> {
-        { self.roles.iter() }
+        self.roles
+            .iter()
             .filter(|(_, role)| **role == Role::Participant)
             .map(|(id, _)| *id)
             .collect()
@@ -88,7 +89,8 @@ impl State {
     /// The members whose server runs.
     fn running(&self) -> BTreeSet<u8> {
         let prefix = path("pods", "demo-");
-        { self.objects.iter() }
+        self.objects
+            .iter()
             .filter(|(_, pod)| {
                 !pod["status"]["containerStatuses"][0]["state"]["running"].is_null()
                     && (pod["metadata"]["deletionTimestamp"].is_null()
@@ -103,7 +105,9 @@ impl State {
     fn serving(&self) -> (BTreeSet<u8>, Option<u8>) {
         let mut running = self.running();
         let voters = self.ensemble.voters();
-        let synced: Vec<u8> = { voters.iter().copied() }
+        let synced: Vec<u8> = voters
+            .iter()
+            .copied()
             .filter(|id| running.contains(id) && !self.ensemble.empty_disks.contains(id))
             .collect();
         if synced.len() <= voters.len() / 2 {
@@ -112,10 +116,7 @@ impl State {
         // Removed members do not serve, joining members do.
         let listed = self.listed_roles();
         running.retain(|id| self.ensemble.roles.contains_key(id) || listed.contains_key(id));
-        let leader = self
-            .ensemble
-            .leader
-            .filter(|leader| synced.contains(leader));
+        let leader = self.ensemble.leader.filter(|leader| synced.contains(leader));
         (running, leader.or(synced.last().copied()))
     }
 
@@ -168,10 +169,11 @@ impl State {
         let running = &self.running() - &self.ensemble.empty_disks;
         let resolves_all_hosts = |id: &u8| {
             let list = Membership::parse(&self.ensemble.initial_config[id]).unwrap_or_default();
-            { list.hosts.values() }.all(|host| host.ends_with(&self.dns_domain))
+            list.hosts.values().all(|host| host.ends_with(&self.dns_domain))
         };
-        let voters = { listed.iter() }.filter(|(_, role)| **role == Role::Participant);
-        let (electing, others): (Vec<u8>, Vec<u8>) = { voters.map(|(id, _)| *id) }
+        let voters = listed.iter().filter(|(_, role)| **role == Role::Participant);
+        let (electing, others): (Vec<u8>, Vec<u8>) = voters
+            .map(|(id, _)| *id)
             .partition(|id| running.contains(id) && resolves_all_hosts(id));
         if electing.len() > others.len() {
             self.ensemble.history.push(listed.clone());
@@ -192,10 +194,8 @@ impl State {
         for id in serving {
             if let Some(pod) = self.objects.get_mut(&pod_path(u64::from(id) - 1)) {
                 pod["status"]["containerStatuses"][0]["ready"] = json!(true);
-                let mut containers = pod["status"]["containerStatuses"]
-                    .as_array()
-                    .into_iter()
-                    .flatten();
+                let mut containers =
+                    pod["status"]["containerStatuses"].as_array().into_iter().flatten();
                 if containers.all(|container| container["ready"] == true) {
                     pod["status"]["conditions"][0]["status"] = json!("True");
                 }
@@ -208,7 +208,7 @@ impl State {
     pub(crate) fn lose_quorum(&mut self, empty_disks: &[u8]) {
         self.ensemble.empty_disks = empty_disks.iter().copied().collect();
         let prefix = path("pods", "demo-");
-        for (_, pod) in { self.objects.iter_mut() }.filter(|(path, _)| path.starts_with(&prefix)) {
+        for (_, pod) in self.objects.iter_mut().filter(|(path, _)| path.starts_with(&prefix)) {
             pod["status"]["containerStatuses"][0]["ready"] = json!(false);
             pod["status"]["conditions"][0] =
                 json!({"type": "Ready", "status": "False", "lastTransitionTime": CREATED});
@@ -219,10 +219,7 @@ impl State {
     fn init_member(&mut self, id: u8) {
         let config = self.data(CONFIG_MAP, "zoo.cfg").unwrap_or_default();
         let config = config.to_owned();
-        let voters = self
-            .data(CONFIG_MAP, "bootstrap")
-            .unwrap_or_default()
-            .trim();
+        let voters = self.data(CONFIG_MAP, "bootstrap").unwrap_or_default().trim();
         if voters == "true" || voters.split(',').any(|voter| voter == id.to_string()) {
             self.ensemble.empty_disks.remove(&id);
         }
@@ -276,10 +273,8 @@ impl State {
             };
             // The server's readiness probe fails before the first quorum.
             let ready = !fails && (!is_server || !self.ensemble.roles.is_empty());
-            statuses.push(
-                json!({"name": container["name"], "ready": ready, "restartCount": 0,
-                "image": "", "imageID": "", "state": state}),
-            );
+            statuses.push(json!({"name": container["name"], "ready": ready, "restartCount": 0,
+                "image": "", "imageID": "", "state": state}));
         }
         let all_ready = statuses.iter().all(|status| status["ready"] == true);
         pod["status"] = json!({
@@ -292,7 +287,7 @@ impl State {
 
     /// `kubectl delete statefulset`: deletes the pods, and the volumes if its policy says so.
     pub(crate) fn delete_stateful_set(&mut self) {
-        let set = { self.objects.remove(STATEFUL_SET) }.expect("the StatefulSet exists");
+        let set = self.objects.remove(STATEFUL_SET).expect("the StatefulSet exists");
         let policy = &set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"];
         if policy == "Delete" {
             self.remove_objects("/persistentvolumeclaims/");
@@ -303,7 +298,7 @@ impl State {
     /// Removes the owner of all pods, as the garbage collector does if a StatefulSet is deleted
     /// without them. The next StatefulSet adopts them.
     pub(super) fn orphan_pods(&mut self) {
-        let pods = { self.objects.iter_mut() }.filter(|(path, _)| path.contains("/pods/"));
+        let pods = self.objects.iter_mut().filter(|(path, _)| path.contains("/pods/"));
         pods.for_each(|(_, pod)| pod["metadata"]["ownerReferences"] = json!([]));
     }
 
@@ -314,7 +309,7 @@ impl State {
         let ordinal = pod.rsplit('-').next().and_then(|n| n.parse::<u8>().ok());
         let id = ordinal.expect("a member's pod") + 1;
         let voters = self.ensemble.voters();
-        let others = { voters.iter() }.filter(|other| **other != id && serving.contains(other));
+        let others = voters.iter().filter(|other| **other != id && serving.contains(other));
         assert!(
             !serving.contains(&id) || voters.len() < 3 || others.count() > voters.len() / 2,
             "{pod} was deleted while only {serving:?} of the voters {voters:?} served"
@@ -347,7 +342,7 @@ impl State {
             (false, false) => "0x0",
         };
         let is_damaged = ensemble.damaged_disks.contains(&id);
-        let learners = { serving.iter() }.filter(|other| leader == Some(id) && **other != id);
+        let learners = serving.iter().filter(|other| leader == Some(id) && **other != id);
         Ok(MemberReport {
             server_id: id,
             state: match leader {
@@ -359,14 +354,7 @@ impl State {
             role: own_role,
             serving: serves,
             leader_id: leader,
-            version: format!(
-                "3.9.5-0.{}.0",
-                if ensemble.upgraded.contains(&id) {
-                    2
-                } else {
-                    1
-                }
-            ),
+            version: format!("3.9.5-0.{}.0", if ensemble.upgraded.contains(&id) { 2 } else { 1 }),
             last_zxid: zxid.to_owned(),
             config_version: format!("{:#x}", ensemble.version),
             config: Some(if had_quorum {
@@ -387,12 +375,10 @@ impl State {
                 .collect(),
             peer_tls: (!self.is_older(id)).then(|| self.peer_tls(id)),
             certificates: (!self.is_older(id)).then(|| self.certificates(id)),
-            archive: ensemble.initial_config[&id]
-                .contains("archive.url=")
-                .then(|| {
-                    let report = self.archivers.get(&id).cloned().unwrap_or(json!({}));
-                    serde_json::from_value(report).expect("a valid report")
-                }),
+            archive: ensemble.initial_config[&id].contains("archive.url=").then(|| {
+                let report = self.archivers.get(&id).cloned().unwrap_or(json!({}));
+                serde_json::from_value(report).expect("a valid report")
+            }),
             disk: serde_json::from_value(
                 self.disks
                     .get(&id)
@@ -434,13 +420,8 @@ impl State {
         let files = certificate_files(None, secret);
         let fingerprint = |pem: &str| CertificateFacts::of(pem).expect("valid").fingerprint;
         let report = |usage| CertificateReport {
-            fingerprint: files
-                .certificate(usage)
-                .map(fingerprint)
-                .unwrap_or_default(),
-            trusted: { files.trusted(usage).into_iter() }
-                .map(|pem| fingerprint(&pem))
-                .collect(),
+            fingerprint: files.certificate(usage).map(fingerprint).unwrap_or_default(),
+            trusted: files.trusted(usage).into_iter().map(|pem| fingerprint(&pem)).collect(),
             problem: None,
         };
         CertificateReports {
@@ -480,26 +461,18 @@ impl State {
                 "needClientAuth",
                 "x509",
             ] {
-                assert!(
-                    !config.contains(fatal),
-                    "an older member cannot start with {fatal}"
-                );
+                assert!(!config.contains(fatal), "an older member cannot start with {fatal}");
             }
         }
         let members = running.iter();
         let members: Vec<PeerTls> = members.map(|id| self.peer_tls(*id)).collect();
-        let can_connect =
-            |one: &PeerTls| { members.iter() }.all(|other| one.next(*other) == *other);
+        let can_connect = |one: &PeerTls| members.iter().all(|other| one.next(*other) == *other);
         assert!(
             members.iter().all(can_connect) || self.ensemble.roles.is_empty(),
             "{members:?} run together"
         );
         let have = |line: &str| {
-            let has = |id: &u8| {
-                self.ensemble.initial_config[id]
-                    .lines()
-                    .any(|has| has == line)
-            };
+            let has = |id: &u8| self.ensemble.initial_config[id].lines().any(|has| has == line);
             running.iter().map(has).collect::<Vec<_>>()
         };
         let require_certificates = have("admin.needClientAuth=true").contains(&true);
@@ -516,8 +489,7 @@ impl State {
         change: &MembershipChange,
     ) -> Result<(), EnsembleError> {
         self.accept_admin_request()?;
-        self.writes
-            .push(format!("reconfig {:?} {}", change.change, change.id));
+        self.writes.push(format!("reconfig {:?} {}", change.change, change.id));
         let (serving, leader) = self.serving();
         if leader.map(pod_ip).as_deref() != Some(leader_ip) {
             return Err(EnsembleError::Unconfirmed("not the leader".to_owned()));
@@ -556,10 +528,7 @@ impl State {
             .filter(|id| leader_ip == pod_ip(*id))
             .ok_or_else(|| EnsembleError::Refused("not the leader".to_owned()))?;
         let config = &self.ensemble.initial_config[&leader];
-        assert!(
-            config.contains("admin.superUser="),
-            "the leader cannot identify the operator"
-        );
+        assert!(config.contains("admin.superUser="), "the leader cannot identify the operator");
         let voters = self.ensemble.voters().into_iter();
         self.ensemble.leader = { voters }.find(|id| serving.contains(id) && *id != leader);
         self.ensemble.handed_over.push(leader);

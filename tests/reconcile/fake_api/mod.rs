@@ -96,10 +96,8 @@ pub(crate) struct State {
 }
 
 /// Annotations that the operator sets by merge patches. An apply without them keeps them.
-const PATCHED_ANNOTATIONS: [&str; 2] = [
-    "zookeeper.ensemble.dev/restarting",
-    "zookeeper.ensemble.dev/hand-over",
-];
+const PATCHED_ANNOTATIONS: [&str; 2] =
+    ["zookeeper.ensemble.dev/restarting", "zookeeper.ensemble.dev/hand-over"];
 
 #[derive(Clone, Default)]
 pub(crate) struct FakeApi(Arc<Mutex<State>>);
@@ -132,7 +130,8 @@ impl State {
     ) -> (StatusCode, Value) {
         let (path, query) = (uri.path(), uri.query().unwrap_or_default());
         role::assert_allows(method, path);
-        if { &self.unwatched_namespace }
+        if self
+            .unwatched_namespace
             .as_ref()
             .is_some_and(|namespace| path.contains(&format!("/namespaces/{namespace}/")))
         {
@@ -142,9 +141,8 @@ impl State {
         let name = body["metadata"]["name"].as_str().unwrap_or_default();
         let new_path = format!("{path}/{name}");
         if is_write
-            && let Some((target, object)) = self
-                .concurrent_write
-                .take_if(|(target, _)| target == path || *target == new_path)
+            && let Some((target, object)) =
+                self.concurrent_write.take_if(|(target, _)| target == path || *target == new_path)
         {
             self.insert(&target, object);
         }
@@ -208,25 +206,22 @@ impl State {
     }
 
     fn get(&self, path: &str, query: &str) -> (StatusCode, Value) {
-        if [
-            "/pods",
-            "/persistentvolumeclaims",
-            "/services",
-            "/networkpolicies",
-            "/zookeeperusers",
-        ]
-        .iter()
-        .any(|list| path.ends_with(list))
+        if ["/pods", "/persistentvolumeclaims", "/services", "/networkpolicies", "/zookeeperusers"]
+            .iter()
+            .any(|list| path.ends_with(list))
         {
             let prefix = format!("{path}/");
-            let selector = { query.split('&') }
+            let selector = query
+                .split('&')
                 .find_map(|part| part.strip_prefix("labelSelector="))
                 .map(|text| text.replace("%2F", "/").replace("%3D", "="));
             let selector = selector.as_ref().and_then(|text| text.split_once('='));
             let is_selected = |object: &Value| {
                 selector.is_none_or(|(key, value)| object["metadata"]["labels"][key] == value)
             };
-            let items: Vec<&Value> = { self.objects.iter() }
+            let items: Vec<&Value> = self
+                .objects
+                .iter()
                 .filter(|(key, object)| key.starts_with(&prefix) && is_selected(object))
                 .map(|(_, object)| object)
                 .collect();
@@ -246,7 +241,8 @@ impl State {
         self.writes.push(format!("create {path}"));
         let mut object = body.clone();
         object["metadata"]["generation"] = json!(1);
-        object["metadata"]["managedFields"] = { query.split('&') }
+        object["metadata"]["managedFields"] = query
+            .split('&')
             .filter_map(|part| part.strip_prefix("fieldManager="))
             .map(|manager| json!({"manager": manager, "operation": "Update"}))
             .collect();
@@ -327,10 +323,7 @@ impl State {
         };
         for key in ["uid", "resourceVersion"] {
             let expected = &body["preconditions"][key];
-            assert!(
-                expected.is_string(),
-                "a delete request without a {key} precondition: {body}"
-            );
+            assert!(expected.is_string(), "a delete request without a {key} precondition: {body}");
             if *expected != object["metadata"][key] {
                 return failure(StatusCode::CONFLICT);
             }
@@ -339,10 +332,7 @@ impl State {
             self.assert_quorum_survives_deletion(path);
         }
         if path.contains("/statefulsets/") {
-            assert_eq!(
-                body["propagationPolicy"], "Orphan",
-                "the pods would be deleted, too"
-            );
+            assert_eq!(body["propagationPolicy"], "Orphan", "the pods would be deleted, too");
             self.orphan_pods();
         }
         let object = self.objects.remove(path).expect("the object exists");

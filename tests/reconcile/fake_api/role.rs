@@ -6,7 +6,8 @@ use std::sync::LazyLock;
 
 static RULES: LazyLock<Vec<Value>> = LazyLock::new(|| {
     let manifest = include_str!("../../../deploy/operator.yaml");
-    let mut objects = { manifest.split("\n---\n") }
+    let mut objects = manifest
+        .split("\n---\n")
         .map(|object| serde_norway::from_str::<Value>(object).expect("the manifest is valid"));
     let role = objects.find(|object| object["kind"] == "ClusterRole");
     let role = role.expect("the manifest has a ClusterRole");
@@ -40,7 +41,7 @@ pub(super) fn assert_allows(method: &Method, path: &str) {
         _ => panic!("{method} is not supported"),
     };
     let has = |list: &Value, wanted: &str| {
-        { list.as_array() }.is_some_and(|list| list.iter().any(|item| item == wanted))
+        list.as_array().is_some_and(|list| list.iter().any(|item| item == wanted))
     };
     let allows = |rule: &Value| {
         has(&rule["apiGroups"], group)

@@ -29,28 +29,17 @@ enum Kind {
 impl Entry {
     /// An executable file.
     pub(crate) fn program(path: &str, content: Vec<u8>) -> Entry {
-        Entry {
-            path: path.to_owned(),
-            mode: 0o755,
-            kind: Kind::File(content),
-        }
+        Entry { path: path.to_owned(), mode: 0o755, kind: Kind::File(content) }
     }
 
     /// A file that is not executable.
     pub(crate) fn document(path: &str, content: Vec<u8>) -> Entry {
-        Entry {
-            mode: 0o644,
-            ..Entry::program(path, content)
-        }
+        Entry { mode: 0o644, ..Entry::program(path, content) }
     }
 
     /// A directory to which the image's user and group 0 can write.
     pub(crate) fn directory(path: &str) -> Entry {
-        Entry {
-            path: path.to_owned(),
-            mode: 0o770,
-            kind: Kind::Directory,
-        }
+        Entry { path: path.to_owned(), mode: 0o770, kind: Kind::Directory }
     }
 }
 
@@ -91,9 +80,8 @@ impl Archive {
             .filter(|entry| matches!(entry.kind, Kind::Directory))
             .map(|entry| (format!("/{}", entry.path), json!({})))
             .collect();
-        let ports: serde_json::Map<String, serde_json::Value> = (settings.ports.iter())
-            .map(|port| (format!("{port}/tcp"), json!({})))
-            .collect();
+        let ports: serde_json::Map<String, serde_json::Value> =
+            (settings.ports.iter()).map(|port| (format!("{port}/tcp"), json!({}))).collect();
         let (title, description) = settings.about;
         let mut container = json!({
             "Entrypoint": [settings.entrypoint],
@@ -125,11 +113,7 @@ impl Archive {
             "config": container,
             "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{}", sha256::hex(&layer))]},
         });
-        Ok(Archive {
-            architecture,
-            config: config.to_string().into_bytes(),
-            layer,
-        })
+        Ok(Archive { architecture, config: config.to_string().into_bytes(), layer })
     }
 
     /// The image's id: the hash of its configuration, which contains the hash of the layer.
@@ -168,14 +152,7 @@ fn layer(entries: &[Entry]) -> Result<Vec<u8>> {
     for entry in entries {
         match &entry.kind {
             Kind::File(content) => {
-                append(
-                    &mut tar,
-                    &entry.path,
-                    EntryType::Regular,
-                    entry.mode,
-                    0,
-                    content,
-                )?;
+                append(&mut tar, &entry.path, EntryType::Regular, entry.mode, 0, content)?;
             }
             Kind::Directory => {
                 let name = format!("{}/", entry.path);
@@ -201,8 +178,7 @@ fn append(
     header.set_gid(0);
     header.set_mtime(0);
     header.set_size(content.len() as u64);
-    tar.append_data(&mut header, name, content)
-        .with_context(|| format!("add {name} to an image"))
+    tar.append_data(&mut header, name, content).with_context(|| format!("add {name} to an image"))
 }
 
 #[cfg(test)]
@@ -221,10 +197,8 @@ mod tests {
     };
 
     fn image() -> Archive {
-        let entries = [
-            Entry::program("zookeeper-server", b"elf".to_vec()),
-            Entry::directory("data"),
-        ];
+        let entries =
+            [Entry::program("zookeeper-server", b"elf".to_vec()), Entry::directory("data")];
         Archive::new(&entries, &SETTINGS, "arm64").expect("an archive in memory")
     }
 
@@ -264,10 +238,7 @@ mod tests {
         let config = &files[manifest[0]["Config"].as_str().expect("a name")];
         let layer = &files[manifest[0]["Layers"][0].as_str().expect("a name")];
         let config: serde_json::Value = serde_json::from_slice(config).expect("JSON");
-        assert_eq!(
-            config["rootfs"]["diff_ids"][0],
-            format!("sha256:{}", sha256::hex(layer))
-        );
+        assert_eq!(config["rootfs"]["diff_ids"][0], format!("sha256:{}", sha256::hex(layer)));
     }
 
     #[test]
@@ -285,10 +256,7 @@ mod tests {
         assert_eq!(config["config"]["Volumes"], json!({"/data": {}}));
         let layer = &files[manifest[0]["Layers"][0].as_str().expect("a name")];
         let mut owners = BTreeMap::new();
-        for entry in tar::Archive::new(layer.as_slice())
-            .entries()
-            .expect("a tar")
-        {
+        for entry in tar::Archive::new(layer.as_slice()).entries().expect("a tar") {
             let entry = entry.expect("an entry");
             let header = entry.header();
             assert_eq!(header.mtime().expect("a time"), 0);

@@ -31,9 +31,7 @@ pub(crate) fn build_programs(project: &Project, progress: &Progress) -> Result<P
 /// Writes the images of the programs in a directory.
 pub(crate) fn build(project: &Project, progress: &Progress, programs: &Path) -> Result<Images> {
     progress.step("Write the images", |_| {
-        let pair = Pair::new(Platform::host()?, |name| {
-            files(project, &programs.join(name), name)
-        })?;
+        let pair = Pair::new(Platform::host()?, |name| files(project, &programs.join(name), name))?;
         super::write(project, progress, &pair, "zookeeper-debug")
     })
 }

@@ -54,10 +54,7 @@ pub(crate) fn write(dir: &Path, tag: &str, variants: &[Archive]) -> Result<Writt
     let top = json!({"schemaVersion": 2, "mediaType": INDEX, "manifests": [entry]});
     fs::write(dir.join("index.json"), top.to_string())?;
     fs::write(dir.join("oci-layout"), r#"{"imageLayoutVersion":"1.0.0"}"#)?;
-    Ok(Written {
-        digest,
-        download_bytes_max,
-    })
+    Ok(Written { digest, download_bytes_max })
 }
 
 /// Compresses a layer with gzip, without a time or a name, so that the result is reproducible.
@@ -99,23 +96,14 @@ mod tests {
         let top = fs::read(dir.path().join("index.json")).expect("index.json");
         let top: Value = serde_json::from_slice(&top).expect("JSON");
         let named = &top["manifests"][0];
-        assert_eq!(
-            named["annotations"]["org.opencontainers.image.ref.name"],
-            "1.0"
-        );
+        assert_eq!(named["annotations"]["org.opencontainers.image.ref.name"], "1.0");
         assert_eq!(named["digest"], written.digest);
-        for (entry, variant) in read(&named["digest"])["manifests"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .zip(variants)
+        for (entry, variant) in
+            read(&named["digest"])["manifests"].as_array().expect("a list").iter().zip(variants)
         {
             assert_eq!(entry["platform"]["architecture"], variant.architecture);
             let manifest = read(&entry["digest"]);
-            assert_eq!(
-                read(&manifest["config"]["digest"])["architecture"],
-                variant.architecture
-            );
+            assert_eq!(read(&manifest["config"]["digest"])["architecture"], variant.architecture);
         }
     }
 }

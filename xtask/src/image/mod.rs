@@ -42,10 +42,7 @@ const OPERATOR: Settings = Settings {
     command: &["run"],
     starts_as_root: false,
     ports: &[8080],
-    about: (
-        "ZooKeeper operator",
-        "Runs ZooKeeper ensembles on Kubernetes and keeps their quorum",
-    ),
+    about: ("ZooKeeper operator", "Runs ZooKeeper ensembles on Kubernetes and keeps their quorum"),
 };
 
 /// The images of the server and the operator in one file.
@@ -89,9 +86,7 @@ fn build_programs(project: &Project, progress: &Progress, platform: Platform) ->
     platform.install_prerequisites(project, progress)?;
     let step = format!("Build the server and the operator for {}", platform.name());
     let log = project.logs().join("image.log");
-    progress.step(&step, |step| {
-        cargo::build(&mut platform.cargo(project), &log, step)
-    })?;
+    progress.step(&step, |step| cargo::build(&mut platform.cargo(project), &log, step))?;
     Ok(platform.programs(project))
 }
 
@@ -138,18 +133,12 @@ fn write(project: &Project, progress: &Progress, pair: &Pair, name: &str) -> Res
     let Pair { server, operator } = pair;
     let id = sha256::hex(format!("{}{}", server.id(), operator.id()).as_bytes());
     let unique_tag = format!("{VERSION}-{}", &id[..12]);
-    let names = |image: &str| {
-        [VERSION, &unique_tag]
-            .map(|tag| format!("{image}:{tag}"))
-            .into()
-    };
+    let names = |image: &str| [VERSION, &unique_tag].map(|tag| format!("{image}:{tag}")).into();
     let dir = project.target.join("image");
     fs::create_dir_all(&dir)?;
     let tar = dir.join(format!("{name}-{VERSION}.tar"));
-    let bytes = archive::to_tar(&[
-        (server, names(SERVER_IMAGE)),
-        (operator, names(OPERATOR_IMAGE)),
-    ])?;
+    let bytes =
+        archive::to_tar(&[(server, names(SERVER_IMAGE)), (operator, names(OPERATOR_IMAGE))])?;
     write_if_changed(&tar, &bytes)?;
     progress.note(&format!(
         "{}: {}, {SERVER_IMAGE}:{unique_tag}",

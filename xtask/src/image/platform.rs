@@ -17,10 +17,7 @@ const AMD64_PREREQUISITES: [Prerequisite; 1] = [debian("musl-gcc", "musl-tools")
 const ARM64_GCC: &str = "aarch64-linux-gnu-gcc";
 const ARM64_PREREQUISITES: [Prerequisite; 2] = [
     debian(ARM64_GCC, "gcc-aarch64-linux-gnu"),
-    debian(
-        "/usr/aarch64-linux-gnu/include/stdio.h",
-        "libc6-dev-arm64-cross",
-    ),
+    debian("/usr/aarch64-linux-gnu/include/stdio.h", "libc6-dev-arm64-cross"),
 ];
 
 /// A processor.
@@ -127,9 +124,5 @@ fn is_installed(target: &str) -> bool {
     let Ok(sysroot) = command::output(Command::new("rustc").args(["--print", "sysroot"])) else {
         return false;
     };
-    Path::new(sysroot.trim())
-        .join("lib/rustlib")
-        .join(target)
-        .join("lib")
-        .is_dir()
+    Path::new(sysroot.trim()).join("lib/rustlib").join(target).join("lib").is_dir()
 }

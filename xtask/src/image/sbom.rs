@@ -30,13 +30,7 @@ pub(crate) fn write_documents(project: &Project) -> Result<()> {
 pub(crate) fn metadata(project: &Project, target: &str) -> Result<Value> {
     let mut cargo = command::cargo();
     cargo
-        .args([
-            "metadata",
-            "--format-version=1",
-            "--locked",
-            "--filter-platform",
-            target,
-        ])
+        .args(["metadata", "--format-version=1", "--locked", "--filter-platform", target])
         .current_dir(&project.root);
     serde_json::from_str(&command::output(&mut cargo)?)
         .context("parse the output of `cargo metadata`")
@@ -58,10 +52,7 @@ struct Package<'a> {
 
 /// A program's package, and all packages in the program. Omits those that only build or test it.
 fn packages<'a>(metadata: &'a Value, program: &str) -> Result<(&'a Value, Vec<Package<'a>>)> {
-    let (all, nodes) = (
-        list(&metadata["packages"]),
-        list(&metadata["resolve"]["nodes"]),
-    );
+    let (all, nodes) = (list(&metadata["packages"]), list(&metadata["resolve"]["nodes"]));
     let find = |items: &'a [Value], id: &Value| items.iter().find(|item| item["id"] == *id);
     let root = all.iter().find(|package| package["name"] == program);
     let root = root.with_context(|| format!("`cargo metadata` contains no package {program}"))?;
@@ -69,20 +60,14 @@ fn packages<'a>(metadata: &'a Value, program: &str) -> Result<(&'a Value, Vec<Pa
     let mut pending = vec![root];
     while let Some(manifest) = pending.pop() {
         found.entry(text(&manifest["id"])).or_insert_with(|| {
-            let dependencies: Vec<&Value> = { find(nodes, &manifest["id"]).into_iter() }
+            let dependencies: Vec<&Value> = find(nodes, &manifest["id"])
+                .into_iter()
                 .flat_map(|node| list(&node["deps"]))
-                .filter(|used| {
-                    list(&used["dep_kinds"])
-                        .iter()
-                        .any(|kind| kind["kind"].is_null())
-                })
+                .filter(|used| list(&used["dep_kinds"]).iter().any(|kind| kind["kind"].is_null()))
                 .filter_map(|used| find(all, &used["pkg"]))
                 .collect();
             pending.extend(&dependencies);
-            Package {
-                manifest,
-                dependencies,
-            }
+            Package { manifest, dependencies }
         });
     }
     Ok((root, found.into_values().collect()))
@@ -101,19 +86,14 @@ pub(crate) fn licenses(root: &Path, metadata: &Value, program: &str) -> Result<V
         let mut texts = read_licenses(&dir)?;
         if texts.is_empty() {
             let license = text(&manifest["license"]);
-            texts.push(format!(
-                "The package has no licence file, and names {license}."
-            ));
+            texts.push(format!("The package has no licence file, and names {license}."));
         }
         for content in texts {
             let user = format!("{} {}", text(&manifest["name"]), text(&manifest["version"]));
             users_by_text.entry(content).or_default().insert(user);
         }
     }
-    let mut all = format!(
-        "==> {program}\n\n{}",
-        fs::read_to_string(root.join("LICENSE"))?
-    );
+    let mut all = format!("==> {program}\n\n{}", fs::read_to_string(root.join("LICENSE"))?);
     for (content, users) in users_by_text {
         all += &format!("\n==> {}\n\n{content}\n", Vec::from_iter(users).join(", "));
     }
@@ -130,11 +110,7 @@ fn read_licenses(dir: &Path) -> Result<Vec<String>> {
         if entry.file_type()?.is_dir() {
             texts.extend(read_licenses(&entry.path())?);
         } else if PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
-            texts.push(
-                String::from_utf8_lossy(&fs::read(entry.path())?)
-                    .trim()
-                    .to_owned(),
-            );
+            texts.push(String::from_utf8_lossy(&fs::read(entry.path())?).trim().to_owned());
         }
     }
     Ok(texts)
@@ -156,11 +132,13 @@ pub(crate) fn sbom(metadata: &Value, program: &str) -> Result<Vec<u8>> {
             "licenses": [{"expression": license}],
         })
     };
-    let components: Vec<Value> = { packages.iter() }
+    let components: Vec<Value> = packages
+        .iter()
         .filter(|package| package.manifest["id"] != root["id"])
         .map(|package| component("library", package.manifest))
         .collect();
-    let relations: Vec<Value> = { packages.iter() }
+    let relations: Vec<Value> = packages
+        .iter()
         .map(|package| {
             let used: Vec<String> = package.dependencies.iter().copied().map(link).collect();
             json!({"ref": link(package.manifest), "dependsOn": used})

@@ -60,9 +60,7 @@ impl Drop for Registries {
 fn on_node(cluster: &Cluster, node: u8, program: &str) -> Command {
     let mut command = Command::new("nsenter");
     let netns = cluster.node_netns(node);
-    command
-        .arg(format!("--net={}", netns.display()))
-        .arg(program);
+    command.arg(format!("--net={}", netns.display())).arg(program);
     command
 }
 
@@ -130,10 +128,7 @@ pub(crate) fn check(project: &Project, cluster: &Cluster, xtask: &Path, log: &Pa
 
     let manifest = files.join("operator.yaml");
     let apply = ["apply", "--server-side", "--filename"];
-    run(
-        &kubectl,
-        &[apply.as_slice(), &[&manifest.to_string_lossy()]].concat(),
-    )?;
+    run(&kubectl, &[apply.as_slice(), &[&manifest.to_string_lossy()]].concat())?;
     create_ensemble()?;
 
     let mut debian = Command::new("unshare");
@@ -151,9 +146,7 @@ fn check_plugin(files: &Path, to: &Path) -> Result<()> {
     let checksum = sha256::hex(&fs::read(files.join(&name))?);
     let manifest = fs::read_to_string(files.join(plugin::MANIFEST))?;
     ensure!(
-        manifest.contains(&format!(
-            "{DOWNLOAD_URL}/{name}\n      sha256: {checksum}\n"
-        )),
+        manifest.contains(&format!("{DOWNLOAD_URL}/{name}\n      sha256: {checksum}\n")),
         "the manifest lacks {name} with the checksum {checksum}:\n{manifest}"
     );
     let mut tar = Command::new("tar");

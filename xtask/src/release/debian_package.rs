@@ -91,22 +91,14 @@ pub(super) fn build(
     let program = fs::read(platform.programs(project).join("zookeeper-server"))?;
     for (path, mode, content) in [
         ("DEBIAN/control", 0o644, control.into_bytes()),
-        (
-            "DEBIAN/conffiles",
-            0o644,
-            b"/etc/zookeeper-server/zoo.cfg\n".to_vec(),
-        ),
+        ("DEBIAN/conffiles", 0o644, b"/etc/zookeeper-server/zoo.cfg\n".to_vec()),
         ("DEBIAN/postinst", 0o755, POSTINST.into()),
         ("DEBIAN/prerm", 0o755, PRERM.into()),
         ("DEBIAN/postrm", 0o755, POSTRM.into()),
         ("usr/bin/zookeeper-server", 0o755, program),
         ("usr/share/doc/zookeeper-server/copyright", 0o644, licenses),
         ("etc/zookeeper-server/zoo.cfg", 0o644, source("zoo.cfg")?),
-        (
-            "lib/systemd/system/zookeeper-server.service",
-            0o644,
-            source("zookeeper-server.service")?,
-        ),
+        ("lib/systemd/system/zookeeper-server.service", 0o644, source("zookeeper-server.service")?),
     ] {
         let path = root.join(path);
         fs::create_dir_all(path.parent().context("a file has a directory")?)?;

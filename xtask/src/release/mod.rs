@@ -90,9 +90,7 @@ pub(crate) fn release(
     let helm = Tools::install(project, progress)?.path("helm");
     let registry = options.registry.trim_end_matches('/');
     let output = options.output.clone();
-    let dir = output
-        .unwrap_or_else(|| project.target.join("release-files"))
-        .join(VERSION);
+    let dir = output.unwrap_or_else(|| project.target.join("release-files")).join(VERSION);
     create_empty_dir(&dir)?;
     if let Some(archives) = &options.macos_plugins {
         plugin::copy_macos_archives(archives, &dir, &options.platforms)?;
@@ -152,11 +150,7 @@ pub(crate) fn release(
 /// Reads a file and replaces `from`, which it must contain, by `to`.
 fn read_and_replace(file: &Path, from: &str, to: &str) -> Result<String> {
     let text = fs::read_to_string(file)?;
-    ensure!(
-        text.contains(from),
-        "{} does not contain {from}",
-        file.display()
-    );
+    ensure!(text.contains(from), "{} does not contain {from}", file.display());
     Ok(text.replace(from, to))
 }
 
@@ -188,11 +182,7 @@ fn push(
 fn chart_for(project: &Project, registry: &str) -> Result<PathBuf> {
     let copy = project.target.join("release-chart");
     create_empty_dir(&copy)?;
-    command::run(
-        Command::new("cp")
-            .arg("--recursive")
-            .args([&project.root.join(CHART), &copy]),
-    )?;
+    command::run(Command::new("cp").arg("--recursive").args([&project.root.join(CHART), &copy]))?;
     let chart = copy.join("zookeeper-operator");
     let values = chart.join("values.yaml");
     let text = read_and_replace(
@@ -205,13 +195,7 @@ fn chart_for(project: &Project, registry: &str) -> Result<PathBuf> {
 }
 
 fn push_chart(helm: &Path, chart: &Path, to: &Path, registry: &str, plain: bool) -> Result<()> {
-    command::run(
-        Command::new(helm)
-            .arg("package")
-            .arg(chart)
-            .arg("--destination")
-            .arg(to),
-    )?;
+    command::run(Command::new(helm).arg("package").arg(chart).arg("--destination").arg(to))?;
     let mut push = Command::new(helm);
     push.arg("push")
         .arg(to.join(format!("zookeeper-operator-{VERSION}.tgz")))

@@ -10,10 +10,7 @@ pub(super) fn notes(registry: &str, plain_http: bool, images: &[Pushed], changes
         .iter()
         .map(|image| {
             let megabytes = image.download_bytes_max as f64 / 1e6;
-            format!(
-                "| `{}` | `{}` | {megabytes:.1} MB |\n",
-                image.reference, image.digest
-            )
+            format!("| `{}` | `{}` | {megabytes:.1} MB |\n", image.reference, image.digest)
         })
         .collect();
     format!(

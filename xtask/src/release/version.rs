@@ -14,10 +14,7 @@ const COPIES: [(&str, &str); 6] = [
     ("deploy/Dockerfile", ".image.version=\""),
     ("deploy/compose/compose.yaml", "ensemble.dev/zookeeper:"),
     ("docs/start/compose.md", "ensemble.dev/zookeeper:"),
-    (
-        "server/fuzz/Cargo.lock",
-        "name = \"zookeeper-server\"\nversion = \"",
-    ),
+    ("server/fuzz/Cargo.lock", "name = \"zookeeper-server\"\nversion = \""),
 ];
 
 /// Updates the copies. With `check`, only fails if one is stale.

@@ -124,19 +124,7 @@ const PHASES: [&[Lane]; 3] = {
         &[
             // Kubernetes has the shortest timeouts.
             (0, &[Pages, Compose, Release, Up, E2e, Down]),
-            (
-                5,
-                &[
-                    Unit,
-                    Disks,
-                    Histories,
-                    Interop,
-                    Backup,
-                    Suites,
-                    Applications,
-                    CargoTest,
-                ],
-            ),
+            (5, &[Unit, Disks, Histories, Interop, Backup, Suites, Applications, CargoTest]),
             // These use the CPU all the time.
             (
                 10,
@@ -180,15 +168,11 @@ impl Stage {
 
     fn needs_root(self) -> bool {
         use Stage::*;
-        matches!(
-            self,
-            Disks | Histories | Up | E2e | Pages | Compose | Release | Down
-        )
+        matches!(self, Disks | Histories | Up | E2e | Pages | Compose | Release | Down)
     }
 
     fn name(self) -> String {
-        self.to_possible_value()
-            .map_or_else(String::new, |value| value.get_name().to_owned())
+        self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }
 }
 
@@ -215,21 +199,14 @@ pub(crate) fn test(
     options: &TestOptions,
 ) -> Result<()> {
     ensure!(
-        Stage::value_variants()
-            .iter()
-            .any(|stage| options.selects(*stage)),
+        Stage::value_variants().iter().any(|stage| options.selects(*stage)),
         "the options select no stage: see `cargo xtask test --help`"
     );
     let instance = match instance {
         DEFAULT_INSTANCE => TEST_INSTANCE,
         other => other,
     };
-    let session = Session {
-        project,
-        progress,
-        instance,
-        form: options.form,
-    };
+    let session = Session { project, progress, instance, form: options.form };
     let started = Instant::now();
     let mut outcomes = Vec::new();
     for phase in PHASES {
@@ -247,10 +224,7 @@ pub(crate) fn test(
     fs::create_dir_all(project.logs())?;
     fs::write(project.logs().join("times.txt"), report)?;
     if outcomes.iter().any(|it| it.verdict == Verdict::Failed) {
-        bail!(
-            "stages failed; the logs are in {}",
-            project.logs().display()
-        );
+        bail!("stages failed; the logs are in {}", project.logs().display());
     }
     Ok(())
 }
@@ -308,12 +282,7 @@ mod tests {
     use super::*;
 
     fn selected(form: Form, only: &[Stage], skip: &[Stage]) -> Vec<Stage> {
-        let options = TestOptions {
-            form,
-            only: only.to_vec(),
-            skip: skip.to_vec(),
-            keep: false,
-        };
+        let options = TestOptions { form, only: only.to_vec(), skip: skip.to_vec(), keep: false };
         let lanes = PHASES.iter().copied().flatten();
         let stages = lanes.flat_map(|(_, stages)| *stages).copied();
         stages.filter(|stage| options.selects(*stage)).collect()

@@ -90,9 +90,7 @@ pub(super) fn durations(output: &str) -> Vec<(Duration, String)> {
         None => rest.to_owned(),
     };
     let results = output.lines().filter_map(result);
-    results
-        .map(|(duration, rest)| (duration, without_counts(rest)))
-        .collect()
+    results.map(|(duration, rest)| (duration, without_counts(rest))).collect()
 }
 
 /// Splits a line such as `PASS [ 1.250s] ( 7/20) package name` after the duration.

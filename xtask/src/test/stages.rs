@@ -63,9 +63,7 @@ pub(super) struct Session<'a> {
 impl Session<'_> {
     /// Runs a stage, and appends the output of its programs to `log`.
     pub(super) fn run(&self, stage: Stage, log: &Path, step: &Step) -> Result<()> {
-        let Session {
-            project, progress, ..
-        } = *self;
+        let Session { project, progress, .. } = *self;
         let run = |mut tests: Command| nextest::run(&mut tests, log, step);
         let tool = |program: &Program, arguments: &[&str]| {
             let mut tool = Command::new(program.install(project, progress)?);
@@ -90,15 +88,7 @@ impl Session<'_> {
             Stage::Disks => run(self.ignored_tests(DISKS)?),
             Stage::Sessions => run(self.ignored_tests(SESSIONS)?),
             Stage::Interop => {
-                let others = [
-                    DISKS,
-                    SESSIONS,
-                    BACKUP,
-                    HISTORIES,
-                    CONFORMANCE,
-                    E2E,
-                    BY_HAND,
-                ];
+                let others = [DISKS, SESSIONS, BACKUP, HISTORIES, CONFORMANCE, E2E, BY_HAND];
                 run(self.java_tests(&format!("not ({})", others.join(" | ")))?)
             }
             Stage::Conformance => run(self.java_tests(CONFORMANCE)?),
@@ -122,10 +112,7 @@ impl Session<'_> {
             Stage::Helm => self.helm(log),
             Stage::Pages => {
                 let mut up = self.xtask(&["up", "--memory"])?;
-                self.up(
-                    up.env("CARGO_TARGET_DIR", pages::build_directory(project)),
-                    log,
-                )?;
+                self.up(up.env("CARGO_TARGET_DIR", pages::build_directory(project)), log)?;
                 pages::run_on_kubernetes(project, &Cluster::find(project, self.instance)?, log)
             }
             Stage::Compose => self.compose(log),
@@ -221,10 +208,7 @@ impl Session<'_> {
         let helm = Tools::install(self.project, self.progress)?.path("helm");
         chart::check(&helm, &self.project.root.join(CHART), log)?;
         let alerts = self.project.root.join("tests/alerts.yaml");
-        command::run_logged(
-            Command::new("promtool").args(["test", "rules"]).arg(alerts),
-            log,
-        )?;
+        command::run_logged(Command::new("promtool").args(["test", "rules"]).arg(alerts), log)?;
         release::manifest::generate(self.project, &helm, true)
     }
 
@@ -341,9 +325,7 @@ impl Session<'_> {
     }
 
     fn e2e(&self, log: &Path) -> Result<()> {
-        let Session {
-            project, progress, ..
-        } = *self;
+        let Session { project, progress, .. } = *self;
         let cluster = Cluster::find(project, self.instance)?;
         let mut tests = Command::new(nextest::program(project, "e2e::e2e")?);
         self.configure(&mut tests);
@@ -359,10 +341,7 @@ impl Session<'_> {
             .env("E2E_IMAGE", format!("{SERVER_IMAGE}:{VERSION}"))
             .env("E2E_NODE_DIR", cluster.dir())
             // For `$E2E_XTASK --instance $E2E_INSTANCE node stop 2`.
-            .env(
-                "E2E_XTASK",
-                env::current_exe().context("find this program")?,
-            )
+            .env("E2E_XTASK", env::current_exe().context("find this program")?)
             .env("E2E_INSTANCE", self.instance);
         if self.form >= Form::Full {
             self.ensure_installed(&[
@@ -370,10 +349,7 @@ impl Session<'_> {
                 debian("prometheus", "prometheus"),
             ])?;
             tests
-                .env(
-                    "E2E_CERT_MANAGER",
-                    cert_manager::build(project, progress, log)?,
-                )
+                .env("E2E_CERT_MANAGER", cert_manager::build(project, progress, log)?)
                 .env("S3_SERVER", S3_SERVER.install(project, progress)?)
                 .env("ZOOKEEPER_SERVER", image::build_server(project, progress)?);
         }
@@ -384,9 +360,7 @@ impl Session<'_> {
             // Both archives have the version as a tag, and the last import gets it.
             cluster.import_images(&image::build(self.project, self.progress)?.tar)?;
             let [server, _] = images.references();
-            tests
-                .env("E2E_PREVIOUS_IMAGE", server)
-                .env("E2E_PREVIOUS_PROJECT", previous.root);
+            tests.env("E2E_PREVIOUS_IMAGE", server).env("E2E_PREVIOUS_PROJECT", previous.root);
         }
         command::run_logged(&mut tests, log)
     }
@@ -394,26 +368,14 @@ impl Session<'_> {
     /// Copies a revision of this repository into the build directory.
     fn check_out(&self, revision: &str) -> Result<Project> {
         let git = |arguments: &[&str]| {
-            command::output(
-                Command::new("git")
-                    .args(arguments)
-                    .current_dir(&self.project.root),
-            )
+            command::output(Command::new("git").args(arguments).current_dir(&self.project.root))
         };
         let commit = git(&["rev-parse", "--verify", revision])?;
         let root = self.project.target.join("previous").join(commit.trim());
         fs::create_dir_all(&root)?;
         let archive = root.with_extension("tar");
-        git(&[
-            "archive",
-            &format!("--output={}", archive.display()),
-            revision,
-        ])?;
+        git(&["archive", &format!("--output={}", archive.display()), revision])?;
         tar::Archive::new(fs::File::open(archive)?).unpack(&root)?;
-        Ok(Project {
-            target: root.join("target"),
-            root,
-            ..self.project.clone()
-        })
+        Ok(Project { target: root.join("target"), root, ..self.project.clone() })
     }
 }

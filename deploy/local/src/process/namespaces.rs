@@ -81,10 +81,7 @@ pub(super) fn spawn_holder(netns: &Path, binds: &[(PathBuf, PathBuf)]) -> Result
             setsid()?;
             setns(net.as_fd(), CloneFlags::CLONE_NEWNET)?;
             unshare(CloneFlags::CLONE_NEWNS)?;
-            mounts
-                .iter()
-                .try_for_each(Mount::mount)
-                .map_err(io::Error::from)
+            mounts.iter().try_for_each(Mount::mount).map_err(io::Error::from)
         });
     }
     spawn_in_thread(command, || unshare(CloneFlags::CLONE_NEWPID))
@@ -93,10 +90,10 @@ pub(super) fn spawn_holder(netns: &Path, binds: &[(PathBuf, PathBuf)]) -> Result
 pub(super) fn spawn_on(holder: &Process, mut command: Command) -> Result<u32> {
     let namespace = |kind: &str| File::open(format!("/proc/{}/ns/{kind}", holder.pid()));
     let (net, mnt, pid) = (namespace("net")?, namespace("mnt")?, namespace("pid")?);
-    command.current_dir("/").env_clear().env(
-        "PATH",
-        "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-    );
+    command
+        .current_dir("/")
+        .env_clear()
+        .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
     // SAFETY: between fork and exec, the closure only makes a system call.
     unsafe {
         command.pre_exec(move || {
@@ -120,9 +117,8 @@ fn spawn_in_thread(
 ) -> Result<u32> {
     run_in_thread(move || {
         enter().context("enter the machine's namespaces")?;
-        let child = command
-            .spawn()
-            .with_context(|| format!("start {}", command::display(&command)))?;
+        let child =
+            command.spawn().with_context(|| format!("start {}", command::display(&command)))?;
         Ok(child.id())
     })
 }

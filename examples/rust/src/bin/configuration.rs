@@ -15,10 +15,7 @@ async fn application(number: u32) -> Result<(), Error> {
         // A single request reads the node and sets the watch, so no change between them is missed.
         let (value, stat, watcher) = retry(|| client.get_and_watch_data(TIMEOUT)).await?;
         let value = String::from_utf8_lossy(&value).into_owned();
-        println!(
-            "application {number} uses a timeout of {value} s (version {})",
-            stat.version
-        );
+        println!("application {number} uses a timeout of {value} s (version {})", stat.version);
         if value == LAST {
             return Ok(());
         }

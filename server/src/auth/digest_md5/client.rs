@@ -40,9 +40,7 @@ impl Response {
         if directives.get("realm") != Some(realm.host.as_bytes()) {
             return Err(ChallengeError::Invalid("has another realm"));
         }
-        let nonce = directives
-            .get("nonce")
-            .ok_or(ChallengeError::Invalid("has no nonce"))?;
+        let nonce = directives.get("nonce").ok_or(ChallengeError::Invalid("has no nonce"))?;
         let (user, digest_uri) = (credentials.name.as_bytes(), realm.digest_uri());
         let login = Login {
             name: &credentials.name,

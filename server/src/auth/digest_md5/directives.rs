@@ -30,9 +30,7 @@ impl Directives {
             }
             let name_end = input.iter().position(|b| !is_token(*b));
             let (name, rest) = input.split_at(name_end.ok_or(Malformed::Syntax)?);
-            let rest = skip_whitespace(rest)
-                .strip_prefix(b"=")
-                .ok_or(Malformed::Syntax)?;
+            let rest = skip_whitespace(rest).strip_prefix(b"=").ok_or(Malformed::Syntax)?;
             if name.is_empty() {
                 return Err(Malformed::Syntax);
             }
@@ -128,20 +126,9 @@ mod tests {
 
     #[test]
     fn invalid_lists_are_refused() {
-        for message in [
-            &b"realm"[..],
-            b"=x",
-            b"a=\"b",
-            b"a=\"b\\",
-            b"a=b c",
-            b"a=\"b\"c",
-            b"\xff",
-        ] {
-            assert_eq!(
-                Directives::parse(message),
-                Err(Malformed::Syntax),
-                "{message:?}"
-            );
+        for message in [&b"realm"[..], b"=x", b"a=\"b", b"a=\"b\\", b"a=b c", b"a=\"b\"c", b"\xff"]
+        {
+            assert_eq!(Directives::parse(message), Err(Malformed::Syntax), "{message:?}");
         }
         assert_eq!(Directives::parse(b"a=1,A=2"), Err(Malformed::Duplicate));
     }

@@ -96,14 +96,8 @@ mod tests {
             digest_uri: b"imap/elwood.innosoft.com",
             authzid: None,
         };
-        assert_eq!(
-            login.response_value(Side::Client),
-            "d388dad90d4bbd760a152321f2143af7"
-        );
-        assert_eq!(
-            login.response_value(Side::Server),
-            "ea40f60335c427b5527b84dbabcdfffd"
-        );
+        assert_eq!(login.response_value(Side::Client), "d388dad90d4bbd760a152321f2143af7");
+        assert_eq!(login.response_value(Side::Server), "ea40f60335c427b5527b84dbabcdfffd");
     }
 
     #[test]
@@ -120,10 +114,7 @@ mod tests {
             authzid: None,
         };
         assert_eq!(login(true).encode("\u{e9}"), [0xe9]);
-        assert_eq!(
-            login(true).encode("\u{e9}\u{20ac}"),
-            "\u{e9}\u{20ac}".as_bytes()
-        );
+        assert_eq!(login(true).encode("\u{e9}\u{20ac}"), "\u{e9}\u{20ac}".as_bytes());
         assert_eq!(login(false).encode("\u{e9}\u{20ac}"), [0xe9, b'?']);
     }
 }

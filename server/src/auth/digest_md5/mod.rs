@@ -29,16 +29,10 @@ pub use server::{Exchange, LoginError, Reply};
 
 /// The service and host that ZooKeeper's clients and servers agree on.
 /// Source: `ZooKeeperSaslServer.java`, `SecurityUtils.java` of Apache ZooKeeper.
-pub const CLIENT_REALM: Realm = Realm {
-    service: "zookeeper",
-    host: "zk-sasl-md5",
-};
+pub const CLIENT_REALM: Realm = Realm { service: "zookeeper", host: "zk-sasl-md5" };
 
 /// The service and host that members agree on. Source: `QuorumAuth.java` of Apache ZooKeeper.
-pub const MEMBER_REALM: Realm = Realm {
-    service: "zookeeper-quorum",
-    host: "zk-quorum-sasl-md5",
-};
+pub const MEMBER_REALM: Realm = Realm { service: "zookeeper-quorum", host: "zk-quorum-sasl-md5" };
 
 /// The service that a client logs in to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

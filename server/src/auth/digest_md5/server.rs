@@ -68,11 +68,7 @@ impl Exchange {
     /// Starts a login. `nonce` must be unpredictable and used only once.
     #[must_use]
     pub fn new(realm: Realm, nonce: String) -> Self {
-        Exchange {
-            realm,
-            nonce,
-            state: State::New,
-        }
+        Exchange { realm, nonce, state: State::New }
     }
 
     /// Handles a client's message. The content of the first one is ignored.
@@ -135,9 +131,7 @@ impl Exchange {
         if said.get("nc").is_some_and(|count| count != b"00000001") {
             return Err(LoginError::WrongChallenge);
         }
-        let cnonce = said
-            .get("cnonce")
-            .ok_or(LoginError::Malformed("has no cnonce"))?;
+        let cnonce = said.get("cnonce").ok_or(LoginError::Malformed("has no cnonce"))?;
         if said.get("qop").is_some_and(|qop| qop != b"auth") {
             return Err(LoginError::Unsupported("a security layer"));
         }
@@ -145,9 +139,7 @@ impl Exchange {
         if !uri.eq_ignore_ascii_case(self.realm.digest_uri().as_bytes()) {
             return Err(LoginError::Unsupported("another service"));
         }
-        let response = said
-            .get("response")
-            .ok_or(LoginError::Malformed("has no response"))?;
+        let response = said.get("response").ok_or(LoginError::Malformed("has no response"))?;
         let Some(password) = users.password(&name) else {
             return Err(LoginError::UnknownUser(name));
         };
@@ -171,14 +163,7 @@ impl Exchange {
         }
         // Like Java, ignores the authzid: the user name is the identity.
         let mut message = Vec::new();
-        append_unquoted(
-            &mut message,
-            "rspauth",
-            login.response_value(Side::Server).as_bytes(),
-        );
-        Ok(Reply::Authenticated {
-            user: name,
-            message,
-        })
+        append_unquoted(&mut message, "rspauth", login.response_value(Side::Server).as_bytes());
+        Ok(Reply::Authenticated { user: name, message })
     }
 }

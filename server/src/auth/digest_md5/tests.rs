@@ -103,37 +103,13 @@ fn a_response_to_another_challenge_is_refused() {
 #[test]
 fn other_services_realms_and_layers_are_refused() {
     for (from, to, wanted) in [
-        (
-            "=\"zk-sasl-md5\"",
-            "=\"x\"",
-            LoginError::Unsupported("another realm"),
-        ),
-        (
-            "zookeeper/",
-            "ldap/",
-            LoginError::Unsupported("another service"),
-        ),
-        (
-            "=auth",
-            "=auth-int",
-            LoginError::Unsupported("a security layer"),
-        ),
-        (
-            "utf-8",
-            "latin1",
-            LoginError::Unsupported("another charset than utf-8"),
-        ),
-        (
-            "username",
-            "nickname",
-            LoginError::Malformed("has no username"),
-        ),
+        ("=\"zk-sasl-md5\"", "=\"x\"", LoginError::Unsupported("another realm")),
+        ("zookeeper/", "ldap/", LoginError::Unsupported("another service")),
+        ("=auth", "=auth-int", LoginError::Unsupported("a security layer")),
+        ("utf-8", "latin1", LoginError::Unsupported("another charset than utf-8")),
+        ("username", "nickname", LoginError::Malformed("has no username")),
         ("cnonce", "cnoise", LoginError::Malformed("has no cnonce")),
-        (
-            "response",
-            "respond",
-            LoginError::Malformed("has no response"),
-        ),
+        ("response", "respond", LoginError::Malformed("has no response")),
         ("nc=00000001", "nc=00000002", LoginError::WrongChallenge),
     ] {
         let message = response(NONCE, "pass").replacen(from, to, 1);
@@ -160,10 +136,7 @@ fn missing_optional_directives_and_other_spellings_are_accepted() {
     ] {
         let message = response(NONCE, "pass").replace(from, to);
         let reply = challenged().respond(&users(), message.as_bytes());
-        assert!(
-            matches!(reply, Ok(Reply::Authenticated { .. })),
-            "{from} {to} {reply:?}"
-        );
+        assert!(matches!(reply, Ok(Reply::Authenticated { .. })), "{from} {to} {reply:?}");
     }
     // The URI is compared ignoring case, but hashed as it was sent.
     let login = Login {
@@ -189,10 +162,7 @@ fn missing_optional_directives_and_other_spellings_are_accepted() {
 }
 
 fn credentials(name: &str, password: &str) -> Credentials {
-    Credentials {
-        name: name.to_owned(),
-        password: password.to_owned(),
-    }
+    Credentials { name: name.to_owned(), password: password.to_owned() }
 }
 
 /// A whole exchange between members. Returns how it ends at the server and at the client.
@@ -201,12 +171,7 @@ fn log_in(user: &str, password: &str) -> (Result<(), LoginError>, Result<(), Cha
     let Ok(Reply::Challenge(challenge)) = exchange.respond(&users(), b"") else {
         panic!("no challenge");
     };
-    let response = Response::new(
-        MEMBER_REALM,
-        &credentials(user, password),
-        "abc",
-        &challenge,
-    );
+    let response = Response::new(MEMBER_REALM, &credentials(user, password), "abc", &challenge);
     let response = response.unwrap();
     match exchange.respond(&users(), &response.message) {
         Ok(Reply::Authenticated { message, .. }) => (Ok(()), response.verify(&message)),

@@ -49,10 +49,7 @@ pub(super) fn data_directory(facts: &DirectoryFacts, report: &mut Report) {
 /// Reports the fullest of a server's disks: often they are the same.
 pub(super) fn disk_space(disks: &[Disk], report: &mut Report) {
     let free_percent = |disk: &Disk| {
-        disk.free_bytes
-            .saturating_mul(100)
-            .checked_div(disk.size_bytes)
-            .unwrap_or(100)
+        disk.free_bytes.saturating_mul(100).checked_div(disk.size_bytes).unwrap_or(100)
     };
     if let Some(disk) = disks.iter().min_by_key(|disk| free_percent(disk))
         && free_percent(disk) < FREE_PERCENT_MIN
@@ -107,10 +104,5 @@ pub(super) fn size(name: &str, voters: u64, report: &mut Report) {
         ),
         _ => return,
     };
-    report.add(
-        Warning,
-        Check::Size,
-        problem,
-        "Use 3 or 5 voters (spec.replicas).",
-    );
+    report.add(Warning, Check::Size, problem, "Use 3 or 5 voters (spec.replicas).");
 }

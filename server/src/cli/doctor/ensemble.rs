@@ -52,11 +52,7 @@ pub(super) fn check(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut
         checks::large_nodes(nodes, report);
     }
     // A member that does not serve may have an old configuration.
-    if let Some(member) = facts
-        .members
-        .iter()
-        .max_by_key(|member| member.status.serving)
-    {
+    if let Some(member) = facts.members.iter().max_by_key(|member| member.status.serving) {
         let voters = &member.status.voters;
         checks::size("The ensemble", voters.len() as u64, report);
         placement(&facts.members, voters, report);
@@ -92,14 +88,11 @@ fn availability(facts: &EnsembleFacts, report: &mut Report) {
     for MemberFacts { name, status, .. } in
         facts.members.iter().filter(|member| !member.status.serving)
     {
-        let reason = status
-            .fault
-            .as_deref()
-            .unwrap_or(match status.state.as_str() {
-                "looking" => "it has no leader",
-                "starting" => "it is reading its disk",
-                _ => "it is synchronising",
-            });
+        let reason = status.fault.as_deref().unwrap_or(match status.state.as_str() {
+            "looking" => "it has no leader",
+            "starting" => "it is reading its disk",
+            _ => "it is synchronising",
+        });
         report.add(
             Error,
             Check::Members,
@@ -141,7 +134,8 @@ fn has_unasked_voters(facts: &EnsembleFacts) -> bool {
 
 fn split_brain(members: &[MemberFacts], report: &mut Report) {
     let is_leader = |state| matches!(state, "leading" | "standalone");
-    let leaders: Vec<_> = { members.iter() }
+    let leaders: Vec<_> = members
+        .iter()
         .filter(|member| member.status.serving && is_leader(&member.status.state))
         .map(|member| member.name.as_str())
         .collect();
@@ -327,40 +321,21 @@ fn clocks(members: &[MemberFacts], report: &mut Report) {
 }
 
 fn load(members: &[MemberFacts], report: &mut Report) {
-    let pages = members
-        .iter()
-        .filter_map(|member| report.require(Check::Load, &member.usage));
+    let pages = members.iter().filter_map(|member| report.require(Check::Load, &member.usage));
     let pages: Vec<_> = pages.collect();
     let mut total = Counts::default();
     for page in &pages {
         total.add(page.total, 1);
     }
-    let connections: u64 = members
-        .iter()
-        .map(|member| u64::from(member.status.connections))
-        .sum();
+    let connections: u64 = members.iter().map(|member| u64::from(member.status.connections)).sum();
     for page in pages {
         let seconds = page.seconds.max(1);
         for client in &page.clients {
-            let Client {
-                address,
-                session,
-                user,
-            } = &client.key;
+            let Client { address, session, user } = &client.key;
             let name = format!("The client {address} (session {session}, {user})");
-            let Counts {
-                requests,
-                bytes,
-                refused,
-                ..
-            } = client.counts;
+            let Counts { requests, bytes, refused, .. } = client.counts;
             let measures = [
-                (
-                    "requests",
-                    requests,
-                    total.requests,
-                    DOMINANT_REQUESTS_PER_SECOND_MIN,
-                ),
+                ("requests", requests, total.requests, DOMINANT_REQUESTS_PER_SECOND_MIN),
                 ("bytes", bytes, total.bytes, DOMINANT_BYTES_PER_SECOND_MIN),
             ];
             let dominant = measures
@@ -387,16 +362,8 @@ fn load(members: &[MemberFacts], report: &mut Report) {
 
 fn placement(members: &[MemberFacts], voters: &[i64], report: &mut Report) {
     let mut by_machine = BTreeMap::<_, Vec<_>>::new();
-    for member in members
-        .iter()
-        .filter(|member| voters.contains(&member.status.server_id))
-    {
-        let boot_id = || {
-            report
-                .require(Check::Placement, &member.diagnostics)?
-                .boot_id
-                .as_ref()
-        };
+    for member in members.iter().filter(|member| voters.contains(&member.status.server_id)) {
+        let boot_id = || report.require(Check::Placement, &member.diagnostics)?.boot_id.as_ref();
         if let Some(machine) = member.node.as_ref().or_else(boot_id) {
             by_machine.entry(machine).or_default().push(member);
         }
@@ -487,12 +454,7 @@ fn backups(facts: &EnsembleFacts, thresholds: &Thresholds, report: &mut Report) 
         return archive(facts, report);
     }
     let hours = facts.members.iter().map(|member| {
-        Some(
-            report
-                .require(Check::Backups, &member.diagnostics)?
-                .without_backup_ms
-                / HOUR_MS,
-        )
+        Some(report.require(Check::Backups, &member.diagnostics)?.without_backup_ms / HOUR_MS)
     });
     if let Some(Some(hours)) = hours.min()
         && hours >= thresholds.max_backup_age_hours
@@ -522,10 +484,7 @@ mod tests {
         MemberFacts {
             name: format!("demo-{server_id}"),
             node: None,
-            status: Status {
-                server_id,
-                ..Status::default()
-            },
+            status: Status { server_id, ..Status::default() },
             monitor: Ok(serde_json::json!({})),
             usage: Ok(usage::Report::default()),
             diagnostics: Ok(Diagnostics::default()),
@@ -536,28 +495,13 @@ mod tests {
     fn problems(check: impl FnOnce(&mut Report)) -> String {
         let mut report = Report::default();
         check(&mut report);
-        report
-            .findings
-            .into_iter()
-            .map(|finding| finding.problem)
-            .collect()
+        report.findings.into_iter().map(|finding| finding.problem).collect()
     }
 
     #[test]
     fn a_slow_request_is_not_reported_as_clock_skew() {
         let found = |request_ms| {
-            problems(|report| {
-                clocks(
-                    &[
-                        member(1),
-                        MemberFacts {
-                            request_ms,
-                            ..member(2)
-                        },
-                    ],
-                    report,
-                )
-            })
+            problems(|report| clocks(&[member(1), MemberFacts { request_ms, ..member(2) }], report))
         };
         assert_eq!(found((0, 30_000)) + &found((-30_000, 0)), "");
         assert!(found((2_000, 30_000)).contains("demo-1 is at least 2 s ahead"));
@@ -565,10 +509,8 @@ mod tests {
 
     #[test]
     fn voters_on_one_node_are_reported_and_observers_are_not() {
-        let members = [(1, "a"), (2, "b"), (3, "c"), (4, "a")].map(|(id, node)| MemberFacts {
-            node: Some(node.to_owned()),
-            ..member(id)
-        });
+        let members = [(1, "a"), (2, "b"), (3, "c"), (4, "a")]
+            .map(|(id, node)| MemberFacts { node: Some(node.to_owned()), ..member(id) });
         let found = |voters: [i64; 3]| problems(|report| placement(&members, &voters, report));
         assert_eq!(found([1, 2, 3]), "");
         assert_eq!(
@@ -580,11 +522,7 @@ mod tests {
     #[test]
     fn a_client_dominates_only_with_most_of_a_high_load_among_several_clients() {
         let found = |connections, requests, bytes, equal_clients| {
-            let counts = Counts {
-                requests,
-                bytes,
-                ..Counts::default()
-            };
+            let counts = Counts { requests, bytes, ..Counts::default() };
             let key = Client {
                 address: ([10, 0, 0, 1], 1).into(),
                 session: "0x1".into(),
@@ -602,14 +540,7 @@ mod tests {
         };
         assert!(found(5, 6000, 0, 1).ends_with("100 % of all requests, 100 per second."));
         assert!(found(5, 60, 60 << 20, 1).contains("100 % of all bytes"));
-        assert_eq!(
-            [
-                found(4, 6000, 0, 1),
-                found(5, 5999, 0, 1),
-                found(5, 6000, 0, 2)
-            ],
-            [""; 3]
-        );
+        assert_eq!([found(4, 6000, 0, 1), found(5, 5999, 0, 1), found(5, 6000, 0, 2)], [""; 3]);
     }
 
     #[test]
@@ -638,10 +569,7 @@ mod tests {
                 resource: None,
                 now: Timestamp::UNIX_EPOCH,
             };
-            let thresholds = Thresholds {
-                max_fsync_ms: 50,
-                max_backup_age_hours: 0,
-            };
+            let thresholds = Thresholds { max_fsync_ms: 50, max_backup_age_hours: 0 };
             problems(|report| backups(&facts, &thresholds, report))
         };
         assert!(found(&[1]).starts_with("No backup"));

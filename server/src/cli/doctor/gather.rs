@@ -49,10 +49,7 @@ pub(super) async fn ensemble(options: TargetOptions) -> Result<EnsembleFacts, Ga
         }
     }
     let largest_nodes = match serving {
-        Some(at) => target
-            .get_protected(at, "/commands/largest_nodes")
-            .await
-            .map_err(skip_reason),
+        Some(at) => target.get_protected(at, "/commands/largest_nodes").await.map_err(skip_reason),
         None => Err("This check needs a member that answers and serves clients.".to_owned()),
     };
     Ok(EnsembleFacts {
@@ -60,9 +57,7 @@ pub(super) async fn ensemble(options: TargetOptions) -> Result<EnsembleFacts, Ga
         members,
         unreachable,
         largest_nodes,
-        resource: target
-            .kubernetes()
-            .map(|kubernetes| kubernetes.resource.clone()),
+        resource: target.kubernetes().map(|kubernetes| kubernetes.resource.clone()),
         now: Timestamp::now(),
     })
 }
@@ -70,33 +65,19 @@ pub(super) async fn ensemble(options: TargetOptions) -> Result<EnsembleFacts, Ga
 async fn member(target: &Target, at: &Member, pods: &[Value]) -> Result<MemberFacts, TargetError> {
     let status = target.get(at, "/member").await?;
     let before_ms = Timestamp::now().as_millisecond();
-    let diagnostics = target
-        .get(at, "/commands/diagnostics")
-        .await
-        .map_err(skip_reason);
+    let diagnostics = target.get(at, "/commands/diagnostics").await.map_err(skip_reason);
     let request_ms = (before_ms, Timestamp::now().as_millisecond());
-    let mut monitor = target
-        .get::<Value>(at, "/commands/monitor")
-        .await
-        .map_err(skip_reason);
-    if monitor
-        .as_ref()
-        .is_ok_and(|page| page["watch_memory_limit_bytes"].is_null())
-    {
+    let mut monitor = target.get::<Value>(at, "/commands/monitor").await.map_err(skip_reason);
+    if monitor.as_ref().is_ok_and(|page| page["watch_memory_limit_bytes"].is_null()) {
         monitor = Err(format!("{} runs a release without these metrics.", at.name));
     }
     let pod = pods.iter().find(|pod| pod["metadata"]["name"] == at.name);
     Ok(MemberFacts {
         name: at.name.clone(),
-        node: pod
-            .and_then(|pod| pod["spec"]["nodeName"].as_str())
-            .map(str::to_owned),
+        node: pod.and_then(|pod| pod["spec"]["nodeName"].as_str()).map(str::to_owned),
         status,
         monitor,
-        usage: target
-            .get_protected(at, "/commands/usage?window=minute")
-            .await
-            .map_err(skip_reason),
+        usage: target.get_protected(at, "/commands/usage?window=minute").await.map_err(skip_reason),
         diagnostics,
         request_ms,
     })
@@ -105,10 +86,10 @@ async fn member(target: &Target, at: &Member, pods: &[Value]) -> Result<MemberFa
 /// Why the checks that need a page are skipped.
 fn skip_reason(error: TargetError) -> String {
     match error {
-        TargetError::Page {
-            status: 401 | 403, ..
-        } => "This check needs the superuser's password: use --user super --password-file FILE."
-            .to_owned(),
+        TargetError::Page { status: 401 | 403, .. } => {
+            "This check needs the superuser's password: use --user super --password-file FILE."
+                .to_owned()
+        }
         error => error.to_string(),
     }
 }
@@ -152,9 +133,7 @@ pub(super) fn data_directory(data: &Path, log: &Path) -> Result<DirectoryFacts, 
         });
     }
     let snapshots = list_snapshots(&data.join(VERSION_DIR))?;
-    let errors = snapshots
-        .iter()
-        .filter_map(|file| verify_snapshot(file).err());
+    let errors = snapshots.iter().filter_map(|file| verify_snapshot(file).err());
     // Other errors are no damage: a running server may have purged the file.
     let damaged = errors.filter(|error| matches!(error, StorageError::InvalidFile { .. }));
     let limit_bytes = ClientConfig::default().jute_buffer_bytes_max;

@@ -8,9 +8,7 @@ use serde_json::Value;
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
 fn name(cluster: &Value) -> &str {
-    cluster["metadata"]["name"]
-        .as_str()
-        .unwrap_or("The cluster")
+    cluster["metadata"]["name"].as_str().unwrap_or("The cluster")
 }
 
 /// Checks the planned size and placement. A running ensemble shows the actual ones.
@@ -24,10 +22,7 @@ pub(super) fn check_plan(cluster: &Value, report: &mut Report) {
     if voters == 1 {
         return;
     }
-    let mut constraints = pod["topologySpreadConstraints"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let mut constraints = pod["topologySpreadConstraints"].as_array().into_iter().flatten();
     let is_spread = pod["affinity"].is_null()
         || pod["affinity"]["podAntiAffinity"].is_object()
         || constraints.any(|constraint| constraint["topologyKey"] == HOSTNAME);

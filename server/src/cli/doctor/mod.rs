@@ -98,15 +98,9 @@ impl Doctor {
             report.subject.clone_from(&facts.name);
             ensemble::check(&facts, &self.thresholds, &mut report);
         }
-        report
-            .findings
-            .retain(|finding| !self.skip.contains(&finding.check));
-        report
-            .not_checked
-            .retain(|check, _| !self.skip.contains(check));
-        report
-            .findings
-            .sort_by_key(|finding| (finding.severity, finding.check));
+        report.findings.retain(|finding| !self.skip.contains(&finding.check));
+        report.not_checked.retain(|check, _| !self.skip.contains(check));
+        report.findings.sort_by_key(|finding| (finding.severity, finding.check));
         Ok(report)
     }
 }

@@ -31,9 +31,7 @@ pub(super) enum Check {
 
 impl Check {
     fn name(self) -> String {
-        self.to_possible_value()
-            .map(|value| value.get_name().to_owned())
-            .unwrap_or_default()
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 }
 
@@ -48,11 +46,7 @@ pub(super) enum Severity {
 
 impl Severity {
     pub(super) fn error_if(fails_now: bool) -> Self {
-        if fails_now {
-            Self::Error
-        } else {
-            Self::Warning
-        }
+        if fails_now { Self::Error } else { Self::Warning }
     }
 }
 
@@ -84,12 +78,7 @@ impl Report {
         problem: String,
         advice: &'static str,
     ) {
-        self.findings.push(Finding {
-            severity,
-            check,
-            problem,
-            advice,
-        });
+        self.findings.push(Finding { severity, check, problem, advice });
     }
 
     pub(super) fn skip(&mut self, check: Check, reason: &str) {
@@ -130,19 +119,11 @@ impl Report {
             out.push('\n');
         }
         for (check, reason) in &self.not_checked {
-            out += &paragraph(
-                "skipped",
-                Color::Blue,
-                &format!("{reason} [{}]", check.name()),
-            );
+            out += &paragraph("skipped", Color::Blue, &format!("{reason} [{}]", check.name()));
             out.push('\n');
         }
-        let found = |severity| {
-            self.findings
-                .iter()
-                .filter(|finding| finding.severity == severity)
-                .count()
-        };
+        let found =
+            |severity| self.findings.iter().filter(|finding| finding.severity == severity).count();
         let mut summary = match (found(Severity::Error), found(Severity::Warning)) {
             (0, 0) => "no problems found".to_owned(),
             (errors, warnings) => {

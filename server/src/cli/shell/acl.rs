@@ -13,9 +13,7 @@ impl FromStr for AclList {
         let (mut list, mut pieces) = (Vec::new(), text.split(','));
         while let Some(mut entry) = pieces.next().map(str::to_owned) {
             // A certificate's subject contains commas.
-            while entry
-                .strip_prefix("x509:")
-                .is_some_and(|rest| !rest.contains(':'))
+            while entry.strip_prefix("x509:").is_some_and(|rest| !rest.contains(':'))
                 && let Some(piece) = pieces.next()
             {
                 entry = format!("{entry},{piece}");

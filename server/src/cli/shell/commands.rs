@@ -45,11 +45,9 @@ pub(super) fn ancestors(path: &str) -> impl DoubleEndedIterator<Item = &str> {
 impl Executor<'_> {
     pub(super) async fn execute(self, command: Command) -> Outcome {
         match command {
-            Command::Ls {
-                node,
-                read,
-                recursive: true,
-            } => self.list_subtree(&node.path, read.watch).await,
+            Command::Ls { node, read, recursive: true } => {
+                self.list_subtree(&node.path, read.watch).await
+            }
             Command::Ls { node, read, .. } => self.list(&node.path, read).await,
             Command::Get(get) => self.get(get).await,
             Command::Stat { node, watch } => self.stat(&node.path, watch).await,
@@ -79,17 +77,14 @@ impl Executor<'_> {
             Command::Whoami => self.identities().await,
             Command::Version => {
                 let text = format!("ZooKeeper CLI version: {VERSION}");
-                self.out
-                    .print(Report::new(json!({"version": VERSION}), [text]))
+                self.out.print(Report::new(json!({"version": VERSION}), [text]))
             }
         }
     }
 
     async fn list(self, path: &str, read: ReadOptions) -> Outcome {
-        let (names, stat) = self
-            .session
-            .read(OpCode::GET_CHILDREN2, path, read.watch, read_children)
-            .await?;
+        let (names, stat) =
+            self.session.read(OpCode::GET_CHILDREN2, path, read.watch, read_children).await?;
         let text = format!("[{}]", names.join(", "));
         let report = Report::new(json!({"path": path, "children": names}), [text]);
         self.out.print(report.with_stat(&stat, read.stat))
@@ -97,30 +92,21 @@ impl Executor<'_> {
 
     async fn get(self, get: Get) -> Outcome {
         let (path, read) = (&get.node.path, get.read);
-        let (data, stat) = self
-            .session
-            .read(OpCode::GET_DATA, path, read.watch, read_data)
-            .await?;
+        let (data, stat) = self.session.read(OpCode::GET_DATA, path, read.watch, read_data).await?;
         let json = node_json(path, data.as_deref(), get.base64 || get.hex);
         let lines = match data.unwrap_or_default() {
             data if get.base64 => vec![BASE64_STANDARD.encode(&data)],
             data if get.hex => hex_dump(&data),
             data => self.out.pass_through(&data, !read.stat && !read.watch)?,
         };
-        self.out
-            .print(Report::new(json, lines).with_stat(&stat, read.stat))
+        self.out.print(Report::new(json, lines).with_stat(&stat, read.stat))
     }
 
     async fn stat(self, path: &str, watch: bool) -> Outcome {
-        match self
-            .session
-            .read(OpCode::EXISTS, path, watch, Stat::read)
-            .await
-        {
+        match self.session.read(OpCode::EXISTS, path, watch, Stat::read).await {
             Err(error) if watch && error.code == ErrorCode::NO_NODE => {
                 let text = format!("{path} does not exist yet");
-                self.out
-                    .print(Report::new(json!({"path": path, "stat": null}), [text]))
+                self.out.print(Report::new(json!({"path": path, "stat": null}), [text]))
             }
             stat => self.print_stat(path, &stat?, true),
         }
@@ -149,19 +135,11 @@ impl Executor<'_> {
             self.create_parents(path, acl).await?;
         }
         let data = create.data.as_deref().map(str::as_bytes);
-        let created = self
-            .session
-            .create_as(mode, create.ttl, path, data, acl)
-            .await;
+        let created = self.session.create_as(mode, create.ttl, path, data, acl).await;
         let Some(path) = unless(ErrorCode::NO_NODE, created)? else {
-            return refuse(format!(
-                "the parent of {path} does not exist; -p creates it (NoNode)"
-            ));
+            return refuse(format!("the parent of {path} does not exist; -p creates it (NoNode)"));
         };
-        self.out.print(Report::new(
-            json!({"path": path}),
-            [format!("Created {path}")],
-        ))
+        self.out.print(Report::new(json!({"path": path}), [format!("Created {path}")]))
     }
 
     /// Begins below the deepest existing ancestor, because the user may have no permissions above it.
@@ -174,10 +152,7 @@ impl Executor<'_> {
             }
         }
         for parent in missing.into_iter().rev() {
-            unless(
-                ErrorCode::NODE_EXISTS,
-                self.session.create(parent, None, acl).await,
-            )?;
+            unless(ErrorCode::NODE_EXISTS, self.session.create(parent, None, acl).await)?;
         }
         Ok(())
     }
@@ -186,15 +161,12 @@ impl Executor<'_> {
         let (path, text) = (&set.node.path, set.data.unwrap_or_default());
         let data = match set.file {
             Some(file) => read_file(&file)?,
-            None if set.base64 => BASE64_STANDARD
-                .decode(text)
-                .or_else(|_| refuse("the data is not base64"))?,
+            None if set.base64 => {
+                BASE64_STANDARD.decode(text).or_else(|_| refuse("the data is not base64"))?
+            }
             None => text.into_bytes(),
         };
-        let stat = self
-            .session
-            .set_data(path, Some(&data), set.expected.version)
-            .await?;
+        let stat = self.session.set_data(path, Some(&data), set.expected.version).await?;
         self.print_stat(path, &stat, set.stat)
     }
 
@@ -208,113 +180,64 @@ impl Executor<'_> {
     async fn set_acl(self, set: SetAcl) -> Outcome {
         let (path, acl, version) = (&set.node.path, &set.acl.0, set.expected.version);
         // The new list may forbid listing the children.
-        let subtree = if set.recursive {
-            self.paths(path).await?
-        } else {
-            Vec::new()
-        };
+        let subtree = if set.recursive { self.paths(path).await? } else { Vec::new() };
         let stat = self.session.set_acl(path, acl, version).await?;
         for path in subtree.iter().skip(1) {
-            unless(
-                ErrorCode::NO_NODE,
-                self.session.set_acl(path, acl, version).await,
-            )?;
+            unless(ErrorCode::NO_NODE, self.session.set_acl(path, acl, version).await)?;
         }
         self.print_stat(path, &stat, set.stat)
     }
 
     async fn count(self, path: &str) -> Outcome {
         let op = OpCode::GET_ALL_CHILDREN_NUMBER;
-        let count = self
-            .session
-            .request_on(op, path, |_| (), |reply| reply.int())
-            .await?;
-        self.out.print(Report::new(
-            json!({"path": path, "count": count}),
-            [count.to_string()],
-        ))
+        let count = self.session.request_on(op, path, |_| (), |reply| reply.int()).await?;
+        self.out.print(Report::new(json!({"path": path, "count": count}), [count.to_string()]))
     }
 
     async fn ephemerals(self, prefix: &str) -> Outcome {
         let paths = self
             .session
-            .request_on(
-                OpCode::GET_EPHEMERALS,
-                prefix,
-                |_| (),
-                |reply| reply.strings(),
-            )
+            .request_on(OpCode::GET_EPHEMERALS, prefix, |_| (), |reply| reply.strings())
             .await?;
-        let mut paths: Vec<_> = paths
-            .iter()
-            .map(|path| self.session.relative(path))
-            .collect();
+        let mut paths: Vec<_> = paths.iter().map(|path| self.session.relative(path)).collect();
         paths.sort_unstable();
         let text = format!("[{}]", paths.join(", "));
-        self.out
-            .print(Report::new(json!({"ephemerals": paths}), [text]))
+        self.out.print(Report::new(json!({"ephemerals": paths}), [text]))
     }
 
     async fn sync(self, path: &str) -> Outcome {
-        self.session
-            .request_on(OpCode::SYNC, path, |_| (), |_| Ok(()))
-            .await?;
-        self.out.print(Report::new(
-            json!({"path": path}),
-            ["Sync is OK".to_owned()],
-        ))
+        self.session.request_on(OpCode::SYNC, path, |_| (), |_| Ok(())).await?;
+        self.out.print(Report::new(json!({"path": path}), ["Sync is OK".to_owned()]))
     }
 
     async fn add_watch(self, path: &str, mode: WatchMode) -> Outcome {
         let write = |body: &mut Writer| body.int(mode as i32);
-        Ok(self
-            .session
-            .request_on(OpCode::ADD_WATCH, path, write, |_| Ok(()))
-            .await?)
+        Ok(self.session.request_on(OpCode::ADD_WATCH, path, write, |_| Ok(())).await?)
     }
 
     pub(super) async fn remove_watches(self, watches: RemoveWatches) -> Outcome {
         let kind = match watches {
             RemoveWatches { children: true, .. } => WatchKind::Children,
             RemoveWatches { data: true, .. } => WatchKind::Data,
-            RemoveWatches {
-                persistent: true, ..
-            } => WatchKind::Persistent,
-            RemoveWatches {
-                recursive: true, ..
-            } => WatchKind::Recursive,
+            RemoveWatches { persistent: true, .. } => WatchKind::Persistent,
+            RemoveWatches { recursive: true, .. } => WatchKind::Recursive,
             _ => WatchKind::Any,
         };
         let write = |body: &mut Writer| body.int(kind as i32);
         Ok(self
             .session
-            .request_on(
-                OpCode::REMOVE_WATCHES,
-                &watches.node.path,
-                write,
-                |_| Ok(()),
-            )
+            .request_on(OpCode::REMOVE_WATCHES, &watches.node.path, write, |_| Ok(()))
             .await?)
     }
 
     pub(super) async fn add_auth(self, scheme: String, auth: Option<String>) -> Outcome {
-        let packet = AuthPacket {
-            kind: 0,
-            scheme,
-            auth: auth.unwrap_or_default().into(),
-        };
-        Ok(self
-            .session
-            .request(OpCode::AUTH, "addauth", packet.to_vec(), |_| Ok(()))
-            .await?)
+        let packet = AuthPacket { kind: 0, scheme, auth: auth.unwrap_or_default().into() };
+        Ok(self.session.request(OpCode::AUTH, "addauth", packet.to_vec(), |_| Ok(())).await?)
     }
 
     async fn identities(self) -> Outcome {
         let ids = self.session.identities().await?;
-        let ids: Vec<_> = ids
-            .iter()
-            .map(|id| format!("{}:{}", id.scheme, id.id))
-            .collect();
+        let ids: Vec<_> = ids.iter().map(|id| format!("{}:{}", id.scheme, id.id)).collect();
         self.out.print(Report::new(json!({"identities": ids}), ids))
     }
 
@@ -323,10 +246,8 @@ impl Executor<'_> {
         let mut body = Writer::new();
         body.string(CONFIG_NODE);
         body.boolean(read.watch);
-        let (data, stat) = self
-            .session
-            .request(OpCode::GET_DATA, CONFIG_NODE, body.into_vec(), read_data)
-            .await?;
+        let (data, stat) =
+            self.session.request(OpCode::GET_DATA, CONFIG_NODE, body.into_vec(), read_data).await?;
         let data = data.unwrap_or_default();
         let report = match for_clients {
             _ if data.is_empty() => return refuse("a standalone server has no list of members"),
@@ -339,9 +260,7 @@ impl Executor<'_> {
     async fn reconfig(self, mut change: Reconfig) -> Outcome {
         if let Some(file) = &change.file {
             let ensemble = Ensemble::parse(&text(&read_file(file)?));
-            let lines = ensemble
-                .map_err(|error| file_error(file, error))?
-                .to_string();
+            let lines = ensemble.map_err(|error| file_error(file, error))?.to_string();
             change.members = Some(lines.replace('\n', ","));
         }
         let request = ReconfigRequest {

@@ -54,10 +54,8 @@ impl Completion {
             "" if names.iter().any(|name| name.contains(char::is_whitespace)) => "\"",
             typed => typed,
         };
-        let pair = |name| Pair {
-            replacement: format!("{quote}{parent}/{name}{quote}"),
-            display: name,
-        };
+        let pair =
+            |name| Pair { replacement: format!("{quote}{parent}/{name}{quote}"), display: name };
         Some(names.into_iter().map(pair).collect())
     }
 }
@@ -74,24 +72,17 @@ impl Completer for Completion {
         let line = &line[..cursor];
         let start = match split(line) {
             Err(OpenQuote { position }) => position,
-            Ok(_) => line
-                .trim_end_matches(|c: char| !c.is_ascii_whitespace())
-                .len(),
+            Ok(_) => line.trim_end_matches(|c: char| !c.is_ascii_whitespace()).len(),
         };
         let (before, word) = line.split_at(start);
-        let before: Vec<_> = before
-            .split_ascii_whitespace()
-            .skip_while(|word| *word == "help")
-            .collect();
+        let before: Vec<_> =
+            before.split_ascii_whitespace().skip_while(|word| *word == "help").collect();
         if !before.is_empty() && !word.starts_with('-') {
             let word = if word.is_empty() { "/" } else { word };
             return Ok((start, self.paths(word).unwrap_or_default()));
         }
         let names = crate::cli::manuals::candidates(Line::command(), &before, word);
-        let pair = |name| Pair {
-            replacement: format!("{name} "),
-            display: name,
-        };
+        let pair = |name| Pair { replacement: format!("{name} "), display: name };
         Ok((start, names.into_iter().map(pair).collect()))
     }
 }

@@ -63,14 +63,9 @@ impl Events {
     fn describe(&self, event: Result<Event, RecvError>) -> Result<Option<Report>, String> {
         Err(match event {
             Ok(Event::Watch { name, path }) => {
-                let report = Report::new(
-                    json!({"event": name, "path": path}),
-                    [format!("{name} {path}")],
-                );
-                return Ok(self
-                    .prints_watches
-                    .load(Ordering::Relaxed)
-                    .then_some(report));
+                let report =
+                    Report::new(json!({"event": name, "path": path}), [format!("{name} {path}")]);
+                return Ok(self.prints_watches.load(Ordering::Relaxed).then_some(report));
             }
             Ok(Event::Disconnected) => "the connection was lost; reconnecting".to_owned(),
             Ok(Event::Reconnected) => "reconnected with the same session".to_owned(),

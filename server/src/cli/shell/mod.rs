@@ -114,10 +114,7 @@ impl Shell {
 
     fn run(self) -> Outcome {
         // The worker keeps the session alive while this thread waits for a key or a full pipe.
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()?;
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let is_one_shot = self.command.is_some();
         let is_interactive = !is_one_shot && io::stdin().is_terminal();
         let mut shell = Interpreter {
@@ -127,10 +124,7 @@ impl Shell {
                 allows_read_only: self.allow_read_only,
                 replaces_expired: is_interactive,
             },
-            out: Printer {
-                format: self.output,
-                is_one_shot,
-            },
+            out: Printer { format: self.output, is_one_shot },
             editor: is_interactive.then(new_editor).transpose()?,
             session: None,
             events: None,
@@ -230,9 +224,7 @@ impl Interpreter {
 
     fn print_events(&mut self) -> Outcome {
         let events = self.events.as_mut();
-        events.map_or(Ok(()), |events| {
-            self.runtime.block_on(events.print_received())
-        })
+        events.map_or(Ok(()), |events| self.runtime.block_on(events.print_received()))
     }
 
     fn execute(&mut self, line: Line) -> Outcome {
@@ -244,16 +236,14 @@ impl Interpreter {
             Line::Printwatches { on: None } => {
                 let on = self.prints_watches.load(Ordering::Relaxed);
                 let text = format!("printwatches is {}", if on { "on" } else { "off" });
-                self.out
-                    .print(Report::new(json!({"printwatches": on}), [text]))?;
+                self.out.print(Report::new(json!({"printwatches": on}), [text]))?;
             }
             Line::Connect { servers } => self.connect(servers)?,
             Line::Close => self.close(),
             Line::History => {
                 let lines = self.history.iter().enumerate();
                 let lines = lines.map(|(number, line)| format!("{number} - {line}"));
-                self.out
-                    .print(Report::new(json!({"history": self.history}), lines))?;
+                self.out.print(Report::new(json!({"history": self.history}), lines))?;
             }
             Line::Redo { number } => match self.history.get(number).cloned() {
                 Some(line) => self.run_line(&line)?,
@@ -266,10 +256,7 @@ impl Interpreter {
 
     fn executor(&self) -> Outcome<Executor<'_>> {
         match &self.session {
-            Some(session) => Ok(Executor {
-                session,
-                out: self.out,
-            }),
+            Some(session) => Ok(Executor { session, out: self.out }),
             None => refuse("the session is closed; `connect` opens a new one"),
         }
     }

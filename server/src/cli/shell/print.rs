@@ -32,17 +32,12 @@ impl Report {
             ("cversion", "cversion", json!(stat.cversion)),
             ("dataVersion", "version", json!(stat.version)),
             ("aclVersion", "aversion", json!(stat.aversion)),
-            (
-                "ephemeralOwner",
-                "ephemeralOwner",
-                json!(stat.ephemeral_owner.to_string()),
-            ),
+            ("ephemeralOwner", "ephemeralOwner", json!(stat.ephemeral_owner.to_string())),
             ("dataLength", "dataLength", json!(stat.data_length)),
             ("numChildren", "numChildren", json!(stat.num_children)),
         ] {
             if is_shown {
-                self.lines
-                    .push(format!("{label} = {value}").replace('"', ""));
+                self.lines.push(format!("{label} = {value}").replace('"', ""));
             }
             self.json["stat"][key] = value;
         }
@@ -51,12 +46,7 @@ impl Report {
 
     /// Complete lines that are safe for a terminal.
     pub(super) fn render(&self, format: Output) -> String {
-        let safe = |line: &String| {
-            line.split('\t')
-                .map(printable)
-                .collect::<Vec<_>>()
-                .join("\t")
-        };
+        let safe = |line: &String| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
         match format {
             Output::Text => self.lines.iter().map(|line| safe(line) + "\n").collect(),
             Output::Json => printable_json(&self.json.to_string()) + "\n",

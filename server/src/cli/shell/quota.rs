@@ -50,9 +50,7 @@ impl Executor<'_> {
         let changes = [quota.nodes, quota.bytes, quota.hard_nodes, quota.hard_bytes];
         let node = limit_path(path);
         if let Some((limits, version)) = self.read_counts(&node).await? {
-            session
-                .set_data(&node, Some(&changed(limits, changes)), version)
-                .await?;
+            session.set_data(&node, Some(&changed(limits, changes)), version).await?;
         } else {
             if let Some(other) = self.nested_quota(path).await? {
                 return refuse(format!("{other} has a quota, and quotas can't be nested"));
@@ -68,9 +66,7 @@ impl Executor<'_> {
         }
         // The server counts the subtree when this node is created.
         let counts = StatsTrack::from_counts(0, 0).to_data();
-        let created = session
-            .create(&stat_path(path), Some(counts.as_bytes()), &acl)
-            .await;
+        let created = session.create(&stat_path(path), Some(counts.as_bytes()), &acl).await;
         unless(ErrorCode::NODE_EXISTS, created)?;
         Ok(())
     }
@@ -82,10 +78,7 @@ impl Executor<'_> {
                 return Ok(Some(parent.to_owned()));
             }
         }
-        let below = unless(
-            ErrorCode::NO_NODE,
-            self.paths(&format!("{QUOTA_ROOT}{path}")).await,
-        )?;
+        let below = unless(ErrorCode::NO_NODE, self.paths(&format!("{QUOTA_ROOT}{path}")).await)?;
         Ok(below.iter().flatten().find_map(|node| {
             let subject = node.strip_prefix(QUOTA_ROOT)?.strip_suffix(LIMIT_NODE)?;
             subject.strip_suffix('/').map(str::to_owned)
@@ -94,29 +87,16 @@ impl Executor<'_> {
 
     pub(super) async fn list_quota(self, path: &str) -> Outcome {
         let (limits, _) = self.read_limits(path).await?;
-        let (used, _) = self
-            .read_counts(&stat_path(path))
-            .await?
-            .unwrap_or_default();
+        let (used, _) = self.read_counts(&stat_path(path)).await?.unwrap_or_default();
         let (mut json, mut lines) = (json!({"path": path}), Vec::new());
         for (name, used, limits) in [
-            (
-                "nodes",
-                used.count(),
-                [limits.count(), limits.count_hard_limit()],
-            ),
-            (
-                "bytes",
-                used.bytes(),
-                [limits.bytes(), limits.byte_hard_limit()],
-            ),
+            ("nodes", used.count(), [limits.count(), limits.count_hard_limit()]),
+            ("bytes", used.bytes(), [limits.bytes(), limits.byte_hard_limit()]),
         ] {
             let limits = limits.map(|limit| (limit > NO_LIMIT).then_some(limit));
             json[name] = json!({"used": used, "softLimit": limits[0], "hardLimit": limits[1]});
             let [soft, hard] = limits.map(|limit| limit.map_or("none".into(), |n| n.to_string()));
-            lines.push(format!(
-                "{name}: {used}, soft limit {soft}, hard limit {hard}"
-            ));
+            lines.push(format!("{name}: {used}, soft limit {soft}, hard limit {hard}"));
         }
         self.out.print(Report::new(json, lines))
     }
@@ -127,20 +107,12 @@ impl Executor<'_> {
         let selected = [quota.nodes, quota.bytes, quota.hard_nodes, quota.hard_bytes];
         if selected.contains(&true) {
             let changes = selected.map(|is_removed| is_removed.then_some(NO_LIMIT));
-            session
-                .set_data(&node, Some(&changed(limits, changes)), version)
-                .await?;
+            session.set_data(&node, Some(&changed(limits, changes)), version).await?;
             return Ok(());
         }
         session.delete(&node, version).await?;
-        unless(
-            ErrorCode::NO_NODE,
-            session.delete(&stat_path(path), -1).await,
-        )?;
-        for parent in ancestors(&node)
-            .rev()
-            .take_while(|node| *node != QUOTA_ROOT)
-        {
+        unless(ErrorCode::NO_NODE, session.delete(&stat_path(path), -1).await)?;
+        for parent in ancestors(&node).rev().take_while(|node| *node != QUOTA_ROOT) {
             unless(ErrorCode::NOT_EMPTY, session.delete(parent, -1).await)?;
         }
         Ok(())

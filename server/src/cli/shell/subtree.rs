@@ -51,9 +51,8 @@ impl Node {
         if options.depth_max == Some(self.depth) {
             self.stat = session.stat(path).await?;
         } else {
-            (children, self.stat) = session
-                .read(OpCode::GET_CHILDREN2, path, watch, read_children)
-                .await?;
+            (children, self.stat) =
+                session.read(OpCode::GET_CHILDREN2, path, watch, read_children).await?;
         }
         if options.reads_data {
             self.data = session.data(path).await?.0.unwrap_or_default();
@@ -79,15 +78,8 @@ struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     fn new(session: &'a Session, root: &str, options: WalkOptions) -> Self {
-        let stack = vec![Node {
-            path: root.to_owned(),
-            ..Node::default()
-        }];
-        Walk {
-            session,
-            options,
-            stack,
-        }
+        let stack = vec![Node { path: root.to_owned(), ..Node::default() }];
+        Walk { session, options, stack }
     }
 
     async fn next(&mut self) -> Option<Result<Node, RequestError>> {
@@ -146,10 +138,7 @@ impl<'a> Walk<'a> {
 impl Executor<'_> {
     /// All paths of a subtree, parents first. Those of `/` lack `/zookeeper`.
     pub(super) async fn paths(self, root: &str) -> Result<Vec<String>, RequestError> {
-        let options = WalkOptions {
-            skips_system_nodes: true,
-            ..WalkOptions::default()
-        };
+        let options = WalkOptions { skips_system_nodes: true, ..WalkOptions::default() };
         let (mut walk, mut paths) = (Walk::new(self.session, root, options), Vec::new());
         while let Some(node) = walk.next().await {
             paths.push(node?.path);
@@ -158,10 +147,7 @@ impl Executor<'_> {
     }
 
     pub(super) async fn list_subtree(self, root: &str, watches: bool) -> Outcome {
-        let options = WalkOptions {
-            watches,
-            ..WalkOptions::default()
-        };
+        let options = WalkOptions { watches, ..WalkOptions::default() };
         let print = |node: Node| self.out.print(node.report(node.path.clone()));
         Walk::new(self.session, root, options).visit(print).await
     }
@@ -178,19 +164,14 @@ impl Executor<'_> {
             let results = join_all(batch.iter().rev().map(|path| delete(path))).await;
             deleted += results.iter().flatten().count();
             if let Some(error) = results.into_iter().find_map(Result::err) {
-                return refuse(format!(
-                    "{deleted} of {total} nodes are already deleted: {error}"
-                ));
+                return refuse(format!("{deleted} of {total} nodes are already deleted: {error}"));
             }
         }
         Ok(())
     }
 
     pub(super) async fn tree(self, root: &str, depth_max: Option<usize>) -> Outcome {
-        let options = WalkOptions {
-            depth_max,
-            ..WalkOptions::default()
-        };
+        let options = WalkOptions { depth_max, ..WalkOptions::default() };
         let mut indents = Vec::new();
         let print = |node: Node| {
             let (branch, indent, name) = match (node.depth, node.is_last_sibling) {
@@ -216,10 +197,7 @@ impl Executor<'_> {
     }
 
     pub(super) async fn find(self, find: Find) -> Outcome {
-        let options = WalkOptions {
-            reads_data: find.data.is_some(),
-            ..WalkOptions::default()
-        };
+        let options = WalkOptions { reads_data: find.data.is_some(), ..WalkOptions::default() };
         let pattern = WildMatch::new(find.name.as_deref().unwrap_or("*"));
         let print = |node: Node| {
             if pattern.matches(node.name())
@@ -232,9 +210,7 @@ impl Executor<'_> {
             }
             Ok(())
         };
-        Walk::new(self.session, &find.root.path, options)
-            .visit(print)
-            .await
+        Walk::new(self.session, &find.root.path, options).visit(print).await
     }
 
     pub(super) async fn sizes(self, root: &str, depth_max: usize) -> Outcome {
@@ -254,9 +230,7 @@ impl Executor<'_> {
             }
             Ok(())
         };
-        let result = Walk::new(self.session, root, WalkOptions::default())
-            .visit(count)
-            .await;
+        let result = Walk::new(self.session, root, WalkOptions::default()).visit(count).await;
         rows.sort_by_key(|(bytes, nodes, _)| Reverse((*bytes, *nodes)));
         for (bytes, nodes, path) in rows {
             let unit = if nodes == 1 { "node" } else { "nodes" };

@@ -481,9 +481,7 @@ pub(super) fn split(line: &str) -> Result<Vec<&str>, OpenQuote> {
         let position = line.len() - rest.len();
         let (word, after) = match first {
             '"' | '\'' => rest[1..].split_once(first).ok_or(OpenQuote { position })?,
-            _ => rest
-                .split_once(|c: char| c.is_ascii_whitespace())
-                .unwrap_or((rest, "")),
+            _ => rest.split_once(|c: char| c.is_ascii_whitespace()).unwrap_or((rest, "")),
         };
         words.push(word);
         rest = after.trim_ascii_start();

@@ -51,12 +51,7 @@ impl Content {
             Err(binary) => (None, Some(BASE64_STANDARD.encode(binary.as_bytes()))),
         };
         let acl = self.acl.iter().map(format_entry).collect();
-        Entry {
-            path,
-            data,
-            data_base64,
-            acl,
-        }
+        Entry { path, data, data_base64, acl }
     }
 
     fn from_entry(entry: &Entry, with_acl: bool) -> Result<Self, String> {
@@ -67,9 +62,7 @@ impl Content {
             (Some(_), Some(_)) => return Err("it has both data and dataBase64".to_owned()),
         };
         let entries = entry.acl.iter().filter(|_| with_acl);
-        let acl = entries
-            .map(|text| parse_entry(text))
-            .collect::<Result<_, _>>()?;
+        let acl = entries.map(|text| parse_entry(text)).collect::<Result<_, _>>()?;
         Ok(Content { data, acl })
     }
 
@@ -129,11 +122,7 @@ impl Executor<'_> {
     async fn read_content(self, path: &str, with_acl: bool) -> Outcome<Option<(Content, Stat)>> {
         let read = async {
             let (data, stat) = self.session.data(path).await?;
-            let acl = if with_acl {
-                self.session.acl(path).await?.0
-            } else {
-                Vec::new()
-            };
+            let acl = if with_acl { self.session.acl(path).await?.0 } else { Vec::new() };
             Ok((Content { data, acl }, stat))
         };
         let node = unless(ErrorCode::NO_NODE, read.await)?;
@@ -180,19 +169,12 @@ impl Executor<'_> {
                 result => result.map(drop),
             };
         };
-        let file = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(name);
+        let file = File::options().write(true).create_new(true).mode(0o600).open(name);
         let file = file.map_err(|error| file_error(name, error))?;
         let count = self.write_export(&export, &file).await;
         let count = count.inspect_err(|_| drop(fs::remove_file(name)))?;
         file.sync_all().map_err(|error| file_error(name, error))?;
-        self.out.print(Report::new(
-            json!({"exported": count}),
-            [format!("{count} exported")],
-        ))
+        self.out.print(Report::new(json!({"exported": count}), [format!("{count} exported")]))
     }
 
     async fn write_export(self, export: &Export, out: impl Write) -> Outcome<usize> {
@@ -204,8 +186,7 @@ impl Executor<'_> {
             count += 1;
             Ok(write!(out, "{separator}\n{}", printable_json(&entry))?)
         };
-        self.visit_contents(&export.node.path, !export.no_acl, write)
-            .await?;
+        self.visit_contents(&export.node.path, !export.no_acl, write).await?;
         writeln!(out, "{}", if count == 0 { "[]" } else { "\n]" })?;
         out.flush()?;
         Ok(count)
@@ -245,9 +226,7 @@ impl Executor<'_> {
         let (created, unchanged) = (changes.len() - changed, subtree.len() - changes.len());
         self.out.print(Report::new(
             json!({"created": created, "changed": changed, "unchanged": unchanged}),
-            [format!(
-                "{created} created, {changed} changed, {unchanged} unchanged"
-            )],
+            [format!("{created} created, {changed} changed, {unchanged} unchanged")],
         ))
     }
 
@@ -259,14 +238,8 @@ impl Executor<'_> {
             ));
         }
         let existing = existing.map(|(current, stat)| (stat, current.differences(content)));
-        let is_needed = existing
-            .as_ref()
-            .is_none_or(|(_, fields)| !fields.is_empty());
-        Ok(is_needed.then_some(Change {
-            path,
-            content,
-            existing,
-        }))
+        let is_needed = existing.as_ref().is_none_or(|(_, fields)| !fields.is_empty());
+        Ok(is_needed.then_some(Change { path, content, existing }))
     }
 
     async fn apply(self, change: &Change<'_>) -> Result<(), RequestError> {
@@ -295,10 +268,7 @@ impl Executor<'_> {
     pub(super) async fn diff(self, diff: Diff) -> Outcome {
         let right = match diff.file {
             Some(file) => read_export(&file, !diff.no_acl)?,
-            None => {
-                self.read_subtree(&diff.other.unwrap_or_default(), !diff.no_acl)
-                    .await?
-            }
+            None => self.read_subtree(&diff.other.unwrap_or_default(), !diff.no_acl).await?,
         };
         let left = self.read_subtree(&diff.node.path, !diff.no_acl).await?;
         let mut result = Ok(());

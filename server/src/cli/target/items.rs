@@ -22,10 +22,7 @@ impl Target {
         mut visit: impl FnMut(Item),
     ) -> Result<(), TargetError> {
         let name = || member.name.clone();
-        let unreachable = |source| TargetError::Unreachable {
-            member: name(),
-            source,
-        };
+        let unreachable = |source| TargetError::Unreachable { member: name(), source };
         let proof = self.proof_for(member);
         let response = self.connect(&member.endpoint, |stream| async {
             let handshake = http1::handshake(TokioIo::new(stream)).await;
@@ -38,11 +35,7 @@ impl Target {
         if let 401 | 403 = response.status().as_u16() {
             return Err(self.login_error(member));
         }
-        if response
-            .headers()
-            .get(CONTENT_TYPE)
-            .is_none_or(|it| it != ITEMS_TYPE)
-        {
+        if response.headers().get(CONTENT_TYPE).is_none_or(|it| it != ITEMS_TYPE) {
             let text = "the server has no history for this tool; use the same release for both";
             return Err(TargetError::Stream(name(), text.to_owned()));
         }

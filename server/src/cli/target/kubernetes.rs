@@ -55,22 +55,14 @@ impl ClusterOptions {
         };
         kubectl.set("context", context.as_deref().map(str::trim));
         let resource = match &self.cluster {
-            Some(name) => {
-                kubectl
-                    .get(&[CLUSTERS, name.trim_start_matches("zk/")])
-                    .await?
-            }
+            Some(name) => kubectl.get(&[CLUSTERS, name.trim_start_matches("zk/")]).await?,
             None => only_cluster(&kubectl.get(&[CLUSTERS]).await?)?,
         };
         if self.namespace.is_none() {
             kubectl.set("namespace", resource["metadata"]["namespace"].as_str());
         }
         kubectl.timeout = Some(timeout);
-        Ok(Kubernetes {
-            resource,
-            kubectl,
-            forwarders: Mutex::default(),
-        })
+        Ok(Kubernetes { resource, kubectl, forwarders: Mutex::default() })
     }
 
     pub(super) async fn login(&self, cluster: &Kubernetes) -> Result<Option<Login>, TargetError> {
@@ -95,10 +87,7 @@ fn only_cluster(list: &Value) -> Result<Value, TargetError> {
         [] => "the namespace has no ZooKeeperCluster; choose another with --namespace".to_owned(),
         clusters => {
             let names: Vec<_> = clusters.iter().map(name).collect();
-            format!(
-                "name one of the namespace's ZooKeeperClusters: {}",
-                names.join(", ")
-            )
+            format!("name one of the namespace's ZooKeeperClusters: {}", names.join(", "))
         }
     }))
 }
@@ -115,10 +104,7 @@ pub(super) fn members(cluster: &Value) -> Result<Vec<Member>, TargetError> {
     let members: Vec<_> = elements(&cluster["status"]["members"])
         .iter()
         .filter_map(|member| member["pod"].as_str())
-        .map(|pod| Member {
-            name: pod.to_owned(),
-            ..Member::at(pod, ADMIN_PORT, false)
-        })
+        .map(|pod| Member { name: pod.to_owned(), ..Member::at(pod, ADMIN_PORT, false) })
         .collect();
     if members.is_empty() {
         let name = name(cluster);
@@ -228,20 +214,13 @@ struct Kubectl {
 
 impl Kubectl {
     fn set(&mut self, option: &str, value: Option<&str>) {
-        self.options
-            .extend(value.map(|value| format!("--{option}={value}")));
+        self.options.extend(value.map(|value| format!("--{option}={value}")));
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new("kubectl");
-        command
-            .args(arguments)
-            .args(&self.options)
-            .kill_on_drop(true);
-        command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        command.args(arguments).args(&self.options).kill_on_drop(true);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
 
@@ -252,16 +231,12 @@ impl Kubectl {
                 Ok(String::from_utf8_lossy(&output.stdout).into_owned())
             }
             Ok(output) => Err(TargetError::Kubernetes(failure(&output))),
-            Err(error) => Err(TargetError::Kubernetes(format!(
-                "can't run kubectl: {error}"
-            ))),
+            Err(error) => Err(TargetError::Kubernetes(format!("can't run kubectl: {error}"))),
         }
     }
 
     async fn get(&self, what: &[&str]) -> Result<Value, TargetError> {
-        let text = self
-            .run(&[&["get"], what, &["--output=json"]].concat())
-            .await?;
+        let text = self.run(&[&["get"], what, &["--output=json"]].concat()).await?;
         serde_json::from_str(&text)
             .map_err(|error| TargetError::Kubernetes(format!("kubectl printed no JSON: {error}")))
     }
@@ -279,16 +254,10 @@ impl Kubectl {
                 // kubectl prints a line for each connection, and would block on a full pipe.
                 discard(lines.into_inner());
                 process.stderr.take().into_iter().for_each(discard);
-                return Ok(Forwarder {
-                    process,
-                    address,
-                    _watchdog: watchdog,
-                });
+                return Ok(Forwarder { process, address, _watchdog: watchdog });
             }
         }
-        Err(io::Error::other(failure(
-            &process.wait_with_output().await?,
-        )))
+        Err(io::Error::other(failure(&process.wait_with_output().await?)))
     }
 }
 
@@ -315,8 +284,6 @@ fn failure(output: &std::process::Output) -> String {
 
 /// klog begins a line with its level and date, such as `E1229`.
 fn is_log_line(line: &str) -> bool {
-    let date = line
-        .strip_prefix(['I', 'W', 'E'])
-        .and_then(|it| it.get(..4));
+    let date = line.strip_prefix(['I', 'W', 'E']).and_then(|it| it.get(..4));
     date.is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()))
 }

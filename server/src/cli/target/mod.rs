@@ -56,12 +56,7 @@ pub(super) enum TargetError {
     #[error("can't reach {member}: {}", printable(&.source.to_string()))]
     Unreachable { member: String, source: io::Error },
     #[error("can't read {path} of {member} (HTTP {status}): {text}")]
-    Page {
-        member: String,
-        path: String,
-        status: u16,
-        text: String,
-    },
+    Page { member: String, path: String, status: u16, text: String },
     #[error("only the superuser may do this; log in with --user super")]
     NeedsSuperuser,
     /// The member and its error.
@@ -89,10 +84,7 @@ pub(super) struct Member {
 impl Member {
     fn at(host: &str, port: u16, uses_tls: bool) -> Self {
         let address = HostPort::new(host, port);
-        Member {
-            name: address.to_string(),
-            endpoint: Endpoint { address, uses_tls },
-        }
+        Member { name: address.to_string(), endpoint: Endpoint { address, uses_tls } }
     }
 }
 
@@ -202,10 +194,8 @@ impl Target {
                 members.or(known).unwrap_or_else(|| admins.clone())
             }
         };
-        *self.known_members.lock() = Some(KnownMembers {
-            members: members.clone(),
-            read_at: Instant::now(),
-        });
+        *self.known_members.lock() =
+            Some(KnownMembers { members: members.clone(), read_at: Instant::now() });
         Ok(members)
     }
 
@@ -226,13 +216,10 @@ impl Target {
         path: &str,
     ) -> Result<T, TargetError> {
         let has_password = matches!(self.login, Some(Login::Digest(_)));
-        match self
-            .get_with_proof(member, path, self.proof_for(member))
-            .await
-        {
-            Err(TargetError::Page {
-                status: 401 | 403, ..
-            }) if has_password => Err(self.login_error(member)),
+        match self.get_with_proof(member, path, self.proof_for(member)).await {
+            Err(TargetError::Page { status: 401 | 403, .. }) if has_password => {
+                Err(self.login_error(member))
+            }
             page => page,
         }
     }
@@ -261,17 +248,11 @@ impl Target {
         proof: Option<&str>,
     ) -> Result<T, TargetError> {
         let response = self.connect(&member.endpoint, |stream| async {
-            send(
-                stream,
-                page_request(member, path, proof)?,
-                RESPONSE_BYTES_MAX,
-            )
-            .await
+            send(stream, page_request(member, path, proof)?, RESPONSE_BYTES_MAX).await
         });
-        let response = response.await.map_err(|source| TargetError::Unreachable {
-            member: member.name.clone(),
-            source,
-        })?;
+        let response = response
+            .await
+            .map_err(|source| TargetError::Unreachable { member: member.name.clone(), source })?;
         parse_page(&response).map_err(|text| TargetError::Page {
             member: member.name.clone(),
             path: path.to_owned(),
@@ -281,10 +262,7 @@ impl Target {
     }
 
     async fn client_endpoints(&self) -> Result<Vec<Endpoint>, TargetError> {
-        if let Route::Direct {
-            servers, uses_tls, ..
-        } = &self.route
-        {
+        if let Route::Direct { servers, uses_tls, .. } = &self.route {
             return Ok(servers.endpoints(*uses_tls));
         }
         // A forwarded connection comes from the pod itself, for which plaintext is always allowed.
@@ -301,10 +279,8 @@ impl Target {
         to: &Endpoint,
         exchange: impl FnOnce(Stream) -> F,
     ) -> io::Result<T> {
-        let result = within(self.timeout, async {
-            exchange(self.open_stream(to).await?).await
-        })
-        .await;
+        let result =
+            within(self.timeout, async { exchange(self.open_stream(to).await?).await }).await;
         if let (Err(_), Some(cluster)) = (&result, self.kubernetes()) {
             // kubectl may keep forwarding to a pod that has been replaced.
             cluster.stop_forwarding(&to.address);

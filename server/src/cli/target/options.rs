@@ -35,9 +35,8 @@ impl TargetOptions {
         let (route, login, dev) = match self.location {
             Location::Addresses(mut options) => {
                 let dev = options.default_to_dev().filter(|_| options.user.is_none());
-                let login = dev
-                    .as_ref()
-                    .map(|dev| Login::Digest(format!("{SUPERUSER}:{}", dev.password)));
+                let login =
+                    dev.as_ref().map(|dev| Login::Digest(format!("{SUPERUSER}:{}", dev.password)));
                 (options.route()?, options.login()?.or(login), dev)
             }
             Location::Cluster(options) => {
@@ -46,13 +45,7 @@ impl TargetOptions {
                 (Route::Kubernetes(Arc::new(cluster)), login, None)
             }
         };
-        Ok(Target {
-            route,
-            login,
-            dev,
-            timeout,
-            known_members: Arc::default(),
-        })
+        Ok(Target { route, login, dev, timeout, known_members: Arc::default() })
     }
 }
 
@@ -138,8 +131,7 @@ impl AddressOptions {
         }
         self.server = ConnectString::parse(&servers).ok();
         let admin_ports = dev.members.iter().map(|member| member.admin_port);
-        self.admin
-            .extend(admin_ports.map(|port| Member::at(DevEnsemble::HOST, port, false)));
+        self.admin.extend(admin_ports.map(|port| Member::at(DevEnsemble::HOST, port, false)));
         Some(dev)
     }
 
@@ -147,17 +139,10 @@ impl AddressOptions {
         let has_https = self.admin.iter().any(|admin| admin.endpoint.uses_tls);
         let uses_tls = self.tls || (!has_https && (self.cacert.is_some() || self.cert.is_some()));
         let tls = (uses_tls || has_https).then(|| {
-            let trusted = self
-                .cacert
-                .as_deref()
-                .unwrap_or(Path::new(crate::os::SYSTEM_AUTHORITIES));
+            let trusted =
+                self.cacert.as_deref().unwrap_or(Path::new(crate::os::SYSTEM_AUTHORITIES));
             let password = env::var("ZOOKEEPER_STORE_PASSWORD").unwrap_or_default();
-            TlsClient::new(
-                trusted,
-                self.cert.as_deref(),
-                self.key.as_deref(),
-                &password,
-            )
+            TlsClient::new(trusted, self.cert.as_deref(), self.key.as_deref(), &password)
         });
         let mut servers = self.server.clone().unwrap_or_default();
         if servers.hosts.is_empty() {
@@ -175,12 +160,7 @@ impl AddressOptions {
             admins.dedup();
         }
         let tls = tls.transpose()?.map(Arc::new);
-        Ok(Route::Direct {
-            servers,
-            uses_tls,
-            admins,
-            tls,
-        })
+        Ok(Route::Direct { servers, uses_tls, admins, tls })
     }
 
     fn login(&self) -> Result<Option<Login>, TargetError> {
@@ -193,10 +173,7 @@ impl AddressOptions {
             None => env::var("ZOOKEEPER_PASSWORD").map_err(|_| TargetError::NoPassword)?,
         };
         let password = password.trim_end_matches(['\r', '\n']).to_owned();
-        Ok(Some(Login::new(
-            Credentials { name, password },
-            self.digest,
-        )))
+        Ok(Some(Login::new(Credentials { name, password }, self.digest)))
     }
 }
 
@@ -211,10 +188,7 @@ pub(in crate::cli) struct ConnectString {
 impl ConnectString {
     pub(in crate::cli) fn parse(text: &str) -> Result<Self, String> {
         let (hosts, root) = text.split_at(text.find('/').unwrap_or(text.len()));
-        let hosts = hosts
-            .split(',')
-            .map(host_and_port)
-            .collect::<Result<_, _>>()?;
+        let hosts = hosts.split(',').map(host_and_port).collect::<Result<_, _>>()?;
         let root = root.trim_end_matches('/').to_owned();
         if !root.is_empty() {
             paths::validate(&root).map_err(|error| error.to_string())?;
@@ -223,16 +197,10 @@ impl ConnectString {
     }
 
     pub(super) fn endpoints(&self, uses_tls: bool) -> Vec<Endpoint> {
-        let default = if uses_tls {
-            SECURE_CLIENT_PORT
-        } else {
-            CLIENT_PORT
-        };
+        let default = if uses_tls { SECURE_CLIENT_PORT } else { CLIENT_PORT };
         let hosts = self.hosts.iter();
         let addresses = hosts.map(|(host, port)| HostPort::new(host, port.unwrap_or(default)));
-        addresses
-            .map(|address| Endpoint { address, uses_tls })
-            .collect()
+        addresses.map(|address| Endpoint { address, uses_tls }).collect()
     }
 }
 
@@ -240,11 +208,7 @@ fn admin_server(text: &str) -> Result<Member, String> {
     let secure = text.strip_prefix("https://");
     let address = secure.or(text.strip_prefix("http://")).unwrap_or(text);
     let (host, port) = host_and_port(address.trim_end_matches('/'))?;
-    Ok(Member::at(
-        &host,
-        port.unwrap_or(ADMIN_PORT),
-        secure.is_some(),
-    ))
+    Ok(Member::at(&host, port.unwrap_or(ADMIN_PORT), secure.is_some()))
 }
 
 fn host_and_port(text: &str) -> Result<(String, Option<u16>), String> {
@@ -253,10 +217,7 @@ fn host_and_port(text: &str) -> Result<(String, Option<u16>), String> {
         Some((host, port)) => (host, Some(port.parse().map_err(|_| invalid())?)),
         None => (text, None),
     };
-    match host
-        .strip_prefix('[')
-        .and_then(|host| host.strip_suffix(']'))
-    {
+    match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         Some(address) => Ok((address.to_owned(), port)),
         None if host.is_empty() || host.contains([':', '/']) => Err(invalid()),
         None => Ok((host.to_owned(), port)),

@@ -88,12 +88,7 @@ impl Screen {
         let mut frame = Vec::new();
         for (row, line) in (0..=u16::MAX).zip(lines) {
             let line = line.style().apply(format!("{:.width$}", line.content()));
-            queue!(
-                frame,
-                MoveTo(0, row),
-                Clear(ClearType::CurrentLine),
-                Print(line)
-            )?;
+            queue!(frame, MoveTo(0, row), Clear(ClearType::CurrentLine), Print(line))?;
         }
         let mut out = io::stdout().lock();
         out.write_all(&frame)?;

@@ -44,8 +44,7 @@ impl<'a> Poller<'a> {
     pub(super) fn request(&mut self, window: Window) {
         let target = self.target;
         if !std::mem::replace(&mut self.is_listing_members, true) {
-            self.pending
-                .push(Box::pin(async { Answer::Members(target.members().await) }));
+            self.pending.push(Box::pin(async { Answer::Members(target.members().await) }));
         }
         for (member, readings) in &mut self.members {
             if readings.pending_since.is_none() {
@@ -90,11 +89,7 @@ impl<'a> Poller<'a> {
     }
 
     pub(super) fn require_an_answer(&self) -> Result<(), TopError> {
-        let errors: Option<Vec<_>> = self
-            .members
-            .values()
-            .map(|it| it.error.as_deref())
-            .collect();
+        let errors: Option<Vec<_>> = self.members.values().map(|it| it.error.as_deref()).collect();
         errors.map_or(Ok(()), |errors| Err(TopError::NoAnswer(errors.join("; "))))
     }
 
@@ -115,9 +110,6 @@ async fn read(target: &Target, member: &Member, window: Window) -> Result<Readin
         monitor: target.get(member, "/commands/monitor").await?,
         at: Instant::now(),
         window,
-        usage: target
-            .get_protected(member, &usage_page)
-            .await
-            .map_err(|error| error.to_string()),
+        usage: target.get_protected(member, &usage_page).await.map_err(|error| error.to_string()),
     })
 }

@@ -7,47 +7,28 @@ use crossterm::style::{StyledContent, Stylize as _};
 
 type Line = StyledContent<String>;
 
-const MEMBER_HEADINGS: [&str; 7] = [
-    "LAG",
-    "REQ/S",
-    "READ MS",
-    "WRITE MS",
-    "FSYNC MS",
-    "CONNS",
-    "DISK FREE",
-];
+const MEMBER_HEADINGS: [&str; 7] =
+    ["LAG", "REQ/S", "READ MS", "WRITE MS", "FSYNC MS", "CONNS", "DISK FREE"];
 const LOAD_HEADINGS: [&str; 6] = ["SHARE", "REQ/S", "BYTES/S", "WATCH/S", "MS/S", "REFUSED/S"];
 
 /// With at most `rows` rows in each list of load. Names are cut to fit `width`.
 pub(super) fn lines(view: &View, sort: Measure, rows: usize, width: usize) -> Vec<Line> {
-    let title = format!(
-        "Load of the last {}, by {sort}: {}",
-        view.window,
-        printable(&view.ensemble)
-    );
+    let title =
+        format!("Load of the last {}, by {sort}: {}", view.window, printable(&view.ensemble));
     let mut lines = vec![title.bold()];
-    let name_width = view
-        .members
-        .iter()
-        .map(|member| member.name.len())
-        .fold("MEMBER".len(), usize::max);
+    let name_width =
+        view.members.iter().map(|member| member.name.len()).fold("MEMBER".len(), usize::max);
     let label = |name: &str, role: &str| format!("{name:name_width$}  {role}");
     let mut members = vec![Row::heading(&label("MEMBER", "ROLE"), MEMBER_HEADINGS)];
     members.extend(
-        view.members
-            .iter()
-            .map(|it| Row::new(&label(&it.name, &it.role), member_cells(it))),
+        view.members.iter().map(|it| Row::new(&label(&it.name, &it.role), member_cells(it))),
     );
     lines.extend(align(&members, width));
     let problems = view.members.iter().flat_map(|member| &member.problem);
     lines.extend(problems.map(|problem| printable(problem).red()));
 
-    let mut load = LoadTable {
-        rows: Vec::new(),
-        rows_max: rows,
-        sort,
-        total: view.total.get(sort),
-    };
+    let mut load =
+        LoadTable { rows: Vec::new(), rows_max: rows, sort, total: view.total.get(sort) };
     let client = |it: &Client| format!("{} {} {}", it.address, it.session, it.user);
     load.add("CLIENT", &view.clients, client);
     load.add("USER", &view.users, String::clone);
@@ -65,18 +46,11 @@ struct Row<const N: usize> {
 
 impl<const N: usize> Row<N> {
     fn new(label: &str, cells: [String; N]) -> Self {
-        Row {
-            label: printable(label),
-            cells,
-            is_heading: false,
-        }
+        Row { label: printable(label), cells, is_heading: false }
     }
 
     fn heading(label: &str, cells: [&str; N]) -> Self {
-        Row {
-            is_heading: true,
-            ..Self::new(label, cells.map(str::to_owned))
-        }
+        Row { is_heading: true, ..Self::new(label, cells.map(str::to_owned)) }
     }
 }
 
@@ -131,37 +105,18 @@ fn align<const N: usize>(rows: &[Row<N>], width: usize) -> Vec<Line> {
     /// Holds a member's address and role.
     const LABEL_WIDTH_MIN: usize = 28;
     let widths: [usize; N] = std::array::from_fn(|column| {
-        1 + rows
-            .iter()
-            .map(|row| row.cells[column].len())
-            .fold(5, usize::max)
+        1 + rows.iter().map(|row| row.cells[column].len()).fold(5, usize::max)
     });
-    let longest = rows
-        .iter()
-        .map(|row| row.label.chars().count())
-        .fold(0, usize::max);
-    let label_width = width
-        .saturating_sub(widths.iter().sum())
-        .max(LABEL_WIDTH_MIN)
-        .min(longest);
+    let longest = rows.iter().map(|row| row.label.chars().count()).fold(0, usize::max);
+    let label_width = width.saturating_sub(widths.iter().sum()).max(LABEL_WIDTH_MIN).min(longest);
     let mut lines = Vec::new();
-    for Row {
-        label,
-        cells,
-        is_heading,
-    } in rows
-    {
+    for Row { label, cells, is_heading } in rows {
         let mut text = format!("{label:label_width$.label_width$}");
         if label.chars().count() > label_width {
             text.pop();
             text.push('…');
         }
-        text.extend(
-            cells
-                .iter()
-                .zip(widths)
-                .map(|(cell, width)| format!("{cell:>width$}")),
-        );
+        text.extend(cells.iter().zip(widths).map(|(cell, width)| format!("{cell:>width$}")));
         if *is_heading {
             lines.extend([String::new().stylize(), text.reverse()]);
         } else {

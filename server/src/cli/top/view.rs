@@ -96,11 +96,7 @@ impl View {
         now: Instant,
     ) -> Self {
         let Options { window, sort, .. } = options;
-        let current = || {
-            members
-                .iter()
-                .filter_map(|(_, readings)| readings.current(now))
-        };
+        let current = || members.iter().filter_map(|(_, readings)| readings.current(now));
         let leader = current().find(|reading| reading.monitor["server_state"] == "leader");
         let reports = current().filter(|reading| reading.window == window);
         let reports: Vec<_> = reports.flat_map(|reading| &reading.usage).collect();
@@ -132,15 +128,10 @@ fn merge<K: Ord + Clone>(
     let mut sums = BTreeMap::<K, Rates>::new();
     for report in reports {
         for Entry { key, counts } in list(report) {
-            sums.entry(key.clone())
-                .or_default()
-                .add(*counts, report.seconds);
+            sums.entry(key.clone()).or_default().add(*counts, report.seconds);
         }
     }
-    let mut rows: Vec<_> = sums
-        .into_iter()
-        .map(|(key, rates)| LoadRow { key, rates })
-        .collect();
+    let mut rows: Vec<_> = sums.into_iter().map(|(key, rates)| LoadRow { key, rates }).collect();
     rows.sort_by(|a, b| b.rates.get(sort).total_cmp(&a.rates.get(sort)));
     rows
 }
@@ -159,36 +150,18 @@ impl MemberReadings {
     }
 
     fn current(&self, now: Instant) -> Option<&Reading> {
-        self.latest
-            .as_ref()
-            .filter(|_| self.stale_seconds(now).is_none())
+        self.latest.as_ref().filter(|_| self.stale_seconds(now).is_none())
     }
 
     fn row(&self, name: &str, leader: Option<&Reading>, now: Instant) -> MemberRow {
         let name = name.to_owned();
-        let Some(Reading {
-            status,
-            monitor,
-            at,
-            usage,
-            ..
-        }) = self.current(now)
-        else {
+        let Some(Reading { status, monitor, at, usage, .. }) = self.current(now) else {
             let stale = self
                 .stale_seconds(now)
                 .map(|seconds| format!("{name} has not answered for {seconds} s"));
             let problem = self.error.clone().or(stale);
-            let role = if problem.is_some() {
-                "unreachable"
-            } else {
-                "connecting"
-            };
-            return MemberRow {
-                name,
-                role: role.to_owned(),
-                problem,
-                ..MemberRow::default()
-            };
+            let role = if problem.is_some() { "unreachable" } else { "connecting" };
+            return MemberRow { name, role: role.to_owned(), problem, ..MemberRow::default() };
         };
         let rate = |key: &str| {
             let previous = self.previous.as_ref()?;
@@ -200,14 +173,10 @@ impl MemberReadings {
             let count = rate(&format!("cnt_{key}")).filter(|count| *count > 0.0)?;
             Some(rate(&format!("sum_{key}"))? / count)
         };
-        let role = monitor["server_state"]
-            .as_str()
-            .or(status["state"].as_str());
+        let role = monitor["server_state"].as_str().or(status["state"].as_str());
         let lag_key = format!("{}_learner_lag_transactions", status["serverId"]);
         let free = ["data_disk_free_bytes", "log_disk_free_bytes"].map(|key| monitor[key].as_u64());
-        let fault = status["fault"]
-            .as_str()
-            .map(|fault| format!("{name}: {fault}"));
+        let fault = status["fault"].as_str().map(|fault| format!("{name}: {fault}"));
         MemberRow {
             name,
             role: role.unwrap_or_default().to_owned(),

@@ -45,23 +45,10 @@ pub(super) async fn apply<'a>(
     for stage in stages {
         // A node that can't be created again must not be deleted.
         for &(path, step) in &stage.steps {
-            if let Step::Create {
-                then,
-                parent_counter,
-            } = step
-            {
+            if let Step::Create { then, parent_counter } = step {
                 batch.recreated.extend(stage.is_replacement.then_some(path));
                 let then = &without_data(then);
-                if encode(&[(
-                    path,
-                    Step::Create {
-                        then,
-                        parent_counter,
-                    },
-                )])
-                .len()
-                    > bytes_max
-                {
+                if encode(&[(path, Step::Create { then, parent_counter })]).len() > bytes_max {
                     batch.note_failure(path, TOO_LARGE)?;
                 }
             }
@@ -93,9 +80,7 @@ pub(super) async fn apply<'a>(
 
 /// No client may see a new parent without its counter, which the next step sets.
 fn can_split(before: &[PathStep<'_>], next: &str) -> bool {
-    before
-        .last()
-        .is_none_or(|(last, _)| ![next, parent(next)].contains(last))
+    before.last().is_none_or(|(last, _)| ![next, parent(next)].contains(last))
 }
 
 struct Batch<'s, 'a> {
@@ -148,17 +133,11 @@ impl<'a> Batch<'_, 'a> {
 }
 
 fn without_data(node: &Node) -> Node {
-    Node {
-        data: None,
-        ..node.clone()
-    }
+    Node { data: None, ..node.clone() }
 }
 
 fn request_error(path: &str, code: ErrorCode) -> RequestError {
-    RequestError {
-        code,
-        path: cut(path),
-    }
+    RequestError { code, path: cut(path) }
 }
 
 /// A multi can contain neither a setACL nor an operation that nearly fills a request.
@@ -185,37 +164,18 @@ async fn send_separately(
             body.string(path);
             body.vector(&then.acl);
             body.int(now.aversion);
-            RestoreOptions::append(
-                &[expect(Expected {
-                    version,
-                    ..unchanged(now)
-                })],
-                &mut body,
-            );
+            RestoreOptions::append(&[expect(Expected { version, ..unchanged(now) })], &mut body);
             return send(OpCode::SET_ACL, body.into_vec()).await;
         }
-        Step::Create {
-            then,
-            parent_counter,
-        } => {
+        Step::Create { then, parent_counter } => {
             let empty = without_data(then);
-            let steps = [(
-                path,
-                Step::Create {
-                    then: &empty,
-                    parent_counter,
-                },
-            )];
+            let steps = [(path, Step::Create { then: &empty, parent_counter })];
             if let Some((_, code)) = send_multi(session, &steps).await? {
                 return fail(code);
             }
             (then, 0)
         }
-        Step::SetData {
-            then,
-            now,
-            aversion,
-        } => {
+        Step::SetData { then, now, aversion } => {
             check(now, aversion).await?;
             (then, now.version)
         }
@@ -226,16 +186,7 @@ async fn send_separately(
         Step::RaiseCounter { .. } => return fail(TOO_LARGE),
     };
     let (path, data) = (path.to_owned(), then.data.clone());
-    send(
-        OpCode::SET_DATA,
-        SetDataRequest {
-            path,
-            data,
-            version,
-        }
-        .to_vec(),
-    )
-    .await
+    send(OpCode::SET_DATA, SetDataRequest { path, data, version }.to_vec()).await
 }
 
 /// Returns the index and the error of the step that failed. No step was applied then.
@@ -261,9 +212,7 @@ async fn send_multi(
         }
         Ok(Some((0, ErrorCode::MARSHALLING_ERROR)))
     };
-    session
-        .request(OpCode::MULTI, first, encode(steps), find_error)
-        .await
+    session.request(OpCode::MULTI, first, encode(steps), find_error).await
 }
 
 fn encode(steps: &[PathStep<'_>]) -> Vec<u8> {
@@ -284,10 +233,7 @@ fn unchanged(now: &Node) -> Expected {
 }
 
 fn expect(expected: Expected) -> RestoreOptions {
-    RestoreOptions {
-        expected: Some(expected),
-        parent_counter: 0,
-    }
+    RestoreOptions { expected: Some(expected), parent_counter: 0 }
 }
 
 fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
@@ -296,39 +242,18 @@ fn operations(&(path, step): &PathStep<'_>) -> Vec<(WriteOp, RestoreOptions)> {
     match step {
         Step::Delete { now } => {
             // A replaced node would lose a higher counter.
-            let expected = Expected {
-                counter_max: now.counter,
-                ..unchanged(now)
-            };
+            let expected = Expected { counter_max: now.counter, ..unchanged(now) };
             vec![(delete(path, now.version), expect(expected))]
         }
-        Step::Create {
-            then,
-            parent_counter,
-        } => vec![create(path, then, parent_counter)],
-        Step::SetData {
-            then,
-            now,
-            aversion,
-        } => {
-            let request = SetDataRequest {
-                path,
-                data: then.data.clone(),
-                version: now.version,
-            };
-            let expected = Expected {
-                aversion,
-                ..unchanged(now)
-            };
+        Step::Create { then, parent_counter } => vec![create(path, then, parent_counter)],
+        Step::SetData { then, now, aversion } => {
+            let request = SetDataRequest { path, data: then.data.clone(), version: now.version };
+            let expected = Expected { aversion, ..unchanged(now) };
             vec![(WriteOp::SetData(request), expect(expected))]
         }
         Step::RaiseCounter { then } => {
             let path = format!("{}/{TEMPORARY_CHILD}", path.trim_end_matches('/'));
-            let child = Node {
-                data: None,
-                kind: EphemeralKind::Persistent,
-                ..then.clone()
-            };
+            let child = Node { data: None, kind: EphemeralKind::Persistent, ..then.clone() };
             vec![
                 create(path.clone(), &child, then.counter),
                 (delete(path, 0), RestoreOptions::default()),
@@ -355,11 +280,5 @@ fn create(path: String, node: &Node, parent_counter: i32) -> (WriteOp, RestoreOp
         }
         _ => WriteOp::Create(OpCode::CREATE, request(CreateMode::Persistent)),
     };
-    (
-        op,
-        RestoreOptions {
-            expected: None,
-            parent_counter,
-        },
-    )
+    (op, RestoreOptions { expected: None, parent_counter })
 }

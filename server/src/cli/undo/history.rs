@@ -91,18 +91,12 @@ struct Changes {
 impl Changes {
     fn add(&mut self, item: Item, options: &HistoryArguments) {
         match item {
-            Item::Snapshot(start) => {
-                *self = Changes {
-                    start: Some(start),
-                    ..Changes::default()
-                }
-            }
+            Item::Snapshot(start) => *self = Changes { start: Some(start), ..Changes::default() },
             Item::Node(path, node) => drop(self.nodes.insert(path, node)),
             Item::Change(entry) => {
                 let TxnHeader { zxid, time, .. } = entry.header;
-                let is_listed = !options
-                    .since
-                    .is_some_and(|since| since.includes(Position { zxid, time }));
+                let is_listed =
+                    !options.since.is_some_and(|since| since.includes(Position { zxid, time }));
                 let change = self.apply(entry);
                 // A deletion may have begun before --since.
                 self.update_series(&change, is_listed);
@@ -115,19 +109,11 @@ impl Changes {
     }
 
     fn apply(&mut self, entry: TxnEntry) -> Change {
-        let (header, path) = (
-            entry.header,
-            entry.txn.path().unwrap_or_default().to_owned(),
-        );
+        let (header, path) = (entry.header, entry.txn.path().unwrap_or_default().to_owned());
         let before = self.nodes.get(&path).cloned();
         replay(&mut self.nodes, entry);
         let after = self.nodes.get(&path).cloned();
-        Change {
-            header,
-            path,
-            before,
-            after,
-        }
+        Change { header, path, before, after }
     }
 
     fn list(&mut self, change: Change, limit: usize) {
@@ -165,12 +151,7 @@ impl Changes {
         while series.root.len() > 1 && !is_same_or_below(&change.path, &series.root) {
             series.root = parent(&series.root).to_owned();
         }
-        if is_listed
-            && self
-                .longest_series
-                .iter()
-                .all(|it| series.count >= it.count)
-        {
+        if is_listed && self.longest_series.iter().all(|it| series.count >= it.count) {
             self.longest_series = Some(series.clone());
         }
         self.series.insert(session, series);
@@ -187,9 +168,7 @@ impl Authors {
         let (mut authors, mut errors) = (Authors::default(), members.errors.clone());
         let headers = headers.iter().filter(|it| it.client_id != ENSEMBLE);
         for (member, archive) in members.sources() {
-            let wanted = headers
-                .clone()
-                .filter(|it| !archive || authors.of(it).is_none());
+            let wanted = headers.clone().filter(|it| !archive || authors.of(it).is_none());
             let times = wanted.clone().map(|it| it.time.0);
             let Some((since, until)) = times.clone().min().zip(times.max()) else {
                 continue;
@@ -272,10 +251,7 @@ impl HistoryArguments {
                 if let Some(start) = members.archive_start()
                     && disk_start.is_none_or(|it| start < it.zxid)
                 {
-                    changes = self
-                        .read(&members, Some(Moment::Zxid(start)))
-                        .await
-                        .or(changes);
+                    changes = self.read(&members, Some(Moment::Zxid(start))).await.or(changes);
                 }
                 let changes = changes?;
                 eprintln!("warning: the list begins later than --since, because {error}");
@@ -284,9 +260,8 @@ impl HistoryArguments {
             changes => changes?,
         };
         let listed = changes.newest.iter().map(|change| change.header);
-        let headers: Vec<_> = listed
-            .chain(changes.longest_series.as_ref().map(|it| it.first))
-            .collect();
+        let headers: Vec<_> =
+            listed.chain(changes.longest_series.as_ref().map(|it| it.first)).collect();
         let authors = Authors::read(&members, &headers).await;
         let printed = match self.output {
             Output::Text if changes.total > 0 => print_table(&changes, &authors),
@@ -304,9 +279,7 @@ impl HistoryArguments {
         let mut query = format!("recursive={}&until={}", self.recursive, self.until);
         query.extend(since.map(|since| format!("&since={since}")));
         let mut changes = Changes::default();
-        members
-            .read_history(&self.path, &query, |item| changes.add(item, self))
-            .await?;
+        members.read_history(&self.path, &query, |item| changes.add(item, self)).await?;
         Ok(changes)
     }
 
@@ -330,9 +303,7 @@ impl HistoryArguments {
             ),
         }
         match &changes.longest_series {
-            Some(Series {
-                root, first, count, ..
-            }) if self.recursive => eprintln!(
+            Some(Series { root, first, count, .. }) if self.recursive => eprintln!(
                 "The largest deletion began at {}: {} by {}.\nTo undo it, run restore with {} --before {}",
                 format_time(first.time),
                 count_nodes(*count),
@@ -351,55 +322,27 @@ impl HistoryArguments {
 fn print_table(changes: &Changes, authors: &Authors) -> io::Result<()> {
     let mut rows =
         vec![["TIME", "ZXID", "SESSION", "CLIENT", "OPERATION", "NODE"].map(String::from)];
-    for Change {
-        header,
-        path,
-        before,
-        after,
-    } in &changes.newest
-    {
+    for Change { header, path, before, after } in &changes.newest {
         rows.push([
             format_time(header.time),
             header.zxid.to_string(),
             header.client_id.to_string(),
             authors.name(header),
             operation_name(header.op).to_owned(),
-            printable(&format!(
-                "{}  {}",
-                cut(path),
-                describe(before.as_ref(), after.as_ref())
-            )),
+            printable(&format!("{}  {}", cut(path), describe(before.as_ref(), after.as_ref()))),
         ]);
     }
     // One client's long name must not widen all rows.
-    let width = |column: usize| {
-        rows.iter()
-            .map(|row| row[column].len().min(48))
-            .max()
-            .unwrap_or(0)
-    };
+    let width = |column: usize| rows.iter().map(|row| row[column].len().min(48)).max().unwrap_or(0);
     let widths: [usize; 6] = std::array::from_fn(width);
     rows.iter().try_for_each(|row| {
-        let cells = row
-            .iter()
-            .zip(widths)
-            .map(|(cell, width)| format!("{cell:width$}"));
-        writeln!(
-            io::stdout(),
-            "{}",
-            Vec::from_iter(cells).join("  ").trim_end()
-        )
+        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
+        writeln!(io::stdout(), "{}", Vec::from_iter(cells).join("  ").trim_end())
     })
 }
 
 fn print_json(changes: &Changes, authors: &Authors) -> io::Result<()> {
-    for Change {
-        header,
-        path,
-        before,
-        after,
-    } in &changes.newest
-    {
+    for Change { header, path, before, after } in &changes.newest {
         let author = authors.of(header);
         let line = json!({
             "time": format_time(header.time),

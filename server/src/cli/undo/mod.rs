@@ -75,10 +75,7 @@ fn execute(tool: impl Future<Output = Outcome>) -> ExitCode {
     // The worker reads kubectl's output while this thread waits for an answer or a full pipe.
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(1).enable_all().build();
-    match runtime
-        .map_err(UndoError::Io)
-        .and_then(|it| it.block_on(tool))
-    {
+    match runtime.map_err(UndoError::Io).and_then(|it| it.block_on(tool)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => fail(FAILED, error),
     }
@@ -127,15 +124,9 @@ impl Members {
         }
         members.sort_by_key(|(_, page)| {
             let oldest = page["disk"]["undoFrom"]["zxid"].as_str();
-            oldest
-                .and_then(|text| zxid(text).ok())
-                .unwrap_or(Zxid(i64::MAX))
+            oldest.and_then(|text| zxid(text).ok()).unwrap_or(Zxid(i64::MAX))
         });
-        Ok(Members {
-            target,
-            members,
-            errors,
-        })
+        Ok(Members { target, members, errors })
     }
 
     /// Fails unless the session belongs to these members' ensemble.
@@ -183,17 +174,10 @@ impl Members {
     /// Reads from the first source that has the whole history, or else from one with a gap after the
     /// moment. Each attempt begins with [`Item::Snapshot`].
     async fn read_history(&self, path: &str, query: &str, mut visit: impl FnMut(Item)) -> Outcome {
-        let serving = self
-            .members
-            .iter()
-            .filter(|(_, page)| page["serving"] == true);
+        let serving = self.members.iter().filter(|(_, page)| page["serving"] == true);
         let zxids = serving.filter_map(|(_, page)| zxid(page["lastZxid"].as_str()?).ok());
         // A zxid with the counter 0 is the start of an epoch, not a transaction.
-        let seen = zxids
-            .filter(|zxid| zxid.counter() > 0)
-            .max()
-            .unwrap_or_default()
-            .0;
+        let seen = zxids.filter(|zxid| zxid.counter() > 0).max().unwrap_or_default().0;
         let path: String = byte_serialize(path.as_bytes()).collect();
         let mut errors = self.errors.clone();
         let mut attempts: VecDeque<_> = self.sources().map(|source| (source, false)).collect();

@@ -24,34 +24,15 @@ pub(super) fn raise_counter(nodes: &mut Nodes, path: &str, counter: i32) {
 /// After a fuzzy snapshot, a change may be applied already, or its node may be missing.
 pub(super) fn replay(nodes: &mut Nodes, TxnEntry { header, txn, .. }: TxnEntry) {
     let kind = match txn {
-        Txn::Create {
-            ephemeral: true, ..
-        } => EphemeralKind::Session(header.client_id),
+        Txn::Create { ephemeral: true, .. } => EphemeralKind::Session(header.client_id),
         Txn::CreateContainer { .. } => EphemeralKind::Container,
         Txn::CreateTtl { ttl_ms, .. } => EphemeralKind::Ttl(ttl_ms),
         _ => EphemeralKind::Persistent,
     };
     match txn {
-        Txn::Create {
-            path,
-            data,
-            acl,
-            parent_cversion,
-            ..
-        }
-        | Txn::CreateContainer {
-            path,
-            data,
-            acl,
-            parent_cversion,
-        }
-        | Txn::CreateTtl {
-            path,
-            data,
-            acl,
-            parent_cversion,
-            ..
-        } => {
+        Txn::Create { path, data, acl, parent_cversion, .. }
+        | Txn::CreateContainer { path, data, acl, parent_cversion }
+        | Txn::CreateTtl { path, data, acl, parent_cversion, .. } => {
             raise_counter(nodes, paths::parent(&path), parent_cversion);
             let node = Node {
                 data: data.map(|data| data.into_owned().into()),
@@ -65,11 +46,7 @@ pub(super) fn replay(nodes: &mut Nodes, TxnEntry { header, txn, .. }: TxnEntry) 
             nodes.insert(path.into_owned(), node);
         }
         Txn::Delete { path } => drop(nodes.remove(&*path)),
-        Txn::SetData {
-            path,
-            data,
-            version,
-        } => {
+        Txn::SetData { path, data, version } => {
             if let Some(node) = nodes.get_mut(&*path) {
                 (node.data, node.version) = (data.map(|data| data.into_owned().into()), version);
             }
@@ -129,11 +106,7 @@ pub(super) fn describe(from: Option<&Node>, to: Option<&Node>) -> String {
     if let (Some(from), Some(to)) = (from, to) {
         let both = [from, to];
         if from.data != to.data {
-            let same = data(from)
-                .iter()
-                .zip(data(to))
-                .take_while(|(a, b)| a == b)
-                .count();
+            let same = data(from).iter().zip(data(to)).take_while(|(a, b)| a == b).count();
             parts.push(both.map(|node| preview(data(node), same)).join(" -> "));
         }
         if from.acl != to.acl {
@@ -143,10 +116,7 @@ pub(super) fn describe(from: Option<&Node>, to: Option<&Node>) -> String {
             parts.push(both.map(kind_name).join(" -> "));
         }
         if from.counter > to.counter {
-            parts.push(format!(
-                "sequence counter {} -> {}",
-                from.counter, to.counter
-            ));
+            parts.push(format!("sequence counter {} -> {}", from.counter, to.counter));
         }
     } else if let Some(node) = from.or(to) {
         parts.extend((!data(node).is_empty()).then(|| preview(data(node), 0)));

@@ -66,10 +66,7 @@ impl<'a> Stage<'a> {
     /// `deletions` has parents before their children.
     fn new(deletions: Vec<PathStep<'a>>, writes: Vec<PathStep<'a>>, is_replacement: bool) -> Self {
         let steps = deletions.into_iter().rev().chain(writes).collect();
-        Stage {
-            steps,
-            is_replacement,
-        }
+        Stage { steps, is_replacement }
     }
 }
 
@@ -100,12 +97,9 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
         if !is_same_or_below(path, root) && (now.is_some() || !needs_ancestors) {
             continue;
         }
-        let mut is_replaced = replacements
-            .last()
-            .is_some_and(|(top, ..)| is_same_or_below(path, top));
-        let has_other_kind = then
-            .zip(now)
-            .is_some_and(|(then, now)| then.kind != now.kind);
+        let mut is_replaced =
+            replacements.last().is_some_and(|(top, ..)| is_same_or_below(path, top));
+        let has_other_kind = then.zip(now).is_some_and(|(then, now)| then.kind != now.kind);
         if has_other_kind && !is_replaced && !is_blocked && !pinned.contains(path) {
             replacements.push((path, Vec::new(), Vec::new()));
             is_replaced = true;
@@ -120,13 +114,7 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
             writes.pop_if(|(last, step)| {
                 now.is_none() && matches!(step, Step::RaiseCounter { .. }) && *last == parent(path)
             });
-            writes.push((
-                path,
-                Step::Create {
-                    then,
-                    parent_counter,
-                },
-            ));
+            writes.push((path, Step::Create { then, parent_counter }));
             writes.extend((then.counter > 0).then_some((path, Step::RaiseCounter { then })));
         };
         let status = match (then, now) {
@@ -158,19 +146,10 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
                     writes.extend(steps);
                 }
                 writes.extend(is_counter_low.then_some((path, Step::RaiseCounter { then })));
-                if has_other_kind {
-                    Status::Kept
-                } else {
-                    Status::Changed
-                }
+                if has_other_kind { Status::Kept } else { Status::Changed }
             }
         };
-        differences.push(Difference {
-            path,
-            status,
-            then,
-            now,
-        });
+        differences.push(Difference { path, status, then, now });
     }
     // The first stage frees quota.
     let mut stages = vec![Stage::new(deletions, shrinks, false)];
@@ -179,19 +158,14 @@ pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> 
     }
     stages.push(Stage::new(Vec::new(), writes, false));
     stages.retain(|stage| !stage.steps.is_empty());
-    Plan {
-        differences,
-        stages,
-    }
+    Plan { differences, stages }
 }
 
 impl Plan<'_> {
     /// An ephemeral node that prevents the return of an old node, and its session.
     pub(super) fn find_obstacle<'n>(&self, now: &'n Nodes) -> Option<(&'n str, SessionId)> {
         let mut differences = self.differences.iter();
-        let kept = differences
-            .find(|it| it.status == Status::Kept && it.then.is_some())?
-            .path;
+        let kept = differences.find(|it| it.status == Status::Kept && it.then.is_some())?.path;
         now.iter().find_map(|(path, node)| match node.kind {
             EphemeralKind::Session(session)
                 if is_same_or_below(path, kept) || is_same_or_below(kept, path) =>
@@ -219,16 +193,10 @@ fn updates<'a>(then: &'a Node, now: &'a Node) -> Vec<Step<'a>> {
     let is_public = |acl: &Acl| acl.id.scheme == "world" && acl.perms.allows(Perms::READ);
     let is_acl_first = then.acl != now.acl && !then.acl.iter().any(is_public);
     let aversion = now.aversion.wrapping_add(is_acl_first.into());
-    let version = now
-        .version
-        .wrapping_add((then.data != now.data && !is_acl_first).into());
+    let version = now.version.wrapping_add((then.data != now.data && !is_acl_first).into());
     let steps = [
         is_acl_first.then_some(Step::SetAcl { then, now, version }),
-        (then.data != now.data).then_some(Step::SetData {
-            then,
-            now,
-            aversion,
-        }),
+        (then.data != now.data).then_some(Step::SetData { then, now, aversion }),
         (then.acl != now.acl && !is_acl_first).then_some(Step::SetAcl { then, now, version }),
     ];
     steps.into_iter().flatten().collect()

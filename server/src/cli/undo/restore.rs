@@ -119,11 +119,10 @@ impl RestoreArguments {
             }
             self.write(&members, &plan, &states).await?;
         }
-        plan.find_obstacle(&states.now)
-            .map_or(Ok(()), |(path, session)| {
-                let again = self.options_for(states.then_zxid);
-                Err(UndoError::Kept(printable(&cut(path)), session, again))
-            })
+        plan.find_obstacle(&states.now).map_or(Ok(()), |(path, session)| {
+            let again = self.options_for(states.then_zxid);
+            Err(UndoError::Kept(printable(&cut(path)), session, again))
+        })
     }
 
     fn options_for(&self, zxid: Zxid) -> String {
@@ -131,18 +130,14 @@ impl RestoreArguments {
     }
 
     async fn read(&self, members: &Members) -> Outcome<States> {
-        let before = self
-            .before
-            .map(|zxid| Moment::Zxid(Zxid(zxid.0.max(1) - 1)));
+        let before = self.before.map(|zxid| Moment::Zxid(Zxid(zxid.0.max(1) - 1)));
         let moment = before.or(self.at).unwrap_or(Moment::Latest);
         if matches!(moment, Moment::Time(time) if time > now()) {
             return Err(UndoError::Future(moment.to_string()));
         }
         let mut states = States::default();
         let query = format!("recursive=true&restore=true&since={moment}&until={moment}");
-        members
-            .read_history(&self.path, &query, |item| states.add(item))
-            .await?;
+        members.read_history(&self.path, &query, |item| states.add(item)).await?;
         let starts_epoch = |zxid: Zxid| {
             zxid.counter() == 0
                 && (Some(zxid) <= states.now_zxid || members.has_reached_epoch_of(zxid))
@@ -173,20 +168,13 @@ impl RestoreArguments {
             let differences = plan.differences.iter().filter(|it| it.status == status);
             *count = differences.clone().count();
             let shown = if shows_all { *count } else { LINES_MAX };
-            for &Difference {
-                path, then, now, ..
-            } in differences.take(shown)
-            {
+            for &Difference { path, then, now, .. } in differences.take(shown) {
                 let json = json!({"status": name, "path": path, "then": then.map(node_json), "now": now.map(node_json)});
                 let text = format!("{name:8} {}  {}", cut(path), describe(then, now));
                 self.print(&json, &text)?;
             }
             if *count > shown {
-                writeln!(
-                    io::stdout(),
-                    "{name:8} {} more, which --dry-run lists",
-                    *count - shown
-                )?;
+                writeln!(io::stdout(), "{name:8} {} more, which --dry-run lists", *count - shown)?;
             }
         }
         let [added, changed, deleted, replaced, kept] = counts;
@@ -238,10 +226,7 @@ impl RestoreArguments {
             let json = json!({"status": "skipped", "path": path, "reason": reason});
             self.print(&json, &format!("skipped  {}  {reason}", cut(path)))?;
         }
-        let planned = plan
-            .differences
-            .iter()
-            .filter(|it| it.status != Status::Kept);
+        let planned = plan.differences.iter().filter(|it| it.status != Status::Kept);
         let restored = planned.filter(|it| !skipped.contains_key(it.path)).count();
         let json =
             json!({"restored": restored, "skipped": skipped.len(), "undoAt": undo_at.to_string()});

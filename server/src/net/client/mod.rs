@@ -38,10 +38,7 @@ impl Listener {
     /// The system's error, for example if the port is in use.
     pub fn bind(address: SocketAddr, backlog: i32) -> io::Result<Self> {
         let backlog = if backlog > 0 { backlog } else { BACKLOG };
-        Ok(Listener {
-            socket: listen_on(address, backlog)?,
-            security: Security::Plain,
-        })
+        Ok(Listener { socket: listen_on(address, backlog)?, security: Security::Plain })
     }
 
     /// Sets whether connections use TLS.
@@ -75,11 +72,7 @@ struct Connections {
 
 impl Connections {
     fn new(service: Arc<Service>, security: Security) -> Self {
-        Connections {
-            service,
-            security,
-            tasks: JoinSet::new(),
-        }
+        Connections { service, security, tasks: JoinSet::new() }
     }
 
     /// Accepts connections forever. Cancel safe: accepted connections are kept.

@@ -7,10 +7,7 @@ use std::net::SocketAddr;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 fn tls() -> Arc<TlsServer> {
-    const KEY: &str = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/golden/stores/keystore.pem"
-    );
+    const KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/stores/keystore.pem");
     let side = TlsConfig {
         files: TlsFiles {
             key_store: Some(StoreFile {
@@ -31,10 +28,7 @@ fn tls() -> Arc<TlsServer> {
 }
 
 async fn listen(security: Security, handshake_timeout_ms: u64) -> (Arc<Service>, SocketAddr) {
-    let settings = Settings {
-        handshake_timeout_ms,
-        ..Settings::default()
-    };
+    let settings = Settings { handshake_timeout_ms, ..Settings::default() };
     let service = Service::new(settings, Database::new(), 1);
     let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0)), -1).unwrap();
     let address = listener.local_address().unwrap();
@@ -61,9 +55,7 @@ async fn an_unfinished_handshake_times_out_and_its_connection_is_removed() {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(said).await.unwrap();
         let patience = Duration::from_secs(60);
-        timeout(patience, wait_for_close(&mut stream))
-            .await
-            .expect("the connection is closed");
+        timeout(patience, wait_for_close(&mut stream)).await.expect("the connection is closed");
         // The service may remove the connection before or after the socket closes.
         let forgotten = async {
             while service.connection_count() > 0 {

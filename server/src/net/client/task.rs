@@ -215,10 +215,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             *place = None;
             permit
         };
-        let (read, change) = (
-            given(&mut self.long_read_permit),
-            given(&mut self.large_write_permit),
-        );
+        let (read, change) =
+            (given(&mut self.long_read_permit), given(&mut self.large_write_permit));
         if read.is_none() && change.is_none() {
             return false;
         }
@@ -490,15 +488,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                 if let Some(sample) = sample {
                     if served.consumed > 0 {
                         let waited = ms(sample.at - self.last_read.into_std());
-                        METRICS
-                            .request_throttle_queue_time_ms
-                            .add_sample(sample, waited);
+                        METRICS.request_throttle_queue_time_ms.add_sample(sample, waited);
                     }
                     if served.held_back {
                         let bytes = (input.len() - served.consumed) as f64;
-                        METRICS
-                            .netty_queued_buffer_capacity
-                            .add_sample(sample, bytes);
+                        METRICS.netty_queued_buffer_capacity.add_sample(sample, bytes);
                     }
                 }
                 self.held_back = served.held_back;
@@ -552,10 +546,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
             }
             NextFrame::Complete(packet) => {
                 self.service.stats.received(1);
-                self.connect_request = Some(Box::new(PendingConnect {
-                    packet: packet.to_vec(),
-                    deadline: None,
-                }));
+                self.connect_request =
+                    Some(Box::new(PendingConnect { packet: packet.to_vec(), deadline: None }));
                 self.connect();
                 4 + packet.len()
             }
@@ -610,11 +602,7 @@ pub(super) struct ConnectionGuard {
 
 impl ConnectionGuard {
     pub(super) fn new(service: Arc<Service>, connection: Arc<Connection>) -> Self {
-        ConnectionGuard {
-            service,
-            connection,
-            is_counted_as_plaintext: false,
-        }
+        ConnectionGuard { service, connection, is_counted_as_plaintext: false }
     }
 
     pub(super) fn service(&self) -> &Service {

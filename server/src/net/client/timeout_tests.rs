@@ -66,8 +66,7 @@ impl Client {
     }
 
     async fn request(&mut self, op: OpCode) {
-        self.send([1, op.0].map(i32::to_be_bytes).as_flattened())
-            .await;
+        self.send([1, op.0].map(i32::to_be_bytes).as_flattened()).await;
     }
 
     /// Begins a long read behind this many bytes of output. Its reply is sent to the result.

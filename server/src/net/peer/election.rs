@@ -182,9 +182,7 @@ impl ElectionNet {
         let net = self.clone();
         self.shared
             .acceptor
-            .rebind(&self.runtime, "for elections", bind, |listener| {
-                net.accept(listener)
-            });
+            .rebind(&self.runtime, "for elections", bind, |listener| net.accept(listener));
     }
 
     /// Sets the ensemble's members. Peers that are no longer members are not dialled any more.
@@ -231,8 +229,7 @@ impl ElectionNet {
             peer.wake_dialer.notify_one();
         } else {
             state.dialing = true;
-            self.runtime
-                .spawn(self.clone().dial_until_connected(Arc::clone(peer)));
+            self.runtime.spawn(self.clone().dial_until_connected(Arc::clone(peer)));
         }
     }
 
@@ -297,9 +294,7 @@ impl ElectionNet {
         };
         let ip = ip.to_canonical();
         let peers = self.shared.peers.lock();
-        let mut used = peers
-            .values()
-            .filter_map(|peer| peer.state.lock().recent_ip());
+        let mut used = peers.values().filter_map(|peer| peer.state.lock().recent_ip());
         used.all(|used| used.to_canonical() != ip).then_some(ip)
     }
 
@@ -309,22 +304,13 @@ impl ElectionNet {
         address: &HostPort,
         seen: Option<IpAddr>,
     ) -> Result<(), HandshakeError> {
-        let Shared {
-            security,
-            dial_timeout,
-            ..
-        } = &*self.shared;
-        let mut stream = security
-            .connect(address, seen, *dial_timeout, enable_keepalive)
-            .await?;
+        let Shared { security, dial_timeout, .. } = &*self.shared;
+        let mut stream = security.connect(address, seen, *dial_timeout, enable_keepalive).await?;
         if peer.state.lock().address.is_none() {
             // The peer was forgotten meanwhile, so it would get no answers.
             return Ok(());
         }
-        let hello = Hello {
-            id: self.shared.me,
-            addresses: self.shared.my_address.lock().clone(),
-        };
+        let hello = Hello { id: self.shared.me, addresses: self.shared.my_address.lock().clone() };
         stream.write.write_all(&hello.encode()).await?;
         stream.write.flush().await?;
         security.log_in(&mut stream, *dial_timeout).await?;
@@ -369,9 +355,7 @@ impl ElectionNet {
         let own_ip = stream.local_addr()?.ip();
         let mut stream = self.shared.security.accept(stream, from, limit).await?;
         // A service mesh's proxy connects from such an address, which leads back to this member.
-        stream
-            .remote
-            .take_if(|ip| *ip == own_ip || ip.to_canonical().is_loopback());
+        stream.remote.take_if(|ip| *ip == own_ip || ip.to_canonical().is_loopback());
         let hello = timeout(limit, read_hello(&mut stream.read))
             .await
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
@@ -432,11 +416,7 @@ impl ElectionNet {
 
     /// Makes `stream` the connection to the peer, replacing any older one.
     fn replace_connection(&self, peer: &Arc<Peer>, stream: PeerStream, used_recent_ip: bool) {
-        let PeerStream {
-            read,
-            write,
-            remote,
-        } = stream;
+        let PeerStream { read, write, remote } = stream;
         let mut state = peer.state.lock();
         state.last_ip = remote.map(|address| (address, Instant::now()));
         abort_tasks(&mut state);
@@ -445,21 +425,14 @@ impl ElectionNet {
         state.connection = number;
         // Sends the last message again: the peer may have restarted.
         state.sent = false;
-        let reader = self
-            .clone()
-            .read_frames(Arc::clone(peer), number, read, used_recent_ip);
+        let reader = self.clone().read_frames(Arc::clone(peer), number, read, used_recent_ip);
         let writer = write_latest(Arc::clone(peer), number, write);
         let is_identified = self.shared.me < peer.id
             || state.hello_ip.take().map(|ip| ip.to_canonical())
                 == remote.map(|ip| ip.to_canonical());
-        let check = self
-            .clone()
-            .check_ip(Arc::clone(peer), number, remote, is_identified);
-        state.tasks = vec![
-            self.runtime.spawn(reader),
-            self.runtime.spawn(writer),
-            self.runtime.spawn(check),
-        ];
+        let check = self.clone().check_ip(Arc::clone(peer), number, remote, is_identified);
+        state.tasks =
+            vec![self.runtime.spawn(reader), self.runtime.spawn(writer), self.runtime.spawn(check)];
     }
 
     async fn read_frames(
@@ -541,10 +514,10 @@ impl ElectionNet {
 /// (ZOOKEEPER-1748).
 fn enable_keepalive(stream: &TcpStream) {
     let socket = SockRef::from(stream);
-    let probes = TcpKeepalive::new()
-        .with_time(KEEPALIVE_INTERVAL)
-        .with_interval(KEEPALIVE_INTERVAL);
-    let enabled = { socket.set_tcp_keepalive(&probes) }
+    let probes =
+        TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
+    let enabled = socket
+        .set_tcp_keepalive(&probes)
         .and_then(|()| crate::os::set_tcp_user_timeout(stream, UNACKNOWLEDGED_TIMEOUT));
     if let Err(error) = enabled {
         warn!(%error, "can't enable TCP keepalive on an election connection");
@@ -562,10 +535,8 @@ fn note_disconnected(peer: &Peer, number: u64, error: &io::Error) {
     let mut state = peer.state.lock();
     if state.connection == number {
         state.connection = 0;
-        state.became_unreachable = matches!(
-            error.kind(),
-            TimedOut | HostUnreachable | NetworkUnreachable
-        );
+        state.became_unreachable =
+            matches!(error.kind(), TimedOut | HostUnreachable | NetworkUnreachable);
         if let Some((_, until)) = &mut state.last_ip {
             *until = Instant::now();
         }
@@ -619,11 +590,8 @@ async fn read_hello(stream: &mut PeerReadHalf) -> io::Result<Hello> {
 async fn read_frame(peer: &Peer, input: &mut BufReader<PeerReadHalf>) -> io::Result<Vec<u8>> {
     let len = input.read_i32().await?;
     let size = usize::try_from(len).unwrap_or(usize::MAX);
-    let size_max = if peer.state.lock().is_member {
-        ELECTION_FRAME_MAX
-    } else {
-        NON_MEMBER_FRAME_MAX
-    };
+    let size_max =
+        if peer.state.lock().is_member { ELECTION_FRAME_MAX } else { NON_MEMBER_FRAME_MAX };
     if size == 0 || size > size_max {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
@@ -639,10 +607,7 @@ async fn read_frame(peer: &Peer, input: &mut BufReader<PeerReadHalf>) -> io::Res
 fn parse_address(text: &str) -> Option<HostPort> {
     let first = text.split('|').next()?;
     let (host, port) = first.rsplit_once(':')?;
-    Some(HostPort {
-        host: host.trim_matches(['[', ']']).to_owned(),
-        port: port.parse().ok()?,
-    })
+    Some(HostPort { host: host.trim_matches(['[', ']']).to_owned(), port: port.parse().ok()? })
 }
 
 #[cfg(test)]
@@ -678,10 +643,7 @@ mod tests {
     /// Connects as `id`.
     async fn announce(port: u16, id: i64) -> TcpStream {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-        let hello = Hello {
-            id: ServerId(id),
-            addresses: "127.0.0.1:1".into(),
-        };
+        let hello = Hello { id: ServerId(id), addresses: "127.0.0.1:1".into() };
         stream.write_all(&hello.encode()).await.unwrap();
         stream
     }
@@ -746,9 +708,7 @@ mod tests {
         peer.state.lock().connection = 1;
         for (ip, is_kept) in [("::ffff:127.0.0.1", true), ("10.0.0.1", false)] {
             peer.state.lock().last_ip = Some((ip.parse().unwrap(), Instant::now()));
-            net.clone()
-                .check_ip(Arc::clone(&peer), 1, ip.parse().ok(), true)
-                .await;
+            net.clone().check_ip(Arc::clone(&peer), 1, ip.parse().ok(), true).await;
             assert_eq!(net.recent_ip(ServerId(8)).is_some(), is_kept);
         }
     }

@@ -145,11 +145,7 @@ impl LeaderLink {
             };
             sink(PeerEvent::LeaderDisconnected { link, reason });
         });
-        LeaderLink {
-            outgoing,
-            marks_keyed_passwords,
-            task,
-        }
+        LeaderLink { outgoing, marks_keyed_passwords, task }
     }
 
     /// A link to a leader whose address is unknown. It ends after a short delay, so that the next
@@ -161,11 +157,7 @@ impl LeaderLink {
             let reason = "its address is not in our configuration".to_owned();
             sink(PeerEvent::LeaderDisconnected { link, reason });
         });
-        LeaderLink {
-            outgoing: Arc::default(),
-            marks_keyed_passwords: false,
-            task,
-        }
+        LeaderLink { outgoing: Arc::default(), marks_keyed_passwords: false, task }
     }
 
     /// Whether the leader has said that it can check keyed session passwords.
@@ -195,13 +187,7 @@ impl LeaderLink {
     /// acknowledged, because it bypasses the `EarlyAck`.
     pub fn forward(&self, request: &Request) {
         if let Some(queue) = self.outgoing.queue.get() {
-            let Request {
-                session,
-                xid,
-                op,
-                body,
-                auth,
-            } = request;
+            let Request { session, xid, op, body, auth } = request;
             queue.push_with(|out| FromLearner::write_request(*session, *xid, *op, body, auth, out));
         }
     }
@@ -248,10 +234,7 @@ async fn dial(
     let deadline = begun + settings.total_dial_timeout;
     loop {
         let due = destinations.iter();
-        for Destination {
-            address, recent_ip, ..
-        } in due.filter(|to| begun.elapsed() >= to.delay)
-        {
+        for Destination { address, recent_ip, .. } in due.filter(|to| begun.elapsed() >= to.delay) {
             let (security, limit) = (&settings.security, settings.dial_timeout);
             let connected = async {
                 let mut stream = security.connect(address, *recent_ip, limit, |_| ()).await?;
@@ -277,11 +260,7 @@ async fn run_connection(
     sink: &PeerSink,
     outgoing: &Outgoing,
 ) -> io::Result<Never> {
-    let PeerStream {
-        read,
-        write,
-        remote: ip,
-    } = stream;
+    let PeerStream { read, write, remote: ip } = stream;
     let queue = outgoing.queue.get_or_init(|| SendQueue::new(write).into());
     sink(PeerEvent::LeaderConnected { link, ip });
     tokio::select! {
@@ -302,10 +281,7 @@ async fn read_all(
 ) -> io::Result<Never> {
     let progress_sink = Arc::clone(sink);
     let report = move || progress_sink(PeerEvent::LeaderActive { link });
-    let read = ProgressReader {
-        inner: read,
-        progress: ProgressReporter::new(report),
-    };
+    let read = ProgressReader { inner: read, progress: ProgressReporter::new(report) };
     let mut input: Input = BufReader::with_capacity(256 * 1024, read);
     let mut delay = Duration::ZERO;
     let mut epoch_start = None;
@@ -318,9 +294,7 @@ async fn read_all(
                 PacketType::LEADER_INFO => {
                     epoch_start = Some(Zxid(packet.zxid).epoch().start());
                     let checks_keyed = packet.is_marked_keyed_passwords();
-                    outgoing
-                        .leader_checks_keyed
-                        .store(checks_keyed, Ordering::Relaxed);
+                    outgoing.leader_checks_keyed.store(checks_keyed, Ordering::Relaxed);
                 }
                 PacketType::DIFF | PacketType::TRUNC => expect_ack(epoch_start),
                 _ => {}
@@ -346,11 +320,7 @@ async fn read_all(
                 delay = Duration::ZERO;
                 sink(PeerEvent::ReadDelayed { link });
             }
-            sink(PeerEvent::FromLeader {
-                link,
-                messages,
-                read_ahead,
-            });
+            sink(PeerEvent::FromLeader { link, messages, read_ahead });
         }
         if let Some(zxid) = snapshot_zxid {
             input = receive_snapshot(link, input, zxid, settings, sink).await?;
@@ -421,10 +391,7 @@ struct EarlyAck {
 impl EarlyAck {
     fn new(epoch_start: Option<Zxid>) -> Self {
         let ack = epoch_start.map(|zxid| FromLearner::Zab(LearnerMessage::Ack { zxid }));
-        EarlyAck {
-            packet: ack.map_or_else(Vec::new, |ack| ack.encode().to_vec()),
-            sent: 0,
-        }
+        EarlyAck { packet: ack.map_or_else(Vec::new, |ack| ack.encode().to_vec()), sent: 0 }
     }
 
     /// The next byte, unless it is the last.

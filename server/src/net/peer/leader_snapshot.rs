@@ -51,11 +51,7 @@ pub(super) async fn receive(
     let (_wanted, cancelled) = oneshot::channel();
     let snapshots = snapshots.clone();
     let receiving = tokio::task::spawn_blocking(move || {
-        let mut stream = BlockingReader {
-            input,
-            runtime: Handle::current(),
-            cancelled,
-        };
+        let mut stream = BlockingReader { input, runtime: Handle::current(), cancelled };
         let tree = read_snapshot(&mut stream, zxid, &snapshots, extended_types)?;
         Ok((stream.input, tree))
     });

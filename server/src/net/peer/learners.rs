@@ -85,11 +85,9 @@ impl Conn {
         if let FromLeader::Zab(LeaderMessage::Proposals(batch)) = &message
             && batch.payloads().all(|(_, it)| it.len() <= COPIED_BYTES_MAX)
         {
-            return self
-                .queue
-                .push_each(batch.payloads(), |(zxid, payload), out| {
-                    write_proposal(zxid, payload, out);
-                });
+            return self.queue.push_each(batch.payloads(), |(zxid, payload), out| {
+                write_proposal(zxid, payload, out);
+            });
         }
         let mut queued_bytes = 0;
         message.encode(|mut packet| {
@@ -185,9 +183,7 @@ impl LearnerNet {
         let net = self.clone();
         self.shared
             .acceptor
-            .rebind(runtime, "for learners", bind, |listener| {
-                net.accept(listener, Port::Quorum)
-            });
+            .rebind(runtime, "for learners", bind, |listener| net.accept(listener, Port::Quorum));
     }
 
     /// Accepts observers on `bind`, until [`LearnerNet::set_leading`] is called. Only followers
@@ -195,25 +191,17 @@ impl LearnerNet {
     pub fn accept_observers(&self, runtime: &Handle, bind: BindAddress) {
         self.shared.accepts_observers.store(true, Ordering::Release);
         let net = self.clone();
-        self.shared
-            .observer_acceptor
-            .rebind(runtime, "for observers", bind, |listener| {
-                net.accept(listener, Port::ObserverMaster)
-            });
+        self.shared.observer_acceptor.rebind(runtime, "for observers", bind, |listener| {
+            net.accept(listener, Port::ObserverMaster)
+        });
     }
 
     /// Admits learners if `leading`, otherwise closes all connections. Stops accepting observers in
     /// either case.
     pub fn set_leading(&self, leading: bool) {
-        let state = if leading {
-            ServerState::Leading
-        } else {
-            ServerState::Looking
-        };
+        let state = if leading { ServerState::Leading } else { ServerState::Looking };
         self.shared.server_state.send_replace(state);
-        self.shared
-            .accepts_observers
-            .store(false, Ordering::Release);
+        self.shared.accepts_observers.store(false, Ordering::Release);
         self.shared.observer_acceptor.stop();
         if !leading {
             let conns = std::mem::take(&mut *self.shared.conns.lock());
@@ -225,9 +213,7 @@ impl LearnerNet {
 
     /// Disconnects learners that wait for this member to lead, unless it stops following soon.
     pub fn set_following(&self) {
-        self.shared
-            .server_state
-            .send_replace(ServerState::Following);
+        self.shared.server_state.send_replace(ServerState::Following);
     }
 
     /// Queues a message for a learner, for the next [`LearnerNet::flush`]. Does nothing if the learner
@@ -258,9 +244,7 @@ impl LearnerNet {
     #[must_use]
     pub fn keyed_password_support(&self) -> Vec<(ServerId, bool)> {
         let conns = self.shared.conns.lock();
-        let support = conns
-            .values()
-            .map(|conn| (conn.member, conn.checks_keyed_passwords));
+        let support = conns.values().map(|conn| (conn.member, conn.checks_keyed_passwords));
         support.collect()
     }
 
@@ -366,9 +350,7 @@ impl LearnerNet {
             security.check_login(&mut stream, limit).await?;
             Ok::<_, HandshakeError>(stream)
         };
-        let PeerStream {
-            mut read, write, ..
-        } = match accepted.await {
+        let PeerStream { mut read, write, .. } = match accepted.await {
             Ok(stream) => stream,
             Err(error) => {
                 refusals.report("a learner", address, &error);
@@ -379,21 +361,14 @@ impl LearnerNet {
             refusals.log("a learner", address, "this member does not lead");
             return;
         }
-        let introduction = timeout(
-            self.shared.settings.handshake_timeout,
-            read_learner_info(&mut read),
-        )
-        .await;
+        let introduction =
+            timeout(self.shared.settings.handshake_timeout, read_learner_info(&mut read)).await;
         let Ok(Some(introduction)) = introduction else {
             refusals.log("a learner", address, "it did not identify itself");
             return;
         };
         let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));
-        let Introduction {
-            member,
-            message,
-            checks_keyed_passwords,
-        } = introduction;
+        let Introduction { member, message, checks_keyed_passwords } = introduction;
         let queue = Arc::new(SendQueue::for_learner(write, member));
         let closing = CancellationToken::new();
         let mut conns = self.shared.conns.lock();
@@ -406,15 +381,10 @@ impl LearnerNet {
             return;
         }
         info!(%member, %address, conn = conn.0, "a learner connected");
-        (self.shared.sink)(PeerEvent::FromLearner {
-            conn,
-            messages: vec![message],
-        });
+        (self.shared.sink)(PeerEvent::FromLearner { conn, messages: vec![message] });
         let received = Arc::default();
         let reader = tokio::spawn(self.clone().read(conn, read, Arc::clone(&received)));
-        let writer = self
-            .clone()
-            .write(conn, Arc::clone(&queue), closing.clone());
+        let writer = self.clone().write(conn, Arc::clone(&queue), closing.clone());
         let conn_ends = Conn {
             member,
             address,
@@ -432,10 +402,7 @@ impl LearnerNet {
     }
 
     async fn read(self, conn: LearnerConn, read: PeerReadHalf, received: Arc<Mutex<Received>>) {
-        let read = ProgressReader {
-            inner: read,
-            progress: self.progress_reporter(conn),
-        };
+        let read = ProgressReader { inner: read, progress: self.progress_reporter(conn) };
         let mut input = BufReader::with_capacity(64 * 1024, read);
         let reason = loop {
             let data_max = self.shared.settings.data_max;
@@ -567,11 +534,9 @@ async fn read_learner_info(read: &mut PeerReadHalf) -> Option<Introduction> {
     let checks_keyed_passwords = packet.is_marked_keyed_passwords();
     let message = FromLearner::decode(packet).ok()?;
     match message {
-        FromLearner::Zab(LearnerMessage::Info { id, .. }) => Some(Introduction {
-            member: id,
-            message,
-            checks_keyed_passwords,
-        }),
+        FromLearner::Zab(LearnerMessage::Info { id, .. }) => {
+            Some(Introduction { member: id, message, checks_keyed_passwords })
+        }
         _ => None,
     }
 }
@@ -619,11 +584,7 @@ mod tests {
             queue_bytes_max: 1 << 20,
             keyed_passwords: true,
         };
-        (
-            LearnerNet::start(listener, settings, PeerSecurity::plain(), sink),
-            address,
-            events,
-        )
+        (LearnerNet::start(listener, settings, PeerSecurity::plain(), sink), address, events)
     }
 
     #[tokio::test]
@@ -652,10 +613,7 @@ mod tests {
         stranger.write_all(&head).await.unwrap();
         assert_eq!(stranger.read(&mut [0]).await.unwrap(), 0, "it is closed");
         let mut learner = TcpStream::connect(address).await.unwrap();
-        learner
-            .write_all(&message.clone().encode().to_vec())
-            .await
-            .unwrap();
+        learner.write_all(&message.clone().encode().to_vec()).await.unwrap();
         let event = events.recv().await;
         assert!(
             matches!(&event, Some(PeerEvent::FromLearner { messages, .. }) if *messages == [message]),

@@ -86,11 +86,7 @@ impl Logins {
             first.unwrap_or(Ok(None))?
         };
         if first != Some(MAGIC.to_be_bytes()[0]) {
-            return if self.is_required {
-                Err(HandshakeError::NoLogin)
-            } else {
-                Ok(())
-            };
+            return if self.is_required { Err(HandshakeError::NoLogin) } else { Ok(()) };
         }
         let mut exchange = Exchange::new(MEMBER_REALM, random_nonce()?);
         loop {
@@ -149,10 +145,9 @@ async fn receive_reply(read: &mut PeerReadHalf, expected: i32) -> io::Result<Vec
             io::ErrorKind::PermissionDenied,
             "the other member refused this member's login; its log has the reason",
         )),
-        Err(error) => Err(io::Error::new(
-            error.kind(),
-            format!("no reply to this member's login: {error}"),
-        )),
+        Err(error) => {
+            Err(io::Error::new(error.kind(), format!("no reply to this member's login: {error}")))
+        }
     }
 }
 
@@ -173,11 +168,7 @@ mod tests {
         let (accepted, from) = listener.accept().await.unwrap();
         let plain = PeerSecurity::plain();
         let mut stream = plain.accept(accepted, from, LIMIT).await.unwrap();
-        let logins = Logins {
-            credentials: None,
-            users: Users::default(),
-            is_required,
-        };
+        let logins = Logins { credentials: None, users: Users::default(), is_required };
         let checked = logins.check(&mut stream, LIMIT).await;
         (stream, checked)
     }

@@ -70,11 +70,7 @@ async fn read_string<R: AsyncRead + Unpin>(
         *bytes_left = 0;
         let wanted = u64::from(len.unsigned_abs());
         let skipped = tokio::io::copy(&mut input.take(wanted), &mut tokio::io::sink()).await?;
-        return if skipped == wanted {
-            Ok(None)
-        } else {
-            Err(io::ErrorKind::UnexpectedEof.into())
-        };
+        return if skipped == wanted { Ok(None) } else { Err(io::ErrorKind::UnexpectedEof.into()) };
     };
     *bytes_left = left;
     // The buffer grows with what arrives, so that a limit on the input also limits memory.
@@ -141,12 +137,7 @@ pub(super) async fn read_packet<R: AsyncRead + Unpin>(
         0.. => Some(read_identities(input, count).await?.into()),
         other => return Err(invalid_length("identities", other)),
     };
-    Ok(QuorumPacket {
-        kind,
-        zxid,
-        data,
-        auth,
-    })
+    Ok(QuorumPacket { kind, zxid, data, auth })
 }
 
 #[cfg(test)]
@@ -157,21 +148,10 @@ mod tests {
 
     #[tokio::test]
     async fn each_request_of_a_batch_keeps_its_own_identities() {
-        let names: [&[&str]; 8] = [
-            &["a"],
-            &["a"],
-            &["b"],
-            &["b", "c"],
-            &["b", "d"],
-            &["b"],
-            &[],
-            &["b"],
-        ];
+        let names: [&[&str]; 8] =
+            [&["a"], &["a"], &["b"], &["b", "c"], &["b", "d"], &["b"], &[], &["b"]];
         let sent = names.map(|names| {
-            let id = |name: &&str| Id {
-                scheme: "sasl".into(),
-                id: (*name).into(),
-            };
+            let id = |name: &&str| Id { scheme: "sasl".into(), id: (*name).into() };
             QuorumPacket {
                 kind: PacketType::REQUEST,
                 zxid: -1,
@@ -181,10 +161,7 @@ mod tests {
         });
         let bytes: Vec<u8> = sent.iter().flat_map(QuorumPacket::to_vec).collect();
         let mut input = BufReader::new(&bytes[..]);
-        assert_eq!(
-            read_packets(&mut input, 100, Ok, |_| None).await.unwrap(),
-            sent
-        );
+        assert_eq!(read_packets(&mut input, 100, Ok, |_| None).await.unwrap(), sent);
     }
 
     #[tokio::test]
@@ -208,10 +185,7 @@ mod tests {
         let read = read_packets(&mut input, 10, Ok, read_batch).await.unwrap();
         assert_eq!(batch_starts, [proposal.kind, commit.kind, snap.kind]);
         assert_eq!(read, [proposal, commit, snap]);
-        assert!(
-            read_packets(&mut input, 10, Ok, |_| None).await.is_err(),
-            "it is incomplete"
-        );
+        assert!(read_packets(&mut input, 10, Ok, |_| None).await.is_err(), "it is incomplete");
     }
 
     #[tokio::test]
@@ -260,10 +234,7 @@ mod tests {
             data: Some(Bytes::from_static(b"body")),
             auth: Some(ids.collect()),
         };
-        let next = QuorumPacket {
-            auth: Some([Id::new("ip", "127.0.0.1")].into()),
-            ..sent.clone()
-        };
+        let next = QuorumPacket { auth: Some([Id::new("ip", "127.0.0.1")].into()), ..sent.clone() };
         let bytes = [sent.to_vec(), next.to_vec()].concat();
         let mut input = bytes.as_slice();
         let read = read_packet(&mut input, 10).await.unwrap();

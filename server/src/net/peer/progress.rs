@@ -16,10 +16,7 @@ pub(super) struct ProgressReporter {
 
 impl ProgressReporter {
     pub(super) fn new(report: impl Fn() + Send + Sync + 'static) -> Self {
-        ProgressReporter {
-            report: Box::new(report),
-            last_report: Instant::now(),
-        }
+        ProgressReporter { report: Box::new(report), last_report: Instant::now() }
     }
 
     /// To be called when bytes were received or sent.

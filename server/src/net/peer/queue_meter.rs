@@ -20,11 +20,7 @@ struct Marker {
 
 impl QueueMeter {
     pub(super) fn new(learner: ServerId) -> Self {
-        QueueMeter {
-            learner: learner.to_string(),
-            marker: None,
-            closed_at: None,
-        }
+        QueueMeter { learner: learner.to_string(), marker: None, closed_at: None }
     }
 
     #[inline]
@@ -33,31 +29,20 @@ impl QueueMeter {
             Some(marker) => marker.packets += 1,
             None => {
                 if let Some(sample) = sample(Site::ToLearner) {
-                    self.marker = Some(Marker {
-                        sample,
-                        bytes_ahead,
-                        packets: 1,
-                    });
+                    self.marker = Some(Marker { sample, bytes_ahead, packets: 1 });
                 }
             }
         }
     }
 
     pub(super) fn note_sent(&mut self, bytes: usize) {
-        if let Some(Marker {
-            sample, packets, ..
-        }) = self
-            .marker
-            .take_if(|it| bytes > 0 && it.bytes_ahead <= bytes)
+        if let Some(Marker { sample, packets, .. }) =
+            self.marker.take_if(|it| bytes > 0 && it.bytes_ahead <= bytes)
         {
             let (learner, waited) = (&self.learner, ms(sample.at.elapsed()));
             let weight = sample.weight.saturating_add((packets - 1) as u32);
-            METRICS
-                .learner_handler_qp_time_ms
-                .add_labelled(learner, weight, waited);
-            METRICS
-                .learner_handler_qp_size
-                .add_labelled(learner, weight, packets as f64);
+            METRICS.learner_handler_qp_time_ms.add_labelled(learner, weight, waited);
+            METRICS.learner_handler_qp_size.add_labelled(learner, weight, packets as f64);
         } else if let Some(marker) = &mut self.marker {
             marker.bytes_ahead -= bytes;
         }

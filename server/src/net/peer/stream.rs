@@ -124,9 +124,7 @@ impl PeerSecurity {
         limit: Duration,
         configure: fn(&TcpStream),
     ) -> Result<PeerStream, HandshakeError> {
-        let stream = address::connect(to, recent_ip, limit)
-            .await
-            .inspect(configure)?;
+        let stream = address::connect(to, recent_ip, limit).await.inspect(configure)?;
         let Some(tls) = self.tls.as_ref().filter(|_| self.connects_with_tls) else {
             return Ok(PeerStream::plain(stream));
         };

@@ -149,10 +149,7 @@ async fn a_learner_that_reads_nothing_is_disconnected_when_its_queue_is_full() {
             net.queue(conn, FromLeader::Zab(proposal), uncommitted_bytes);
             let is_disconnected = matches!(
                 events.try_recv(),
-                Ok(PeerEvent::LearnerDisconnected {
-                    is_lagging: true,
-                    ..
-                })
+                Ok(PeerEvent::LearnerDisconnected { is_lagging: true, .. })
             );
             assert_eq!(is_disconnected, counter > accepted);
         }
@@ -208,12 +205,7 @@ async fn check_read_ahead(payload_bytes: usize, bytes_min: usize, released: usiz
     let dir = tempfile::tempdir().unwrap();
     let read_ahead = ReadAhead::default();
     let permit_and_bytes = |event| {
-        let PeerEvent::FromLeader {
-            read_ahead,
-            messages,
-            ..
-        } = event
-        else {
+        let PeerEvent::FromLeader { read_ahead, messages, .. } = event else {
             return None;
         };
         let mut bytes = 0;
@@ -271,19 +263,13 @@ async fn an_aborted_snapshot_transfer_leaves_no_file() {
     // Progress is reported at most every 100 ms.
     tokio::time::sleep(Duration::from_millis(100)).await;
     leader.write_all(&last).await.unwrap();
-    next_event(&mut events, |event| {
-        matches!(event, PeerEvent::LeaderActive { .. }).then_some(())
-    })
-    .await;
+    next_event(&mut events, |event| matches!(event, PeerEvent::LeaderActive { .. }).then_some(()))
+        .await;
     drop(link);
     let closed = timeout(TIMEOUT, leader.read_to_end(&mut Vec::new())).await;
     // A reset closes the connection too.
     let _end = closed.expect("the connection is closed");
-    let files = || {
-        std::fs::read_dir(dir.path().join("version-2"))
-            .unwrap()
-            .count()
-    };
+    let files = || std::fs::read_dir(dir.path().join("version-2")).unwrap().count();
     let gone = async {
         while files() > 0 {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -324,10 +310,7 @@ async fn a_link_sends_keepalive_bytes_until_newleader_is_acknowledged() {
         start_link(dir.path(), Duration::from_millis(40), ReadAhead::default()).await;
     let epoch = Epoch(3);
     let zxid = epoch.start();
-    let mut said = encode(LeaderMessage::Info {
-        epoch,
-        is_cumulative: true,
-    });
+    let mut said = encode(LeaderMessage::Info { epoch, is_cumulative: true });
     said.extend(encode(LeaderMessage::Diff { zxid }));
     leader.write_all(&said).await.unwrap();
     let mut received = 0;

@@ -129,8 +129,6 @@ fn split_der_value(der: &[u8]) -> Option<(&[u8], &[u8])> {
         return None;
     }
     let (digits, rest) = rest.split_at_checked(count)?;
-    let len = digits
-        .iter()
-        .fold(0, |len, digit| len << 8 | usize::from(*digit));
+    let len = digits.iter().fold(0, |len, digit| len << 8 | usize::from(*digit));
     rest.split_at_checked(len)
 }

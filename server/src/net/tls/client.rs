@@ -26,12 +26,8 @@ impl TlsClient {
         password: &str,
     ) -> Result<Self, TlsError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let trust =
-            TrustStore::new(read(trusted, password)?.trusted, &provider).ok_or_else(|| {
-                TlsError::NoTrustedCertificate {
-                    path: trusted.to_owned(),
-                }
-            })?;
+        let trust = TrustStore::new(read(trusted, password)?.trusted, &provider)
+            .ok_or_else(|| TlsError::NoTrustedCertificate { path: trusted.to_owned() })?;
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .dangerous()

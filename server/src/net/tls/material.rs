@@ -41,22 +41,18 @@ impl Material {
         let provider = Arc::new(suites::provider(files)?);
         let file = files.key_store.as_ref().ok_or(TlsError::NoKeyStore)?;
         let keys = read_keys(file, &provider)?;
-        let trust = match &files.trust_store {
-            None => None,
-            Some(file) => {
-                let trusted = store::read(file)?.trusted;
-                let trust = TrustStore::new(trusted, &provider);
-                Some(trust.ok_or_else(|| TlsError::NoTrustedCertificate {
-                    path: file.path.clone(),
-                })?)
-            }
-        };
-        Ok(Material {
-            versions: suites::versions(files, &provider),
-            provider,
-            keys,
-            trust,
-        })
+        let trust =
+            match &files.trust_store {
+                None => None,
+                Some(file) => {
+                    let trusted = store::read(file)?.trusted;
+                    let trust = TrustStore::new(trusted, &provider);
+                    Some(trust.ok_or_else(|| TlsError::NoTrustedCertificate {
+                        path: file.path.clone(),
+                    })?)
+                }
+            };
+        Ok(Material { versions: suites::versions(files, &provider), provider, keys, trust })
     }
 
     fn report(&self) -> CertificateReport {
@@ -129,12 +125,7 @@ impl<T> Reloaded<T> {
         let material = Material::read(&files)?;
         let report = material.report();
         let current = RwLock::new((Arc::new(build(material)?), report));
-        Ok(Reloaded {
-            files,
-            build: Box::new(build),
-            current,
-            seen,
-        })
+        Ok(Reloaded { files, build: Box::new(build), current, seen })
     }
 
     pub(super) fn current(&self) -> Arc<T> {
@@ -181,12 +172,7 @@ impl<T> Reloaded<T> {
                 continue;
             }
             let reloaded = self.reload();
-            let CertificateReport {
-                subject,
-                fingerprint,
-                expires,
-                ..
-            } = self.report();
+            let CertificateReport { subject, fingerprint, expires, .. } = self.report();
             let expires = timestamp(expires);
             match reloaded {
                 Ok(()) => {
@@ -221,19 +207,14 @@ fn read_keys(
 ) -> Result<Vec<Arc<CertifiedKey>>, TlsError> {
     let identities = store::read(file)?.identities;
     if identities.is_empty() {
-        return Err(TlsError::NoKey {
-            path: file.path.clone(),
-        });
+        return Err(TlsError::NoKey { path: file.path.clone() });
     }
     identities
         .into_iter()
         .map(|identity| {
             certified_key(identity, provider)
                 .map(Arc::new)
-                .map_err(|problem| TlsError::BadKey {
-                    path: file.path.clone(),
-                    problem,
-                })
+                .map_err(|problem| TlsError::BadKey { path: file.path.clone(), problem })
         })
         .collect()
 }
@@ -241,17 +222,11 @@ fn read_keys(
 fn certified_key(identity: Identity, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
     let Identity { key, chain } = identity;
     let key: PrivateKeyDer<'static> = key;
-    let key = provider
-        .key_provider
-        .load_private_key(key)
-        .map_err(|error| error.to_string())?;
+    let key = provider.key_provider.load_private_key(key).map_err(|error| error.to_string())?;
     // rustls compares key and certificate only for version 3.
     let certificate = chain.first().and_then(Certificate::parse);
     let certificate = certificate.ok_or("its certificate is malformed")?;
-    if key
-        .public_key()
-        .is_some_and(|own| own != certificate.public_key_info())
-    {
+    if key.public_key().is_some_and(|own| own != certificate.public_key_info()) {
         return Err(format!(
             "it does not belong to the certificate of `{}`",
             certificate.subject()

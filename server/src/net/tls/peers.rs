@@ -121,9 +121,7 @@ impl PeerTls {
         address: IpAddr,
     ) -> Result<TlsStream<S>, HandshakeError> {
         let shown = stream.get_ref().1.peer_certificates();
-        let certificate = shown
-            .and_then(<[_]>::first)
-            .ok_or(HandshakeError::NoCertificate)?;
+        let certificate = shown.and_then(<[_]>::first).ok_or(HandshakeError::NoCertificate)?;
         let address = address.to_canonical();
         let is_member = || {
             let hosts = self.hosts.read();

@@ -23,9 +23,7 @@ pub(super) async fn explain_refusal<T>(
     handshake: impl Future<Output = io::Result<T>>,
 ) -> Result<T, HandshakeError> {
     let explain = |error: io::Error| REFUSAL.with(Cell::take).unwrap_or_else(|| error.into());
-    REFUSAL
-        .scope(Cell::new(None), handshake.map_err(explain))
-        .await
+    REFUSAL.scope(Cell::new(None), handshake.map_err(explain)).await
 }
 
 pub(super) fn note_refusal(certificate: &CertificateDer<'_>, error: &Error) {
@@ -49,10 +47,7 @@ pub(super) fn note_refusal(certificate: &CertificateDer<'_>, error: &Error) {
         timestamp(parts.not_after()),
         fingerprint(certificate),
     );
-    let refusal = HandshakeError::Refused {
-        certificate,
-        reason,
-    };
+    let refusal = HandshakeError::Refused { certificate, reason };
     let _outside_of_a_handshake = REFUSAL.try_with(|noted| noted.set(Some(refusal)));
 }
 

@@ -81,10 +81,7 @@ impl TlsServer {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let _under_way = self
-            .handshakes
-            .try_acquire()
-            .map_err(|_| HandshakeError::TooMany)?;
+        let _under_way = self.handshakes.try_acquire().map_err(|_| HandshakeError::TooMany)?;
         let acceptor = TlsAcceptor::from(self.config.current());
         let stream = explain_refusal(acceptor.accept(stream)).await?;
         let shown = stream.get_ref().1.peer_certificates();

@@ -42,10 +42,7 @@ impl Authority {
         let mut params = named(name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = params.self_signed(&key).unwrap().pem();
-        Authority {
-            certificate,
-            issuer: Issuer::new(params, key),
-        }
+        Authority { certificate, issuer: Issuer::new(params, key) }
     }
 
     fn sign(&self, params: &CertificateParams) -> PemIdentity {
@@ -59,10 +56,7 @@ impl Authority {
 
 fn self_signed(params: &CertificateParams) -> PemIdentity {
     let key = KeyPair::generate().unwrap();
-    PemIdentity {
-        chain: params.self_signed(&key).unwrap().pem(),
-        key: key.serialize_pem(),
-    }
+    PemIdentity { chain: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
 }
 
 /// A server's stores on disk.
@@ -73,10 +67,8 @@ struct ServerFiles {
 
 impl ServerFiles {
     fn new() -> Self {
-        let files = ServerFiles {
-            dir: tempfile::tempdir().unwrap(),
-            ca: Authority::new("our authority"),
-        };
+        let files =
+            ServerFiles { dir: tempfile::tempdir().unwrap(), ca: Authority::new("our authority") };
         files.write("key.pem", &files.ca.sign(&named("server")));
         files.trust(&files.ca.certificate);
         files
@@ -111,11 +103,7 @@ impl ServerFiles {
     }
 
     fn side(&self) -> TlsConfig {
-        TlsConfig {
-            files: self.files(),
-            handshakes_max: 10,
-            ..TlsConfig::default()
-        }
+        TlsConfig { files: self.files(), handshakes_max: 10, ..TlsConfig::default() }
     }
 
     fn server(&self) -> TlsServer {
@@ -158,9 +146,7 @@ impl ServerCertVerifier for AcceptAnyServer {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ring::default_provider()
-            .signature_verification_algorithms
-            .supported_schemes()
+        ring::default_provider().signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -200,24 +186,17 @@ async fn connect(server: &TlsServer, config: ClientConfig) -> Result<Option<Stri
     let (near, far) = duplex(64 << 10);
     let name = ServerName::try_from("server").unwrap();
     let client = async {
-        let mut stream = TlsConnector::from(Arc::new(config))
-            .connect(name, near)
-            .await?;
+        let mut stream = TlsConnector::from(Arc::new(config)).connect(name, near).await?;
         stream.write_all(b"?").await?;
         stream.flush().await?;
         stream.read_u8().await
     };
     let served = async {
-        let secured = server
-            .accept(far, SocketAddr::from(PEER))
-            .await
-            .map_err(|error| error.to_string())?;
+        let secured =
+            server.accept(far, SocketAddr::from(PEER)).await.map_err(|error| error.to_string())?;
         let mut stream = secured.stream;
         let asked = stream.read_u8().await.map_err(|error| error.to_string())?;
-        stream
-            .write_u8(asked)
-            .await
-            .map_err(|error| error.to_string())?;
+        stream.write_u8(asked).await.map_err(|error| error.to_string())?;
         stream.flush().await.map_err(|error| error.to_string())?;
         Ok(secured.subject)
     };
@@ -251,23 +230,16 @@ async fn connect_with_each_protocol(
 fn assert_refused(outcome: Result<Option<String>, String>, why: &str) {
     let error = outcome.expect_err(why);
     let said = error.to_ascii_lowercase();
-    assert!(
-        said.contains(&why.to_ascii_lowercase()),
-        "`{error}` does not contain `{why}`"
-    );
+    assert!(said.contains(&why.to_ascii_lowercase()), "`{error}` does not contain `{why}`");
 }
 
 #[tokio::test]
 async fn a_trusted_client_is_accepted_with_its_subject() {
     let files = ServerFiles::new();
     let mut params = named("client, one");
-    params
-        .distinguished_name
-        .push(DnType::OrganizationName, "us");
+    params.distinguished_name.push(DnType::OrganizationName, "us");
     let alice = files.ca.sign(&params);
-    let subject = connect_with_each_protocol(&files.server(), Some(&alice))
-        .await
-        .unwrap();
+    let subject = connect_with_each_protocol(&files.server(), Some(&alice)).await.unwrap();
     assert_eq!(subject.as_deref(), Some("O=us,CN=client\\, one"));
 }
 
@@ -275,24 +247,13 @@ async fn a_trusted_client_is_accepted_with_its_subject() {
 async fn clients_without_a_trusted_certificate_are_refused() {
     let files = ServerFiles::new();
     let server = files.server();
-    assert_refused(
-        connect_with_each_protocol(&server, None).await,
-        "sent no certificates",
-    );
+    assert_refused(connect_with_each_protocol(&server, None).await, "sent no certificates");
     let stranger = Authority::new("another authority").sign(&named("alice"));
-    assert_refused(
-        connect_with_each_protocol(&server, Some(&stranger)).await,
-        "UnknownIssuer",
-    );
+    assert_refused(connect_with_each_protocol(&server, Some(&stranger)).await, "UnknownIssuer");
     // An issuer with the CA's name but another key.
     let impostor = Authority::new("our authority").sign(&named("alice"));
-    let error = connect_with_each_protocol(&server, Some(&impostor))
-        .await
-        .unwrap_err();
-    assert!(
-        error.contains("BadSignature") || error.contains("UnknownIssuer"),
-        "{error}"
-    );
+    let error = connect_with_each_protocol(&server, Some(&impostor)).await.unwrap_err();
+    assert!(error.contains("BadSignature") || error.contains("UnknownIssuer"), "{error}");
     assert_refused(
         connect_with_each_protocol(&server, Some(&self_signed(&named("alice")))).await,
         "UnknownIssuer",
@@ -319,10 +280,7 @@ async fn certificates_are_refused_outside_their_validity_period() {
     // Certificates in the trust store expire too.
     let old = self_signed(&old);
     files.trust(&old.chain);
-    assert_refused(
-        connect_with_each_protocol(&files.server(), Some(&old)).await,
-        "expired",
-    );
+    assert_refused(connect_with_each_protocol(&files.server(), Some(&old)).await, "expired");
 }
 
 #[tokio::test]
@@ -338,10 +296,7 @@ async fn client_auth_want_accepts_clients_without_a_certificate_but_no_untrusted
         Ok(Some("CN=alice".into()))
     );
     let stranger = Authority::new("another authority").sign(&named("alice"));
-    assert_refused(
-        connect_with_each_protocol(&server, Some(&stranger)).await,
-        "UnknownIssuer",
-    );
+    assert_refused(connect_with_each_protocol(&server, Some(&stranger)).await, "UnknownIssuer");
 }
 
 #[tokio::test]
@@ -353,10 +308,7 @@ async fn client_auth_none_ignores_certificates() {
     let server = TlsServer::new(side).unwrap();
     assert_eq!(connect_with_each_protocol(&server, None).await, Ok(None));
     let alice = files.ca.sign(&named("alice"));
-    assert_eq!(
-        connect_with_each_protocol(&server, Some(&alice)).await,
-        Ok(None)
-    );
+    assert_eq!(connect_with_each_protocol(&server, Some(&alice)).await, Ok(None));
 }
 
 #[tokio::test]
@@ -378,11 +330,7 @@ async fn a_certificate_in_the_trust_store_is_accepted_whatever_its_extensions() 
         Ok(Some("CN=authority".into()))
     );
     let other = files.ca.sign(&named("other"));
-    assert!(
-        connect_with_each_protocol(&server, Some(&other))
-            .await
-            .is_err()
-    );
+    assert!(connect_with_each_protocol(&server, Some(&other)).await.is_err());
 }
 
 #[tokio::test]
@@ -391,10 +339,7 @@ async fn a_trusted_certificate_that_is_not_a_ca_cannot_issue_others() {
     let key = KeyPair::generate().unwrap();
     let pinned = named("pinned client");
     let certificate = pinned.self_signed(&key).unwrap().pem();
-    let pinned = Authority {
-        certificate,
-        issuer: Issuer::new(pinned, key),
-    };
+    let pinned = Authority { certificate, issuer: Issuer::new(pinned, key) };
     let forged = pinned.sign(&named("superuser"));
     // Next to a CA certificate, and as the only certificate of the trust store.
     for others in [files.ca.certificate.as_str(), ""] {
@@ -411,37 +356,22 @@ async fn a_trusted_certificate_that_is_not_a_ca_cannot_issue_others() {
 async fn certificates_of_version_1_are_checked_too() {
     const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/stores/");
     let read = |name: &str| std::fs::read_to_string(format!("{DIR}{name}")).unwrap();
-    let old = PemIdentity {
-        key: read("server.key.pem"),
-        chain: read("server.pem"),
-    };
+    let old = PemIdentity { key: read("server.key.pem"), chain: read("server.pem") };
     let files = ServerFiles::new();
-    assert_refused(
-        connect_with_each_protocol(&files.server(), Some(&old)).await,
-        "UnknownIssuer",
-    );
+    assert_refused(connect_with_each_protocol(&files.server(), Some(&old)).await, "UnknownIssuer");
     files.trust(&read("ca.pem"));
     let server = files.server();
     let subject = Some("CN=server,O=golden".to_owned());
-    assert_eq!(
-        connect_with_each_protocol(&server, Some(&old)).await,
-        Ok(subject)
-    );
+    assert_eq!(connect_with_each_protocol(&server, Some(&old)).await, Ok(subject));
     // Refused with a key that is not the certificate's.
-    let thief = PemIdentity {
-        key: KeyPair::generate().unwrap().serialize_pem(),
-        chain: old.chain.clone(),
-    };
+    let thief =
+        PemIdentity { key: KeyPair::generate().unwrap().serialize_pem(), chain: old.chain.clone() };
     for protocol in BOTH {
-        let error = connect(&server, client(protocol, Some(&thief)))
-            .await
-            .unwrap_err();
+        let error = connect(&server, client(protocol, Some(&thief))).await.unwrap_err();
         assert!(error.contains("BadSignature"), "{error}");
     }
     // Refused if its content was changed.
-    let mut der = CertificateDer::from_pem_slice(old.chain.as_bytes())
-        .unwrap()
-        .to_vec();
+    let mut der = CertificateDer::from_pem_slice(old.chain.as_bytes()).unwrap().to_vec();
     let at = der.windows(6).position(|part| part == b"golden").unwrap();
     der[at] = b'G';
     let trust = trust::TrustStore::new(
@@ -468,10 +398,7 @@ async fn host_verification_requires_a_certificate_for_the_clients_address() {
     let mut params = named("here");
     params.subject_alt_names = vec![SanType::IpAddress("127.0.0.1".parse().unwrap())];
     let here = files.ca.sign(&params);
-    assert_eq!(
-        connect_with_each_protocol(&server, Some(&here)).await,
-        Ok(Some("CN=here".into()))
-    );
+    assert_eq!(connect_with_each_protocol(&server, Some(&here)).await, Ok(Some("CN=here".into())));
     params.subject_alt_names = vec![SanType::IpAddress("127.0.0.2".parse().unwrap())];
     let elsewhere = files.ca.sign(&params);
     for protocol in BOTH {
@@ -497,9 +424,7 @@ async fn only_enabled_protocols_and_cipher_suites_are_accepted() {
         side.files.tls13 = only == Protocol::Tls13;
         let server = TlsServer::new(side).unwrap();
         for protocol in BOTH {
-            let stands = connect(&server, client(protocol, Some(&alice)))
-                .await
-                .is_ok();
+            let stands = connect(&server, client(protocol, Some(&alice))).await.is_ok();
             assert_eq!(stands, protocol == only);
         }
     }
@@ -509,22 +434,10 @@ async fn only_enabled_protocols_and_cipher_suites_are_accepted() {
         TlsServer::new(side)
     };
     let only = with(&["TLS_AES_128_GCM_SHA256", "TLS_RSA_WITH_RC4_128_MD5"]).unwrap();
-    assert!(
-        connect(&only, client(Protocol::Tls13, Some(&alice)))
-            .await
-            .is_ok()
-    );
-    assert!(
-        connect(&only, client(Protocol::Tls12, Some(&alice)))
-            .await
-            .is_err()
-    );
+    assert!(connect(&only, client(Protocol::Tls13, Some(&alice))).await.is_ok());
+    assert!(connect(&only, client(Protocol::Tls12, Some(&alice))).await.is_err());
     let old = with(&["TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"]).unwrap();
-    assert!(
-        connect(&old, client(Protocol::Tls12, Some(&alice)))
-            .await
-            .is_ok()
-    );
+    assert!(connect(&old, client(Protocol::Tls12, Some(&alice))).await.is_ok());
     let error = with(&["TLS_RSA_WITH_RC4_128_MD5"]).unwrap_err().to_string();
     assert!(error.contains("TLS_RSA_WITH_RC4_128_MD5"), "{error}");
 }
@@ -557,11 +470,7 @@ async fn handshakes_beyond_the_limit_are_refused() {
     // Aborted handshakes free their permits.
     drop(silent);
     let alice = files.ca.sign(&named("alice"));
-    assert!(
-        connect_with_each_protocol(&server, Some(&alice))
-            .await
-            .is_ok()
-    );
+    assert!(connect_with_each_protocol(&server, Some(&alice)).await.is_ok());
 }
 
 #[tokio::test]
@@ -571,30 +480,14 @@ async fn reload_reads_the_stores_again_and_ignores_a_malformed_one() {
     let alice = files.ca.sign(&named("alice"));
     let next = Authority::new("the next authority");
     let bob = next.sign(&named("bob"));
-    assert!(
-        connect_with_each_protocol(&server, Some(&bob))
-            .await
-            .is_err()
-    );
+    assert!(connect_with_each_protocol(&server, Some(&bob)).await.is_err());
     files.trust(&format!("{}{}", files.ca.certificate, next.certificate));
     server.config.reload().unwrap();
-    assert!(
-        connect_with_each_protocol(&server, Some(&bob))
-            .await
-            .is_ok()
-    );
-    assert!(
-        connect_with_each_protocol(&server, Some(&alice))
-            .await
-            .is_ok()
-    );
+    assert!(connect_with_each_protocol(&server, Some(&bob)).await.is_ok());
+    assert!(connect_with_each_protocol(&server, Some(&alice)).await.is_ok());
     files.trust("nothing");
     assert!(server.config.reload().is_err());
-    assert!(
-        connect_with_each_protocol(&server, Some(&bob))
-            .await
-            .is_ok()
-    );
+    assert!(connect_with_each_protocol(&server, Some(&bob)).await.is_ok());
 }
 
 #[test]
@@ -602,31 +495,13 @@ fn errors_about_unusable_stores_name_the_file() {
     let files = ServerFiles::new();
     let one = files.ca.sign(&named("one"));
     let other = files.ca.sign(&named("other"));
-    files.write(
-        "key.pem",
-        &PemIdentity {
-            key: one.key,
-            chain: other.chain.clone(),
-        },
-    );
+    files.write("key.pem", &PemIdentity { key: one.key, chain: other.chain.clone() });
     let error = TlsServer::new(files.side()).unwrap_err().to_string();
     assert!(error.contains("key.pem"), "{error}");
-    assert!(
-        error.contains("does not belong to the certificate of `CN=other`"),
-        "{error}"
-    );
-    files.write(
-        "key.pem",
-        &PemIdentity {
-            key: String::new(),
-            chain: other.chain,
-        },
-    );
+    assert!(error.contains("does not belong to the certificate of `CN=other`"), "{error}");
+    files.write("key.pem", &PemIdentity { key: String::new(), chain: other.chain });
     let error = TlsServer::new(files.side()).unwrap_err().to_string();
-    assert!(
-        error.contains("key.pem: there is no private key"),
-        "{error}"
-    );
+    assert!(error.contains("key.pem: there is no private key"), "{error}");
 }
 
 /// A member's handshakes, with a certificate that `issue` makes from the authority.
@@ -666,11 +541,7 @@ async fn a_member_is_accepted_by_the_host_in_its_certificate() {
     // A common name alone is enough without alternative names, as `keytool -genkeypair` writes it.
     let alone = self_signed(&named("ZK-2.app.example"));
     let (_files, zk2) = member(&ca, &alone, "");
-    let (_files, trusting) = member(
-        &ca,
-        &ca.sign(&certificate_for("*.app.example")),
-        &alone.chain,
-    );
+    let (_files, trusting) = member(&ca, &ca.sign(&certificate_for("*.app.example")), &alone.chain);
     for (accepting, connecting) in [(&zk1, &trusting), (&trusting, &zk1), (&trusting, &zk2)] {
         let sides = connect_members(accepting, connecting).await;
         assert_eq!(sides, [Ok(()), Ok(())]);

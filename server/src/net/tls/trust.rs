@@ -82,11 +82,8 @@ impl TrustStore {
             return None;
         }
         if let Err(expired) = parts.check_validity(now) {
-            let error = if expired {
-                CertificateError::Expired
-            } else {
-                CertificateError::NotValidYet
-            };
+            let error =
+                if expired { CertificateError::Expired } else { CertificateError::NotValidYet };
             return Some(Err(error.into()));
         }
         if trusted || self.is_signed_by_ca(certificate, &parts) {
@@ -100,22 +97,19 @@ impl TrustStore {
         let Some(signature_algorithm) = Certificate::signature_algorithm(certificate) else {
             return false;
         };
-        self.certificates
-            .iter()
-            .filter_map(Certificate::parse)
-            .any(|issuer| {
-                issuer.may_issue_certificates()
-                    && issuer.subject_der() == parts.issuer_der()
-                    && self.algorithms.all.iter().any(|algorithm| {
-                        algorithm.signature_alg_id().as_ref() == signature_algorithm
-                            && is_valid_signature(
-                                *algorithm,
-                                &issuer,
-                                parts.signed_bytes(),
-                                parts.signature(),
-                            )
-                    })
-            })
+        self.certificates.iter().filter_map(Certificate::parse).any(|issuer| {
+            issuer.may_issue_certificates()
+                && issuer.subject_der() == parts.issuer_der()
+                && self.algorithms.all.iter().any(|algorithm| {
+                    algorithm.signature_alg_id().as_ref() == signature_algorithm
+                        && is_valid_signature(
+                            *algorithm,
+                            &issuer,
+                            parts.signed_bytes(),
+                            parts.signature(),
+                        )
+                })
+        })
     }
 
     /// Verifies a TLS 1.2 handshake's signature by the key of a version 1 certificate.
@@ -180,9 +174,7 @@ fn is_valid_signature(
     signature: &[u8],
 ) -> bool {
     Some(algorithm.public_key_alg_id().as_ref()) == signer.key_algorithm()
-        && algorithm
-            .verify_signature(signer.public_key(), message, signature)
-            .is_ok()
+        && algorithm.verify_signature(signer.public_key(), message, signature).is_ok()
 }
 
 #[derive(Debug)]
@@ -208,11 +200,7 @@ impl ClientVerifier {
                 .map_err(|error| Error::General(error.to_string()))?;
             Some(verifier)
         };
-        Ok(ClientVerifier {
-            trust,
-            webpki,
-            required,
-        })
+        Ok(ClientVerifier { trust, webpki, required })
     }
 }
 
@@ -231,10 +219,7 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = match (
-            self.trust.verify_without_webpki(end_entity, now),
-            &self.webpki,
-        ) {
+        let verified = match (self.trust.verify_without_webpki(end_entity, now), &self.webpki) {
             (Some(decided), _) => decided.map(|()| ClientCertVerified::assertion()),
             (None, Some(webpki)) => webpki.verify_client_cert(end_entity, intermediates, now),
             (None, None) => Err(CertificateError::UnknownIssuer.into()),
@@ -279,17 +264,15 @@ impl ServerCertVerifier for PeerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Self(trust) = self;
-        let verified = trust
-            .verify_without_webpki(end_entity, now)
-            .unwrap_or_else(|| {
-                verify_server_cert_signed_by_trust_anchor(
-                    &ParsedCertificate::try_from(end_entity)?,
-                    &trust.authorities,
-                    intermediates,
-                    now,
-                    trust.algorithms.all,
-                )
-            });
+        let verified = trust.verify_without_webpki(end_entity, now).unwrap_or_else(|| {
+            verify_server_cert_signed_by_trust_anchor(
+                &ParsedCertificate::try_from(end_entity)?,
+                &trust.authorities,
+                intermediates,
+                now,
+                trust.algorithms.all,
+            )
+        });
         verified.inspect_err(|error| note_refusal(end_entity, error))?;
         Ok(ServerCertVerified::assertion())
     }

@@ -31,11 +31,7 @@ const OP_OFFSET: usize = 28;
 
 /// The consensus sees transactions as opaque bytes, and parses configurations with these functions.
 pub(super) const CODEC: Codec = Codec {
-    parse_text: |text| {
-        Ensemble::parse(text)
-            .ok()
-            .map(|ensemble| to_zab_config(&ensemble))
-    },
+    parse_text: |text| Ensemble::parse(text).ok().map(|ensemble| to_zab_config(&ensemble)),
     parse_proposal,
 };
 
@@ -187,9 +183,7 @@ impl Peers {
             status.config_version = config.version.0;
             status.config_text.clone_from(&config.text);
         }
-        let obsolete = self
-            .proposed
-            .take_if(|proposed| proposed.version <= config.version.0);
+        let obsolete = self.proposed.take_if(|proposed| proposed.version <= config.version.0);
         let has_no_proposal = self.proposed.is_none();
         let parsed = obsolete.filter(|proposed| proposed.version == config.version.0);
         let ensemble = parsed.unwrap_or_else(|| parse_ensemble(config));
@@ -283,8 +277,7 @@ impl Peers {
         link: u64,
     ) -> LeaderLink {
         let mut destinations = self.next_destinations(leader, observes);
-        self.unanswered_links
-            .start_attempt(leader, &mut destinations);
+        self.unanswered_links.start_attempt(leader, &mut destinations);
         let sink = Arc::clone(&self.sink);
         let Some(first) = destinations.first() else {
             error!(%leader, "the elected leader has no address in this member's configuration");
@@ -314,15 +307,10 @@ impl Peers {
         let mut election: BTreeMap<ServerId, HostPort> = BTreeMap::new();
         self.quorum_addresses.clear();
         // The active configuration is last, because its addresses take precedence.
-        let all = self
-            .reported
-            .iter()
-            .chain(&self.proposed)
-            .chain([&self.active]);
+        let all = self.reported.iter().chain(&self.proposed).chain([&self.active]);
         for member in all.flat_map(|ensemble| ensemble.members.values()) {
             election.insert(member.id, member.address().election());
-            self.quorum_addresses
-                .insert(member.id, member.address().quorum());
+            self.quorum_addresses.insert(member.id, member.address().quorum());
         }
         if let Some(tls) = self.link_settings.security.tls() {
             let hosts = election.values().map(|address| address.host.clone());

@@ -62,13 +62,11 @@ pub(crate) async fn start_peers(
         source,
     })?;
     let quorum_bind = bind(own.quorum());
-    let listener = listen(&quorum_bind)
-        .await
-        .map_err(|source| NodeError::Listen {
-            port: "the quorum port",
-            address: quorum_bind.to_string(),
-            source,
-        })?;
+    let listener = listen(&quorum_bind).await.map_err(|source| NodeError::Listen {
+        port: "the quorum port",
+        address: quorum_bind.to_string(),
+        source,
+    })?;
     info!(election = %election_bind, quorum = %quorum_bind, "listening for members");
     let keyed_passwords = settings::keyed_passwords_delay_ms(&config).is_some();
     let learner_settings = LearnerSettings {
@@ -77,12 +75,8 @@ pub(crate) async fn start_peers(
         queue_bytes_max: settings::learner_queue_bytes_max(&config),
         keyed_passwords,
     };
-    let learners = LearnerNet::start(
-        listener,
-        learner_settings,
-        security.clone(),
-        Arc::clone(&sink),
-    );
+    let learners =
+        LearnerNet::start(listener, learner_settings, security.clone(), Arc::clone(&sink));
     let mut peers = Peers {
         election,
         learners,

@@ -56,17 +56,6 @@ mod tests {
             (to[0].delay.as_millis(), to[0].recent_ip.is_some())
         });
         let (at_once, by_name) = ((0, true), (200, false));
-        assert_eq!(
-            attempts,
-            [
-                at_once,
-                at_once,
-                at_once,
-                by_name,
-                (200, true),
-                by_name,
-                at_once
-            ]
-        );
+        assert_eq!(attempts, [at_once, at_once, at_once, by_name, (200, true), by_name, at_once]);
     }
 }

@@ -126,9 +126,7 @@ impl Sessions {
         }
         let next_check_ms = self.tracker.next_check_ms();
         let next_check_ms = next_check_ms.and_then(|at_ms| u64::try_from(at_ms).ok());
-        next_check_ms.map_or(next_report, |at_ms| {
-            next_report.min(self.clock.instant_at(at_ms))
-        })
+        next_check_ms.map_or(next_report, |at_ms| next_report.min(self.clock.instant_at(at_ms)))
     }
 
     /// Twice a tick, ends expired local sessions and returns true: activity must be collected now.
@@ -213,9 +211,7 @@ impl Sessions {
         self.close_queue.in_flight += cost(entry);
         let is_step = matches!(entry.txn, Txn::CreateSession { .. } | Txn::Multi { .. });
         if request.op == OpCode::CLOSE_SESSION && is_step {
-            self.close_queue
-                .requested
-                .push_back((request.clone(), owner));
+            self.close_queue.requested.push_back((request.clone(), owner));
         }
     }
 }

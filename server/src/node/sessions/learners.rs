@@ -50,11 +50,7 @@ impl Sessions {
         let Some(member) = self.learners.remove(&conn) else {
             return;
         };
-        let lease_ms = if is_lagging {
-            self.lease.length_ms()
-        } else {
-            0
-        };
+        let lease_ms = if is_lagging { self.lease.length_ms() } else { 0 };
         if mode.link().is_some() {
             self.observer_sessions.remove_observer(conn, lease_ms);
         } else {
@@ -66,15 +62,10 @@ impl Sessions {
     /// Extends this leader's lease, and the sessions that a learner reports.
     pub(crate) fn note_report(&mut self, mode: &Mode, from: ServerId, report: ActivityReport) {
         let now_ms = self.clock.now_ms();
-        if mode
-            .zab()
-            .is_some_and(|zab| zab.config().membership.is_voter(from))
-        {
-            self.lease
-                .note_answered_ping(from, report.own_stamp().min(now_ms));
+        if mode.zab().is_some_and(|zab| zab.config().membership.is_voter(from)) {
+            self.lease.note_answered_ping(from, report.own_stamp().min(now_ms));
         }
-        self.tracker
-            .report(from, report.stamp, report.touched, now_ms);
+        self.tracker.report(from, report.stamp, report.touched, now_ms);
     }
 
     /// Returns the answer to the leader's ping.
@@ -109,21 +100,13 @@ impl Sessions {
                 self.observer_sessions.report(conn, stamp, touched);
                 return Some(self.take_report(Vec::new()));
             }
-            FromLearner::Revalidate {
-                session,
-                timeout_ms,
-            } => self.forward_revalidation(
+            FromLearner::Revalidate { session, timeout_ms } => self.forward_revalidation(
                 mode,
                 RevalidationOrigin::Learner(conn),
                 session,
                 timeout_ms,
             ),
-            FromLearner::Request {
-                session,
-                op,
-                ref body,
-                ..
-            } => {
+            FromLearner::Request { session, op, ref body, .. } => {
                 match op {
                     OpCode::SYNC => {
                         let origin = SyncOrigin::Learner(conn);
@@ -132,8 +115,7 @@ impl Sessions {
                     OpCode::CREATE_SESSION => {
                         self.session_observers.insert(session, Some(conn));
                         if let Ok(timeout_ms) = Reader::new(body).int() {
-                            self.observer_sessions
-                                .add_session(conn, session, timeout_ms);
+                            self.observer_sessions.add_session(conn, session, timeout_ms);
                         }
                     }
                     // Sent before the session moved. The leader can't detect that, and would

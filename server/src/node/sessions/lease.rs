@@ -84,8 +84,7 @@ impl Sessions {
     /// For how long the ensemble may have committed transactions without this member.
     pub(crate) fn without_contact_ms(&self, mode: &Mode) -> i64 {
         let last_contact_ms = self.lease.last_contact_ms;
-        mode.zab()
-            .map_or(0, |_| self.clock.now_ms() - last_contact_ms)
+        mode.zab().map_or(0, |_| self.clock.now_ms() - last_contact_ms)
     }
 
     /// When this leader sent the newest ping that a quorum has answered. Until then, that quorum

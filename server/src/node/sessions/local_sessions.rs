@@ -61,16 +61,8 @@ impl LocalSessions {
     /// Source: `LeaderSessionTracker.java` checkSession.
     pub(super) fn check(&self, session: SessionId, from: ServerId, me: ServerId) -> SessionCheck {
         let was_created_here = session.0 >> 56 == me.0;
-        let is_valid = if from == me {
-            self.tracker.contains(session)
-        } else {
-            !was_created_here
-        };
-        if is_valid {
-            SessionCheck::Local
-        } else {
-            SessionCheck::Expired
-        }
+        let is_valid = if from == me { self.tracker.contains(session) } else { !was_created_here };
+        if is_valid { SessionCheck::Local } else { SessionCheck::Expired }
     }
 
     /// Extends all local sessions by the time for which this process was paused.
@@ -220,23 +212,14 @@ mod tests {
     use crate::proto::multi::{MultiRequest, WriteOp};
 
     fn create(flags: i32) -> CreateRequest {
-        CreateRequest {
-            path: "/a".to_owned(),
-            data: None,
-            acl: Vec::new(),
-            flags,
-        }
+        CreateRequest { path: "/a".to_owned(), data: None, acl: Vec::new(), flags }
     }
 
     #[test]
     fn only_requests_that_create_ephemeral_nodes_need_a_global_session() {
         for (flags, expected) in [(0, false), (1, true), (2, false), (3, true), (9, false)] {
             let body = create(flags).to_vec();
-            assert_eq!(
-                creates_ephemeral(OpCode::CREATE2, &body),
-                expected,
-                "{flags}"
-            );
+            assert_eq!(creates_ephemeral(OpCode::CREATE2, &body), expected, "{flags}");
         }
         let multi = |flags| {
             let ops = vec![

@@ -65,14 +65,8 @@ impl Sessions {
         self.password_mode.next_check = now + CHECK_INTERVAL;
         let members = self.password_support(peers);
         self.password_mode.was_mixed |= members == Members::SomeNeedApache;
-        let PasswordMode {
-            delay_ms,
-            proposed,
-            changed,
-            is_ensemble_new,
-            was_mixed,
-            ..
-        } = &self.password_mode;
+        let PasswordMode { delay_ms, proposed, changed, is_ensemble_new, was_mixed, .. } =
+            &self.password_mode;
         let mode = proposed.mode();
         // A new ensemble has no earlier release to return to.
         let is_new = *is_ensemble_new && !was_mixed && changed.is_none();

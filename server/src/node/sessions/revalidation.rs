@@ -52,10 +52,7 @@ impl Sessions {
         timeout_ms: i32,
     ) {
         if let Some(link) = mode.link() {
-            link.queue(FromLearner::Revalidate {
-                session,
-                timeout_ms,
-            });
+            link.queue(FromLearner::Revalidate { session, timeout_ms });
             let forwarded = &mut self.forwarded_revalidations;
             forwarded.entry(session).or_default().push_back(origin);
         }
@@ -95,8 +92,7 @@ impl Sessions {
             if let Some(conn) = observer.filter(|conn| self.learners.contains_key(conn)) {
                 let database = self.service.database.read();
                 if let Some(timeout_ms) = database.sessions().get(&session) {
-                    self.observer_sessions
-                        .add_session(conn, session, *timeout_ms);
+                    self.observer_sessions.add_session(conn, session, *timeout_ms);
                 }
             }
         }

@@ -74,10 +74,7 @@ impl Sessions {
             SyncOrigin::Archiver(done) => _ = done.send(()),
             // This member still serves, because it discards all syncs when it stops serving.
             SyncOrigin::Password(request, password) => {
-                if self
-                    .service
-                    .check_password(request.conn, request.session, &password)
-                {
+                if self.service.check_password(request.conn, request.session, &password) {
                     self.revalidate(mode, request);
                 }
             }

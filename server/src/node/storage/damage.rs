@@ -35,11 +35,7 @@ impl Storage {
 
 /// Describes the damage, the possible loss and what to do.
 fn fault(damage: &Damage, is_member: bool, data_dir: &Path) -> String {
-    let Damage {
-        problem,
-        last_intact,
-        last_durable,
-    } = damage;
+    let Damage { problem, last_intact, last_durable } = damage;
     let lost = match last_durable {
         Some(lost_to) => format!("the transactions after {last_intact}, at least up to {lost_to}"),
         None => format!("any transactions after {last_intact}"),

@@ -44,10 +44,7 @@ impl Disk {
             &config.data_log_dir,
             config.storage.datadir_autocreate,
         )?;
-        Ok(Disk {
-            directories: Arc::new(directories),
-            config: config.clone(),
-        })
+        Ok(Disk { directories: Arc::new(directories), config: config.clone() })
     }
 
     pub(crate) fn directories(&self) -> &Directories {
@@ -203,11 +200,7 @@ mod tests {
         let intact = fs::read(&files[0].path).unwrap();
         let at = intact.windows(3).position(|it| it == b"zoo").unwrap();
         // The children of /zookeeper lose their parent, but Adler-32 stays the same.
-        fs::write(
-            &files[0].path,
-            [&intact[..at], b"{mp", &intact[at + 3..]].concat(),
-        )
-        .unwrap();
+        fs::write(&files[0].path, [&intact[..at], b"{mp", &intact[at + 3..]].concat()).unwrap();
         snapshot::check(&files[0]).unwrap();
         assert!(disk.purge_before_start().is_err() && files[1].path.exists());
         fs::write(&files[0].path, intact).unwrap();

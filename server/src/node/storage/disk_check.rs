@@ -34,10 +34,7 @@ fn check_all(directories: &Directories, events: &Sender<CheckEvent>) -> Result<(
     let files = take_inventory(directories, 0)?;
     let snapshots = files.snapshots.iter().map(|file| (file, None));
     // The newest log is still being written.
-    let logs = files
-        .logs
-        .windows(2)
-        .map(|two| (&two[0], Some(two[1].zxid)));
+    let logs = files.logs.windows(2).map(|two| (&two[0], Some(two[1].zxid)));
     let mut queue: Vec<_> = snapshots.chain(logs).collect();
     // Recovery needs the newest files.
     queue.sort_by_key(|(file, _)| std::cmp::Reverse(file.zxid));

@@ -76,14 +76,10 @@ struct TreeSize {
 impl TreeSize {
     fn estimate(&mut self, newest: Option<&StoredFile>) {
         if let Some(file) = newest.filter(|file| Some(file.zxid) != self.peak_since) {
-            self.percent = (file.bytes * 100)
-                .div_ceil(self.uncompressed_bytes.max(1))
-                .min(100);
+            self.percent = (file.bytes * 100).div_ceil(self.uncompressed_bytes.max(1)).min(100);
             (self.peak_since, self.peak_bytes) = (Some(file.zxid), 0);
         }
-        self.bytes = self
-            .usual_bytes
-            .max(self.uncompressed_bytes * self.percent / 100);
+        self.bytes = self.usual_bytes.max(self.uncompressed_bytes * self.percent / 100);
         self.peak_bytes = self.peak_bytes.max(self.bytes);
     }
 }
@@ -98,9 +94,7 @@ pub(crate) fn start(
     let interval = Duration::from_secs(config.storage.check_interval_seconds.into());
     if !interval.is_zero() {
         let directories = Arc::clone(&directories);
-        background::spawn("disk-check", move || {
-            disk_check::run(&directories, interval, &sender)
-        })?;
+        background::spawn("disk-check", move || disk_check::run(&directories, interval, &sender))?;
     }
     let now = Instant::now();
     let monitor = DiskMonitor {
@@ -158,9 +152,7 @@ impl DiskMonitor {
     }
 
     fn serving_since(&self) -> Option<Instant> {
-        self.service
-            .serving()
-            .filter(|mode| *mode != Serving::ReadOnly)?;
+        self.service.serving().filter(|mode| *mode != Serving::ReadOnly)?;
         Some(self.service.status.read().serving_since)
     }
 
@@ -249,10 +241,7 @@ impl DiskMonitor {
     }
 
     fn note_finding(&mut self, finding: Finding, files: &Inventory) -> Result<(), StorageError> {
-        let is_known = self
-            .damaged
-            .iter()
-            .any(|it| it.file.path == finding.file.path);
+        let is_known = self.damaged.iter().any(|it| it.file.path == finding.file.path);
         if is_known || !finding.applies_to(files) {
             return Ok(());
         }
@@ -326,16 +315,10 @@ impl DiskMonitor {
         }
         if !plan.delete.is_empty() || plan.deletes_quarantined {
             // Recovery needs the newest snapshot, and undo needs the oldest.
-            let count = if policy.is_purge_due {
-                policy.retain_count
-            } else {
-                1
-            };
+            let count = if policy.is_purge_due { policy.retain_count } else { 1 };
             let kept = &plan.remaining.snapshots;
             let (older, newer) = kept.split_at(kept.len().saturating_sub(count));
-            let new_base = older
-                .first()
-                .filter(|base| Some(*base) != files.snapshots.first());
+            let new_base = older.first().filter(|base| Some(*base) != files.snapshots.first());
             if !self.can_rely_on(newer.iter().chain(new_base), since)? {
                 return Ok(false);
             }
@@ -349,15 +332,9 @@ impl DiskMonitor {
             let after = self.inventory()?;
             let deletion = deletion.filter(|it| it.is_worth_awaiting(&after, policy));
             self.deletion = deletion.map(|it| (it, Instant::now()));
-            let reason = if policy.is_purge_due {
-                "autopurge.purgeInterval"
-            } else {
-                "free disk space"
-            };
-            info!(
-                files = plan.delete.len(),
-                reason, "deleted old snapshots and logs"
-            );
+            let reason =
+                if policy.is_purge_due { "autopurge.purgeInterval" } else { "free disk space" };
+            info!(files = plan.delete.len(), reason, "deleted old snapshots and logs");
         }
         if policy.is_purge_due {
             let hours = u64::from(self.config.purge.purge_interval_hours);
@@ -368,11 +345,8 @@ impl DiskMonitor {
 
     fn measure_space(&mut self, files: &Inventory, policy: &Policy) {
         let status = &mut self.status;
-        let volumes = files
-            .volumes
-            .iter()
-            .enumerate()
-            .map(|(index, it)| (it, policy.reserve(files, index)));
+        let volumes =
+            files.volumes.iter().enumerate().map(|(index, it)| (it, policy.reserve(files, index)));
         let fullest = volumes.min_by_key(|(it, reserve)| it.free_bytes.saturating_sub(*reserve));
         if let Some((volume, reserve_bytes)) = fullest {
             let free_bytes = volume.free_bytes;
@@ -404,10 +378,7 @@ impl DiskMonitor {
         }
         let has_damaged_log = self.damaged.iter().any(|it| it.next_log.is_some());
         let base = files.undo_base().filter(|_| !has_damaged_log);
-        status.undo_from = base.map(|file| Position {
-            zxid: file.zxid,
-            time: file.modified,
-        });
+        status.undo_from = base.map(|file| Position { zxid: file.zxid, time: file.modified });
         if let Some(damage) = &mut status.last_damage {
             if !damage.is_repaired && self.damaged.is_empty() {
                 info!("the damaged files are replaced: the disk is complete again");

@@ -23,22 +23,14 @@ pub(super) struct FullDiskBackoff {
 
 impl FullDiskBackoff {
     pub(super) fn new() -> Self {
-        FullDiskBackoff {
-            pause: PAUSE_MIN,
-            resumed_at: None,
-        }
+        FullDiskBackoff { pause: PAUSE_MIN, resumed_at: None }
     }
 
     /// Returns the time between checks for a disk that is full at `now`.
     fn next_pause(&mut self, now: Instant) -> Duration {
-        let is_soon_full_again = self
-            .resumed_at
-            .is_some_and(|since| now.duration_since(since) < STABLE_AFTER);
-        self.pause = if is_soon_full_again {
-            (self.pause * 2).min(PAUSE_MAX)
-        } else {
-            PAUSE_MIN
-        };
+        let is_soon_full_again =
+            self.resumed_at.is_some_and(|since| now.duration_since(since) < STABLE_AFTER);
+        self.pause = if is_soon_full_again { (self.pause * 2).min(PAUSE_MAX) } else { PAUSE_MIN };
         self.pause
     }
 }

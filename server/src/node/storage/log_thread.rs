@@ -76,23 +76,18 @@ impl LogThread {
         let failure = Arc::new(Mutex::new(None));
         let thread_failure = Arc::clone(&failure);
         let dir = log.dir().to_owned();
-        let shared = Arc::new(Shared {
-            log: Mutex::new(log),
-            finished: AtomicU64::new(0),
-        });
+        let shared = Arc::new(Shared { log: Mutex::new(log), finished: AtomicU64::new(0) });
         let thread_shared = Arc::clone(&shared);
         let thread_events = events.clone();
-        let thread = thread::Builder::new()
-            .name("txn-log".into())
-            .spawn(move || {
-                let mut next = None;
-                let (shared, events) = (&thread_shared, &thread_events);
-                if let Err(error) = run(shared, &received, &mut next, events, generation) {
-                    // Stored before the channel and `next` are dropped: the engine then reads it.
-                    *thread_failure.lock() = Some(error);
-                    let _engine_ended = thread_events.send(NodeEvent::LogFailed { generation });
-                }
-            })?;
+        let thread = thread::Builder::new().name("txn-log".into()).spawn(move || {
+            let mut next = None;
+            let (shared, events) = (&thread_shared, &thread_events);
+            if let Err(error) = run(shared, &received, &mut next, events, generation) {
+                // Stored before the channel and `next` are dropped: the engine then reads it.
+                *thread_failure.lock() = Some(error);
+                let _engine_ended = thread_events.send(NodeEvent::LogFailed { generation });
+            }
+        })?;
         Ok(LogThread {
             shared,
             sent: AtomicU64::new(0),
@@ -120,9 +115,7 @@ impl LogThread {
         let sample = sample(Site::LogQueue)?;
         let finished = self.shared.finished.load(Ordering::Acquire);
         let waiting = self.sent.load(Ordering::Relaxed).saturating_sub(finished);
-        METRICS
-            .sync_processor_queue_size
-            .add_sample(sample, waiting as f64);
+        METRICS.sync_processor_queue_size.add_sample(sample, waiting as f64);
         Some(sample)
     }
 
@@ -144,11 +137,7 @@ impl LogThread {
 
     /// Has the thread sync the watermark after the engine's own writes.
     pub(crate) fn sync_watermark_if_due(&mut self) -> Result<(), StorageError> {
-        if self
-            .engine_wrote_at
-            .take_if(|since| since.elapsed() >= WATERMARK_DELAY_MAX)
-            .is_some()
-        {
+        if self.engine_wrote_at.take_if(|since| since.elapsed() >= WATERMARK_DELAY_MAX).is_some() {
             // The thread does it between commands.
             self.run_after_appends(|| Ok(()))?;
         }
@@ -341,10 +330,7 @@ fn run(
                             commit(&mut log)?;
                             // Under a backlog, this loop may not end for a long time.
                             permits.drain(..std::mem::take(&mut earlier_permits));
-                            if log
-                                .watermark_sync_at()
-                                .is_some_and(|at| at <= Instant::now())
-                            {
+                            if log.watermark_sync_at().is_some_and(|at| at <= Instant::now()) {
                                 log.sync_watermark();
                             }
                         }

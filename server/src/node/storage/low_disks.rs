@@ -54,8 +54,7 @@ impl LowDisks {
             if id == me {
                 return Some(self.includes_own);
             }
-            zab.synced_learner(id)
-                .map(|conn| self.learners.contains(&conn))
+            zab.synced_learner(id).map(|conn| self.learners.contains(&conn))
         };
         let membership = &zab.config().membership;
         if membership.is_quorum_of(|id| is_low(id) == Some(false)) {
@@ -73,11 +72,7 @@ impl LowDisks {
         serving: bool,
         service: &Service,
     ) -> bool {
-        let members: Vec<_> = self
-            .critical_low_disks(mode, me)
-            .iter()
-            .map(|id| id.0)
-            .collect();
+        let members: Vec<_> = self.critical_low_disks(mode, me).iter().map(|id| id.0).collect();
         let leads = serving && mode.link().is_none();
         let refuses = leads && !members.is_empty();
         let refused = std::mem::replace(&mut service.status.write().refuses_writes, refuses);

@@ -179,8 +179,6 @@ fn start_log_thread(
     events: &mpsc::Sender<NodeEvent>,
     generation: u64,
 ) -> Result<LogThread, NodeError> {
-    LogThread::start(log, events.clone(), generation).map_err(|source| NodeError::System {
-        operation: "start the log's thread",
-        source,
-    })
+    LogThread::start(log, events.clone(), generation)
+        .map_err(|source| NodeError::System { operation: "start the log's thread", source })
 }

@@ -71,10 +71,7 @@ impl Storage {
             let recovered = run_with_heartbeat(&self.service, || self.disk.recover())?;
             let database = recovered.ensure_undamaged()?.database;
             if database.last_processed() > to {
-                return Err(NodeError::TruncationFailed {
-                    to,
-                    at: database.last_processed(),
-                });
+                return Err(NodeError::TruncationFailed { to, at: database.last_processed() });
             }
             self.service.replace_database(database);
             self.tree_released = false;
@@ -90,8 +87,7 @@ impl Storage {
         let LeaderSnapshot { database, file, .. } = snapshot;
         info!(%zxid, nodes = database.tree.node_count(), "installing the leader's snapshot");
         let damaged = self.damage.as_ref().map(|_| self.disk.shared_directories());
-        self.log
-            .install(zxid, file, self.snapshots.dir(), damaged)?;
+        self.log.install(zxid, file, self.snapshots.dir(), damaged)?;
         self.held_messages.note_file_pending();
         self.service.replace_database(*database);
         self.tree_released = false;

@@ -155,10 +155,7 @@ mod tests {
                 in_file = 0;
             }
         }
-        (
-            starts.windows(2).map(|two| two[1] - two[0]).collect(),
-            in_file_max,
-        )
+        (starts.windows(2).map(|two| two[1] - two[0]).collect(), in_file_max)
     }
 
     #[test]

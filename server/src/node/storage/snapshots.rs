@@ -103,16 +103,13 @@ impl Snapshots {
     fn start(&mut self, frozen: FrozenDatabase, job: SnapshotJob) {
         let zxid = frozen.last_processed();
         self.is_requested = false;
-        self.schedule
-            .note_started(Instant::now(), frozen.snapshot_bytes());
+        self.schedule.note_started(Instant::now(), frozen.snapshot_bytes());
         let dir = self.dir.clone();
         let events = self.events.clone();
-        let spawned = thread::Builder::new()
-            .name("snapshot".into())
-            .spawn(move || {
-                let result = job.run(&dir, &frozen).map(|_| zxid);
-                let _engine_ended = events.send(NodeEvent::SnapshotDone(result));
-            });
+        let spawned = thread::Builder::new().name("snapshot".into()).spawn(move || {
+            let result = job.run(&dir, &frozen).map(|_| zxid);
+            let _engine_ended = events.send(NodeEvent::SnapshotDone(result));
+        });
         if let Err(error) = spawned {
             self.schedule.note_finished(Instant::now());
             self.failed_at = Some(Instant::now());
@@ -153,9 +150,6 @@ impl Storage {
     }
 
     pub(crate) fn snapshot_job(&self) -> SnapshotJob {
-        SnapshotJob {
-            log_flushed: self.log.start_flush(),
-            cancel: self.snapshots.cancel.clone(),
-        }
+        SnapshotJob { log_flushed: self.log.start_flush(), cancel: self.snapshots.cancel.clone() }
     }
 }

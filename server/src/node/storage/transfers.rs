@@ -42,18 +42,10 @@ impl LogSource {
 
     /// The maximum size of the log that is sent instead of a snapshot of `snapshot_bytes`. Source:
     /// `ZKDatabase.java` getProposalsFromTxnLog, where the factor 0 means no limit.
-    #[allow(
-        clippy::cast_precision_loss,
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss
-    )]
+    #[allow(clippy::cast_precision_loss, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     fn bytes_max(&self, snapshot_bytes: u64) -> Option<u64> {
         self.size_factor.map(|factor| {
-            if factor == 0.0 {
-                u64::MAX
-            } else {
-                (snapshot_bytes as f64 * factor) as u64
-            }
+            if factor == 0.0 { u64::MAX } else { (snapshot_bytes as f64 * factor) as u64 }
         })
     }
 }
@@ -71,11 +63,7 @@ impl Storage {
     pub(crate) fn send_snapshot(&self, mode: &Mode, conn: LearnerConn, zxid: Zxid) {
         let frozen = self.service.database.read().freeze();
         info!(conn = conn.0, %zxid, nodes = frozen.node_count(), "sending a snapshot to a learner");
-        self.transfer(
-            mode,
-            conn,
-            Box::new(move |out| write_snapshot(out, zxid, &frozen)),
-        );
+        self.transfer(mode, conn, Box::new(move |out| write_snapshot(out, zxid, &frozen)));
     }
 
     /// Sends a learner the transactions after `after` from the log.
@@ -91,13 +79,8 @@ impl Storage {
         self.update_sendable_end(mode);
         let dir = self.log_source.dir.clone();
         let sendable_end = Arc::clone(&self.log_source.sendable_end);
-        let range = LogRange {
-            dir,
-            role,
-            after,
-            log_from,
-            epoch_ends: last_zxid_of_each_epoch(mode),
-        };
+        let range =
+            LogRange { dir, role, after, log_from, epoch_ends: last_zxid_of_each_epoch(mode) };
         self.transfer(
             mode,
             conn,
@@ -138,9 +121,7 @@ impl Storage {
             });
             let _engine_ended = events.send(NodeEvent::LogSearched { conn, found });
         };
-        let spawned = thread::Builder::new()
-            .name("log-search".into())
-            .spawn(search);
+        let spawned = thread::Builder::new().name("log-search".into()).spawn(search);
         if let Err(error) = spawned {
             warn!(%error, "can't start a thread to read the log for a learner");
             let found = None;
@@ -150,8 +131,7 @@ impl Storage {
 }
 
 fn last_zxid_of_each_epoch(mode: &Mode) -> Vec<Zxid> {
-    mode.zab()
-        .map_or_else(Vec::new, |zab| zab.history().last_zxid_of_each_epoch())
+    mode.zab().map_or_else(Vec::new, |zab| zab.history().last_zxid_of_each_epoch())
 }
 
 /// Writes SNAP, the tree and the signature that ends it.
@@ -190,9 +170,7 @@ fn write_log(
     let cursor = LogCursor::open(&range.dir, after, range.log_from, &range.epoch_ends)
         .map_err(io::Error::other)?;
     let mut cursor = cursor.ok_or_else(|| {
-        io::Error::other(format!(
-            "the log no longer has the transactions after {after}"
-        ))
+        io::Error::other(format!("the log no longer has the transactions after {after}"))
     })?;
     let mut last = after;
     let mut batch = Writer::new();
@@ -246,10 +224,7 @@ mod tests {
             log.roll().unwrap();
             log.last_durable()
         };
-        assert_eq!(
-            write_log(&mut io::sink(), &range, sendable_end).unwrap(),
-            Zxid(5)
-        );
+        assert_eq!(write_log(&mut io::sink(), &range, sendable_end).unwrap(), Zxid(5));
     }
 
     #[test]

@@ -168,9 +168,7 @@ mod tests {
         append(&mut log, 1..=50);
         log.roll().unwrap();
         append(&mut log, 51..=60);
-        let mut behind = LogCursor::open(dir.path(), Zxid(20), Zxid::ZERO, &[])
-            .unwrap()
-            .unwrap();
+        let mut behind = LogCursor::open(dir.path(), Zxid(20), Zxid::ZERO, &[]).unwrap().unwrap();
         assert_eq!(behind.start_after(), Zxid(20));
         assert_eq!(read(&mut behind, 60), (21..=60).collect::<Vec<_>>());
         append(&mut log, 61..=70);

@@ -31,16 +31,9 @@ pub(super) struct RealFileSystem;
 
 impl FileSystem for RealFileSystem {
     fn create(&mut self, path: &Path) -> io::Result<Box<dyn LogFile>> {
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .open(path)?;
-        Ok(Box::new(RealFile {
-            file,
-            uncached: None,
-        }))
+        let file =
+            OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
+        Ok(Box::new(RealFile { file, uncached: None }))
     }
 
     fn sync_dir(&mut self, dir: &Path) -> io::Result<()> {

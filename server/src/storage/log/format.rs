@@ -66,12 +66,7 @@ pub(crate) fn write_record(out: &mut Vec<u8>, payload: &[u8], len: i32) {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Parsed<'a> {
     /// An intact record; `len` includes its header and end mark.
-    Record {
-        zxid: Zxid,
-        checksum: u32,
-        payload: &'a [u8],
-        len: usize,
-    },
+    Record { zxid: Zxid, checksum: u32, payload: &'a [u8], len: usize },
     /// The end of the file, or a length of 0.
     End,
     /// An invalid record.
@@ -115,12 +110,7 @@ pub(crate) fn parse_record(bytes: &[u8]) -> Parsed<'_> {
         return Parsed::Bad("a record's checksum does not match");
     }
     match zxid_of(payload) {
-        Some(zxid) => Parsed::Record {
-            zxid,
-            checksum: sum,
-            payload,
-            len,
-        },
+        Some(zxid) => Parsed::Record { zxid, checksum: sum, payload, len },
         None => Parsed::Bad("a record is too short for a transaction"),
     }
 }
@@ -152,9 +142,7 @@ pub(super) fn is_intact_except_length(bytes: &[u8]) -> bool {
 pub(super) fn find_record(bytes: &[u8], last: Zxid) -> Option<(usize, Zxid)> {
     // The checksum's four high bytes are always 0, and a payload is never shorter than a
     // transaction's header. Checking that first avoids a checksum at almost every offset.
-    let positions = bytes
-        .len()
-        .saturating_sub(RECORD_HEADER_LEN + TXN_HEADER_LEN);
+    let positions = bytes.len().saturating_sub(RECORD_HEADER_LEN + TXN_HEADER_LEN);
     let mut at = 0;
     while at < positions {
         let window = &bytes[at..];

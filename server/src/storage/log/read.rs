@@ -97,9 +97,7 @@ impl LogReader {
     /// The file of the last transaction, and the offset after its record.
     #[must_use]
     pub fn position(&self) -> Option<(&Path, u64)> {
-        self.file
-            .as_ref()
-            .map(|file| (file.path.as_path(), file.window.position()))
+        self.file.as_ref().map(|file| (file.path.as_path(), file.window.position()))
     }
 
     pub(crate) fn last_skipped(&self) -> Option<Zxid> {
@@ -117,9 +115,9 @@ impl LogReader {
         let next = match logs.iter().position(|(_, path)| *path == file.path) {
             Some(open) => Some(open + 1),
             // The open file was purged. The caller detects further purged files only within an epoch.
-            None => logs
-                .iter()
-                .position(|(first, _)| *first > last && first.epoch() == last.epoch()),
+            None => {
+                logs.iter().position(|(first, _)| *first > last && first.epoch() == last.epoch())
+            }
         };
         self.remaining_files = logs.split_off(next.unwrap_or(logs.len())).into();
         Ok(())
@@ -150,12 +148,7 @@ impl LogReader {
         if is_zero(&header)
             || (header.len() < FILE_HEADER_LEN && format::file_header().starts_with(&header))
         {
-            self.torn.push(TornTail {
-                path,
-                offset: 0,
-                reason: no_header,
-                later_intact: None,
-            });
+            self.torn.push(TornTail { path, offset: 0, reason: no_header, later_intact: None });
             return Ok(true);
         }
         format::check_file_header(&header).map_err(|problem| StorageError::InvalidFile {
@@ -226,9 +219,9 @@ impl LogReader {
                 "{reason}, but the later transaction {zxid} is intact at byte {}",
                 offset + at as u64
             )),
-            (None, None) if found.is_none() => Some(format!(
-                "{reason}, and more data follows than a batch can have"
-            )),
+            (None, None) if found.is_none() => {
+                Some(format!("{reason}, and more data follows than a batch can have"))
+            }
             (None, None) => Some(format!("{reason}, though no part of it is missing")),
             // Java leaves a torn record in place and continues in a new file. Nothing is lost if
             // the next transaction follows directly, or if a new epoch begins and the record was
@@ -241,11 +234,7 @@ impl LogReader {
             }
         };
         if let Some(problem) = damage {
-            return Err(StorageError::LogDamaged {
-                path,
-                offset,
-                problem,
-            });
+            return Err(StorageError::LogDamaged { path, offset, problem });
         }
         self.torn.push(TornTail {
             path,
@@ -266,12 +255,7 @@ impl LogReader {
             };
             let offset = file.window.position();
             match file.window.peek_record()? {
-                Parsed::Record {
-                    zxid,
-                    checksum,
-                    payload,
-                    len,
-                } => {
+                Parsed::Record { zxid, checksum, payload, len } => {
                     if self.last.is_some_and(|last| zxid <= last) {
                         // A Java follower can log a transaction twice when it changes leaders.
                         if !self.recent.contains(&(zxid, checksum)) {

@@ -41,13 +41,9 @@ pub(super) fn classify(rest: &[u8], at: u64, last: Zxid) -> Tail {
             || format::is_intact_except_length(present)
             || later_intact.is_some_and(|(start, _)| start < missing)
     };
-    let is_one_batch = written
-        .get(BATCH_BYTES..)
-        .is_none_or(|far| format::find_record(far, last).is_none());
-    Tail {
-        is_torn: !lacks_nothing && is_one_batch,
-        later_intact,
-    }
+    let is_one_batch =
+        written.get(BATCH_BYTES..).is_none_or(|far| format::find_record(far, last).is_none());
+    Tail { is_torn: !lacks_nothing && is_one_batch, later_intact }
 }
 
 /// The offset of the first bytes that may not have been written: a sector of zeros, or the end.

@@ -44,8 +44,7 @@ fn payload(zxid: Zxid, data_len: usize) -> Vec<u8> {
 pub(crate) fn append(log: &mut TxnLog, zxids: impl IntoIterator<Item = i64>) {
     for zxid in zxids {
         let zxid = Zxid(zxid);
-        log.append(zxid, &payload(zxid, (zxid.0 % 40) as usize))
-            .unwrap();
+        log.append(zxid, &payload(zxid, (zxid.0 % 40) as usize)).unwrap();
     }
     log.commit().unwrap();
 }
@@ -56,18 +55,12 @@ pub(crate) fn open(dir: &Path) -> TxnLog {
 
 fn open_with(dir: &Path, options: LogOptions) -> TxnLog {
     let mut reader = read_log(dir, Zxid::ZERO).unwrap();
-    let last = reader
-        .by_ref()
-        .last()
-        .map_or(Zxid::ZERO, |entry| entry.unwrap().0);
+    let last = reader.by_ref().last().map_or(Zxid::ZERO, |entry| entry.unwrap().0);
     TxnLog::open(dir, options, last, reader.torn()).unwrap()
 }
 
 fn zxids(dir: &Path, from: i64) -> Vec<i64> {
-    read_log(dir, Zxid(from))
-        .unwrap()
-        .map(|entry| entry.unwrap().0.0)
-        .collect()
+    read_log(dir, Zxid(from)).unwrap().map(|entry| entry.unwrap().0.0).collect()
 }
 
 fn range(from: i64, to: i64) -> Vec<i64> {
@@ -104,11 +97,7 @@ fn committed_transactions_are_read_back_across_files_and_restarts() {
     append(&mut log, 21..=25);
     assert_eq!(names(dir.path()), ["log.1", "log.15", "log.b"]);
     for from in 0..=26 {
-        assert_eq!(
-            zxids(dir.path(), from),
-            range(from.max(1), 25),
-            "from {from}"
-        );
+        assert_eq!(zxids(dir.path(), from), range(from.max(1), 25), "from {from}");
     }
 }
 
@@ -125,10 +114,8 @@ fn payloads_are_read_back_unchanged() {
         log.append(Zxid(index as i64 + 1), payload).unwrap();
     }
     log.commit().unwrap();
-    let read: Vec<Vec<u8>> = read_log(dir.path(), Zxid::ZERO)
-        .unwrap()
-        .map(|entry| entry.unwrap().1.to_vec())
-        .collect();
+    let read: Vec<Vec<u8>> =
+        read_log(dir.path(), Zxid::ZERO).unwrap().map(|entry| entry.unwrap().1.to_vec()).collect();
     assert_eq!(read, payloads);
 }
 
@@ -177,10 +164,7 @@ fn a_transaction_that_is_not_newer_than_the_last_one_is_refused() {
 #[test]
 fn a_file_above_its_limit_is_followed_by_a_new_one() {
     let dir = tempfile::tempdir().unwrap();
-    let options = LogOptions {
-        size_limit_bytes: Some(300),
-        ..OPTIONS
-    };
+    let options = LogOptions { size_limit_bytes: Some(300), ..OPTIONS };
     let mut log = open_with(dir.path(), options);
     for zxid in 1..=20 {
         append(&mut log, [zxid]);
@@ -280,11 +264,7 @@ fn a_record_that_lacks_a_whole_sector_is_torn_and_one_that_lacks_a_part_is_damag
         if lost.end < used_len(&path) {
             torn[lost.start + 100] = 7;
             fs::write(&path, &torn).unwrap();
-            assert_eq!(
-                read_errors(dir.path()).len(),
-                1,
-                "a part of sector {sector}"
-            );
+            assert_eq!(read_errors(dir.path()).len(), 1, "a part of sector {sector}");
         }
     }
 }
@@ -293,11 +273,8 @@ fn a_record_that_lacks_a_whole_sector_is_torn_and_one_that_lacks_a_part_is_damag
 fn only_a_possible_start_of_a_record_is_torn() {
     let dir = tempfile::tempdir().unwrap();
     let (path, _, bytes) = three_records(dir.path());
-    for (behind, is_torn) in [
-        (&[1_u8][..], true),
-        (&[0, 0, 0, 0, 1], true),
-        (&[0xff; 300], false),
-    ] {
+    for (behind, is_torn) in [(&[1_u8][..], true), (&[0, 0, 0, 0, 1], true), (&[0xff; 300], false)]
+    {
         fs::write(&path, [&bytes, behind].concat()).unwrap();
         assert_eq!(read_errors(dir.path()).is_empty(), is_torn, "{behind:?}");
     }
@@ -346,9 +323,7 @@ fn a_damaged_end_of_an_older_file_is_an_error_unless_the_next_transaction_follow
     assert_eq!(zxids(dir.path(), 0), [1, 2, 3]);
     fs::remove_file(dir.path().join("log.3")).unwrap();
     next(4);
-    let errors = read_log(dir.path(), Zxid::ZERO)
-        .unwrap()
-        .filter(Result::is_err);
+    let errors = read_log(dir.path(), Zxid::ZERO).unwrap().filter(Result::is_err);
     assert_eq!(errors.count(), 1);
     fs::remove_file(dir.path().join("log.4")).unwrap();
     // A new epoch begins: the torn record was not committed, but the damaged one may have been.
@@ -357,9 +332,7 @@ fn a_damaged_end_of_an_older_file_is_an_error_unless_the_next_transaction_follow
     let mut damaged = bytes.clone();
     damaged[last + 30] ^= 1;
     fs::write(&path, &damaged).unwrap();
-    let errors = read_log(dir.path(), Zxid::ZERO)
-        .unwrap()
-        .filter(Result::is_err);
+    let errors = read_log(dir.path(), Zxid::ZERO).unwrap().filter(Result::is_err);
     assert_eq!(errors.count(), 1);
 }
 
@@ -385,10 +358,7 @@ fn a_file_that_is_not_a_log_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("log.1"), content).unwrap();
         let found = read_errors(dir.path());
-        assert!(
-            matches!(found.as_slice(), [StorageError::InvalidFile { .. }]),
-            "{found:?}"
-        );
+        assert!(matches!(found.as_slice(), [StorageError::InvalidFile { .. }]), "{found:?}");
     }
 }
 
@@ -408,11 +378,7 @@ fn a_transaction_logged_twice_by_java_is_read_once() {
     let payload = payload(Zxid(3), 30);
     format::write_record(&mut file, &payload, payload.len() as i32);
     fs::write(dir.path().join("log.3"), &file).unwrap();
-    assert!(
-        read_log(dir.path(), Zxid(1))
-            .unwrap()
-            .any(|entry| entry.is_err())
-    );
+    assert!(read_log(dir.path(), Zxid(1)).unwrap().any(|entry| entry.is_err()));
 }
 
 #[test]
@@ -468,11 +434,7 @@ fn a_truncation_interrupted_at_any_step_leaves_a_longer_history_without_a_gap() 
         });
         // After the crash, the next start reads the files as they are.
         let read = zxids(dir.path(), 0);
-        assert_eq!(
-            read,
-            range(1, read.len() as i64),
-            "stopped before step {stop_at}"
-        );
+        assert_eq!(read, range(1, read.len() as i64), "stopped before step {stop_at}");
         assert!(read.len() >= 3);
         assert_eq!(result.is_ok(), read.len() == 3);
         assert_eq!(open(dir.path()).last_durable(), Zxid(read.len() as i64));
@@ -541,16 +503,10 @@ fn any_other_failure_poisons_the_log_for_good() {
         faults.fail_next(operation, kind);
         log.append(Zxid(1), &payload(Zxid(1), 10)).unwrap();
         let failed = log.commit().unwrap_err();
-        assert!(
-            matches!(failed, StorageError::Io { .. }),
-            "{operation}: {failed}"
-        );
+        assert!(matches!(failed, StorageError::Io { .. }), "{operation}: {failed}");
         for _ in 0..2 {
             let refused = log.append(Zxid(2), &payload(Zxid(2), 1)).unwrap_err();
-            assert!(
-                matches!(refused, StorageError::Poisoned { .. }),
-                "{operation}"
-            );
+            assert!(matches!(refused, StorageError::Poisoned { .. }), "{operation}");
             assert!(log.commit().is_err(), "{operation}");
             assert!(log.roll().is_err(), "{operation}");
             assert!(log.truncate(Zxid::ZERO).is_err(), "{operation}");
@@ -593,21 +549,12 @@ fn a_completed_log_keeps_its_length_and_transactions_but_not_its_unused_blocks()
     use std::os::unix::fs::MetadataExt;
     let dir = tempfile::tempdir().unwrap();
     let pre_alloc_bytes = 4 << 20;
-    let mut log = open_with(
-        dir.path(),
-        LogOptions {
-            pre_alloc_bytes,
-            ..OPTIONS
-        },
-    );
+    let mut log = open_with(dir.path(), LogOptions { pre_alloc_bytes, ..OPTIONS });
     append(&mut log, 1..=2000);
     log.roll().unwrap();
     let meta = fs::metadata(dir.path().join("log.1")).unwrap();
     assert!(meta.len() > pre_alloc_bytes && meta.blocks() * 512 < 1 << 20);
-    assert_eq!(
-        read_log(dir.path(), Zxid::ZERO).unwrap().flatten().count(),
-        2000
-    );
+    assert_eq!(read_log(dir.path(), Zxid::ZERO).unwrap().flatten().count(), 2000);
 }
 
 #[test]
@@ -639,33 +586,22 @@ fn zeros_are_written_only_ahead_of_small_batches_and_overwrite_no_transaction() 
     use std::os::unix::fs::FileExt as _;
     for (data_len, expects_zeros) in [(8_000, true), (40_000, false)] {
         let dir = tempfile::tempdir().unwrap();
-        let options = LogOptions {
-            pre_alloc_bytes: 4 * ZEROED_BYTES,
-            ..OPTIONS
-        };
+        let options = LogOptions { pre_alloc_bytes: 4 * ZEROED_BYTES, ..OPTIONS };
         let mut log = open_with(dir.path(), options);
         append(&mut log, [1]);
         let path = dir.path().join("log.1");
         // Written zeros look like preallocated ones, except that they overwrite this mark.
-        let (file, mark_at) = (
-            fs::File::options().write(true).open(&path).unwrap(),
-            2 * ZEROED_BYTES - 1,
-        );
+        let (file, mark_at) =
+            (fs::File::options().write(true).open(&path).unwrap(), 2 * ZEROED_BYTES - 1);
         file.write_all_at(&[1], mark_at).unwrap();
         let size = file.metadata().unwrap().len();
         while log.file_bytes() < ZEROED_BYTES * 3 / 2 {
             commit_next(&mut log, data_len).unwrap();
         }
         let bytes = fs::read(&path).unwrap();
-        assert_eq!(
-            (bytes[mark_at as usize] == 0, bytes.len() as u64),
-            (expects_zeros, size)
-        );
+        assert_eq!((bytes[mark_at as usize] == 0, bytes.len() as u64), (expects_zeros, size));
         file.write_all_at(&[0], mark_at).unwrap();
-        assert_eq!(
-            zxids(dir.path(), 0),
-            Vec::from_iter(1..=log.last_durable().0)
-        );
+        assert_eq!(zxids(dir.path(), 0), Vec::from_iter(1..=log.last_durable().0));
     }
 }
 
@@ -679,10 +615,7 @@ fn commit_next(log: &mut TxnLog, data_len: usize) -> Result<(), StorageError> {
 fn a_log_that_bypasses_the_page_cache_continues_after_a_full_disk_and_after_zeros() {
     for pre_alloc_bytes in [0, 8192, 4 * ZEROED_BYTES] {
         let dir = tempfile::tempdir().unwrap();
-        let options = LogOptions {
-            pre_alloc_bytes,
-            ..OPTIONS
-        };
+        let options = LogOptions { pre_alloc_bytes, ..OPTIONS };
         let (mut log, faults) = faulty_log(dir.path(), options);
         commit_next(&mut log, 1).unwrap();
         commit_next(&mut log, LARGE_BATCH_BYTES).unwrap();
@@ -701,9 +634,7 @@ fn a_log_that_grows_while_it_is_read_is_not_damaged() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path());
     append(&mut log, [1]);
-    let mut read = read_log(dir.path(), Zxid::ZERO)
-        .unwrap()
-        .map(|entry| entry.unwrap().0.0);
+    let mut read = read_log(dir.path(), Zxid::ZERO).unwrap().map(|entry| entry.unwrap().0.0);
     assert_eq!(read.next(), Some(1));
     append(&mut log, 2..=1_000);
     assert_eq!(Vec::from_iter(read), range(2, 1_000));

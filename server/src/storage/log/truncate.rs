@@ -39,9 +39,7 @@ pub fn truncate_log_file(path: &Path, len: u64) -> Result<(), StorageError> {
 /// # Errors
 /// [`StorageError::Io`], also if the new file exists.
 pub fn copy_log_start(path: &Path, len: u64, target: &Path) -> Result<(), StorageError> {
-    let mut from = File::open(path)
-        .map_err(StorageError::io("read", path))?
-        .take(len);
+    let mut from = File::open(path).map_err(StorageError::io("read", path))?.take(len);
     let mut to = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -70,10 +68,7 @@ pub(super) struct Truncation {
 impl Truncation {
     /// Finds what to truncate, without changing anything.
     pub(super) fn plan(dir: &Path, to: Zxid) -> Result<Self, StorageError> {
-        let mut plan = Truncation {
-            files: Vec::new(),
-            last: Zxid::ZERO,
-        };
+        let mut plan = Truncation { files: Vec::new(), last: Zxid::ZERO };
         for (first, path) in files::list_logs(dir)?.into_iter().rev() {
             let (mut kept, mut is_whole) = (0, false);
             if first <= to {

@@ -49,9 +49,7 @@ impl UncachedWriter {
         while !bytes.is_empty() {
             let (part, rest) = bytes.split_at(bytes.len().min(BUFFER_BYTES - kept));
             let filled = kept + part.len();
-            let padded = (filled + zeros)
-                .next_multiple_of(BLOCK_BYTES)
-                .min(BUFFER_BYTES);
+            let padded = (filled + zeros).next_multiple_of(BLOCK_BYTES).min(BUFFER_BYTES);
             self.buffer[kept..filled].copy_from_slice(part);
             self.buffer[filled..padded].fill(0);
             file.write_all_at(&self.buffer[..padded], at - kept as u64)?;

@@ -53,9 +53,7 @@ pub(crate) fn read(dir: &Path) -> Option<Zxid> {
 /// Whether the watermark covers this log file. If not, the file is judged as if there were no
 /// watermark.
 pub(crate) fn covers(dir: &Path, log: &Path) -> bool {
-    let first = log
-        .file_name()
-        .and_then(|name| files::parse_log_name(name.to_str()?));
+    let first = log.file_name().and_then(|name| files::parse_log_name(name.to_str()?));
     Content::read(dir).is_some_and(|content| first.is_some_and(|first| first <= content.newest_log))
 }
 
@@ -102,10 +100,7 @@ impl Watermark {
     /// recorded remains: only [`Watermark::lower`] reduces it.
     pub(super) fn open(dir: &Path, zxid: Zxid) -> Result<Self, StorageError> {
         let path = dir.join(WATERMARK_FILE);
-        let content = Content::read(dir).unwrap_or(Content {
-            zxid,
-            newest_log: Zxid::ZERO,
-        });
+        let content = Content::read(dir).unwrap_or(Content { zxid, newest_log: Zxid::ZERO });
         // Compared as text: the line of an earlier release is shorter.
         if fs::read_to_string(&path).ok() != Some(content.to_line()) {
             files::replace(&path, content.to_line().as_bytes())?;
@@ -131,10 +126,7 @@ impl Watermark {
             return;
         }
         // On failure, the older value is still valid.
-        if let Err(error) = self.overwrite(Content {
-            zxid,
-            ..self.content
-        }) {
+        if let Err(error) = self.overwrite(Content { zxid, ..self.content }) {
             self.log_failure(&error);
         }
     }
@@ -142,10 +134,7 @@ impl Watermark {
     /// Records a log file that begins with `first`, before it is written. Synced on return, or a
     /// power cut during its first batch would look like damage.
     pub(super) fn begin_log(&mut self, first: Zxid) {
-        match self.overwrite(Content {
-            newest_log: first,
-            ..self.content
-        }) {
+        match self.overwrite(Content { newest_log: first, ..self.content }) {
             Ok(()) => self.sync(),
             Err(error) => self.log_failure(&error),
         }
@@ -160,10 +149,7 @@ impl Watermark {
     }
 
     fn set_durably(&mut self, zxid: Zxid) -> Result<(), StorageError> {
-        let content = Content {
-            zxid,
-            ..self.content
-        };
+        let content = Content { zxid, ..self.content };
         self.overwrite(content)
             .and_then(|()| self.file.sync_data())
             .map_err(StorageError::io("write", &self.path))?;
@@ -224,10 +210,7 @@ mod tests {
         let same_file = File::open(before.path).unwrap();
         let after = Watermark::open(dir.path(), Zxid(9)).unwrap();
         assert_eq!(read(dir.path()), Some(Zxid(9)));
-        assert_eq!(
-            io::read_to_string(same_file).unwrap(),
-            after.content.to_line()
-        );
+        assert_eq!(io::read_to_string(same_file).unwrap(), after.content.to_line());
     }
 
     #[test]

@@ -138,14 +138,8 @@ impl TxnLog {
             truncate_file(&tail.path, tail.offset)?;
         }
         // Without fsync, only a value that was recorded earlier is reliable.
-        let durable = if options.force_sync {
-            Some(last)
-        } else {
-            watermark::read(dir)
-        };
-        let watermark = durable
-            .map(|durable| Watermark::open(dir, durable))
-            .transpose()?;
+        let durable = if options.force_sync { Some(last) } else { watermark::read(dir) };
+        let watermark = durable.map(|durable| Watermark::open(dir, durable)).transpose()?;
         let log = Self::with_file_system(dir, options, last, Box::new(RealFileSystem));
         Ok(TxnLog { watermark, ..log })
     }
@@ -225,10 +219,7 @@ impl TxnLog {
     pub fn append(&mut self, zxid: Zxid, payload: &[u8]) -> Result<(), StorageError> {
         self.check_poison()?;
         if zxid <= self.last_appended {
-            return Err(StorageError::NotAfterLast {
-                zxid,
-                last: self.last_appended,
-            });
+            return Err(StorageError::NotAfterLast { zxid, last: self.last_appended });
         }
         let Ok(len @ 1..) = i32::try_from(payload.len()) else {
             return Err(StorageError::BadPayload { len: payload.len() });
@@ -281,10 +272,7 @@ impl TxnLog {
         self.pending.shrink_to(BUFFER_BYTES_KEPT);
         self.last_durable = self.last_appended;
         self.advance_watermark();
-        let full = self
-            .options
-            .size_limit_bytes
-            .is_some_and(|limit| self.file_bytes() > limit);
+        let full = self.options.size_limit_bytes.is_some_and(|limit| self.file_bytes() > limit);
         if full {
             self.close_file();
         }
@@ -295,9 +283,7 @@ impl TxnLog {
     fn write_and_measure(&mut self, sample: Sample) -> Result<(), Failure> {
         let (started, count) = (Instant::now(), self.pending_count as f64);
         self.write_pending()?;
-        METRICS
-            .sync_processor_queue_flush_time_ms
-            .add_sample(sample, ms(started.elapsed()));
+        METRICS.sync_processor_queue_flush_time_ms.add_sample(sample, ms(started.elapsed()));
         METRICS.sync_process_time.add_elapsed_ms(sample);
         METRICS.sync_processor_batch_size.add_sample(sample, count);
         METRICS.fsync_batch_transactions.add_sample(sample, count);
@@ -374,10 +360,7 @@ impl TxnLog {
     pub fn continue_after_snapshot(&mut self, zxid: Zxid) -> Result<(), StorageError> {
         self.roll()?;
         if zxid < self.last_appended {
-            return Err(StorageError::NotAfterLast {
-                zxid,
-                last: self.last_appended,
-            });
+            return Err(StorageError::NotAfterLast { zxid, last: self.last_appended });
         }
         self.lower_watermark(zxid)?;
         if self.options.force_sync && self.watermark.is_none() {
@@ -418,10 +401,9 @@ impl TxnLog {
     fn check_poison(&self) -> Result<(), StorageError> {
         match &self.poison {
             None => Ok(()),
-            Some(reason) => Err(StorageError::Poisoned {
-                path: self.dir.clone(),
-                reason: reason.clone(),
-            }),
+            Some(reason) => {
+                Err(StorageError::Poisoned { path: self.dir.clone(), reason: reason.clone() })
+            }
         }
     }
 
@@ -436,10 +418,7 @@ impl TxnLog {
                     watermark.begin_log(self.pending_first);
                 }
                 let path = self.dir.join(files::log_name(self.pending_first));
-                let file = self
-                    .file_system
-                    .create(&path)
-                    .map_err(Failure::recoverable(&path))?;
+                let file = self.file_system.create(&path).map_err(Failure::recoverable(&path))?;
                 self.current.insert(CurrentFile {
                     path,
                     file,
@@ -480,10 +459,7 @@ impl TxnLog {
         if self.options.force_sync {
             // After a failed fsync the kernel may have dropped the pages. So the file's content is
             // unknown, even if the error says that the disk is full.
-            current
-                .file
-                .sync_data()
-                .map_err(|error| Failure::fatal(&current.path, error))?;
+            current.file.sync_data().map_err(|error| Failure::fatal(&current.path, error))?;
             if created {
                 self.file_system
                     .sync_dir(&self.dir)
@@ -516,10 +492,7 @@ impl TxnLog {
         }
         self.pending.clear();
         self.last_appended = self.last_durable;
-        StorageError::DiskFull {
-            first: self.pending_first,
-            path,
-        }
+        StorageError::DiskFull { first: self.pending_first, path }
     }
 
     /// Restores the file as it was before the batch.
@@ -546,11 +519,7 @@ impl TxnLog {
     ) -> StorageError {
         self.poison = Some(format!("{}: {source}", path.display()));
         self.pending.clear();
-        StorageError::Io {
-            doing,
-            path,
-            source,
-        }
+        StorageError::Io { doing, path, source }
     }
 }
 
@@ -585,19 +554,11 @@ struct Failure {
 
 impl Failure {
     fn fatal(path: &Path, source: io::Error) -> Self {
-        Failure {
-            source,
-            path: path.to_owned(),
-            full: false,
-        }
+        Failure { source, path: path.to_owned(), full: false }
     }
 
     fn recoverable(path: &Path) -> impl FnOnce(io::Error) -> Self {
-        move |source| Failure {
-            full: is_full(&source),
-            source,
-            path: path.to_owned(),
-        }
+        move |source| Failure { full: is_full(&source), source, path: path.to_owned() }
     }
 }
 

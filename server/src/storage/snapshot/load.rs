@@ -105,10 +105,7 @@ pub(crate) fn scan_parts(
     check_header(&mut input).map_err(|error| error.to_string())?;
     scan_snapshot(&mut input, visit).map_err(|error| with_cause(&error))?;
     let sections = read_sections(&mut input).map_err(|error| error.to_string())?;
-    Ok(Checked {
-        fuzzy_until: sections.fuzzy_until(zxid),
-        digest: sections.digest,
-    })
+    Ok(Checked { fuzzy_until: sections.fuzzy_until(zxid), digest: sections.digest })
 }
 
 /// The content of a snapshot file, whose first bytes tell its compression.
@@ -230,10 +227,7 @@ struct Sections {
 
 impl Sections {
     fn fuzzy_until(&self, zxid: Zxid) -> Zxid {
-        let said = [self.digest_zxid, self.last_processed]
-            .into_iter()
-            .flatten()
-            .max();
+        let said = [self.digest_zxid, self.last_processed].into_iter().flatten().max();
         said.map_or(zxid, |until| until.max(zxid))
     }
 }
@@ -244,11 +238,8 @@ fn read_sections<R: Read>(input: &mut SealedReader<R>) -> io::Result<Sections> {
     const SECTIONS_BYTES_MAX: usize = 256;
     const ZXID_SECTION_LEN: usize = 8 + SEAL_LEN;
     input.check_seal()?;
-    let mut rest = Trailer {
-        sum: input.sum_so_far(),
-        rest: input.read_rest(SECTIONS_BYTES_MAX)?,
-        taken: 0,
-    };
+    let mut rest =
+        Trailer { sum: input.sum_so_far(), rest: input.read_rest(SECTIONS_BYTES_MAX)?, taken: 0 };
     let mut sections = Sections::default();
     if rest.remaining() > ZXID_SECTION_LEN {
         let zxid = Zxid(rest.read_long()?);
@@ -293,10 +284,7 @@ impl Trailer {
 
     fn read_bytes(&mut self, len: usize) -> io::Result<&[u8]> {
         let end = self.taken.saturating_add(len);
-        let bytes = self
-            .rest
-            .get(self.taken..end)
-            .ok_or(io::ErrorKind::UnexpectedEof)?;
+        let bytes = self.rest.get(self.taken..end).ok_or(io::ErrorKind::UnexpectedEof)?;
         self.sum.write(bytes);
         self.taken = end;
         Ok(bytes)

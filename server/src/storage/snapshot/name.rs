@@ -22,11 +22,7 @@ impl SnapshotFile {
     #[must_use]
     pub fn at(path: &Path) -> Option<Self> {
         let (zxid, compression) = parse_name(path.file_name()?.to_str()?)?;
-        Some(SnapshotFile {
-            zxid,
-            path: path.to_owned(),
-            compression,
-        })
+        Some(SnapshotFile { zxid, path: path.to_owned(), compression })
     }
 }
 
@@ -59,11 +55,7 @@ pub(super) fn parse_name(name: &str) -> Option<(Zxid, Compression)> {
 pub fn list_snapshots(dir: &Path) -> Result<Vec<SnapshotFile>, StorageError> {
     let mut found: Vec<SnapshotFile> = files::list(dir, parse_name)?
         .into_iter()
-        .map(|(zxid, path, compression)| SnapshotFile {
-            zxid,
-            path,
-            compression,
-        })
+        .map(|(zxid, path, compression)| SnapshotFile { zxid, path, compression })
         .collect();
     found.reverse();
     Ok(found)

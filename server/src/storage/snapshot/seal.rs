@@ -144,11 +144,7 @@ impl<R: Read> SealedReader<R> {
         // The string "/" with its length, which Java ignores too.
         let mut text = [0; 5];
         self.read_exact(&mut text)?;
-        if found == i64::from(sum) {
-            Ok(())
-        } else {
-            Err(invalid("the checksum does not match"))
-        }
+        if found == i64::from(sum) { Ok(()) } else { Err(invalid("the checksum does not match")) }
     }
 }
 

@@ -36,10 +36,7 @@ impl<W: Write> SnappyWriter<W> {
         if self.block.is_empty() {
             return Ok(());
         }
-        let len = self
-            .encoder
-            .compress(&self.block, &mut self.packed)
-            .map_err(io::Error::other)?;
+        let len = self.encoder.compress(&self.block, &mut self.packed).map_err(io::Error::other)?;
         let packed = self.packed.get(..len).unwrap_or_default();
         let len = i32::try_from(len).map_err(|_| invalid("a snappy block is too large"))?;
         self.inner.write_all(&len.to_be_bytes())?;
@@ -124,9 +121,7 @@ impl<R: Read> SnappyReader<R> {
             .filter(|len| *len <= BLOCK_BYTES_MAX)
             .ok_or_else(|| invalid("a snappy block is too large"))?;
         self.packed.clear();
-        let read = Read::by_ref(&mut self.inner)
-            .take(len as u64)
-            .read_to_end(&mut self.packed)?;
+        let read = Read::by_ref(&mut self.inner).take(len as u64).read_to_end(&mut self.packed)?;
         if read < len {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
@@ -135,10 +130,8 @@ impl<R: Read> SnappyReader<R> {
             return Err(invalid("a snappy block is too large"));
         }
         self.block.resize(unpacked, 0);
-        let len = self
-            .decoder
-            .decompress(&self.packed, &mut self.block)
-            .map_err(io::Error::other)?;
+        let len =
+            self.decoder.decompress(&self.packed, &mut self.block).map_err(io::Error::other)?;
         self.block.truncate(len);
         self.taken = 0;
         Ok(true)

@@ -47,11 +47,7 @@ impl SnapshotOptions {
 
 impl Default for SnapshotOptions {
     fn default() -> Self {
-        SnapshotOptions {
-            compression: Compression::None,
-            digest: true,
-            last_processed: true,
-        }
+        SnapshotOptions { compression: Compression::None, digest: true, last_processed: true }
     }
 }
 
@@ -135,11 +131,7 @@ impl SnapshotWriter {
     /// Makes the snapshot slower, but keeps it from delaying the log's syncs for long.
     /// After `cancel`, the next step fails.
     pub(crate) fn sync_in_small_steps(self, cancel: CancellationToken) -> Self {
-        SnapshotWriter {
-            unsynced_bytes_max: SERVING_SYNC_BYTES,
-            cancel,
-            ..self
-        }
+        SnapshotWriter { unsynced_bytes_max: SERVING_SYNC_BYTES, cancel, ..self }
     }
 
     /// Writes the whole content, and publishes the file.
@@ -176,9 +168,7 @@ impl SnapshotWriter {
         zxid: Zxid,
         digest: Option<i64>,
     ) -> Result<UnpublishedSnapshot, StorageError> {
-        let SnapshotWriter {
-            out, options, file, ..
-        } = self;
+        let SnapshotWriter { out, options, file, .. } = self;
         let completed = write_trailer(out, zxid, digest, options)
             .and_then(Compressor::finish)
             .and_then(|written| written.sync_all());
@@ -230,10 +220,8 @@ impl Drop for UnpublishedSnapshot {
 
 /// Deletes the files of interrupted snapshots.
 pub(crate) fn remove_leftovers(dir: &Path) -> Result<(), StorageError> {
-    let leftovers = files::list(dir, |name| {
-        name.starts_with("tmp.snapshot.")
-            .then_some((Zxid::ZERO, ()))
-    })?;
+    let leftovers =
+        files::list(dir, |name| name.starts_with("tmp.snapshot.").then_some((Zxid::ZERO, ())))?;
     for (_, path, ()) in leftovers {
         files::remove(&path)?;
     }
@@ -271,10 +259,9 @@ impl Compressor {
         match self {
             Compressor::None(file) => Ok(file),
             Compressor::Gzip(packer) => packer.finish(),
-            Compressor::Snappy(packer) => packer
-                .finish()?
-                .into_inner()
-                .map_err(io::IntoInnerError::into_error),
+            Compressor::Snappy(packer) => {
+                packer.finish()?.into_inner().map_err(io::IntoInnerError::into_error)
+            }
         }
     }
 }

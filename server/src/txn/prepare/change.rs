@@ -105,8 +105,7 @@ impl<'r> PrepareContext<'_, 'r> {
         parent.change_stat(|stat| stat.pzxid = self.zxid);
         parent.num_children = parent.num_children.saturating_sub(1);
         self.push(parent_path, parent);
-        self.changes
-            .push_deletion(&self.db.tree, self.zxid, path, node);
+        self.changes.push_deletion(&self.db.tree, self.zxid, path, node);
     }
 
     pub(super) fn set_data_request(&mut self) -> Prepared<'r> {
@@ -118,11 +117,7 @@ impl<'r> PrepareContext<'_, 'r> {
     #[inline(always)]
     pub(super) fn set_data(&mut self, request: SetData<'r>) -> Prepared<'r> {
         self.check_session()?;
-        let SetData {
-            path,
-            data,
-            version,
-        } = request;
+        let SetData { path, data, version } = request;
         validate_path(&path)?;
         let mut node = self.state(&path)?;
         self.check_acl(&node, Perms::WRITE)?;
@@ -134,11 +129,7 @@ impl<'r> PrepareContext<'_, 'r> {
         let version = next_version(node.stat().version, version)?;
         node.set_data(&path, data, version, self.zxid, self.now);
         self.push(&path, node);
-        Ok(Txn::SetData {
-            path,
-            data: data.map(Cow::Borrowed),
-            version,
-        })
+        Ok(Txn::SetData { path, data: data.map(Cow::Borrowed), version })
     }
 
     pub(super) fn set_acl(&mut self) -> Prepared<'r> {

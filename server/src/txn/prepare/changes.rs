@@ -150,9 +150,7 @@ fn key(path: &str) -> &str {
 }
 
 fn owner(state: Option<&NodeState>) -> Option<SessionId> {
-    state
-        .map(|state| state.stat.ephemeral_owner)
-        .filter(|owner| owner.0 != 0)
+    state.map(|state| state.stat.ephemeral_owner).filter(|owner| owner.0 != 0)
 }
 
 // Some functions are inlined, because copying a state that was just written stalls the CPU.
@@ -168,9 +166,7 @@ impl Changes {
             stat: node.stat_persisted(),
             // A tree has fewer than 2^32 nodes.
             num_children: u32::try_from(node.num_children()).unwrap_or(u32::MAX),
-            acl: Some(node.access_list())
-                .filter(|acl| !acl.allows_everything())
-                .cloned(),
+            acl: Some(node.access_list()).filter(|acl| !acl.allows_everything()).cloned(),
             data_length: node.data().map_or(0, <[u8]>::len),
             digest: node.digest(),
             counted_digest: node.digest(),
@@ -234,9 +230,7 @@ impl Changes {
         }
         let change = |number: &u64| &self.queue[(number - self.first) as usize];
         let is_at_path = |number: &u64| self.paths.get(&change(number).path) == path;
-        let entry = self
-            .latest
-            .entry(path_hash, is_at_path, |it| change(it).path_hash);
+        let entry = self.latest.entry(path_hash, is_at_path, |it| change(it).path_hash);
         let previous = mem::replace(entry.or_insert(number).get_mut(), number);
         self.queue.push_back(Change {
             zxid,

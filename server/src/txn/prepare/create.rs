@@ -29,21 +29,14 @@ impl<'r> PrepareContext<'_, 'r> {
         request: Create<'r>,
         counter_min: i32,
     ) -> Prepared<'r> {
-        let Create {
-            mut path,
-            data,
-            acl,
-            flags,
-            ttl_ms,
-        } = request;
+        let Create { mut path, data, acl, flags, ttl_ms } = request;
         let mode = CreateMode::from_flags(flags).ok_or(ErrorCode::BAD_ARGUMENTS)?;
         self.validate(op, mode, ttl_ms)?;
         if self.is_path_null() {
             return Err(ErrorCode::MARSHALLING_ERROR);
         }
-        let (parent_path, _) = paths::split(&path)
-            .filter(|_| !path.contains('\0'))
-            .ok_or(ErrorCode::BAD_ARGUMENTS)?;
+        let (parent_path, _) =
+            paths::split(&path).filter(|_| !path.contains('\0')).ok_or(ErrorCode::BAD_ARGUMENTS)?;
         self.check_list(acl.identities())?;
         let mut parent = self.state(parent_path)?;
         self.check_acl(&parent, Perms::CREATE)?;
@@ -54,11 +47,8 @@ impl<'r> PrepareContext<'_, 'r> {
             path = format!("{path}{counter:010}").into();
         }
         let parent_path = &path[..parent_length];
-        let parent_cversion = if counter_min > counter.max(0) {
-            counter_min
-        } else {
-            counter.wrapping_add(1)
-        };
+        let parent_cversion =
+            if counter_min > counter.max(0) { counter_min } else { counter.wrapping_add(1) };
         paths::validate(&path).map_err(|_| ErrorCode::BAD_ARGUMENTS)?;
         if is_reserved(&path) {
             return Err(ErrorCode::NO_AUTH);
@@ -103,35 +93,16 @@ impl<'r> PrepareContext<'_, 'r> {
         self.push(&path, node);
         let data = data.map(Cow::Borrowed);
         Ok(match op {
-            OpCode::CREATE_CONTAINER => Txn::CreateContainer {
-                path,
-                data,
-                acl,
-                parent_cversion,
-            },
-            OpCode::CREATE_TTL => Txn::CreateTtl {
-                path,
-                data,
-                acl,
-                parent_cversion,
-                ttl_ms,
-            },
-            _ => Txn::Create {
-                path,
-                data,
-                acl,
-                ephemeral: mode.is_ephemeral(),
-                parent_cversion,
-            },
+            OpCode::CREATE_CONTAINER => Txn::CreateContainer { path, data, acl, parent_cversion },
+            OpCode::CREATE_TTL => Txn::CreateTtl { path, data, acl, parent_cversion, ttl_ms },
+            _ => Txn::Create { path, data, acl, ephemeral: mode.is_ephemeral(), parent_cversion },
         })
     }
 
     /// Checks whether a node with this many children may get another one.
     fn check_children(&self, parent: &str, children: u32) -> Result<(), ErrorCode> {
         for limit in &self.settings.limits {
-            let is_full = limit
-                .children
-                .is_some_and(|max| u64::from(children) >= max.get());
+            let is_full = limit.children.is_some_and(|max| u64::from(children) >= max.get());
             if is_full && limit.covers(parent) && limit.applies_to(&self.request.auth) {
                 return Err(ErrorCode::QUOTA_EXCEEDED);
             }

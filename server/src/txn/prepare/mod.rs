@@ -77,12 +77,7 @@ impl Preparer {
     /// A preparer without proposed changes.
     #[must_use]
     pub fn new(settings: PrepareSettings) -> Self {
-        Preparer {
-            settings,
-            ensemble: None,
-            changes: Changes::default(),
-            refusal: None,
-        }
+        Preparer { settings, ensemble: None, changes: Changes::default(), refusal: None }
     }
 
     /// Turns a request into the transaction at `zxid`; a refused request into an error transaction.
@@ -130,11 +125,7 @@ impl Preparer {
         match prepared {
             Ok(txn) => {
                 session::set_step_header(&mut header, &txn);
-                TxnEntry {
-                    header,
-                    txn,
-                    digest: self.digest(db),
-                }
+                TxnEntry { header, txn, digest: self.digest(db) }
             }
             Err(err) => {
                 header.op = OpCode::ERROR;
@@ -172,26 +163,12 @@ impl Preparer {
             }
             Some(version) => {
                 let version = version.wrapping_add(1);
-                let txn = Txn::SetData {
-                    path,
-                    data,
-                    version,
-                };
+                let txn = Txn::SetData { path, data, version };
                 (OpCode::SET_DATA, txn)
             }
         };
-        let header = TxnHeader {
-            client_id: SessionId(0),
-            cxid: Xid(0),
-            zxid,
-            time: now,
-            op,
-        };
-        TxnEntry {
-            header,
-            txn,
-            digest: self.digest(db),
-        }
+        let header = TxnHeader { client_id: SessionId(0), cxid: Xid(0), zxid, time: now, op };
+        TxnEntry { header, txn, digest: self.digest(db) }
     }
 
     /// The tree's digest after all proposed changes.
@@ -256,10 +233,7 @@ struct PrepareContext<'a, 'r> {
 /// Whether a request is refused if its session has moved. All are, except those that begin or end a
 /// session and the ensemble's own. Source: `PrepRequestProcessor.java` pRequest.
 fn needs_session(op: OpCode) -> bool {
-    !matches!(
-        op,
-        OpCode::CREATE_SESSION | OpCode::CLOSE_SESSION | OpCode::DELETE_CONTAINER
-    )
+    !matches!(op, OpCode::CREATE_SESSION | OpCode::CLOSE_SESSION | OpCode::DELETE_CONTAINER)
 }
 
 fn marshalling_error(_: JuteError) -> ErrorCode {

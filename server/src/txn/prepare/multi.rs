@@ -53,9 +53,7 @@ impl<'r> PrepareContext<'_, 'r> {
     /// Undoes the parts so far. Returns the bytes that they had spent of a refusal's budget.
     fn roll_back(&mut self, refusal_before: Refusal) -> usize {
         self.changes.roll_back(self.zxid);
-        self.refusal
-            .as_mut()
-            .map_or(0, |it| it.refund(refusal_before))
+        self.refusal.as_mut().map_or(0, |it| it.refund(refusal_before))
     }
 
     fn prepare_part(

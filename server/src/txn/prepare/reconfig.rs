@@ -87,11 +87,7 @@ impl<'r> PrepareContext<'_, 'r> {
         let data = next.to_string().into_bytes();
         node.set_data(CONFIG_NODE, Some(&data), -1, self.zxid, self.now);
         self.push(CONFIG_NODE, node);
-        Ok(Txn::SetData {
-            path: CONFIG_NODE.into(),
-            data: Some(data.into()),
-            version: -1,
-        })
+        Ok(Txn::SetData { path: CONFIG_NODE.into(), data: Some(data.into()), version: -1 })
     }
 }
 
@@ -138,10 +134,7 @@ fn parse_joiner(text: &str) -> Result<Member, ErrorCode> {
     let id = key.rsplit('.').next().unwrap_or_default().trim();
     let id = id.parse().map_err(|_| ErrorCode::MARSHALLING_ERROR)?;
     let member = Member::parse(ServerId(id), value.trim(), true);
-    member
-        .ok()
-        .filter(|member| member.client.is_some())
-        .ok_or(ErrorCode::BAD_ARGUMENTS)
+    member.ok().filter(|member| member.client.is_some()).ok_or(ErrorCode::BAD_ARGUMENTS)
 }
 
 /// The members' addresses, except those that every machine has. Source: `QuorumPeer.java`
@@ -180,9 +173,7 @@ impl Addresses {
     fn conflicts_with(&self, member: &Member) -> bool {
         addresses_of(member).any(|address| {
             let (first, last) = (ServerId(i64::MIN), ServerId(i64::MAX));
-            let mut claims = self
-                .claims
-                .range((address.clone(), first)..=(address, last));
+            let mut claims = self.claims.range((address.clone(), first)..=(address, last));
             claims.any(|((_, id), _)| *id != member.id)
         })
     }
@@ -191,16 +182,12 @@ impl Addresses {
 fn addresses_of(member: &Member) -> impl Iterator<Item = HostPort> {
     let peers = member.addresses.iter();
     let peers = peers.flat_map(|address| [address.quorum(), address.election()]);
-    peers
-        .chain(member.client.clone())
-        .filter(|address| !is_wildcard_or_loopback(&address.host))
+    peers.chain(member.client.clone()).filter(|address| !is_wildcard_or_loopback(&address.host))
 }
 
 fn is_wildcard_or_loopback(host: &str) -> bool {
     let number = host.parse::<core::net::IpAddr>();
-    number.map_or(host == "localhost", |ip| {
-        ip.is_unspecified() || ip.is_loopback()
-    })
+    number.map_or(host == "localhost", |ip| ip.is_unspecified() || ip.is_loopback())
 }
 
 #[cfg(test)]
@@ -228,10 +215,7 @@ mod tests {
 
     #[test]
     fn members_leave_join_and_change_in_one_request() {
-        let next = change(
-            "server.4=d:2888:3888;2181, server.3=c:2888:3888:participant;2181",
-            "1",
-        );
+        let next = change("server.4=d:2888:3888;2181, server.3=c:2888:3888:participant;2181", "1");
         assert_eq!(
             next.expect("a change"),
             "server.2=b:2888:3888:participant;0.0.0.0:2181\n\
@@ -260,10 +244,7 @@ mod tests {
         };
         assert!(joining("h").is_ok());
         let next = change("server.1=x:1:2;3,server.4=a:2888:3888;2181", "");
-        assert!(
-            next.is_ok(),
-            "an address is free once its member has another"
-        );
+        assert!(next.is_ok(), "an address is free once its member has another");
     }
 
     #[test]

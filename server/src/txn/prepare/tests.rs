@@ -47,10 +47,8 @@ impl Leader {
         };
         self.zxid += 1;
         let (zxid, now) = (Zxid(self.zxid), WallMs(self.zxid));
-        let prepared = self
-            .preparer
-            .prepare(&self.db, &request, self.session, zxid, now)
-            .into_owned();
+        let prepared =
+            self.preparer.prepare(&self.db, &request, self.session, zxid, now).into_owned();
         self.waiting.push(prepared.clone());
         prepared.txn
     }
@@ -67,36 +65,21 @@ impl Leader {
     fn apply_waiting(&mut self) {
         for entry in std::mem::take(&mut self.waiting) {
             let applied = self.db.apply(&entry, &mut Vec::new(), &mut Watches::new());
-            assert!(
-                !matches!(applied.digest, DigestCheck::Mismatch { .. }),
-                "{entry:?}"
-            );
+            assert!(!matches!(applied.digest, DigestCheck::Mismatch { .. }), "{entry:?}");
         }
     }
 }
 
 fn creation(path: &str, flags: i32) -> CreateRequest {
-    CreateRequest {
-        path: path.to_owned(),
-        data: None,
-        acl: open_unsafe(),
-        flags,
-    }
+    CreateRequest { path: path.to_owned(), data: None, acl: open_unsafe(), flags }
 }
 
 fn version(path: &str, version: i32) -> PathVersion {
-    PathVersion {
-        path: path.to_owned(),
-        version,
-    }
+    PathVersion { path: path.to_owned(), version }
 }
 
 fn set_data(path: &str, version: i32) -> SetDataRequest {
-    SetDataRequest {
-        path: path.to_owned(),
-        data: Some(Bytes::from_static(b"d")),
-        version,
-    }
+    SetDataRequest { path: path.to_owned(), data: Some(Bytes::from_static(b"d")), version }
 }
 
 fn error(err: ErrorCode) -> Txn<'static> {
@@ -179,10 +162,7 @@ fn a_new_access_list_applies_to_later_requests() {
     leader.create("/a", 0);
     let closed = SetAclRequest {
         path: "/a".to_owned(),
-        acl: vec![Acl {
-            perms: Perms::READ,
-            id: Id::new("world", "anyone"),
-        }],
+        acl: vec![Acl { perms: Perms::READ, id: Id::new("world", "anyone") }],
         version: -1,
     };
     leader.ask(OpCode::SET_ACL, &closed);
@@ -204,16 +184,12 @@ fn closing_a_session_also_deletes_nodes_whose_creation_is_not_applied_yet() {
     leader.ask(OpCode::DELETE, &version("/a", -1));
     let close = leader.ask_from(7, OpCode::CLOSE_SESSION, Vec::new());
     let paths = vec!["/b".to_owned(), "/c".to_owned()];
-    let expected = Txn::CloseSession {
-        paths_to_delete: Some(paths),
-    };
+    let expected = Txn::CloseSession { paths_to_delete: Some(paths) };
     assert_eq!(close, expected);
     leader.apply_waiting();
     assert!(leader.db.tree.get("/p").is_some());
     let nobody = leader.ask_from(0, OpCode::CLOSE_SESSION, Vec::new());
-    let none = Txn::CloseSession {
-        paths_to_delete: Some(Vec::new()),
-    };
+    let none = Txn::CloseSession { paths_to_delete: Some(Vec::new()) };
     assert_eq!(nobody, none);
 }
 
@@ -343,10 +319,7 @@ fn a_sequence_counter_stays_at_its_maximum_with_correct_digests() {
     let mut leader = Leader::new();
     leader.create("/a", 0);
     let first = &mut leader.waiting[0];
-    if let Txn::Create {
-        parent_cversion, ..
-    } = &mut first.txn
-    {
+    if let Txn::Create { parent_cversion, .. } = &mut first.txn {
         (*parent_cversion, first.digest) = (i32::MAX, None);
     }
     leader.apply_waiting();
@@ -444,9 +417,8 @@ fn writes_below_an_unreadable_quota_limit_are_refused() {
         let mut leader = with_quota(limits, b"count=0,bytes=0");
         let err = ErrorCode::MARSHALLING_ERROR;
         assert_eq!(leader.create("/a/b", 0), Txn::Error { err });
-        let multi = MultiRequest {
-            ops: vec![WriteOp::Create(OpCode::CREATE, creation("/a/b", 0))],
-        };
+        let multi =
+            MultiRequest { ops: vec![WriteOp::Create(OpCode::CREATE, creation("/a/b", 0))] };
         assert_eq!(leader.ask(OpCode::MULTI, &multi), Txn::Error { err });
     }
 }
@@ -479,10 +451,7 @@ fn a_null_path_is_a_marshalling_error_and_an_empty_one_a_bad_argument() {
     let mut leader = Leader::new();
     let empty = creation("", 0).to_vec();
     let err = ErrorCode::BAD_ARGUMENTS;
-    assert_eq!(
-        leader.ask_from(7, OpCode::CREATE, empty.clone()),
-        Txn::Error { err }
-    );
+    assert_eq!(leader.ask_from(7, OpCode::CREATE, empty.clone()), Txn::Error { err });
     let mut null = empty;
     null[..4].copy_from_slice(&(-1_i32).to_be_bytes());
     let err = ErrorCode::MARSHALLING_ERROR;
@@ -513,36 +482,23 @@ fn a_local_session_may_do_all_but_create_ephemeral_nodes() {
 fn a_moved_session_is_reported_before_any_other_error() {
     let mut leader = Leader::new();
     leader.session = SessionCheck::Moved;
-    let moved = Txn::Error {
-        err: ErrorCode::SESSION_MOVED,
-    };
+    let moved = Txn::Error { err: ErrorCode::SESSION_MOVED };
     assert_eq!(leader.create("", 99), moved);
-    assert_eq!(
-        leader.ask(OpCode::MULTI, &MultiRequest { ops: Vec::new() }),
-        moved
-    );
+    assert_eq!(leader.ask(OpCode::MULTI, &MultiRequest { ops: Vec::new() }), moved);
 }
 
 #[test]
 fn an_invalid_access_list_is_reported_first_and_a_valid_one_is_expanded_only_with_permission() {
-    let acl = |scheme: &str, id: &str| Acl {
-        perms: Perms::ALL,
-        id: Id::new(scheme, id),
-    };
+    let acl = |scheme: &str, id: &str| Acl { perms: Perms::ALL, id: Id::new(scheme, id) };
     let mut leader = Leader::new();
     for (path, owner) in [("/mine", "0:x"), ("/theirs", "other:x")] {
         let mut create = creation(path, 0);
         create.acl = vec![acl("digest", owner)];
         leader.ask(OpCode::CREATE, &create);
     }
-    leader.auth = (0..1_000)
-        .map(|n| Id::new("digest", format!("{n}:x")))
-        .collect();
+    leader.auth = (0..1_000).map(|n| Id::new("digest", format!("{n}:x"))).collect();
     // Each entry expands to a thousand, more than a list may have.
-    let long = (0..1_000).map(|perms| Acl {
-        perms: Perms(perms),
-        id: Id::new("auth", ""),
-    });
+    let long = (0..1_000).map(|perms| Acl { perms: Perms(perms), id: Id::new("auth", "") });
     let long: Vec<Acl> = long.collect();
     let wrong = vec![acl("nonsense", "")];
     for (path, list, err) in [
@@ -552,11 +508,7 @@ fn an_invalid_access_list_is_reported_first_and_a_valid_one_is_expanded_only_wit
         ("/none", &long, ErrorCode::NO_NODE),
         ("/none", &wrong, ErrorCode::INVALID_ACL),
     ] {
-        let set_acl = SetAclRequest {
-            path: path.to_owned(),
-            acl: list.clone(),
-            version: -1,
-        };
+        let set_acl = SetAclRequest { path: path.to_owned(), acl: list.clone(), version: -1 };
         assert_eq!(leader.ask(OpCode::SET_ACL, &set_acl), error(err), "{path}");
         let mut create = creation(&format!("{path}/child"), 0);
         create.acl = list.clone();
@@ -595,10 +547,7 @@ fn a_refusal_allows_only_small_access_lists() {
     leader.preparer.set_refuses_data(true);
     let mut set = |bytes| {
         let id = Id::new("digest", format!("user:{}", "x".repeat(bytes)));
-        let acl = vec![Acl {
-            perms: Perms::READ,
-            id,
-        }];
+        let acl = vec![Acl { perms: Perms::READ, id }];
         let (path, version) = ("/".to_owned(), -1);
         leader.ask(OpCode::SET_ACL, &SetAclRequest { path, acl, version })
     };
@@ -611,9 +560,7 @@ fn a_refusal_logs_no_parts_of_a_large_failed_multi() {
     let mut leader = Leader::new();
     leader.create("/a", 0);
     leader.preparer.set_refuses_data(true);
-    let ops = (0..500)
-        .map(|_| WriteOp::Delete(version("/a", -1)))
-        .collect();
+    let ops = (0..500).map(|_| WriteOp::Delete(version("/a", -1))).collect();
     let failed = leader.ask(OpCode::MULTI, &MultiRequest { ops });
     assert_eq!(failed, error(ErrorCode::NO_NODE));
     assert_eq!(leader.create("/a", 0), error(ErrorCode::NODE_EXISTS));
@@ -643,10 +590,7 @@ fn a_failed_multi_spends_nothing_of_a_refusals_budget() {
 fn auth_entries_do_not_make_a_large_request_too_long_for_followers() {
     let mut leader = Leader::new();
     leader.auth = [Id::new("digest", "x".repeat(15_000) + ":hash")].into();
-    let entry = |number: i32| Acl {
-        perms: Perms::ALL,
-        id: Id::new("auth", number.to_string()),
-    };
+    let entry = |number: i32| Acl { perms: Perms::ALL, id: Id::new("auth", number.to_string()) };
     let request = CreateRequest {
         data: Some(vec![0; 8_000_000].into()),
         acl: (0..4_200).map(entry).collect(),

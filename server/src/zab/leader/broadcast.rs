@@ -171,20 +171,12 @@ impl Leader {
         let followers = learners.filter(|learner| learner.role == Role::Participant);
         let followers = followers.map(|learner| (learner.id, learner.acked));
         let durable = followers.chain([(core.settings.me, core.history.durable())]);
-        let has = |id, at| {
-            durable
-                .clone()
-                .any(|(other, zxid)| other == id && zxid >= at)
-        };
+        let has = |id, at| durable.clone().any(|(other, zxid)| other == id && zxid >= at);
         // The highest position above `committed` that a quorum has.
         let furthest = |a_quorum_has: &dyn Fn(Zxid) -> bool| {
             let positions = durable.clone().map(|(_, zxid)| zxid);
             positions.fold(core.history.committed(), |furthest, at| {
-                if at > furthest && a_quorum_has(at) {
-                    at
-                } else {
-                    furthest
-                }
+                if at > furthest && a_quorum_has(at) { at } else { furthest }
             })
         };
         let active = &core.configs.active().membership;
@@ -193,10 +185,7 @@ impl Leader {
             Some(_) => furthest(&|at| core.configs.is_quorum_of(|id| has(id, at))),
             None => active_quorum,
         };
-        CommitLimit {
-            active_quorum,
-            both_quorums,
-        }
+        CommitLimit { active_quorum, both_quorums }
     }
 }
 

@@ -15,11 +15,7 @@ impl Leader {
         }
         // Followers that no longer acknowledge must not delay the handover by more than a tick.
         self.hand_over_deadline = Some(now.plus(core.settings.tick_ms));
-        if core.history.pending().is_empty() {
-            self.resign(core)
-        } else {
-            Next::Stay
-        }
+        if core.history.pending().is_empty() { self.resign(core) } else { Next::Stay }
     }
 
     /// The member that would be elected without us, and the end of its log. `None` if the other
@@ -28,30 +24,18 @@ impl Leader {
         if !self.is_broadcasting() {
             return None;
         }
-        let others = || {
-            self.synced_followers()
-                .filter(|(id, _)| *id != core.settings.me)
-        };
-        if !core
-            .configs
-            .is_quorum_of(|id| others().any(|(other, _)| other == id))
-        {
+        let others = || self.synced_followers().filter(|(id, _)| *id != core.settings.me);
+        if !core.configs.is_quorum_of(|id| others().any(|(other, _)| other == id)) {
             return None;
         }
         let membership = &core.configs.active().membership;
-        others()
-            .filter(|(id, _)| membership.may_lead(*id))
-            .max_by_key(|(id, acked)| (*acked, *id))
+        others().filter(|(id, _)| membership.may_lead(*id)).max_by_key(|(id, acked)| (*acked, *id))
     }
 
     pub(super) fn resign(&mut self, core: &Core) -> Next {
         self.hand_over_deadline = None;
         match self.successor(core) {
-            Some((id, zxid)) => Next::Resign(Candidate {
-                epoch: core.history_epoch(),
-                zxid,
-                id,
-            }),
+            Some((id, zxid)) => Next::Resign(Candidate { epoch: core.history_epoch(), zxid, id }),
             // The followers have disconnected meanwhile: continue to lead.
             None => Next::Stay,
         }

@@ -54,10 +54,7 @@ impl Leader {
             learner.stage = Stage::AwaitingEpochAck;
             out.push(Output::ToLearner {
                 conn,
-                message: LeaderMessage::Info {
-                    epoch: self.epoch,
-                    is_cumulative: true,
-                },
+                message: LeaderMessage::Info { epoch: self.epoch, is_cumulative: true },
             });
         }
     }
@@ -93,10 +90,7 @@ impl Leader {
                 self.electing.insert(learner.id);
             }
         }
-        if matches!(
-            self.progress,
-            Progress::Synchronization | Progress::Broadcast
-        ) {
+        if matches!(self.progress, Progress::Synchronization | Progress::Broadcast) {
             self.synchronise(core, now, conn, SyncEvent::Start(last_logged), out);
         }
         self.advance(core, now, out)
@@ -125,7 +119,6 @@ impl Leader {
             leader: core.settings.me,
             is_serving: self.is_broadcasting(),
         };
-        self.learners
-            .synchronise(core, now, conn, &terms, step, out);
+        self.learners.synchronise(core, now, conn, &terms, step, out);
     }
 }

@@ -81,8 +81,7 @@ impl Leader {
 
     /// The member that should lead if we can't. Java's ensembles stay without a leader here.
     pub(super) fn better_candidate(&self) -> Option<Candidate> {
-        self.ahead
-            .filter(|_| self.progress == Progress::EpochProposed)
+        self.ahead.filter(|_| self.progress == Progress::EpochProposed)
     }
 
     fn is_broadcasting(&self) -> bool {
@@ -127,13 +126,7 @@ impl Leader {
     ) -> Next {
         self.learners.note_activity(now, conn);
         match message {
-            LearnerMessage::Info {
-                id,
-                role,
-                accepted_epoch,
-                config_version,
-                is_cumulative,
-            } => {
+            LearnerMessage::Info { id, role, accepted_epoch, config_version, is_cumulative } => {
                 // It must not return to an older configuration. Source: `LearnerHandler.java` run.
                 if config_version > core.configs.active().version.0 {
                     if !self.is_broadcasting() && core.configs.is_member(id) {
@@ -145,10 +138,9 @@ impl Leader {
                 learner.is_ours = is_cumulative;
                 self.register(core, now, conn, learner, accepted_epoch, out)
             }
-            LearnerMessage::AckEpoch {
-                last_logged,
-                current_epoch,
-            } => self.epoch_acked(core, now, conn, last_logged, current_epoch, out),
+            LearnerMessage::AckEpoch { last_logged, current_epoch } => {
+                self.epoch_acked(core, now, conn, last_logged, current_epoch, out)
+            }
             LearnerMessage::Ack { zxid } => self.acked(core, now, conn, zxid, out),
         }
     }
@@ -157,9 +149,7 @@ impl Leader {
     fn advance(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> Next {
         let me = core.settings.me;
         if self.progress == Progress::Discovery
-            && core
-                .configs
-                .is_quorum_of(|id| self.connecting.contains(&id))
+            && core.configs.is_quorum_of(|id| self.connecting.contains(&id))
         {
             self.progress = Progress::EpochProposed;
             self.deadline = now.plus(core.settings.init_limit_ms());
@@ -209,16 +199,10 @@ impl Leader {
         }
         out.push(Output::Serve);
         for conn in self.learners.conns_in(|stage| stage == Stage::Synced) {
-            out.push(Output::ToLearner {
-                conn,
-                message: LeaderMessage::UpToDate,
-            });
+            out.push(Output::ToLearner { conn, message: LeaderMessage::UpToDate });
         }
         if leader != core.settings.me {
-            return Next::Follow(
-                leader,
-                "the completed reconfiguration names a different leader",
-            );
+            return Next::Follow(leader, "the completed reconfiguration names a different leader");
         }
         Next::Stay
     }

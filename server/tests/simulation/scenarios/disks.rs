@@ -29,11 +29,7 @@ fn a_member_that_received_the_history_does_not_elect_one_without_it() {
 #[test]
 fn a_member_that_accepted_a_later_epoch_joins_a_leader_with_a_newer_one() {
     let log = txns(1, 5);
-    let mut sim = with_disks(
-        13,
-        &log,
-        [9, 1, 1].map(|epoch| Disk::with_log(epoch, 1, &log)),
-    );
+    let mut sim = with_disks(13, &log, [9, 1, 1].map(|epoch| Disk::with_log(epoch, 1, &log)));
     sim.start(1);
     sim.start(2);
     sim.converge();

@@ -64,10 +64,7 @@ fn an_observer_learns_but_does_not_count_for_a_quorum() {
     assert_eq!(sim.current_leader(), None);
     sim.start_all_and_converge();
     sim.write(1);
-    let expected = ZabState::Learning {
-        leader: server_id(sim.leader()),
-        serving: true,
-    };
+    let expected = ZabState::Learning { leader: server_id(sim.leader()), serving: true };
     assert_eq!(sim.zab(4).state(), expected);
 }
 
@@ -75,10 +72,7 @@ fn an_observer_learns_but_does_not_count_for_a_quorum() {
 fn observers_of_a_follower_receive_every_committed_transaction() {
     let mut crashed = 0;
     for seed in 0..20 {
-        let params = Params {
-            observer_masters: true,
-            ..Params::reliable(3, 2)
-        };
+        let params = Params { observer_masters: true, ..Params::reliable(3, 2) };
         let mut sim = started(params, 900 + seed);
         sim.write(5);
         // The observers must find another member when their follower crashes.

@@ -167,10 +167,7 @@ fn a_learner_reports_the_end_of_its_log_and_not_the_last_committed_transaction()
 fn an_installed_snapshot_replaces_the_list_of_committed_transactions() {
     // ZOOKEEPER-3526: the list of committed transactions ended before the leader's snapshot. The
     // leader truncated logs to the end of the list.
-    let params = Params {
-        recent_max: 3,
-        ..Params::reliable(5, 0)
-    };
+    let params = Params { recent_max: 3, ..Params::reliable(5, 0) };
     let mut sim = started(params, 55);
     sim.write(10);
     assert_eq!(sim.leader(), 4);
@@ -209,10 +206,7 @@ fn a_partially_synchronised_member_does_not_win_an_election_by_its_epoch() {
     sim.crash_machine(2);
     sim.run_for(2_000);
     sim.crash_machine(0);
-    assert!(
-        sim.members[0].disk.end() < log[59].zxid,
-        "fully synchronised"
-    );
+    assert!(sim.members[0].disk.end() < log[59].zxid, "fully synchronised");
     sim.start(0);
     sim.start(1);
     sim.converge();
@@ -265,10 +259,7 @@ fn an_interrupted_snapshot_installation_is_repeated() {
 #[test]
 fn an_exhausted_epoch_is_followed_by_the_next() {
     // ZOOKEEPER-1277: the counter must never overflow into the epoch.
-    let params = Params {
-        counter_max: 5,
-        ..Params::reliable(3, 0)
-    };
+    let params = Params { counter_max: 5, ..Params::reliable(3, 0) };
     let mut sim = started(params, 57);
     sim.write(23);
     assert!(sim.counters.elections >= 5 && sim.counters.exhausted_epochs >= 4);
@@ -287,10 +278,8 @@ fn an_exhausted_epoch_is_followed_by_the_next() {
 #[test]
 fn a_log_that_ends_at_the_largest_counter_continues_in_the_next_epoch() {
     // ZOOKEEPER-1277.
-    let log = [(u32::MAX - 1, 6), (u32::MAX, 7)].map(|(counter, value)| Txn {
-        zxid: Zxid::new(Epoch(1), counter),
-        value,
-    });
+    let log = [(u32::MAX - 1, 6), (u32::MAX, 7)]
+        .map(|(counter, value)| Txn { zxid: Zxid::new(Epoch(1), counter), value });
     let disks = [1, 2, 2].map(|len| Disk::with_log(1, 1, &log[..len]));
     let mut sim = with_acknowledged(58, &log, disks);
     sim.start_all_and_converge();

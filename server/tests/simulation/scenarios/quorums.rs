@@ -12,11 +12,7 @@ fn grouped(groups: &[&[(usize, i64)]]) -> Params {
 
 /// Seven voters in three groups. The last voter has no weight.
 fn three_groups(seed: u64) -> Simulation {
-    let params = grouped(&[
-        &[(0, 1), (1, 1), (2, 1)],
-        &[(3, 1), (4, 1)],
-        &[(5, 1), (6, 0)],
-    ]);
+    let params = grouped(&[&[(0, 1), (1, 1), (2, 1)], &[(3, 1), (4, 1)], &[(5, 1), (6, 0)]]);
     started(params, seed)
 }
 

@@ -7,10 +7,7 @@ use std::collections::BTreeSet;
 
 /// An ensemble of voters, with spare members on empty disks.
 fn with_spares(voters: usize, spares: usize, seed: u64) -> Simulation {
-    let params = Params {
-        spares: Some(spares),
-        ..Params::reliable(voters, 0)
-    };
+    let params = Params { spares: Some(spares), ..Params::reliable(voters, 0) };
     let mut sim = started(params, seed);
     // Spare members learn before a reconfiguration adds them.
     sim.run_for(5_000);
@@ -148,10 +145,7 @@ fn a_reconfiguration_needs_quorums_of_the_old_and_of_the_new_configuration() {
 fn a_learner_that_joins_during_a_reconfiguration_does_not_activate_the_proposed_configuration() {
     // Java sends the proposed configuration with NEWLEADER, and activates it with UPTODATE. Looking
     // members adopt it from the learner, and its quorum alone can elect a leader.
-    let params = Params {
-        spares: Some(3),
-        ..Params::reliable(3, 1)
-    };
+    let params = Params { spares: Some(3), ..Params::reliable(3, 1) };
     let mut sim = started(params, 85);
     sim.run_for(5_000);
     let leader = sim.leader();

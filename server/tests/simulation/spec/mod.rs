@@ -220,10 +220,7 @@ impl Spec {
             }
             _ => violations.push("Integrity"),
         }
-        if before
-            .last()
-            .is_some_and(|last| last.zxid.epoch() > txn.zxid.epoch())
-        {
+        if before.last().is_some_and(|last| last.zxid.epoch() > txn.zxid.epoch()) {
             violations.push("GlobalPrimaryOrder");
         }
         into_result(violations)
@@ -243,9 +240,5 @@ impl Spec {
 }
 
 fn into_result(violations: Vec<&'static str>) -> Result<(), Violations> {
-    if violations.is_empty() {
-        Ok(())
-    } else {
-        Err(Violations(violations))
-    }
+    if violations.is_empty() { Ok(()) } else { Err(Violations(violations)) }
 }

@@ -21,11 +21,7 @@ impl Spec {
             ("GlobalPrimaryOrder", Spec::global_primary_order),
             ("PrimaryIntegrity", Spec::primary_integrity),
         ];
-        predicates
-            .into_iter()
-            .filter(|(_, holds)| !holds(self))
-            .map(|(name, _)| name)
-            .collect()
+        predicates.into_iter().filter(|(_, holds)| !holds(self)).map(|(name, _)| name).collect()
     }
 
     /// All pairs of different servers, in both orders.
@@ -93,9 +89,7 @@ impl Spec {
                 let position = positions.get(&(txn.zxid, txn.value)).copied();
                 let is_ordered =
                     position.is_none_or(|position| containing.is_some_and(|len| len <= position));
-                containing = containing
-                    .zip(position)
-                    .map(|(len, position)| len.max(position + 1));
+                containing = containing.zip(position).map(|(len, position)| len.max(position + 1));
                 is_ordered
             })
         })
@@ -143,10 +137,7 @@ impl Spec {
     fn new_parts(&self) -> impl Iterator<Item = (&Server, usize)> {
         self.servers.iter().enumerate().map(|(index, server)| {
             let before = self.servers[..index].last();
-            (
-                server,
-                before.map_or(0, |before| common_len(server, before)),
-            )
+            (server, before.map_or(0, |before| common_len(server, before)))
         })
     }
 
@@ -168,6 +159,5 @@ fn common_len(one: &Server, other: &Server) -> usize {
 /// The index of each committed transaction.
 fn positions(server: &Server) -> BTreeMap<(Zxid, u64), usize> {
     let txns = server.committed.iter().enumerate();
-    txns.map(|(index, txn)| ((txn.zxid, txn.value), index))
-        .collect()
+    txns.map(|(index, txn)| ((txn.zxid, txn.value), index)).collect()
 }

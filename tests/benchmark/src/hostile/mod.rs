@@ -136,10 +136,8 @@ const SCENARIOS: [Scenario; 13] = [
 
 /// Runs the scenarios, or the one with this name.
 pub(crate) fn run(programs: &Programs, only: Option<&str>) -> Outcome {
-    let chosen: Vec<_> = SCENARIOS
-        .iter()
-        .filter(|scenario| only.is_none_or(|only| only == scenario.name))
-        .collect();
+    let chosen: Vec<_> =
+        SCENARIOS.iter().filter(|scenario| only.is_none_or(|only| only == scenario.name)).collect();
     if chosen.is_empty() {
         let names = SCENARIOS.map(|scenario| scenario.name).join(", ");
         return Err(format!("unknown scenario; the scenarios are {names}"));
@@ -159,11 +157,7 @@ pub(crate) fn run(programs: &Programs, only: Option<&str>) -> Outcome {
             costs.write_p99.as_millis(),
             costs.growth_bytes >> 20,
             scenario.limit,
-            if scenario.limit.holds(&costs) {
-                "yes"
-            } else {
-                "no"
-            }
+            if scenario.limit.holds(&costs) { "yes" } else { "no" }
         );
     }
     Ok(())

@@ -55,10 +55,7 @@ pub(crate) fn send_long_access_lists(trial: &mut Trial) -> Outcome<Connections> 
         bytes += 3 * size_of::<i32>() + SCHEME.len() + id.len();
         ids.push(id);
     }
-    let mut acl = ids
-        .iter()
-        .map(|id| (ALL, SCHEME, id.as_str()))
-        .collect::<Vec<_>>();
+    let mut acl = ids.iter().map(|id| (ALL, SCHEME, id.as_str())).collect::<Vec<_>>();
     let mut client = ReconnectingClient::new(trial.leader().client);
     client.create("/hostile", b"")?;
     trial.measure()?;

@@ -46,11 +46,7 @@ impl Trial {
     pub(crate) fn new(programs: &Programs) -> Outcome<Self> {
         let ensemble = start(programs, "SSS", CONFIG)?;
         let leader = ensemble.leader()?;
-        Ok(Trial {
-            ensemble,
-            leader,
-            measurement: None,
-        })
+        Ok(Trial { ensemble, leader, measurement: None })
     }
 
     pub(crate) fn leader(&self) -> &Server {

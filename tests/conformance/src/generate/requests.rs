@@ -22,12 +22,7 @@ pub(super) fn read(op: i32, path: Field, watch: u8) -> Request {
     Request::new(op, vec![path, Field::Byte(watch)])
 }
 
-const CREATES: [i32; 4] = [
-    op::CREATE,
-    op::CREATE2,
-    op::CREATE_CONTAINER,
-    op::CREATE_TTL,
-];
+const CREATES: [i32; 4] = [op::CREATE, op::CREATE2, op::CREATE_CONTAINER, op::CREATE_TTL];
 /// `CreateMode.java` PERSISTENT_WITH_TTL and PERSISTENT_SEQUENTIAL_WITH_TTL.
 const TTL_FLAGS: [i32; 2] = [5, 6];
 
@@ -68,11 +63,7 @@ impl Generator {
         } else if within(acls) {
             Request::new(op::GET_ACL, vec![self.path()])
         } else if within(multis) {
-            if self.once_in(4) {
-                self.multi_read()
-            } else {
-                self.multi()
-            }
+            if self.once_in(4) { self.multi_read() } else { self.multi() }
         } else if within(10) {
             self.set_data()
         } else if within(8) {
@@ -134,11 +125,7 @@ impl Generator {
     }
 
     fn set_data(&mut self) -> Request {
-        let fields = vec![
-            self.path(),
-            Field::Text(self.data()),
-            Field::Int(self.version()),
-        ];
+        let fields = vec![self.path(), Field::Text(self.data()), Field::Int(self.version())];
         Request::new(op::SET_DATA, fields)
     }
 
@@ -158,12 +145,7 @@ impl Generator {
                 Request::new(op::GET_EPHEMERALS, vec![prefix.into()])
             }
             _ => {
-                let op = self.any(&[
-                    op::EXISTS,
-                    op::GET_DATA,
-                    op::GET_CHILDREN,
-                    op::GET_CHILDREN2,
-                ]);
+                let op = self.any(&[op::EXISTS, op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2]);
                 let watch = self.any(&[0, 0, 1]);
                 read(op, path, watch)
             }
@@ -174,12 +156,7 @@ impl Generator {
         let path = self.path();
         match self.rng.u8(..12) {
             0..4 => {
-                let op = self.any(&[
-                    op::EXISTS,
-                    op::GET_DATA,
-                    op::GET_CHILDREN,
-                    op::GET_CHILDREN2,
-                ]);
+                let op = self.any(&[op::EXISTS, op::GET_DATA, op::GET_CHILDREN, op::GET_CHILDREN2]);
                 read(op, path, 1)
             }
             4..8 => {
@@ -335,11 +312,7 @@ impl Generator {
     /// Reads or changes the limits and counts of a quota.
     fn quota_request(&mut self) -> Request {
         let name = self.any(&QUOTA_NODES);
-        let data = if name.ends_with("stats") {
-            self.any(&COUNTS)
-        } else {
-            self.any(&LIMITS)
-        };
+        let data = if name.ends_with("stats") { self.any(&COUNTS) } else { self.any(&LIMITS) };
         let data = Some(data.to_vec());
         let path: Field = name.into();
         match self.rng.u8(..6) {
@@ -372,20 +345,7 @@ impl Generator {
             8 => {
                 // Unknown types. Those that only servers use are left out: Java accepts them from
                 // clients, this project's server does not.
-                let op = self.any(&[
-                    0,
-                    10,
-                    13,
-                    23,
-                    99,
-                    108,
-                    1000,
-                    -1,
-                    -2,
-                    -12,
-                    i32::MIN,
-                    i32::MAX,
-                ]);
+                let op = self.any(&[0, 10, 13, 23, 99, 108, 1000, -1, -2, -12, i32::MIN, i32::MAX]);
                 Request::new(op, vec![self.path()])
             }
             9 => {

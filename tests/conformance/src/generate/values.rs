@@ -4,19 +4,11 @@ use super::{Focus, Generator};
 use crate::request::Field;
 
 /// The nodes of a sequence. They are few, so that requests affect each other.
-pub(super) const NAMES: [&str; 9] = [
-    "~", "~/a", "~/a/b", "~/a/b/c", "~/b", "~/b/a", "~/c", "~/e", "~/e/x",
-];
+pub(super) const NAMES: [&str; 9] =
+    ["~", "~/a", "~/a/b", "~/a/b/c", "~/b", "~/b/a", "~/c", "~/e", "~/e/x"];
 /// Nodes that all sequences share.
-const SHARED: [&str; 7] = [
-    "/",
-    "/zookeeper",
-    "/zookeeper/quota",
-    "/zookeeper/config",
-    "",
-    "//",
-    "/zookeeper/",
-];
+const SHARED: [&str; 7] =
+    ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config", "", "//", "/zookeeper/"];
 /// The limits of the ranges that paths may not contain. Source: `PathUtils.java` validatePath.
 const CHARACTERS: [&[u8]; 30] = [
     b"\0",
@@ -78,11 +70,7 @@ impl Generator {
         if self.is_exclusive && self.once_in(10) {
             return self.any(&SHARED).into();
         }
-        let edge_case = if self.focus == Focus::Malformed {
-            6
-        } else {
-            60
-        };
+        let edge_case = if self.focus == Focus::Malformed { 6 } else { 60 };
         if self.once_in(edge_case) {
             return self.edge_case_path();
         }

@@ -53,13 +53,7 @@ fn archive_and_restore(suite: &Suite, elsewhere: &Kube) -> Outcome {
     wait_for_archiving(kube, "ArchivingFailed", "403")?;
     apply_secrets(kube, NEW_SECRET)?;
     // A changed pod makes the kubelet read the Secret now, instead of within a minute.
-    kube.run(&[
-        "annotate",
-        "pods",
-        "--selector",
-        &selector(NAME),
-        "secret=new",
-    ])?;
+    kube.run(&["annotate", "pods", "--selector", &selector(NAME), "secret=new"])?;
     wait_for_archiving(kube, "Archiving", "")?;
     suite.wait_until_ready(NAME)?.ensure_same_pods(&ensemble)?;
 
@@ -97,12 +91,13 @@ fn cluster(name: &str, field: &str, value: Value) -> Value {
 fn start_s3(suite: &Suite, secret: &str) -> Outcome<Background> {
     let root = suite.directory().join("s3");
     fs::create_dir_all(root.join("backups")).map_err(|error| error.to_string())?;
-    let mut command = suite
-        .environment
-        .command(suite.environment.s3_server.as_ref()?);
-    command
-        .args(["--host", "0.0.0.0", "--port", S3_PORT])
-        .args(["--access-key", "zookeeper", "--secret-key", secret]);
+    let mut command = suite.environment.command(suite.environment.s3_server.as_ref()?);
+    command.args(["--host", "0.0.0.0", "--port", S3_PORT]).args([
+        "--access-key",
+        "zookeeper",
+        "--secret-key",
+        secret,
+    ]);
     Background::start(command.arg(root))
 }
 
@@ -131,9 +126,7 @@ fn apply_secrets(kube: &Kube, s3_secret: &str) -> Outcome {
 
 fn accident(suite: &Suite, action: &str, address: &str) -> Command {
     let mut command = suite.environment.script("accident.py");
-    command
-        .args([action, address])
-        .arg(suite.directory().join(MODEL));
+    command.args([action, address]).arg(suite.directory().join(MODEL));
     command
 }
 
@@ -164,18 +157,14 @@ fn back_up_on_demand(kube: &Kube) -> Outcome {
     wait_until("the backup is completed", READY_TIMEOUT, || {
         let status = &kube.get(&["zookeeperbackup", "now"])?["status"];
         let has_size = status["sizeBytes"].as_u64() > Some(0);
-        ensure(status["phase"] == "Completed" && has_size, || {
-            status.to_string()
-        })
+        ensure(status["phase"] == "Completed" && has_size, || status.to_string())
     })
 }
 
 /// The archiver hangs and the operator is killed. Once a new operator has chosen another archiver, the old one is
 /// killed. It starts again as a second archiver.
 fn replace_the_archiver(kube: &Kube, ensemble: &Ensemble) -> Outcome {
-    let old = wait_until("a member archives", READY_TIMEOUT, || {
-        archiver(kube, ensemble)
-    })?;
+    let old = wait_until("a member archives", READY_TIMEOUT, || archiver(kube, ensemble))?;
     let pid = server_pid(&old.uid)?;
     signal("-STOP", &[pid])?;
     let options = ["--grace-period=0", "--force"];
@@ -214,8 +203,6 @@ fn wait_until_archived(kube: &Kube, ensemble: &Ensemble, zxid: u64) -> Outcome {
         let archive = &member_report(&archiver(kube, ensemble)?.uid)?["archive"];
         let last = archive["restorable"]["until"]["zxid"].as_str();
         let last = last.and_then(|last| u64::from_str_radix(last.strip_prefix("0x")?, 16).ok());
-        ensure(last >= Some(zxid) && archive["gaps"] == json!([]), || {
-            archive.to_string()
-        })
+        ensure(last >= Some(zxid) && archive["gaps"] == json!([]), || archive.to_string())
     })
 }

@@ -27,13 +27,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let outcome = check(suite);
     kube.run(&["delete", "zk", NAME, "--timeout=60s"])?;
     let definitions = definitions(suite)?;
-    kube.run(&[
-        "delete",
-        "--wait=false",
-        "--ignore-not-found",
-        "--filename",
-        &definitions,
-    ])?;
+    kube.run(&["delete", "--wait=false", "--ignore-not-found", "--filename", &definitions])?;
     outcome
 }
 
@@ -51,17 +45,8 @@ fn check(suite: &Suite) -> Outcome {
     })?;
     let definitions = definitions(suite)?;
     kube.run(&["apply", "--server-side", "--filename", &definitions])?;
-    kube.run(&[
-        "wait",
-        "--for=condition=Established",
-        "--filename",
-        &definitions,
-    ])?;
-    let program = suite
-        .environment
-        .cert_manager
-        .as_ref()?
-        .join("cert-manager");
+    kube.run(&["wait", "--for=condition=Established", "--filename", &definitions])?;
+    let program = suite.environment.cert_manager.as_ref()?.join("cert-manager");
     let mut program = suite.environment.command(program);
     let controller = Background::start(program.env("KUBECONFIG", &suite.environment.kubeconfig))?;
     for object in issuers() {
@@ -71,10 +56,7 @@ fn check(suite: &Suite) -> Outcome {
     result.map_err(|error| {
         let log = controller.output().unwrap_or_default();
         let end = log.len().saturating_sub(4000);
-        format!(
-            "{error}\nthe end of cert-manager's log:\n{}",
-            log.get(end..).unwrap_or(&log)
-        )
+        format!("{error}\nthe end of cert-manager's log:\n{}", log.get(end..).unwrap_or(&log))
     })
 }
 
@@ -88,11 +70,7 @@ fn issuers() -> [Value; 3] {
     [
         object("Issuer", "self-signed", json!({"selfSigned": {}})),
         object("Certificate", "company", authority),
-        object(
-            "Issuer",
-            "company",
-            json!({"ca": {"secretName": "company"}}),
-        ),
+        object("Issuer", "company", json!({"ca": {"secretName": "company"}})),
     ]
 }
 
@@ -105,9 +83,7 @@ fn check_certificates(suite: &Suite) -> Outcome {
     let mut client = suite.environment.script("keep_session.py");
     let client = Background::start(client.arg(address).arg(&authorities))?;
     wait_until("a client is connected", PATIENCE, || {
-        ensure(client.output()? == "CONNECTED\n", || {
-            client.output().unwrap_or_default()
-        })
+        ensure(client.output()? == "CONNECTED\n", || client.output().unwrap_or_default())
     })?;
 
     renew(suite)?;
@@ -119,14 +95,9 @@ fn check_certificates(suite: &Suite) -> Outcome {
     // The operator adds the member through the same port.
     suite.kube.patch_spec(NAME, &json!({"observers": 1}))?;
     let after = suite.wait_until_ready(NAME)?;
-    ensure(after.members[..1] == before.members, || {
-        format!("{:?} was restarted", before.members)
-    })?;
+    ensure(after.members[..1] == before.members, || format!("{:?} was restarted", before.members))?;
     ensure(client.output()? == "CONNECTED\n", || {
-        format!(
-            "the client's connection was interrupted: {:?}",
-            client.output()
-        )
+        format!("the client's connection was interrupted: {:?}", client.output())
     })
 }
 
@@ -166,13 +137,7 @@ fn verify(suite: &Suite, ensemble: &Ensemble, authorities: &Path) -> Outcome {
     let address = format!("{}:2281", ensemble.members[0].address);
     let mut openssl = suite.environment.command("openssl");
     openssl
-        .args([
-            "s_client",
-            "-brief",
-            "-verify_return_error",
-            "-connect",
-            &address,
-        ])
+        .args(["s_client", "-brief", "-verify_return_error", "-connect", &address])
         .args(["-verify_hostname", &host, "-CAfile"])
         .arg(authorities);
     run_command(&mut openssl).map(drop)
@@ -183,13 +148,10 @@ fn renew(suite: &Suite) -> Outcome {
     let certificate = suite.kube.get(&["certificate", CERTIFICATE])?;
     let mut conditions = certificate["status"]["conditions"].clone();
     let now = certificate["status"]["notBefore"].clone();
-    conditions
-        .as_array_mut()
-        .ok_or("no conditions")?
-        .push(json!({
-            "type": "Issuing", "status": "True", "reason": "ManuallyTriggered",
-            "message": "Certificate re-issuance manually triggered", "lastTransitionTime": now,
-        }));
+    conditions.as_array_mut().ok_or("no conditions")?.push(json!({
+        "type": "Issuing", "status": "True", "reason": "ManuallyTriggered",
+        "message": "Certificate re-issuance manually triggered", "lastTransitionTime": now,
+    }));
     let patch = json!({"status": {"conditions": conditions}}).to_string();
     let patch = [
         "patch",

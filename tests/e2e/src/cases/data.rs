@@ -28,10 +28,9 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
         Ok(_) => Err("the verification did not notice a missing write".to_owned()),
         Err(error) => {
             let mut pods = ensemble.pods().into_iter();
-            ensure(
-                pods.all(|pod| error.contains(&format!("{pod}: c/n900000000"))),
-                || format!("the verification failed for another reason: {error}"),
-            )
+            ensure(pods.all(|pod| error.contains(&format!("{pod}: c/n900000000"))), || {
+                format!("the verification failed for another reason: {error}")
+            })
         }
     }
 }

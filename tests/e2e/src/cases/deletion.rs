@@ -27,22 +27,15 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let since = now();
     let operators = operator::pod_names(&suite.kube)?;
     operator::delete_pods(&suite.kube, &operators, &["--timeout=60s"])?;
-    wait_until(
-        "another operator pod reconciles",
-        Duration::from_secs(60),
-        || {
-            let pods = operator::pod_names(&suite.kube)?;
-            ensure(pods.iter().all(|pod| !operators.contains(pod)), || {
-                format!("the pods are {pods:?}")
-            })?;
-            let count = operator::reconcile_count(&suite.kube, &suite.environment)?;
-            ensure(count > 0, || "not yet".to_owned())
-        },
-    )?;
-    note!(
-        "  longest gap without an operator: {:.2} s",
-        writer.longest_gap(since)
-    );
+    wait_until("another operator pod reconciles", Duration::from_secs(60), || {
+        let pods = operator::pod_names(&suite.kube)?;
+        ensure(pods.iter().all(|pod| !operators.contains(pod)), || {
+            format!("the pods are {pods:?}")
+        })?;
+        let count = operator::reconcile_count(&suite.kube, &suite.environment)?;
+        ensure(count > 0, || "not yet".to_owned())
+    })?;
+    note!("  longest gap without an operator: {:.2} s", writer.longest_gap(since));
     let last = suite.wait_until_ready(NAME)?;
     last.ensure_same_volumes(&first)?;
     last.ensure_same_members(&current)?;
@@ -53,9 +46,8 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
 /// Deletes pods at the same time, and waits until new ones serve with the same volumes.
 fn delete(suite: &Suite, writer: &Writer, before: &Ensemble, pods: &[&str]) -> Outcome<Ensemble> {
     let members = pods.iter().map(|pod| before.member(pod));
-    let uids: Vec<&str> = members
-        .map(|member| member.map(|member| member.uid.as_str()))
-        .collect::<Outcome<_>>()?;
+    let uids: Vec<&str> =
+        members.map(|member| member.map(|member| member.uid.as_str())).collect::<Outcome<_>>()?;
     let (since, started) = (now(), Instant::now());
     let delete = ["delete", "pod", "--wait=false"];
     suite.kube.run(&[&delete, pods].concat())?;

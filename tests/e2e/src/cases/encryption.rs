@@ -25,10 +25,7 @@ struct Capture {
 
 impl Capture {
     fn start(environment: &Environment, directory: &Path) -> Outcome<Self> {
-        let mut capture = Capture {
-            processes: Vec::new(),
-            files: Vec::new(),
-        };
+        let mut capture = Capture { processes: Vec::new(), files: Vec::new() };
         for node in 1..=NODES {
             let file = directory.join(format!("node{node}.pcap"));
             let process = environment.node_process_id(node)?;
@@ -55,10 +52,7 @@ impl Capture {
     fn contains(&self, value: &str) -> Outcome<bool> {
         for file in &self.files {
             let bytes = fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
-            if bytes
-                .windows(value.len())
-                .any(|part| part == value.as_bytes())
-            {
+            if bytes.windows(value.len()).any(|part| part == value.as_bytes()) {
                 return Ok(true);
             }
         }
@@ -78,9 +72,7 @@ impl Drop for Capture {
 /// Saves the authorities that clients trust now, and returns the file.
 fn save_authorities(suite: &Suite) -> Outcome<PathBuf> {
     let decoded = r#"--output=go-template={{index .data "ca.crt" | base64decode}}"#;
-    let authorities = suite
-        .kube
-        .run(&["get", "secret", "demo-binding", decoded])?;
+    let authorities = suite.kube.run(&["get", "secret", "demo-binding", decoded])?;
     let file = suite.directory().join("ca.crt");
     fs::write(&file, authorities).map_err(|error| error.to_string())?;
     Ok(file)
@@ -92,7 +84,7 @@ pub(super) fn is_write_readable(suite: &Suite, ensemble: &Ensemble, node: &str) 
     let directory = tempfile::tempdir().map_err(|error| error.to_string())?;
     let capture = Capture::start(&suite.environment, directory.path())?;
     // Through a follower, so that the value also passes between members.
-    let follower = { ensemble.members.iter() }.find(|member| member.pod != ensemble.leader);
+    let follower = ensemble.members.iter().find(|member| member.pod != ensemble.leader);
     let address = &follower.ok_or("the ensemble has no follower")?.address;
     let value = format!("a-secret-in-{node}");
     let mut command = suite.environment.script("write_value.py");
@@ -140,9 +132,7 @@ fn deny_plaintext(suite: &Suite) -> Outcome {
                 format!("{plaintext}: {} answers {answer}", member.pod)
             })?;
             let answer = exchange_in_pod(&member.uid, "127.0.0.1:2181", b"srvr")?;
-            ensure(answer.contains("Mode:"), || {
-                format!("{} answers itself {answer}", member.pod)
-            })?;
+            ensure(answer.contains("Mode:"), || format!("{} answers itself {answer}", member.pod))?;
         }
     }
     Ok(())
@@ -175,9 +165,7 @@ fn replace_certificates(suite: &mut Suite, before: &Ensemble) -> Outcome {
             for of in ["members", "clients"] {
                 let trusted = new[of]["trusted"].as_array().map_or(0, Vec::len);
                 let is_new = new[of]["trusted"] != old[of]["trusted"];
-                ensure(trusted == 1 && is_new, || {
-                    format!("{} has {}", member.pod, new[of])
-                })?;
+                ensure(trusted == 1 && is_new, || format!("{} has {}", member.pod, new[of]))?;
             }
         }
         Ok(())
@@ -197,7 +185,7 @@ fn ensure_only_probes(environment: &Environment, address: &str) -> Outcome {
     }
     for path in ["/member", "/commands", "/commands/monitor"] {
         let page = get(environment, address, path);
-        let is_refused = { page.as_ref() }.is_err_and(|error| error.contains(" 403 "));
+        let is_refused = page.as_ref().is_err_and(|error| error.contains(" 403 "));
         ensure(is_refused, || format!("{address}{path}: {page:?}"))?;
     }
     Ok(())

@@ -26,10 +26,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let after = suite.ensemble()?;
     after.ensure_same_members(&before)?;
     ensure(after.leader == before.leader, || {
-        format!(
-            "the leader changed from {} to {}",
-            before.leader, after.leader
-        )
+        format!("the leader changed from {} to {}", before.leader, after.leader)
     })?;
     suite.stop_and_verify(writer, &after).map(drop)
 }
@@ -81,16 +78,10 @@ fn garbage() -> Vec<Vec<u8>> {
         frame(8, &[0x7f; 3]),
         b"GET / HTTP/1.1\r\nHost: zookeeper\r\n\r\n".to_vec(),
         // The beginning of a TLS handshake.
-        vec![
-            0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03,
-        ],
+        vec![0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03],
         // The version of the election protocol, a server id, and an address of 2 GB.
-        [
-            (-65_536_i64).to_be_bytes().as_slice(),
-            &7_i64.to_be_bytes(),
-            &i32::MAX.to_be_bytes(),
-        ]
-        .concat(),
+        [(-65_536_i64).to_be_bytes().as_slice(), &7_i64.to_be_bytes(), &i32::MAX.to_be_bytes()]
+            .concat(),
         // The id of a server that is no member.
         [99_i64.to_be_bytes().as_slice(), &frame(40, &[0x55; 40])].concat(),
     ];

@@ -27,11 +27,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
         Ok(())
     })?;
     let objects = objects::read(&suite.kube, NAME)?;
-    ensure(objects.len() >= 10, || {
-        format!("only these objects were found: {:?}", objects.keys())
-    })?;
+    ensure(objects.len() >= 10, || format!("only these objects were found: {:?}", objects.keys()))?;
     let changes = objects::changes(&idle.objects, &objects);
-    ensure(changes.is_empty(), || {
-        format!("these objects changed in an idle period: {changes:?}")
-    })
+    ensure(changes.is_empty(), || format!("these objects changed in an idle period: {changes:?}"))
 }

@@ -81,10 +81,7 @@ fn measure(suite: &Suite) -> Outcome {
         versions().inspect_err(|_| thread::sleep(Duration::from_secs(5)))
     })?;
     let count = operator::reconcile_count(&suite.kube, &suite.environment)?;
-    note!(
-        "  all Ready after {} s and {count} reconciliations",
-        started.elapsed().as_secs()
-    );
+    note!("  all Ready after {} s and {count} reconciliations", started.elapsed().as_secs());
     let round = CLUSTERS as u64;
     // The operator may still have work to do in the first round.
     let count = suite.wait_for_reconciles(count, round, TIMEOUT)?;
@@ -104,9 +101,7 @@ fn measure(suite: &Suite) -> Outcome {
     );
     ensure(memory < MEMORY_BYTES_MAX, || format!("{memory} bytes"))?;
     ensure(cpu < CPU_MAX, || format!("{cpu} CPU seconds per second"))?;
-    ensure(versions()? == before, || {
-        "the operator wrote the status of idle clusters".to_owned()
-    })
+    ensure(versions()? == before, || "the operator wrote the status of idle clusters".to_owned())
 }
 
 /// `hollow.py`, the proxy that it uses, and the route to its pods.
@@ -131,10 +126,7 @@ impl HollowNode {
         };
         node.change_route("add")?;
         let mut proxy = environment.command(&environment.kubectl);
-        proxy
-            .arg("--kubeconfig")
-            .arg(&environment.kubeconfig)
-            .args(["proxy", "--port=8001"]);
+        proxy.arg("--kubeconfig").arg(&environment.kubeconfig).args(["proxy", "--port=8001"]);
         node.spawn(&mut proxy)?;
         wait_until("kubectl proxy answers", Duration::from_secs(30), || {
             get(environment, "127.0.0.1:8001", "/version")

@@ -32,9 +32,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     })?;
     let members = suite.wait_until_ready(NAME)?.members;
     let nodes: BTreeSet<&str> = members.iter().map(|member| member.node.as_str()).collect();
-    ensure(nodes.len() == 3, || {
-        format!("the three members share nodes: {nodes:?}")
-    })?;
+    ensure(nodes.len() == 3, || format!("the three members share nodes: {nodes:?}"))?;
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     ensure(ids == [1, 2, 3], || format!("the server ids are {ids:?}"))?;
     suite.begin_idle_period()
@@ -61,6 +59,5 @@ fn uninstall_earlier_release(suite: &Suite) -> Outcome {
     let lease = ["delete", "lease", operator::RELEASE, "--ignore-not-found"];
     let namespace = ["--namespace", operator::NAMESPACE];
     kube.run(&[lease.as_slice(), &namespace].concat())?;
-    kube.run(&["delete", "crd", CRD, "--ignore-not-found", "--timeout=60s"])
-        .map(drop)
+    kube.run(&["delete", "crd", CRD, "--ignore-not-found", "--timeout=60s"]).map(drop)
 }

@@ -62,14 +62,7 @@ const INVALID_CHANGES: &str = r#"
 "#;
 
 const CREATE: [&str; 3] = ["create", "--dry-run=server", "--filename=-"];
-const PATCH: [&str; 6] = [
-    "patch",
-    "zk",
-    NAME,
-    "--type=merge",
-    "--dry-run=server",
-    "--patch",
-];
+const PATCH: [&str; 6] = ["patch", "zk", NAME, "--type=merge", "--dry-run=server", "--patch"];
 
 pub(super) fn run(suite: &mut Suite) -> Outcome {
     suite.apply_example()?;
@@ -122,10 +115,9 @@ fn create_duplicate_key(kube: &Kube) -> Outcome {
         kube.namespace
     );
     let error = kube.expect_rejection(&["create", "--raw", &path, "--filename=-"], text)?;
-    ensure(
-        error.contains("duplicate field \"spec.config.tickTime\""),
-        || format!("the error does not name the duplicate key: {error}"),
-    )
+    ensure(error.contains("duplicate field \"spec.config.tickTime\""), || {
+        format!("the error does not name the duplicate key: {error}")
+    })
 }
 
 fn make_invalid_changes(kube: &Kube) -> Outcome {
@@ -165,22 +157,9 @@ fn set_refused_size_back(kube: &Kube) -> Outcome {
         degraded(&kube.get(&["zk", name])?, "ReconcileFailed", &[claim])
     })?;
     set_size("1Gi")?;
-    kube.run(&[
-        "delete",
-        "zk",
-        name,
-        "--cascade=foreground",
-        "--timeout=120s",
-    ])?;
-    kube.run(&[
-        "delete",
-        "pvc",
-        claim,
-        "--ignore-not-found",
-        "--timeout=120s",
-    ])?;
-    kube.run(&["delete", "pv", &volume, "--timeout=120s"])
-        .map(drop)
+    kube.run(&["delete", "zk", name, "--cascade=foreground", "--timeout=120s"])?;
+    kube.run(&["delete", "pvc", claim, "--ignore-not-found", "--timeout=120s"])?;
+    kube.run(&["delete", "pv", &volume, "--timeout=120s"]).map(drop)
 }
 
 /// Rules of the API server cannot find two unusual spellings of one key, so the operator does.

@@ -10,9 +10,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let ensemble = suite.ensemble()?;
     let kube = &suite.kube;
     let table = kube.run(&["get", "zk", NAME])?;
-    let mut rows = table
-        .lines()
-        .map(|line| line.split_whitespace().collect::<Vec<_>>());
+    let mut rows = table.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     let header = rows.next().unwrap_or_default();
     let row = rows.next().unwrap_or_default();
     ensure(
@@ -32,9 +30,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let scale = kube.run(&["get", "--raw", &path])?;
     let scale: Value =
         serde_json::from_str(&scale).map_err(|error| format!("/scale is not JSON: {error}"))?;
-    ensure(scale["status"]["replicas"] == 3, || {
-        format!("/scale returns {scale}")
-    })?;
+    ensure(scale["status"]["replicas"] == 3, || format!("/scale returns {scale}"))?;
 
     for field in [
         "zk",
@@ -53,9 +49,8 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     }
     // `kubectl explain` prints each field's description below the field's name.
     let text = kube.run(&["explain", "zk.spec"])?;
-    let (_, fields) = text
-        .split_once("FIELDS:")
-        .ok_or_else(|| format!("explain zk.spec: {text}"))?;
+    let (_, fields) =
+        text.split_once("FIELDS:").ok_or_else(|| format!("explain zk.spec: {text}"))?;
     let mut fields = fields.split("\n\n").map(str::trim);
     let undescribed = fields.find(|field| !field.is_empty() && field.lines().count() < 2);
     ensure(undescribed.is_none(), || {

@@ -48,10 +48,7 @@ pub(crate) enum Case {
 
 /// The main cases by name. With `E2E_SHORT`, no others run.
 pub(crate) const MAIN: &[(&str, Case)] = &[
-    (
-        "helm_install_and_the_small_example_create_a_ready_ensemble",
-        Alone(install::run),
-    ),
+    ("helm_install_and_the_small_example_create_a_ready_ensemble", Alone(install::run)),
     (
         "kazoo_writes_through_the_service_and_reads_the_same_from_every_member",
         InLane(First, data::run),
@@ -89,31 +86,19 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         "kubectl_shows_the_members_the_leader_and_a_description_of_every_field",
         InLane(First, kubectl_output::run),
     ),
-    (
-        "only_users_with_a_valid_password_are_served",
-        InLane(First, users::log_in),
-    ),
+    ("only_users_with_a_valid_password_are_served", InLane(First, users::log_in)),
     (
         "sidecars_services_bindings_volume_sizes_and_versions_follow_the_spec",
         InLane(First, options::run),
     ),
-    (
-        "the_operator_writes_nothing_while_nothing_changes",
-        InLane(First, idle::run),
-    ),
+    ("the_operator_writes_nothing_while_nothing_changes", InLane(First, idle::run)),
     // The idle period ends here.
     (
         "prometheus_scrapes_what_the_chart_selects_and_has_data_for_every_dashboard_and_alert",
         InLane(First, monitoring::run),
     ),
-    (
-        "a_new_password_takes_effect_without_a_restart",
-        InLane(First, users::change_password),
-    ),
-    (
-        "garbage_on_every_port_does_not_disturb_the_ensemble",
-        InLane(First, garbage::run),
-    ),
+    ("a_new_password_takes_effect_without_a_restart", InLane(First, users::change_password)),
+    ("garbage_on_every_port_does_not_disturb_the_ensemble", InLane(First, garbage::run)),
     (
         "a_quorum_lost_with_two_of_three_disks_is_recovered_only_with_consent_and_keeps_the_survivors_data",
         InLane(First, quorum_recovery::run),
@@ -127,10 +112,7 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         "cert_manager_issues_and_renews_the_certificate_for_clients_under_their_connections",
         InLane(Second, cert_manager::run),
     ),
-    (
-        "teams_share_an_ensemble_and_cannot_read_each_others_nodes",
-        InLane(Second, sharing::run),
-    ),
+    ("teams_share_an_ensemble_and_cannot_read_each_others_nodes", InLane(Second, sharing::run)),
     (
         "a_full_disk_during_a_rollout_and_a_scale_up_is_reported_and_both_complete_once_space_is_free",
         InLane(Second, faults::full_disk::run),
@@ -175,10 +157,8 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
 ];
 
 /// The cases that take many minutes. They run only if `E2E_LONG` is set.
-pub(crate) const LONG: &[(&str, Case)] = &[(
-    "a_thousand_idle_clusters_use_almost_no_cpu_and_memory",
-    Alone(idle_clusters::run),
-)];
+pub(crate) const LONG: &[(&str, Case)] =
+    &[("a_thousand_idle_clusters_use_almost_no_cpu_and_memory", Alone(idle_clusters::run))];
 
 /// Runs only if `E2E_PREVIOUS` names the Git revision of a release without TLS between members.
 pub(crate) const UPGRADE: (&str, Case) = (

@@ -49,12 +49,7 @@ fn text(string: &Value) -> &str {
 /// The chart's objects for monitoring, by kind.
 fn render_chart(suite: &Suite) -> Outcome<Value> {
     let chart = suite.environment.project.join("charts/zookeeper-operator");
-    let parts = [
-        "serviceMonitor",
-        "podMonitor",
-        "prometheusRule",
-        "dashboard",
-    ];
+    let parts = ["serviceMonitor", "podMonitor", "prometheusRule", "dashboard"];
     let values = parts.map(|part| format!("monitoring.{part}.enabled=true"));
     let rendered = suite.kube.helm(&[
         "template",
@@ -76,12 +71,7 @@ fn start_prometheus(suite: &Suite, chart: &Value) -> Outcome<Background> {
     let endpoint = &monitor["podMetricsEndpoints"][0];
     let label = text(&monitor["selector"]["matchExpressions"][0]["key"]);
     // Other cases may have left more ensembles in this namespace.
-    let members = scrape_job(
-        &suite.kube,
-        &format!("{label}={NAME}"),
-        &endpoint["port"],
-        endpoint,
-    )?;
+    let members = scrape_job(&suite.kube, &format!("{label}={NAME}"), &endpoint["port"], endpoint)?;
 
     let (monitor, service) = (&chart["ServiceMonitor"]["spec"], &chart["Service"]);
     let (endpoint, port) = (&monitor["endpoints"][0], &service["spec"]["ports"][0]);
@@ -98,18 +88,14 @@ fn start_prometheus(suite: &Suite, chart: &Value) -> Outcome<Background> {
 
     let config =
         json!({"global": {"scrape_interval": "3s"}, "scrape_configs": [members, operator]});
-    fs::write(
-        suite.directory().join("prometheus.json"),
-        config.to_string(),
-    )
-    .map_err(|error| error.to_string())?;
+    fs::write(suite.directory().join("prometheus.json"), config.to_string())
+        .map_err(|error| error.to_string())?;
     let mut command = suite.environment.command("prometheus");
-    command
-        .args([
-            "--config.file=prometheus.json",
-            "--storage.tsdb.path=prometheus",
-        ])
-        .args(["--log.level=warn", "--web.listen-address", PROMETHEUS]);
+    command.args(["--config.file=prometheus.json", "--storage.tsdb.path=prometheus"]).args([
+        "--log.level=warn",
+        "--web.listen-address",
+        PROMETHEUS,
+    ]);
     Background::start(command.current_dir(suite.directory()))
 }
 
@@ -124,20 +110,12 @@ fn scrape_job(kube: &Kube, selector: &str, port: &Value, endpoint: &Value) -> Ou
         }
         let addresses: Vec<_> = items(&pod["spec"]["containers"][0]["ports"])
             .filter(|found| found["name"] == *port)
-            .map(|found| {
-                format!(
-                    "{}:{}",
-                    text(&pod["status"]["podIP"]),
-                    found["containerPort"]
-                )
-            })
+            .map(|found| format!("{}:{}", text(&pod["status"]["podIP"]), found["containerPort"]))
             .collect();
         targets.push(json!({"targets": addresses, "labels": labels}));
     }
     let in_snake_case = |rule| -> Value {
-        fields(rule)
-            .map(|(key, value)| (key.replace("Label", "_label"), value.clone()))
-            .collect()
+        fields(rule).map(|(key, value)| (key.replace("Label", "_label"), value.clone())).collect()
     };
     Ok(json!({
         "job_name": kube.namespace,
@@ -160,12 +138,10 @@ fn dashboard_queries(config_map: &Value, namespace: &str) -> Outcome<Vec<String>
             serde_json::from_str(&source).map_err(|error| format!("{file}: {error}"))?;
         let targets = items(&dashboard["panels"]).flat_map(|panel| items(&panel["targets"]));
         queries.extend(targets.map(|target| text(&target["expr"]).to_owned()));
-        queries.extend(
-            items(&dashboard["templating"]["list"]).filter_map(|variable| {
-                let arguments = text(&variable["query"]).strip_prefix("label_values(")?;
-                Some(arguments.rsplit_once(',')?.0.to_owned())
-            }),
-        );
+        queries.extend(items(&dashboard["templating"]["list"]).filter_map(|variable| {
+            let arguments = text(&variable["query"]).strip_prefix("label_values(")?;
+            Some(arguments.rsplit_once(',')?.0.to_owned())
+        }));
     }
     Ok(queries)
 }
@@ -185,11 +161,7 @@ fn metrics_of_alerts(rules: &Value) -> impl Iterator<Item = String> {
 /// Whether the result has a finite number.
 fn has_data(suite: &Suite, query: &str) -> bool {
     let encoded: String = query.bytes().map(|byte| format!("%{byte:02x}")).collect();
-    let page = get(
-        &suite.environment,
-        PROMETHEUS,
-        &format!("/api/v1/query?query={encoded}"),
-    );
+    let page = get(&suite.environment, PROMETHEUS, &format!("/api/v1/query?query={encoded}"));
     let page: Value = serde_json::from_str(&page.unwrap_or_default()).unwrap_or_default();
     items(&page["data"]["result"])
         .any(|series| text(&series["value"][1]).parse().is_ok_and(f64::is_finite))

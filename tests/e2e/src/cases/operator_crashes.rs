@@ -44,11 +44,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
         crash_points,
     );
     let outcome = proxy.and_then(|proxy| {
-        let test = Test {
-            suite,
-            kube: &kube,
-            proxy: &proxy,
-        };
+        let test = Test { suite, kube: &kube, proxy: &proxy };
         let phases = test.run_phases();
         // A violation is reported first, since it may explain why a phase did not complete.
         let violations = proxy.check();
@@ -176,9 +172,7 @@ impl Test<'_> {
         })?;
         let claims = self.kube.list(&["pvc"])?;
         let expanded = claims.iter().filter(|claim| is_expanded(claim)).count();
-        ensure(expanded == count, || {
-            format!("{expanded} claims have the new size")
-        })?;
+        ensure(expanded == count, || format!("{expanded} claims have the new size"))?;
         ensemble.ensure_same_pods(before)?;
         Ok(ensemble)
     }
@@ -188,9 +182,7 @@ impl Test<'_> {
         for member in &ensemble.members {
             let report = member_report(&member.uid)?;
             let voters = report["voters"].as_array().map(Vec::len);
-            ensure(voters == Some(count), || {
-                format!("{} reports {voters:?} voters", member.pod)
-            })?;
+            ensure(voters == Some(count), || format!("{} reports {voters:?} voters", member.pod))?;
         }
         let pods = self.kube.list(&["pods"])?.len();
         ensure(pods == count, || format!("{pods} pods"))?;

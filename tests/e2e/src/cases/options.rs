@@ -102,9 +102,7 @@ fn check_name_conflict(kube: &Kube, resource: &Value) -> Outcome {
         degraded(&resource, "NameConflict", &["Service options-headless"])
     })?;
     let after = kube.get(&["service", HEADLESS_SERVICE])?;
-    ensure(after == before, || {
-        format!("the foreign Service was changed: {after}")
-    })?;
+    ensure(after == before, || format!("the foreign Service was changed: {after}"))?;
     kube.run(&["delete", "service", HEADLESS_SERVICE]).map(drop)
 }
 
@@ -117,14 +115,11 @@ fn check_deleted_stateful_set(kube: &Kube) -> Outcome {
     kube.run(&["delete", "statefulset", NAME, "--timeout=60s"])?;
     wait_until("a new StatefulSet is ready", MINUTE * 2, || {
         let set = kube.get(&STATEFUL_SET)?;
-        ensure(
-            set["metadata"]["uid"] != old_set && set["status"]["readyReplicas"] == 1,
-            || format!("{}", set["status"]),
-        )
+        ensure(set["metadata"]["uid"] != old_set && set["status"]["readyReplicas"] == 1, || {
+            format!("{}", set["status"])
+        })
     })?;
-    ensure(uid(&CLAIM)? == old_claim, || {
-        "the volume was replaced".to_owned()
-    })
+    ensure(uid(&CLAIM)? == old_claim, || "the volume was replaced".to_owned())
 }
 
 fn check_pod(kube: &Kube) -> Outcome {
@@ -139,20 +134,18 @@ fn check_pod(kube: &Kube) -> Outcome {
         || format!("the pod does not have the overrides: {spec}"),
     )?;
     let containers = status["containerStatuses"].as_array();
-    ensure(
-        containers.is_some_and(|all| all.iter().all(|one| one["restartCount"] == 0)),
-        || format!("a container was restarted: {status}"),
-    )
+    ensure(containers.is_some_and(|all| all.iter().all(|one| one["restartCount"] == 0)), || {
+        format!("a container was restarted: {status}")
+    })
 }
 
 /// The addresses for clients inside and outside of Kubernetes, and the objects that contain them.
 fn check_addresses(suite: &Suite) -> Outcome {
     let kube = &suite.kube;
     let service = kube.get(&["service", "options-0"])?;
-    ensure(
-        service["metadata"]["annotations"]["e2e.ensemble.dev/of"] == "options-0",
-        || format!("the Service lacks the annotation: {service}"),
-    )?;
+    ensure(service["metadata"]["annotations"]["e2e.ensemble.dev/of"] == "options-0", || {
+        format!("the Service lacks the annotation: {service}")
+    })?;
     let host = &kube.get(&POD)?["status"]["hostIP"];
     let port = &service["spec"]["ports"][0]["nodePort"];
     let address = format!("{}:{port}", host.as_str().unwrap_or_default());
@@ -163,10 +156,9 @@ fn check_addresses(suite: &Suite) -> Outcome {
     // kube-proxy may not have processed the new Service yet.
     wait_until("the node port leads to the member", MINUTE, || {
         let response = exchange(&suite.environment, &address, b"srvr")?;
-        ensure(
-            response.contains("Mode:") || response.contains("whitelist"),
-            || format!("{address} answers {response}"),
-        )
+        ensure(response.contains("Mode:") || response.contains("whitelist"), || {
+            format!("{address} answers {response}")
+        })
     })?;
 
     let binding = status["binding"]["name"].as_str().ok_or("no binding")?;
@@ -179,13 +171,10 @@ fn check_addresses(suite: &Suite) -> Outcome {
         || format!("the Secret {binding} is incomplete: {secret}"),
     )?;
     let discovery = kube.get(&["configmap", NAME])?;
-    let hosts = discovery["data"]["ZOOKEEPER_HOSTS"]
-        .as_str()
-        .unwrap_or_default();
-    ensure(
-        hosts.starts_with("options-0.options-headless.") && hosts.ends_with(":2181"),
-        || format!("the ConfigMap lacks the hosts: {discovery}"),
-    )
+    let hosts = discovery["data"]["ZOOKEEPER_HOSTS"].as_str().unwrap_or_default();
+    ensure(hosts.starts_with("options-0.options-headless.") && hosts.ends_with(":2181"), || {
+        format!("the ConfigMap lacks the hosts: {discovery}")
+    })
 }
 
 /// The claim and the StatefulSet's template get the new size, and the pod keeps running.
@@ -198,15 +187,12 @@ fn check_volume_expansion(kube: &Kube, mut resource: Value) -> Outcome {
         let claim = kube.get(&CLAIM)?;
         let size = |claim: &Value| claim["spec"]["resources"]["requests"]["storage"].clone();
         let sizes = [size(&set["spec"]["volumeClaimTemplates"][0]), size(&claim)];
-        ensure(sizes == ["2Gi", "2Gi"], || {
-            format!("the template and the claim have {sizes:?}")
-        })
+        ensure(sizes == ["2Gi", "2Gi"], || format!("the template and the claim have {sizes:?}"))
     })?;
     wait_until_ready(kube)?;
-    ensure(
-        kube.get(&POD)?["metadata"]["uid"] == pod["metadata"]["uid"],
-        || "the pod was replaced".to_owned(),
-    )
+    ensure(kube.get(&POD)?["metadata"]["uid"] == pod["metadata"]["uid"], || {
+        "the pod was replaced".to_owned()
+    })
 }
 
 /// Only the next minor version is supported.
@@ -221,7 +207,5 @@ fn check_version_change(suite: &Suite) -> Outcome {
 }
 
 fn wait_until_ready(kube: &Kube) -> Outcome {
-    wait_until("the ensemble is Ready", MINUTE * 2, || {
-        ensure_ready(&kube.get(&["zk", NAME])?)
-    })
+    wait_until("the ensemble is Ready", MINUTE * 2, || ensure_ready(&kube.get(&["zk", NAME])?))
 }

@@ -32,16 +32,14 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let consent = message.split(' ').next_back().unwrap_or_default();
     kube.run(&["annotate", "zk", NAME, consent])?;
     let after = suite.wait_until_ready(NAME)?;
-    ensure(
-        after.member("demo-2")?.uid == before.member("demo-2")?.uid,
-        || "the remaining member was restarted".to_owned(),
-    )?;
+    ensure(after.member("demo-2")?.uid == before.member("demo-2")?.uid, || {
+        "the remaining member was restarted".to_owned()
+    })?;
     verify(&suite.environment, &journal, &after.members, None)?;
     // The consent is valid for this loss only: members with empty disks may no longer vote.
     let config = kube.get(&["configmap", &format!("{NAME}-config")])?;
     ensure(config["data"]["bootstrap"] == "false\n", || {
         format!("members with empty disks may vote: {config}")
     })?;
-    kube.run(&["annotate", "zk", NAME, &format!("{CONSENT}-")])
-        .map(drop)
+    kube.run(&["annotate", "zk", NAME, &format!("{CONSENT}-")]).map(drop)
 }

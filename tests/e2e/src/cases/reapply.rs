@@ -25,9 +25,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
         ensure(difference.is_empty(), || difference.clone())?;
     }
     let output = kube.run(&["apply", "--dry-run=server", "--filename", &example])?;
-    ensure(output.contains("unchanged (server dry run)"), || {
-        output.clone()
-    })?;
+    ensure(output.contains("unchanged (server dry run)"), || output.clone())?;
     // Another field manager takes over every field that the manifest sets.
     let apply = ["apply", "--server-side", "--force-conflicts"];
     let manager = ["--field-manager=gitops", "--filename", &example];
@@ -64,10 +62,9 @@ fn run_second_operator(suite: &Suite) -> Outcome {
         wait_until(state, Duration::from_secs(30), || {
             let events = kube.list(&["events.events.k8s.io"])?;
             let mut reasons = events.iter().map(|event| &event["reason"]);
-            ensure(
-                reasons.any(|reason| reason == "ManagedByOtherOperator"),
-                || format!("no such Event among {}", events.len()),
-            )
+            ensure(reasons.any(|reason| reason == "ManagedByOtherOperator"), || {
+                format!("no such Event among {}", events.len())
+            })
         })
     });
     let uninstalled = kube.helm(&["uninstall", operator::RELEASE, "--namespace", &namespace]);

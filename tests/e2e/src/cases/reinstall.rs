@@ -23,20 +23,16 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     kube.run(&["get", "zk", NAME])?;
     for member in &before.members {
         let metadata = &kube.get(&["pod", &member.pod])?["metadata"];
-        ensure(
-            metadata["uid"] == member.uid && metadata["deletionTimestamp"].is_null(),
-            || format!("{} was deleted together with the operator", member.pod),
-        )?;
-        let report = ensemble::member_report(&member.uid)?;
-        ensure(report["serving"] == true, || {
-            format!("{} does not serve: {report}", member.pod)
+        ensure(metadata["uid"] == member.uid && metadata["deletionTimestamp"].is_null(), || {
+            format!("{} was deleted together with the operator", member.pod)
         })?;
+        let report = ensemble::member_report(&member.uid)?;
+        ensure(report["serving"] == true, || format!("{} does not serve: {report}", member.pod))?;
     }
     let claims_after = claims()?;
-    ensure(
-        !claims_after.is_empty() && claims_after == claims_before,
-        || format!("the volume claims changed from {claims_before} to {claims_after}"),
-    )?;
+    ensure(!claims_after.is_empty() && claims_after == claims_before, || {
+        format!("the volume claims changed from {claims_before} to {claims_after}")
+    })?;
     writer.verify(&before.members, Some(100))?;
 
     // An operator for some namespaces has no ClusterRole.
@@ -44,9 +40,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     operator::install_for(kube, &suite.environment, &namespaces)?;
     let selector = "--selector=app.kubernetes.io/name=zookeeper-operator";
     let roles = kube.list(&["clusterroles", selector])?;
-    ensure(roles.is_empty(), || {
-        format!("the chart created ClusterRoles: {roles:?}")
-    })?;
+    ensure(roles.is_empty(), || format!("the chart created ClusterRoles: {roles:?}"))?;
     // The second reconciliation is caused by a change of the resource.
     let timeout = Duration::from_secs(60);
     let count = suite.wait_for_reconciles(0, 1, timeout)?;
@@ -56,13 +50,8 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let after = suite.wait_until_ready(NAME)?;
     after.ensure_same_members(&before)?;
     let restarts = ensemble::restart_events(kube)?.split_off(earlier);
-    ensure(restarts.is_empty(), || {
-        format!("the new operator restarted {restarts:?}")
-    })?;
-    note!(
-        "  longest gap between two writes: {:.2} s",
-        writer.longest_gap(since)
-    );
+    ensure(restarts.is_empty(), || format!("the new operator restarted {restarts:?}"))?;
+    note!("  longest gap between two writes: {:.2} s", writer.longest_gap(since));
     suite.stop_and_verify(writer, &after)?;
     // The next run on this cluster uses another namespace.
     operator::install(kube, &suite.environment)

@@ -44,10 +44,9 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
         format!("not every member restarted exactly once: {restarts:?}")
     })?;
     let reason = "its configuration changed";
-    ensure(
-        restarts.iter().all(|(_, note)| note.contains(reason)),
-        || format!("an Event does not contain the reason: {restarts:?}"),
-    )?;
+    ensure(restarts.iter().all(|(_, note)| note.contains(reason)), || {
+        format!("an Event does not contain the reason: {restarts:?}")
+    })?;
     let limits = connection_limits(&after)?;
     ensure(limits.iter().all(|found| *found == limit), || {
         format!("the limits are {limits:?} instead of {limit}")

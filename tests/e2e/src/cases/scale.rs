@@ -27,18 +27,14 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     let last = outcome?;
     writer.check_longest_gap(since, GAP_MAX)?;
     let restarts = ensemble::restart_events(&suite.kube)?.split_off(earlier);
-    ensure(restarts.is_empty(), || {
-        format!("scaling restarted {restarts:?}")
-    })?;
+    ensure(restarts.is_empty(), || format!("scaling restarted {restarts:?}"))?;
     suite.stop_and_verify(writer, &last).map(drop)
 }
 
 fn scale_up_and_down(suite: &Suite, before: &Ensemble) -> Outcome<Ensemble> {
     let kube = &suite.kube;
     kube.scale(NAME, 5)?;
-    wait_until("the fourth pod exists", READY_TIMEOUT, || {
-        kube.get(&["pod", "demo-3"]).map(drop)
-    })?;
+    wait_until("the fourth pod exists", READY_TIMEOUT, || kube.get(&["pod", "demo-3"]).map(drop))?;
     // Without a grace period the operator cannot release its Lease, as if its node had died.
     let options = ["--grace-period=0", "--force"];
     operator::delete_pods(kube, &operator::pod_names(kube)?, &options)?;
@@ -47,9 +43,7 @@ fn scale_up_and_down(suite: &Suite, before: &Ensemble) -> Outcome<Ensemble> {
     request(suite, 3, 1)?;
     let current = wait_until_scaled(suite, 3, 1)?;
     let report = ensemble::member_report(&current.member("demo-3")?.uid)?;
-    ensure(report["state"] == "observing", || {
-        format!("demo-3 is not an observer: {report}")
-    })?;
+    ensure(report["state"] == "observing", || format!("demo-3 is not an observer: {report}"))?;
 
     request(suite, 1, 0)?;
     wait_until_scaled(suite, 1, 0)?;
@@ -89,8 +83,6 @@ fn wait_until_scaled(suite: &Suite, voters: usize, observers: usize) -> Outcome<
         ensure(pods == count, || format!("{pods} pods"))
     })?;
     let replicas = &suite.kube.get(&["zk", NAME])?["status"]["replicas"];
-    ensure(*replicas == voters, || {
-        format!("status.replicas is {replicas}")
-    })?;
+    ensure(*replicas == voters, || format!("status.replicas is {replicas}"))?;
     Ok(ensemble)
 }

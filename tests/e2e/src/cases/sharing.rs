@@ -53,11 +53,9 @@ fn share(suite: &Suite, [one, other, stranger]: &[Kube; 3]) -> Outcome {
     for team in [one, other, stranger] {
         team.apply(&user)?;
     }
-    for (team, expected) in [
-        (one, "LoginAvailable"),
-        (other, "LoginAvailable"),
-        (stranger, "NotAllowed"),
-    ] {
+    for (team, expected) in
+        [(one, "LoginAvailable"), (other, "LoginAvailable"), (stranger, "NotAllowed")]
+    {
         wait_until(expected, READY_TIMEOUT, || {
             let ready = condition(&team.get(&["zkuser", USER])?, "Ready");
             let reason = ready.as_ref().map(|ready| ready.reason.as_str());
@@ -86,9 +84,5 @@ fn log_in(suite: &Suite, team: &Kube, root: &str) -> Outcome<String> {
         let template = format!("--output=go-template={{{{.data.{key} | base64decode}}}}");
         team.run(&["get", "secret", &secret, &template])
     };
-    connect(
-        suite,
-        root,
-        &[&read("username")?, &read("password")?, "/item"],
-    )
+    connect(suite, root, &[&read("username")?, &read("password")?, "/item"])
 }

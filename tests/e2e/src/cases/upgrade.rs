@@ -50,9 +50,7 @@ pub(super) fn run(shared: &mut Suite) -> Outcome {
         "the capture misses plaintext between members".to_owned()
     })?;
     install(&suite, &previous)?;
-    wait_until("the newer operator has stopped", READY_TIMEOUT, || {
-        operator::pod(&suite.kube)
-    })?;
+    wait_until("the newer operator has stopped", READY_TIMEOUT, || operator::pod(&suite.kube))?;
     suite.kube.patch_spec(NAME, &json!({"tls": null}))?;
     let downgraded = wait_for_peer_tls(&suite, None)?;
     note!("  downgraded in {:.0} s", now() - since);
@@ -70,9 +68,7 @@ fn wait_for_peer_tls(suite: &Suite, wanted: Option<&str>) -> Outcome<Ensemble> {
         let ensemble = Ensemble::read(&suite.kube, NAME)?;
         for member in &ensemble.members {
             let found = &member_report(&member.uid)?["peerTls"];
-            ensure(found.as_str() == wanted, || {
-                format!("{} has {found}", member.pod)
-            })?;
+            ensure(found.as_str() == wanted, || format!("{} has {found}", member.pod))?;
         }
         Ok(ensemble)
     })

@@ -74,9 +74,7 @@ pub(super) fn log_in(suite: &mut Suite) -> Outcome {
         (&[], "refused SessionClosedRequireSaslError"),
     ] {
         let result = connect(suite, &service, login)?;
-        ensure(result.starts_with(expected), || {
-            format!("{login:?}: {result}")
-        })?;
+        ensure(result.starts_with(expected), || format!("{login:?}: {result}"))?;
     }
     set_password(suite, NEW_PASSWORD)?;
     suite.changed_password = Some(ChangedPassword {
@@ -104,9 +102,7 @@ pub(super) fn change_password(suite: &mut Suite) -> Outcome {
         other_cases.as_secs_f32()
     );
     let result = connect(suite, &changed.service, &["alice", OLD_PASSWORD])?;
-    ensure(result.starts_with("refused"), || {
-        format!("the old password: {result}")
-    })?;
+    ensure(result.starts_with("refused"), || format!("the old password: {result}"))?;
     let members = suite.wait_until_ready(NAME)?.members;
     ensure(members == [changed.member.clone()], || {
         format!("{:?} changed to {members:?}", changed.member)

@@ -99,11 +99,7 @@ impl CrashProxy {
                 .map_err(|error| format!("listen in the cluster's network: {error}"))
         })?;
         let address = listener.local_addr().map_err(|error| describe(&error))?;
-        let user = format!(
-            "system:serviceaccount:{}:{}",
-            operator::NAMESPACE,
-            operator::RELEASE
-        );
+        let user = format!("system:serviceaccount:{}:{}", operator::NAMESPACE, operator::RELEASE);
         let operators = Operators::new(environment, namespace, program, directory, address)?;
         let shared = Arc::new(Shared {
             api_server,
@@ -224,9 +220,7 @@ impl Shared {
     fn record(&self, write: &Write) {
         let mut phase = lock(&self.phase);
         phase.writes += 1;
-        phase
-            .deleted_pods
-            .extend(write.deleted_pod().map(str::to_owned));
+        phase.deleted_pods.extend(write.deleted_pod().map(str::to_owned));
     }
 
     /// Records a violation if the operator deletes a pod while another member does not serve. In this
@@ -249,10 +243,7 @@ impl Shared {
                 if away.is_empty() {
                     return;
                 }
-                format!(
-                    "{deleted} was deleted although {} did not serve",
-                    away.join(", ")
-                )
+                format!("{deleted} was deleted although {} did not serve", away.join(", "))
             }
             Err(error) => format!("cannot list the other members of {deleted}: {error}"),
         };

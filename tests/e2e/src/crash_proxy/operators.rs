@@ -100,11 +100,7 @@ impl Operators {
             .try_wait()
             .map_err(|error| format!("check operator {}: {error}", self.count))?;
         ensure(ended.is_none(), || {
-            format!(
-                "operator {} ended by itself: {}",
-                self.count,
-                self.log_tail()
-            )
+            format!("operator {} ended by itself: {}", self.count, self.log_tail())
         })
     }
 
@@ -133,15 +129,12 @@ impl Operators {
 /// Stops an operator with SIGTERM, and kills it if that takes too long.
 pub(super) fn stop(mut process: Child) -> Outcome {
     processes::signal("-TERM", &[process.id()])?;
-    let stopped = wait_until(
-        "the operator stops",
-        Duration::from_secs(20),
-        || match process.try_wait() {
+    let stopped =
+        wait_until("the operator stops", Duration::from_secs(20), || match process.try_wait() {
             Ok(Some(status)) => ensure(status.success(), || format!("it ended with {status}")),
             Ok(None) => Err("it still runs".to_owned()),
             Err(error) => Err(error.to_string()),
-        },
-    );
+        });
     if stopped.is_err() {
         let _ = process.kill();
         let _ = process.wait();

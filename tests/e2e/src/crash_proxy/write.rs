@@ -4,13 +4,8 @@ use http::Method;
 use serde_json::Value;
 
 /// Fields that differ when an operator repeats a write.
-const VARIABLE_FIELDS: [&str; 5] = [
-    "resourceVersion",
-    "lastTransitionTime",
-    "eventTime",
-    "zxid",
-    "managedFields",
-];
+const VARIABLE_FIELDS: [&str; 5] =
+    ["resourceVersion", "lastTransitionTime", "eventTime", "zxid", "managedFields"];
 
 /// A write to the API server.
 #[derive(Debug)]
@@ -45,9 +40,7 @@ impl Write {
         let deleted_pod = object.strip_prefix("pods/");
         Some(Self {
             content: format!("{name} {body}"),
-            deleted_pod: deleted_pod
-                .filter(|_| method == Method::DELETE)
-                .map(str::to_owned),
+            deleted_pod: deleted_pod.filter(|_| method == Method::DELETE).map(str::to_owned),
             name,
         })
     }

@@ -37,9 +37,7 @@ pub fn read_expiries(server: &Path, ensemble: &Ensemble) -> Outcome<Expiries> {
     }
     let majority = ensemble.members.len() / 2 + 1;
     let committed = copies.into_iter().filter(|(_, copies)| *copies >= majority);
-    Ok(committed
-        .map(|((_, session, time), _)| (session, time))
-        .collect())
+    Ok(committed.map(|((_, session, time), _)| (session, time)).collect())
 }
 
 /// The zxid, session and time of a closeSession that no client requested.
@@ -73,15 +71,11 @@ pub fn check(
         // Both times are rounded down.
         if expired_ms + 1 < due_ms {
             let early = due_ms - expired_ms;
-            violations.push(format!(
-                "session {session:#x} expired {early} ms before its timeout"
-            ));
+            violations.push(format!("session {session:#x} expired {early} ms before its timeout"));
         }
         if delay_max.is_some_and(|delay_max| *expired_ms > due_ms + millis(delay_max)) {
             let late = expired_ms - due_ms;
-            violations.push(format!(
-                "session {session:#x} expired {late} ms after its timeout"
-            ));
+            violations.push(format!("session {session:#x} expired {late} ms after its timeout"));
         }
     }
     violations

@@ -117,9 +117,8 @@ pub fn check(history: &History, tree: &Tree) -> Vec<String> {
         }
         match tree.get(&path).map(|node| node.stat.czxid) {
             None => violations.push(format!("an acknowledged node is lost: {operation:?}")),
-            Some(czxid) if czxid != zxid => violations.push(format!(
-                "{path} was created at {zxid:x}, but has the czxid {czxid:x}"
-            )),
+            Some(czxid) if czxid != zxid => violations
+                .push(format!("{path} was created at {zxid:x}, but has the czxid {czxid:x}")),
             Some(_) => {}
         }
     }

@@ -26,21 +26,14 @@ pub fn check(checker: &Path, history: &History, file: &Path) -> Outcome<Result<S
         Some(1) => Ok(Err(report)),
         _ => {
             let stderr = String::from_utf8_lossy(&output.stderr);
-            Err(format!(
-                "{}: {}: {stderr}",
-                checker.display(),
-                output.status
-            ))
+            Err(format!("{}: {}: {stderr}", checker.display(), output.status))
         }
     }
 }
 
 /// An operation for the checker. Only writes, and reads with a completed fence, are linearizable.
 fn line(operation: &Operation, all: &[Operation]) -> Option<String> {
-    let Request::Registers {
-        group, ops, fence, ..
-    } = &operation.request
-    else {
+    let Request::Registers { group, ops, fence, .. } = &operation.request else {
         return None;
     };
     // A failed fence is as good as a successful one: the leader has ordered both.

@@ -15,9 +15,8 @@ pub fn check_writes(history: &History) -> Vec<String> {
         if let Some((zxid, _)) = operation.response()
             && let Some(other) = by_zxid.insert(zxid, operation)
         {
-            violations.push(format!(
-                "two writes have the zxid {zxid:x}: {other:?} and {operation:?}"
-            ));
+            violations
+                .push(format!("two writes have the zxid {zxid:x}: {other:?} and {operation:?}"));
         }
     }
     // From the last write to the first: of the writes with greater zxids, the one that completed
@@ -68,9 +67,7 @@ pub(super) fn check_read(
                 return Some(format!("no client wrote {value}"));
             };
             if writer.completion.is_some() && !writer.succeeded() {
-                return Some(format!(
-                    "the write of {value} failed, but a read returned it"
-                ));
+                return Some(format!("the write of {value} failed, but a read returned it"));
             }
             if writer.invoked_at > completed_at {
                 return Some(format!("a read returned {value} before it was written"));

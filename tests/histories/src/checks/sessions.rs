@@ -38,10 +38,8 @@ fn check_zxids(operations: &[&Operation], violations: &mut Vec<String>) {
             }
             let is_write = operation.request.is_write();
             if completion.zxid < last.zxid || (is_write && completion.zxid == last.zxid) {
-                violations.push(format!(
-                    "the session had already seen {:x}: {operation:?}",
-                    last.zxid
-                ));
+                violations
+                    .push(format!("the session had already seen {:x}: {operation:?}", last.zxid));
             }
         }
         last = Some(completion);
@@ -87,9 +85,7 @@ fn check_response(operation: &Operation, all: &[Operation], violations: &mut Vec
             Request::CreatePermanent { .. } | Request::CreateEphemeral,
             Some((_, Response::Failed { .. })),
         ) => {
-            violations.push(format!(
-                "only this operation creates the node: {operation:?}"
-            ));
+            violations.push(format!("only this operation creates the node: {operation:?}"));
         }
         (Request::EphemeralExists { fence, .. }, Some((_, Response::Exists(true))))
             if all[*fence].succeeded() =>

@@ -13,9 +13,7 @@ enum Received<'a> {
 /// Checks every watch.
 pub fn check(history: &History, writes: &Writes<'_>) -> Vec<String> {
     let clients = history.clients.iter();
-    clients
-        .flat_map(|client| check_client(client, writes))
-        .collect()
+    clients.flat_map(|client| check_client(client, writes)).collect()
 }
 
 fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<String> {

@@ -45,10 +45,7 @@ impl<'a> Writes<'a> {
             return;
         };
         for op in ops {
-            let register = Register {
-                group: *group,
-                node: op.node(),
-            };
+            let register = Register { group: *group, node: op.node() };
             let effect = match op {
                 MicroOp::Create { value, .. } | MicroOp::Set { value, .. } => {
                     self.writers.insert(*value, operation);

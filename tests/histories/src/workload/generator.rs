@@ -38,11 +38,7 @@ pub(super) struct Generator {
 
 impl Generator {
     pub(super) fn new(client: usize) -> Self {
-        Generator {
-            client,
-            last_number: 0,
-            versions: HashMap::new(),
-        }
+        Generator { client, last_number: 0, versions: HashMap::new() }
     }
 
     pub(super) fn set_version(&mut self, register: Register, version: Option<i32>) {
@@ -87,12 +83,7 @@ impl Generator {
             _ => {}
         }
         let group = shared.pick_group(random);
-        let request = |ops, watch, fence| Request::Registers {
-            group,
-            ops,
-            watch,
-            fence,
-        };
+        let request = |ops, watch, fence| Request::Registers { group, ops, watch, fence };
         let node = random.pick(&NODES);
         Action::Invoke(match roll {
             150..500 => {
@@ -102,11 +93,8 @@ impl Generator {
             500..600 => vec![request(self.multi(random, group), false, None)],
             600..720 => vec![Request::Fence, request(reads(random, node), false, Some(0))],
             720..850 => {
-                let mut set = || MicroOp::Set {
-                    node,
-                    value: self.unique_value(),
-                    version: ANY_VERSION,
-                };
+                let mut set =
+                    || MicroOp::Set { node, value: self.unique_value(), version: ANY_VERSION };
                 vec![
                     request(vec![set()], false, None),
                     request(vec![set()], false, None),
@@ -124,20 +112,12 @@ impl Generator {
             let value = self.unique_value();
             return MicroOp::Create { node, value };
         };
-        let version = if random.chance(55) {
-            version
-        } else {
-            ANY_VERSION
-        };
+        let version = if random.chance(55) { version } else { ANY_VERSION };
         if random.chance(15) {
             return MicroOp::Delete { node, version };
         }
         let value = self.unique_value();
-        MicroOp::Set {
-            node,
-            value,
-            version,
-        }
+        MicroOp::Set { node, value, version }
     }
 
     fn multi(&mut self, random: &mut Random, group: u64) -> Vec<MicroOp> {

@@ -138,9 +138,6 @@ impl Workload {
             .map(|worker| worker.join().map_err(|_| "a client panicked".to_owned()))
             .collect::<Outcome<Vec<_>>>()?;
         let started_ms = self.shared.started_ms;
-        Ok(History {
-            clients,
-            started_ms,
-        })
+        Ok(History { clients, started_ms })
     }
 }

@@ -255,9 +255,7 @@ impl Worker {
                 connection.last_xid
             };
             // The generator counts from the first of these requests, the history from its start.
-            if let Request::Registers {
-                fence: Some(fence), ..
-            }
+            if let Request::Registers { fence: Some(fence), .. }
             | Request::EphemeralExists { fence, .. } = &mut request
             {
                 *fence += first;
@@ -296,10 +294,7 @@ impl Worker {
         for (xid, index) in pending {
             let reply = self.receive(connection)?;
             if reply.xid != *xid {
-                let text = format!(
-                    "expected the reply to {xid}, received that to {}",
-                    reply.xid
-                );
+                let text = format!("expected the reply to {xid}, received that to {}", reply.xid);
                 self.record_violation(text.clone());
                 return Err(io::Error::other(text));
             }
@@ -355,16 +350,10 @@ impl Worker {
 
     /// Updates the expected versions and the watches.
     fn update_registers(&mut self, request: &Request, response: &Response) {
-        let Request::Registers {
-            group, ops, watch, ..
-        } = request
-        else {
+        let Request::Registers { group, ops, watch, .. } = request else {
             return;
         };
-        let register = |op: &MicroOp| Register {
-            group: *group,
-            node: op.node(),
-        };
+        let register = |op: &MicroOp| Register { group: *group, node: op.node() };
         match response {
             Response::Results(results) => {
                 for (op, result) in ops.iter().zip(results) {
@@ -411,9 +400,7 @@ pub(super) fn create_parents(members: &[SocketAddr], clients: usize) -> Outcome 
     let parents = ["registers", "permanent", "sequence", "ephemerals", "fences"];
     let mut paths = parents.map(|name| format!("/{name}")).to_vec();
     paths.extend((0..clients).map(fence_path));
-    wait_for("the parent nodes to be created", PATIENCE, || {
-        create_all(members[0], &paths).ok()
-    })
+    wait_for("the parent nodes to be created", PATIENCE, || create_all(members[0], &paths).ok())
 }
 
 fn create_all(member: SocketAddr, paths: &[String]) -> io::Result<()> {

@@ -41,18 +41,10 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
     run.ensemble.members.iter_mut().for_each(Server::kill);
     let started = Instant::now();
     // No two members may have the same address at any time.
-    let (of_one, of_other) = (
-        run.ensemble.network.host(one),
-        run.ensemble.network.host(other),
-    );
+    let (of_one, of_other) = (run.ensemble.network.host(one), run.ensemble.network.host(other));
     move_members(
         &mut run,
-        &[
-            (other, Host(22)),
-            (leader, Host(23)),
-            (one, of_other),
-            (other, of_one),
-        ],
+        &[(other, Host(22)), (leader, Host(23)), (one, of_other), (other, of_one)],
     )?;
     run.ensemble.write_all_hosts()?;
     run.ensemble.start_all()?;
@@ -75,7 +67,8 @@ pub(crate) fn behind_proxies(environment: &Environment) -> Outcome<String> {
     ensemble.members.iter_mut().for_each(Server::kill);
     ensemble.network.hide_source_addresses()?;
     ensemble.start_all()?;
-    { ensemble.wait_until_all_serve() }
+    ensemble
+        .wait_until_all_serve()
         .and_then(|()| fail_over(&mut ensemble))
         .map_err(|error| format!("{error}\n{}", ensemble.explain("proxies")))
 }
@@ -91,9 +84,7 @@ pub(crate) fn behind_firewalls(environment: &Environment) -> Outcome<String> {
 pub(crate) fn without_dns(environment: &Environment) -> Outcome<String> {
     let ensemble = Ensemble::start(environment, "SSS")?;
     ensemble.write_wrong_hosts()?;
-    ensemble
-        .network
-        .set_faults(&ensemble.partition(|_, _| true), 0)?;
+    ensemble.network.set_faults(&ensemble.partition(|_, _| true), 0)?;
     std::thread::sleep(LONG_PARTITION);
     ensemble.network.heal()?;
     let healed = Instant::now();

@@ -21,8 +21,7 @@ pub(crate) fn rejoin(environment: &Environment) -> Outcome<String> {
     let mut run = Run::start(environment)?;
     let slow = (run.ensemble.leader()? + 1) % 3;
     run.ensemble.members[slow].kill();
-    run.ensemble
-        .set_disk_delay(slow, Duration::from_millis(200))?;
+    run.ensemble.set_disk_delay(slow, Duration::from_millis(200))?;
     run.workload.wait_for_write()?;
     let log = run.ensemble.members[slow].dir.join("log.txt");
     fs::write(&log, "").map_err(|error| format!("{}: {error}", log.display()))?;
@@ -46,24 +45,16 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
     let stages: [Stage; 5] = [
         ("fast disks", SLOW, |_, _| false),
         ("a slow leader", SLOW, |member, leader| member == leader),
-        ("a slow follower", SLOW, |member, leader| {
-            member == (leader + 1) % 3
-        }),
+        ("a slow follower", SLOW, |member, leader| member == (leader + 1) % 3),
         ("slow disks", SLOW, |_, _| true),
-        ("a hanging leader", HANGING, |member, leader| {
-            member == leader
-        }),
+        ("a hanging leader", HANGING, |member, leader| member == leader),
     ];
     let run = Run::start(environment)?;
     let mut reports = Vec::new();
     for (name, delay, is_affected) in stages {
         let leader = run.ensemble.leader()?;
         for member in 0..3 {
-            let delay = if is_affected(member, leader) {
-                delay
-            } else {
-                Duration::ZERO
-            };
+            let delay = if is_affected(member, leader) { delay } else { Duration::ZERO };
             run.ensemble.set_disk_delay(member, delay)?;
         }
         let before = run.workload.acknowledged_writes();

@@ -30,10 +30,7 @@ struct IdleClient {
 pub(crate) fn run(environment: &Environment) -> Outcome<String> {
     let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
     let mut random = Random::new(5, 0);
-    let mut history = History {
-        clients: vec![ClientHistory::default()],
-        started_ms: unix_ms(),
-    };
+    let mut history = History { clients: vec![ClientHistory::default()], started_ms: unix_ms() };
     let started = Instant::now();
     let renewed_at = &mut history.clients[0].renewed_at;
     let mut clients = Vec::new();

@@ -14,11 +14,8 @@ const CLIENTS: usize = 8;
 /// [`Ensemble::start`].
 pub(crate) fn run(environment: &Environment, layout: &str, reconfigs: bool) -> Outcome<String> {
     let seed = environment.seed.unwrap_or_else(unix_ms);
-    let name = if reconfigs {
-        format!("{layout}-reconfigs-{seed}")
-    } else {
-        format!("{layout}-{seed}")
-    };
+    let name =
+        if reconfigs { format!("{layout}-reconfigs-{seed}") } else { format!("{layout}-{seed}") };
     println!("{name}: started");
     let mut ensemble = Ensemble::start(environment, layout)?;
     let report = run_workload(environment, &mut ensemble, seed, reconfigs);

@@ -47,25 +47,17 @@ const HISTORIES: [Case; 15] = [
         let fence = history.complete(1, Request::Fence, 4, Response::Done);
         history.complete(1, get(false, Some(fence)), 4, read(1, 1, 0));
     }),
-    (
-        "two writes that replace the same version",
-        PORCUPINE,
-        |history| {
-            history.complete(0, set(2, 0), 2, written(2, 1));
-            history.complete(1, set(3, 0), 3, written(3, 1));
-        },
-    ),
+    ("two writes that replace the same version", PORCUPINE, |history| {
+        history.complete(0, set(2, 0), 2, written(2, 1));
+        history.complete(1, set(3, 0), 3, written(3, 1));
+    }),
     ("a failed write that took effect", BOTH, |history| {
         history.complete(0, set(9, 5), 2, bad_version());
         let fence = history.complete(1, Request::Fence, 3, Response::Done);
         history.complete(1, get(false, Some(fence)), 3, read(9, 2, 1));
     }),
     ("half of a multi", BOTH, |history| {
-        let set = MicroOp::Set {
-            node: 0,
-            value: 20,
-            version: ANY_VERSION,
-        };
+        let set = MicroOp::Set { node: 0, value: 20, version: ANY_VERSION };
         let create = MicroOp::Create { node: 1, value: 21 };
         let results = vec![OpResult::Set(stat(2, 1)), OpResult::Done];
         let multi = registers(vec![set, create], false, None);
@@ -93,33 +85,21 @@ const HISTORIES: [Case; 15] = [
         history.complete(1, get(false, None), 8, read(1, 1, 0));
         history.complete(1, get(false, None), 7, read(1, 1, 0));
     }),
-    (
-        "a session that does not see its own write",
-        OTHERS,
-        |history| {
-            history.complete(0, set(2, ANY_VERSION), 2, written(2, 1));
-            history.complete(0, get(false, None), 2, read(1, 1, 0));
-        },
-    ),
-    (
-        "two writes of a session in the wrong order",
-        OTHERS,
-        |history| {
-            history.add(0, set(2, ANY_VERSION), None);
-            history.complete(0, Request::Fence, 2, Response::Done);
-            history.complete(1, get(false, None), 3, read(2, 3, 1));
-        },
-    ),
-    (
-        "a watch event after the change was read",
-        OTHERS,
-        |history| {
-            history.complete(1, get(true, None), 1, read(1, 1, 0));
-            history.complete(0, set(2, ANY_VERSION), 2, written(2, 1));
-            history.complete(1, get(false, None), 2, read(2, 2, 1));
-            history.event(1, 2);
-        },
-    ),
+    ("a session that does not see its own write", OTHERS, |history| {
+        history.complete(0, set(2, ANY_VERSION), 2, written(2, 1));
+        history.complete(0, get(false, None), 2, read(1, 1, 0));
+    }),
+    ("two writes of a session in the wrong order", OTHERS, |history| {
+        history.add(0, set(2, ANY_VERSION), None);
+        history.complete(0, Request::Fence, 2, Response::Done);
+        history.complete(1, get(false, None), 3, read(2, 3, 1));
+    }),
+    ("a watch event after the change was read", OTHERS, |history| {
+        history.complete(1, get(true, None), 1, read(1, 1, 0));
+        history.complete(0, set(2, ANY_VERSION), 2, written(2, 1));
+        history.complete(1, get(false, None), 2, read(2, 2, 1));
+        history.event(1, 2);
+    }),
     ("two sequential nodes with one name", OTHERS, |history| {
         for (client, zxid) in [(0, 2), (1, 3)] {
             let create = Request::CreateSequential { ephemeral: false };
@@ -163,12 +143,7 @@ impl Builder {
         zxid: i64,
         response: Response,
     ) -> usize {
-        let completion = Completion {
-            at: self.time + 5,
-            position: self.time + 1,
-            zxid,
-            response,
-        };
+        let completion = Completion { at: self.time + 5, position: self.time + 1, zxid, response };
         self.add(client, request, Some(completion))
     }
 
@@ -201,12 +176,7 @@ impl Builder {
 }
 
 fn registers(ops: Vec<MicroOp>, watch: bool, fence: Option<usize>) -> Request {
-    Request::Registers {
-        group: GROUP,
-        ops,
-        watch,
-        fence,
-    }
+    Request::Registers { group: GROUP, ops, watch, fence }
 }
 
 fn get(watch: bool, fence: Option<usize>) -> Request {
@@ -215,21 +185,12 @@ fn get(watch: bool, fence: Option<usize>) -> Request {
 
 fn set(value: u64, version: i32) -> Request {
     let node = 0;
-    let set = MicroOp::Set {
-        node,
-        value,
-        version,
-    };
+    let set = MicroOp::Set { node, value, version };
     registers(vec![set], false, None)
 }
 
 fn stat(mzxid: i64, version: i32) -> Stat {
-    Stat {
-        czxid: 1,
-        mzxid,
-        version,
-        ..Stat::default()
-    }
+    Stat { czxid: 1, mzxid, version, ..Stat::default() }
 }
 
 fn written(zxid: i64, version: i32) -> Response {

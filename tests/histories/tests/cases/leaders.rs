@@ -8,9 +8,7 @@ use std::time::{Duration, Instant};
 
 /// The followers' packets reach the leader, but not the other way round.
 pub(crate) fn can_only_receive(environment: &Environment) -> Outcome<String> {
-    block(environment, "receive-only", |from, _, leader| {
-        from == leader
-    })
+    block(environment, "receive-only", |from, _, leader| from == leader)
 }
 
 /// The leader's packets reach the followers, but not the other way round.

@@ -45,18 +45,9 @@ pub(crate) const ALL: &[Case] = &[
         name: "a_paused_leader_acknowledges_nothing_when_it_resumes_and_follows",
         run: leaders::paused,
     },
-    Case {
-        name: "all_members_killed_at_once_restart_with_all_writes",
-        run: leaders::all_killed,
-    },
-    Case {
-        name: "members_find_each_other_when_addresses_change",
-        run: addresses::run,
-    },
-    Case {
-        name: "members_elect_leaders_behind_proxies",
-        run: addresses::behind_proxies,
-    },
+    Case { name: "all_members_killed_at_once_restart_with_all_writes", run: leaders::all_killed },
+    Case { name: "members_find_each_other_when_addresses_change", run: addresses::run },
+    Case { name: "members_elect_leaders_behind_proxies", run: addresses::behind_proxies },
     Case {
         name: "members_elect_leaders_after_a_firewall_expired_their_connections",
         run: addresses::behind_firewalls,
@@ -65,34 +56,16 @@ pub(crate) const ALL: &[Case] = &[
         name: "members_elect_a_leader_after_a_partition_without_dns",
         run: addresses::without_dns,
     },
-    Case {
-        name: "writes_continue_with_slow_disks",
-        run: disks::run,
-    },
-    Case {
-        name: "a_follower_with_a_slow_disk_rejoins_under_steady_writes",
-        run: disks::rejoin,
-    },
-    Case {
-        name: "a_delayed_write_of_a_moved_session_is_refused",
-        run: sessions::delayed_write,
-    },
+    Case { name: "writes_continue_with_slow_disks", run: disks::run },
+    Case { name: "a_follower_with_a_slow_disk_rejoins_under_steady_writes", run: disks::rejoin },
+    Case { name: "a_delayed_write_of_a_moved_session_is_refused", run: sessions::delayed_write },
     Case {
         name: "a_paused_leader_expires_no_session_when_it_resumes",
         run: sessions::paused_leader,
     },
-    Case {
-        name: "idle_sessions_expire_after_their_timeout",
-        run: expiry::run,
-    },
-    Case {
-        name: "pods_serve_with_only_ipv6_and_with_the_ids_of_openshift",
-        run: pods::run,
-    },
-    Case {
-        name: "invalid_histories_are_rejected",
-        run: invalid_histories::run,
-    },
+    Case { name: "idle_sessions_expire_after_their_timeout", run: expiry::run },
+    Case { name: "pods_serve_with_only_ipv6_and_with_the_ids_of_openshift", run: pods::run },
+    Case { name: "invalid_histories_are_rejected", run: invalid_histories::run },
 ];
 
 /// Tests with Apache's servers, if `ZOOKEEPER_CLASSPATH` is set. They run only on

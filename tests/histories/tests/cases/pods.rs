@@ -47,12 +47,10 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
         let served = started.elapsed();
         use_ensemble(environment, &members).map(|()| served)
     });
-    served
-        .map(|served| format!("all served after {served:.1?}"))
-        .map_err(|error| {
-            let logs = members.iter().map(|member| member.log_tail(15) + "\n");
-            format!("{error}\n{}", logs.collect::<String>())
-        })
+    served.map(|served| format!("all served after {served:.1?}")).map_err(|error| {
+        let logs = members.iter().map(|member| member.log_tail(15) + "\n");
+        format!("{error}\n{}", logs.collect::<String>())
+    })
 }
 
 /// Runs the init container and the server of each pod, and waits for the readiness probes.
@@ -84,9 +82,7 @@ fn use_ensemble(environment: &Environment, members: &[Server]) -> Outcome {
         }
         client.ask(op::SYNC, &path.0).context("sync")?;
         let without_watch = [path.0.as_slice(), &[0]].concat();
-        let reply = client
-            .ask(op::GET_DATA, &without_watch)
-            .context("read /a")?;
+        let reply = client.ask(op::GET_DATA, &without_watch).context("read /a")?;
         let data = Decoder(&reply.body).buffer().map(<[u8]>::to_vec);
         assert_eq!(data.context("decode /a")?, b"value");
         let metrics = get(member.client.ip(), 7000, "/metrics").context("read the metrics")?;
@@ -119,9 +115,8 @@ fn write_volumes(network: &Network, authority: &Authority, home: &Path) -> io::R
     let address = format!("[{}]", network.ipv6_address(last));
     let config = recorded_config().replace(&host(last), &address);
     let config = config.replace("=/", &format!("={}/", home.display()));
-    let addresses: Vec<IpAddr> = (0..MEMBERS)
-        .map(|index| network.ipv6_address(index).into())
-        .collect();
+    let addresses: Vec<IpAddr> =
+        (0..MEMBERS).map(|index| network.ipv6_address(index).into()).collect();
     let certificate = authority.issue_for("member", &addresses);
     let key = certificate.key + &certificate.certificate;
     let files = [
@@ -192,10 +187,7 @@ fn run_command(
 fn get(ip: IpAddr, port: u16, path: &str) -> io::Result<String> {
     let mut stream = TcpStream::connect((ip, port))?;
     stream.set_read_timeout(Some(PATIENCE))?;
-    write!(
-        stream,
-        "GET {path} HTTP/1.1\r\nHost: pod\r\nConnection: close\r\n\r\n"
-    )?;
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: pod\r\nConnection: close\r\n\r\n")?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;
     Ok(response)

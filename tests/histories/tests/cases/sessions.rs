@@ -33,16 +33,12 @@ pub(crate) fn delayed_write(environment: &Environment) -> Outcome<String> {
             }
             Ok(Delayed::Done(value)) => {
                 let files = ensemble.explain("delayed-write");
-                return Err(format!(
-                    "'{value}' replaced the later write 'newer'\n{files}"
-                ));
+                return Err(format!("'{value}' replaced the later write 'newer'\n{files}"));
             }
             Ok(Delayed::Lost) | Err(_) => ensemble.network.heal()?,
         }
     }
-    Err(format!(
-        "the write never reached the leader in {ATTEMPTS} attempts"
-    ))
+    Err(format!("the write never reached the leader in {ATTEMPTS} attempts"))
 }
 
 /// The outcome of the delayed write.
@@ -62,10 +58,7 @@ fn delay_write(ensemble: &Ensemble, leader: usize) -> io::Result<Delayed> {
     if !matches!(created, code::OK | code::NODE_EXISTS) {
         return Ok(Delayed::Lost);
     }
-    let (from, to) = (
-        ensemble.network.host(cut_off),
-        ensemble.network.host(leader),
-    );
+    let (from, to) = (ensemble.network.host(cut_off), ensemble.network.host(leader));
     let partition = Partition::from([(from, to)]);
     let set_faults = ensemble.network.set_faults(&partition, 0);
     set_faults.map_err(io::Error::other)?;
@@ -128,12 +121,10 @@ pub(crate) fn paused_leader(environment: &Environment) -> Outcome<String> {
     let new = ensemble.leader_except(old)?;
     let resume_all = |ensemble: &Ensemble| {
         sessions.iter().try_for_each(|session| {
-            open(ensemble.members[new].client, Some(session))
-                .map(drop)
-                .map_err(|error| {
-                    let files = ensemble.explain("paused-leader-sessions");
-                    format!("can't resume a session at the new leader: {error}\n{files}")
-                })
+            open(ensemble.members[new].client, Some(session)).map(drop).map_err(|error| {
+                let files = ensemble.explain("paused-leader-sessions");
+                format!("can't resume a session at the new leader: {error}\n{files}")
+            })
         })
     };
     while paused.elapsed() < SESSION_TIMEOUT + TICK * 3 {

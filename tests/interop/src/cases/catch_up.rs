@@ -15,10 +15,9 @@ const FROM_LOG: &str = "commitLogCount=500\nsnapshotSizeFactor=0\n";
 pub(super) fn cases() -> Vec<Case> {
     let mut cases = Vec::new();
     // In the first layout the second server is the learner, in the second one the third server.
-    for (learner, leader, miss_layout, diverge_layout) in [
-        ("ours", "Java", "JSJ", "JJS"),
-        ("Java", "ours", "SJS", "SSJ"),
-    ] {
+    for (learner, leader, miss_layout, diverge_layout) in
+        [("ours", "Java", "JSJ", "JJS"), ("Java", "ours", "SJS", "SSJ")]
+    {
         for (what, config, missed, method) in [
             ("a DIFF", FROM_MEMORY, 20, "DIFF"),
             ("a SNAP", FROM_MEMORY, 700, "SNAP"),
@@ -30,10 +29,9 @@ pub(super) fn cases() -> Vec<Case> {
         }
         // Java sends no TRUNC once it has written in a later epoch.
         let late_method = if leader == "Java" { "SNAP" } else { "TRUNC" };
-        for (when, writes_later, method) in [
-            ("", false, "TRUNC"),
-            (" after a later epoch began", true, late_method),
-        ] {
+        for (when, writes_later, method) in
+            [("", false, "TRUNC"), (" after a later epoch began", true, late_method)]
+        {
             let name =
                 format!("catch-up: {learner} discards uncommitted transactions for {leader}{when}");
             let test =

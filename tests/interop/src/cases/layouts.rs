@@ -7,9 +7,8 @@ use crate::workload::{expire_nodes, write_through};
 use harness::{Ensemble, Outcome};
 
 /// The last voter leads.
-const LAYOUTS: [&str; 10] = [
-    "JSJ", "JJS", "SJJ", "SSJ", "SJS", "JSS", "JSJsj", "SJSjs", "SJSJJ", "JSJSS",
-];
+const LAYOUTS: [&str; 10] =
+    ["JSJ", "JJS", "SJJ", "SSJ", "SJS", "JSS", "JSJsj", "SJSjs", "SJSJJ", "JSJSS"];
 
 pub(super) fn cases() -> Vec<Case> {
     let case = |layout: &'static str| {

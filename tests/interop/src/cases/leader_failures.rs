@@ -38,7 +38,5 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
     let report = writers.stop().await?;
     report.assert_complete(ensemble).await?;
     let nodes = assert_equal_trees(ensemble).await?;
-    Ok(format!(
-        "servers {leaders:?} led; {report}; {nodes} nodes equal"
-    ))
+    Ok(format!("servers {leaders:?} led; {report}; {nodes} nodes equal"))
 }

@@ -20,10 +20,8 @@ pub(super) fn cases() -> Vec<Case> {
         let can_upgrade = config == WITH_UPGRADE;
         let with = if can_upgrade { "with" } else { "without" };
         let name = format!("local sessions {with} upgrade in {layout}");
-        Case::new(name, layout, async move |ensemble| {
-            test(ensemble, can_upgrade)
-        })
-        .with_config(config)
+        Case::new(name, layout, async move |ensemble| test(ensemble, can_upgrade))
+            .with_config(config)
     })
     .into()
 }
@@ -53,9 +51,7 @@ fn only_its_server_knows_a_session(server: &Server, other: &Server) -> Outcome {
         return Err(format!("{server} opened a global session"));
     }
     wait_until("one more local session", PATIENCE, || {
-        server
-            .metric("zk_local_sessions")
-            .is_ok_and(|now| now > local)
+        server.metric("zk_local_sessions").is_ok_and(|now| now > local)
     })?;
     expect_refusal(other, &client.session)?;
     let mut client = resume(server, &client.session, client.last_xid)?;
@@ -101,9 +97,7 @@ fn a_session_expires(server: &Server) -> Outcome {
     let session = abandon(server, resume(server, &first.session, 0)?);
     // A metric, since a request would keep the session alive.
     wait_until("the session to expire", PATIENCE, || {
-        server
-            .metric("zk_local_sessions")
-            .is_ok_and(|count| count == 0)
+        server.metric("zk_local_sessions").is_ok_and(|count| count == 0)
     })?;
     expect_refusal(server, &session)
 }

@@ -59,12 +59,7 @@ pub(super) fn cases() -> Vec<Case> {
         let run = async move |ensemble: &mut Ensemble| test(ensemble, layout);
         Case::new(format!("metrics of {roles}"), layout, run)
     };
-    [
-        ("S", "a standalone server"),
-        ("SSs", "follower, leader and observer"),
-    ]
-    .map(case)
-    .into()
+    [("S", "a standalone server"), ("SSs", "follower, leader and observer")].map(case).into()
 }
 
 fn test(ensemble: &mut Ensemble, layout: &str) -> Outcome<String> {
@@ -91,11 +86,7 @@ fn test(ensemble: &mut Ensemble, layout: &str) -> Outcome<String> {
             let names = compare_names(&java[at], &ours[at], &mut found);
             let expected = moved(&java_before[at], &java[at]);
             let actual = moved(&before[at], &ours[at]);
-            found.extend(
-                expected
-                    .difference(&actual)
-                    .map(|it| format!("{it} does not move")),
-            );
+            found.extend(expected.difference(&actual).map(|it| format!("{it} does not move")));
             let role = server.mode().unwrap_or_default();
             problems.extend(found.iter().map(|problem| format!("{role}: {problem}")));
             summaries.push(format!(
@@ -132,9 +123,7 @@ fn mntr(server: &Server) -> Outcome<BTreeMap<String, String>> {
     let response = harness::four_letter_word(server.client, "mntr", PATIENCE);
     let response = response.ok_or_else(|| format!("{server} does not answer mntr"))?;
     let pairs = response.lines().filter_map(|line| line.split_once('\t'));
-    Ok(pairs
-        .map(|(key, value)| (key.into(), value.into()))
-        .collect())
+    Ok(pairs.map(|(key, value)| (key.into(), value.into())).collect())
 }
 
 fn is_exception(name: &str) -> bool {
@@ -230,10 +219,7 @@ fn moved<'a>(before: &Scrape, after: &'a Scrape) -> BTreeSet<&'a str> {
 /// while the returned clients are connected.
 fn load(ensemble: &Ensemble) -> Outcome<Vec<Client>> {
     let connect = |server: &Server, timeout_ms| {
-        let request = Connect {
-            timeout_ms,
-            ..Connect::default()
-        };
+        let request = Connect { timeout_ms, ..Connect::default() };
         Client::connect(server.client, &request).context(server)
     };
     // A slow server may expire this session before it confirms it.
@@ -254,10 +240,7 @@ fn load(ensemble: &Ensemble) -> Outcome<Vec<Client>> {
         clients.push(client);
     }
     wait_until("a session to expire", PATIENCE, || {
-        let mut counts = ensemble
-            .members
-            .iter()
-            .map(|it| it.metric("zk_stale_sessions_expired"));
+        let mut counts = ensemble.members.iter().map(|it| it.metric("zk_stale_sessions_expired"));
         counts.any(|count| count.is_ok_and(|count| count > 0))
     })?;
     for client in &mut clients {
@@ -270,14 +253,8 @@ fn set_quota(client: &mut Client) -> io::Result<()> {
     for (path, data) in [
         ("/limited", "abc"),
         ("/zookeeper/quota/limited", ""),
-        (
-            "/zookeeper/quota/limited/zookeeper_limits",
-            "count=-1,bytes=70=;countHardLimit=1",
-        ),
-        (
-            "/zookeeper/quota/limited/zookeeper_stats",
-            "count=0,bytes=0",
-        ),
+        ("/zookeeper/quota/limited/zookeeper_limits", "count=-1,bytes=70=;countHardLimit=1"),
+        ("/zookeeper/quota/limited/zookeeper_stats", "count=0,bytes=0"),
     ] {
         client.create(path, data.as_bytes(), PERSISTENT)?;
     }
@@ -328,10 +305,5 @@ fn watch(path: &str) -> Vec<u8> {
 }
 
 fn set_data(path: &str, data: &[u8]) -> Vec<u8> {
-    Encoder::default()
-        .string(path)
-        .buffer(data)
-        .int(-1)
-        .0
-        .clone()
+    Encoder::default().string(path).buffer(data).int(-1).0.clone()
 }

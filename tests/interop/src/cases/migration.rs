@@ -18,14 +18,11 @@ const CONFIG: &str = "snapCount=400\n";
 
 pub(super) fn cases() -> Vec<Case> {
     let mut cases = Vec::from(
-        [
-            ("migration and back by SIGTERM", false),
-            ("migration and back by SIGKILL, twice", true),
-        ]
-        .map(|(name, kills)| {
-            let test = async move |ensemble: &mut Ensemble| test(ensemble, kills).await;
-            Case::new(name.into(), "JJJ", test).with_config(CONFIG)
-        }),
+        [("migration and back by SIGTERM", false), ("migration and back by SIGKILL, twice", true)]
+            .map(|(name, kills)| {
+                let test = async move |ensemble: &mut Ensemble| test(ensemble, kills).await;
+                Case::new(name.into(), "JJJ", test).with_config(CONFIG)
+            }),
     );
     let name = "migration to Java with keyed passwords";
     cases.push(Case::new(name.into(), "SSS", leave_keyed_passwords).with_config(CONFIG));
@@ -55,10 +52,7 @@ async fn leave_keyed_passwords(ensemble: &mut Ensemble) -> Outcome<String> {
         other => return Err(format!("{SECRET_NODE} is not protected: {other:?}")),
     }
     let nodes = assert_equal_trees(ensemble).await?;
-    Ok(format!(
-        "{} sessions moved; {nodes} nodes equal",
-        sessions.len()
-    ))
+    Ok(format!("{} sessions moved; {nodes} nodes equal", sessions.len()))
 }
 
 async fn test(ensemble: &mut Ensemble, kills: bool) -> Outcome<String> {
@@ -92,9 +86,7 @@ async fn test(ensemble: &mut Ensemble, kills: bool) -> Outcome<String> {
     let report = writers.stop().await?;
     report.assert_complete(ensemble).await?;
     let nodes = assert_equal_trees(ensemble).await?;
-    Ok(format!(
-        "{swaps} servers swapped; {report}; {nodes} nodes equal"
-    ))
+    Ok(format!("{swaps} servers swapped; {report}; {nodes} nodes equal"))
 }
 
 /// Creates and deletes the node through Java's leader, which lets every client do so. The other

@@ -65,9 +65,7 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
     if ensemble.leader()? != LEADER {
         return Err("the leader changed without a failure".into());
     }
-    Ok(format!(
-        "{report}; a session moved {moves} times; {nodes} nodes equal"
-    ))
+    Ok(format!("{report}; a session moved {moves} times; {nodes} nodes equal"))
 }
 
 /// Waits until all observers learn from one follower and none from the leader.
@@ -80,11 +78,7 @@ fn wait_until_observed(ensemble: &Ensemble, follower: usize) -> Outcome {
     for observer in &ensemble.members[OBSERVERS] {
         observer.wait_for_mode("observer")?;
     }
-    let message = if server.is_java() {
-        "ObserverMaster"
-    } else {
-        "listening for observers"
-    };
+    let message = if server.is_java() { "ObserverMaster" } else { "listening for observers" };
     if server.log().contains(message) {
         return Ok(());
     }

@@ -26,11 +26,8 @@ async fn test(ensemble: &mut Ensemble) -> Outcome<String> {
         let written = authority.write_stores(&member.dir);
         written.context("can't write certificates")?;
     }
-    let steps = [
-        ("", "portUnification=true\n"),
-        ("", "sslQuorum=true\n"),
-        ("portUnification=true\n", ""),
-    ];
+    let steps =
+        [("", "portUnification=true\n"), ("", "sslQuorum=true\n"), ("portUnification=true\n", "")];
     change_under_load(ensemble, steps).await
 }
 

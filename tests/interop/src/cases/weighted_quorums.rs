@@ -83,9 +83,7 @@ async fn test(ensemble: &mut Ensemble, quorums: Quorums) -> Outcome<String> {
     if !both_led(ensemble, &leaders) {
         return Err(format!("servers {ids:?} led, which run the same program"));
     }
-    Ok(format!(
-        "servers {ids:?} led; {report}; {nodes} nodes equal"
-    ))
+    Ok(format!("servers {ids:?} led; {report}; {nodes} nodes equal"))
 }
 
 fn both_led(ensemble: &Ensemble, leaders: &[usize]) -> bool {
@@ -103,10 +101,7 @@ fn kill_leader(ensemble: &mut Ensemble, quorums: Quorums) -> Outcome<usize> {
     ensemble.start_all()?;
     let next = ensemble.leader()?;
     let server = &ensemble.members[next];
-    if quorums
-        .config
-        .contains(&format!("weight.{}=0\n", server.id))
-    {
+    if quorums.config.contains(&format!("weight.{}=0\n", server.id)) {
         return Err(format!("{server} leads and has no weight"));
     }
     Ok(next)

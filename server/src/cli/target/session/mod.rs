@@ -128,8 +128,7 @@ impl Session {
 
     pub(in crate::cli) async fn identities(&self) -> Result<Vec<Id>, RequestError> {
         let read = |reply: &mut Reader<'_>| reply.vector::<Id>();
-        self.request(OpCode::WHO_AM_I, "whoami", Vec::new(), read)
-            .await
+        self.request(OpCode::WHO_AM_I, "whoami", Vec::new(), read).await
     }
 
     /// The events from now on. `None` if the session is closed.
@@ -167,10 +166,7 @@ impl Session {
         };
         reply
             .and_then(|body| read(&mut Reader::new(&body)).or(Err(ErrorCode::MARSHALLING_ERROR)))
-            .map_err(|code| RequestError {
-                code,
-                path: subject.to_owned(),
-            })
+            .map_err(|code| RequestError { code, path: subject.to_owned() })
     }
 
     /// Sends a request that begins with a path. `write` appends the other fields.
@@ -195,8 +191,7 @@ impl Session {
         watch: bool,
         read: impl FnOnce(&mut Reader<'_>) -> Result<T, JuteError>,
     ) -> Result<T, RequestError> {
-        self.request_on(op, path, |body| body.boolean(watch), read)
-            .await
+        self.request_on(op, path, |body| body.boolean(watch), read).await
     }
 
     /// The names of the children, sorted.
@@ -204,8 +199,7 @@ impl Session {
         &self,
         path: &str,
     ) -> Result<(Vec<String>, Stat), RequestError> {
-        self.read(OpCode::GET_CHILDREN2, path, false, read_children)
-            .await
+        self.read(OpCode::GET_CHILDREN2, path, false, read_children).await
     }
 
     pub(in crate::cli) async fn data(
@@ -276,8 +270,7 @@ impl Session {
             body.buffer_or_null(data);
             body.int(version);
         };
-        self.request_on(OpCode::SET_DATA, path, write, Stat::read)
-            .await
+        self.request_on(OpCode::SET_DATA, path, write, Stat::read).await
     }
 
     pub(in crate::cli) async fn set_acl(
@@ -290,8 +283,7 @@ impl Session {
             body.vector(acl);
             body.int(version);
         };
-        self.request_on(OpCode::SET_ACL, path, write, Stat::read)
-            .await
+        self.request_on(OpCode::SET_ACL, path, write, Stat::read).await
     }
 
     pub(in crate::cli) async fn delete(
@@ -299,8 +291,7 @@ impl Session {
         path: &str,
         version: i32,
     ) -> Result<(), RequestError> {
-        self.request_on(OpCode::DELETE, path, |body| body.int(version), |_| Ok(()))
-            .await
+        self.request_on(OpCode::DELETE, path, |body| body.int(version), |_| Ok(())).await
     }
 
     /// Ends the session. If no server is reachable, the session expires instead.

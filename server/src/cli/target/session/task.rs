@@ -51,14 +51,7 @@ impl State {
         let mut logins = Vec::new();
         if let Some(Login::Digest(proof)) = &target.login {
             let (scheme, auth) = ("digest".to_owned(), proof.clone().into());
-            logins.push(
-                AuthPacket {
-                    kind: 0,
-                    scheme,
-                    auth,
-                }
-                .to_vec(),
-            );
+            logins.push(AuthPacket { kind: 0, scheme, auth }.to_vec());
         }
         let handshake = ConnectRequest {
             protocol_version: 0,
@@ -121,21 +114,14 @@ impl State {
             let server = &servers[self.attempts % servers.len()];
             self.attempts += 1;
             let login = target.login.as_ref();
-            let error = match target
-                .connect(server, |stream| self.open(stream, login))
-                .await
-            {
+            let error = match target.connect(server, |stream| self.open(stream, login)).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => error,
             };
             let at = &server.address;
             reasons.push(match error.kind() {
                 ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
-                    let expected = if server.uses_tls {
-                        "plaintext or --cert"
-                    } else {
-                        "TLS"
-                    };
+                    let expected = if server.uses_tls { "plaintext or --cert" } else { "TLS" };
                     format!(
                         "{at} closed the connection: it may have no quorum, or expect {expected}"
                     )
@@ -185,11 +171,8 @@ impl State {
         let sent = Mutex::new(HashMap::new());
         let send = async {
             for body in watches {
-                write_frame(
-                    &mut output,
-                    &encode(SET_WATCHES_XID, OpCode::SET_WATCHES2, &body),
-                )
-                .await?;
+                write_frame(&mut output, &encode(SET_WATCHES_XID, OpCode::SET_WATCHES2, &body))
+                    .await?;
             }
             for number in (1..i32::MAX).cycle() {
                 let message = match tokio::time::timeout(ping_interval, queue.recv()).await {
@@ -198,11 +181,7 @@ impl State {
                     // The request has timed out or was interrupted.
                     Ok(Some(request)) if request.reply.is_closed() => continue,
                     Ok(Some(request)) => {
-                        let xid = if request.op == OpCode::AUTH {
-                            AUTH_XID
-                        } else {
-                            Xid(number)
-                        };
+                        let xid = if request.op == OpCode::AUTH { AUTH_XID } else { Xid(number) };
                         let message = encode(xid, request.op, &request.body);
                         sent.lock().insert(xid, request);
                         message
@@ -273,9 +252,7 @@ async fn login_step(stream: &mut Stream, request: &[u8]) -> io::Result<Vec<u8>> 
     write_frame(stream, request).await?;
     match decode(&read_frame(stream).await?).map_err(io::Error::other)? {
         (_, _, ErrorCode::OK, body) => Ok(body.rest().to_vec()),
-        _ => Err(io::Error::other(
-            "the login failed; check the user and the password",
-        )),
+        _ => Err(io::Error::other("the login failed; check the user and the password")),
     }
 }
 

@@ -19,9 +19,8 @@ const MALFORMED: StoreError = StoreError::Malformed("JKS");
 const WHITENER: &[u8] = b"Mighty Aphrodite";
 const SHA1_BYTES: usize = 20;
 /// 1.3.6.1.4.1.42.2.17.1.1: the JDK's own encryption of keys.
-const KEY_PROTECTOR: [u8; 12] = [
-    0x06, 0x0a, 0x2b, 0x06, 0x01, 0x04, 0x01, 0x2a, 0x02, 0x11, 0x01, 0x01,
-];
+const KEY_PROTECTOR: [u8; 12] =
+    [0x06, 0x0a, 0x2b, 0x06, 0x01, 0x04, 0x01, 0x2a, 0x02, 0x11, 0x01, 0x01];
 
 /// The limit for entries in a store and for certificates in a chain.
 const ENTRIES_MAX: u32 = 100_000;
@@ -47,9 +46,8 @@ pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
         match tag {
             1 => {
                 let protected = input.bytes()?;
-                let chain: Result<Vec<_>, _> = (0..input.count()?)
-                    .map(|_| input.certificate(version))
-                    .collect();
+                let chain: Result<Vec<_>, _> =
+                    (0..input.count()?).map(|_| input.certificate(version)).collect();
                 let key = decrypt_key(protected, &password)?;
                 let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key));
                 store.identities.push(Identity { key, chain: chain? });
@@ -127,9 +125,7 @@ impl<'a> Input<'a> {
 
     fn int(&mut self) -> Result<u32, StoreError> {
         let bytes = self.take(4)?;
-        Ok(bytes
-            .iter()
-            .fold(0, |int, byte| int << 8 | u32::from(*byte)))
+        Ok(bytes.iter().fold(0, |int, byte| int << 8 | u32::from(*byte)))
     }
 
     fn count(&mut self) -> Result<u32, StoreError> {
@@ -168,9 +164,7 @@ impl<'a> Input<'a> {
             0..=0x7f => usize::from(first),
             0x81..=0x83 => {
                 let digits = self.take(usize::from(first & 0x7f))?;
-                digits
-                    .iter()
-                    .fold(0, |len, digit| len << 8 | usize::from(*digit))
+                digits.iter().fold(0, |len, digit| len << 8 | usize::from(*digit))
             }
             _ => return Err(MALFORMED),
         };

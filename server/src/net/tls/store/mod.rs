@@ -65,10 +65,8 @@ pub fn read(file: &StoreFile) -> Result<Store, TlsError> {
         }
     };
     let bytes = read_bounded(&file.path, STORE_BYTES_MAX)?;
-    parse(&bytes, file.kind, &password).map_err(|source| TlsError::Store {
-        path: file.path.clone(),
-        source,
-    })
+    parse(&bytes, file.kind, &password)
+        .map_err(|source| TlsError::Store { path: file.path.clone(), source })
 }
 
 /// Parses a store.
@@ -84,21 +82,13 @@ pub fn parse(bytes: &[u8], kind: StoreKind, password: &str) -> Result<Store, Sto
 }
 
 fn read_bounded(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TlsError> {
-    let unreadable = |source| TlsError::Unreadable {
-        path: path.to_owned(),
-        source,
-    };
+    let unreadable = |source| TlsError::Unreadable { path: path.to_owned(), source };
     let mut bytes = Vec::new();
     let file = File::open(path).map_err(unreadable)?;
-    file.take(bytes_max + 1)
-        .read_to_end(&mut bytes)
-        .map_err(unreadable)?;
+    file.take(bytes_max + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() as u64 > bytes_max {
         let problem = format!("it has more than {bytes_max} bytes");
-        return Err(unreadable(io::Error::new(
-            io::ErrorKind::FileTooLarge,
-            problem,
-        )));
+        return Err(unreadable(io::Error::new(io::ErrorKind::FileTooLarge, problem)));
     }
     Ok(bytes)
 }

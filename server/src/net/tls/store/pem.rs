@@ -14,10 +14,7 @@ const END_ENCRYPTED: &str = "-----END ENCRYPTED PRIVATE KEY-----";
 pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(bytes).collect();
     let certificates = certificates.map_err(|_| StoreError::Malformed("PEM"))?;
-    let mut store = Store {
-        trusted: certificates.clone(),
-        ..Store::default()
-    };
+    let mut store = Store { trusted: certificates.clone(), ..Store::default() };
     let text = String::from_utf8_lossy(bytes);
     let key = match text.find(BEGIN_ENCRYPTED) {
         Some(start) => Some(decrypt(&text[start..], password)?),
@@ -28,10 +25,7 @@ pub(super) fn parse(bytes: &[u8], password: &str) -> Result<Store, StoreError> {
         },
     };
     if let Some(key) = key {
-        store.identities.push(Identity {
-            key,
-            chain: certificates,
-        });
+        store.identities.push(Identity { key, chain: certificates });
     }
     if store.identities.is_empty() && store.trusted.is_empty() {
         return Err(StoreError::Malformed("PEM"));
@@ -54,7 +48,5 @@ fn decrypt(text: &str, password: &str) -> Result<PrivateKeyDer<'static>, StoreEr
         pkcs8::Error::EncryptedPrivateKey(_) => StoreError::Password,
         other => StoreError::Unusable(format!("its private key can't be decrypted: {other}")),
     })?;
-    Ok(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(
-        key.as_bytes().to_vec(),
-    )))
+    Ok(PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.as_bytes().to_vec())))
 }

@@ -6,12 +6,8 @@ use rustls::pki_types::pem::PemObject as _;
 /// OpenSSL 3.0. The password is `changeit`.
 macro_rules! golden {
     ($name:literal) => {
-        include_bytes!(concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/tests/golden/stores/",
-            $name
-        ))
-        .as_slice()
+        include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/stores/", $name))
+            .as_slice()
     };
 }
 
@@ -32,22 +28,10 @@ fn keys_are_read_from_every_store_format() {
     for (name, bytes, kind) in [
         ("keystore.jks", golden!("keystore.jks"), JksOrPkcs12),
         ("keystore.p12", golden!("keystore.p12"), JksOrPkcs12),
-        (
-            "keystore-legacy.p12",
-            golden!("keystore-legacy.p12"),
-            JksOrPkcs12,
-        ),
+        ("keystore-legacy.p12", golden!("keystore-legacy.p12"), JksOrPkcs12),
         ("openssl.p12", golden!("openssl.p12"), JksOrPkcs12),
-        (
-            "openssl-legacy.p12",
-            golden!("openssl-legacy.p12"),
-            JksOrPkcs12,
-        ),
-        (
-            "keystore-encrypted.pem",
-            golden!("keystore-encrypted.pem"),
-            Pem,
-        ),
+        ("openssl-legacy.p12", golden!("openssl-legacy.p12"), JksOrPkcs12),
+        ("keystore-encrypted.pem", golden!("keystore-encrypted.pem"), Pem),
         ("keystore.pem", golden!("keystore.pem"), Pem),
     ] {
         let store =
@@ -90,23 +74,12 @@ fn a_wrong_password_opens_nothing() {
         ("keystore.jks", golden!("keystore.jks"), JksOrPkcs12),
         ("truststore.jks", golden!("truststore.jks"), JksOrPkcs12),
         ("keystore.p12", golden!("keystore.p12"), JksOrPkcs12),
-        (
-            "openssl-legacy.p12",
-            golden!("openssl-legacy.p12"),
-            JksOrPkcs12,
-        ),
-        (
-            "keystore-encrypted.pem",
-            golden!("keystore-encrypted.pem"),
-            Pem,
-        ),
+        ("openssl-legacy.p12", golden!("openssl-legacy.p12"), JksOrPkcs12),
+        ("keystore-encrypted.pem", golden!("keystore-encrypted.pem"), Pem),
     ] {
         for password in ["wrong", ""] {
             let refused = parse(bytes, kind, password);
-            assert!(
-                matches!(refused, Err(StoreError::Password)),
-                "{name}: {refused:?}"
-            );
+            assert!(matches!(refused, Err(StoreError::Password)), "{name}: {refused:?}");
         }
     }
 }
@@ -117,14 +90,8 @@ fn every_changed_byte_of_a_jks_store_is_noticed() {
     for at in 0..whole.len() {
         let mut changed = whole.to_vec();
         changed[at] ^= 1;
-        assert!(
-            parse(&changed, JksOrPkcs12, "changeit").is_err(),
-            "byte {at}"
-        );
-        assert!(
-            parse(&whole[..at], JksOrPkcs12, "changeit").is_err(),
-            "cut at {at}"
-        );
+        assert!(parse(&changed, JksOrPkcs12, "changeit").is_err(), "byte {at}");
+        assert!(parse(&whole[..at], JksOrPkcs12, "changeit").is_err(), "cut at {at}");
     }
 }
 
@@ -134,17 +101,11 @@ fn malformed_stores_are_reported() {
         (&b"hello"[..], JksOrPkcs12),
         (b"", JksOrPkcs12),
         (b"", Pem),
-        (
-            b"-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n",
-            Pem,
-        ),
+        (b"-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n", Pem),
         (b"-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n", Pem),
     ] {
         let refused = parse(bytes, kind, "");
-        assert!(
-            matches!(refused, Err(StoreError::Malformed(_))),
-            "{refused:?}"
-        );
+        assert!(matches!(refused, Err(StoreError::Malformed(_))), "{refused:?}");
     }
 }
 
@@ -163,16 +124,10 @@ fn a_password_file_takes_precedence_and_may_end_in_a_newline() {
     assert_eq!(read(&file).unwrap().identities.len(), 1);
     file.password_path = None;
     let error = read(&file).unwrap_err().to_string();
-    assert!(
-        error.ends_with("k.jks: the password is wrong, or the file was changed"),
-        "{error}"
-    );
+    assert!(error.ends_with("k.jks: the password is wrong, or the file was changed"), "{error}");
     file.path = dir.path().join("missing");
     let error = read(&file).unwrap_err().to_string();
-    assert!(
-        error.contains("missing: can't be read: No such file"),
-        "{error}"
-    );
+    assert!(error.contains("missing: can't be read: No such file"), "{error}");
 }
 
 proptest::proptest! {

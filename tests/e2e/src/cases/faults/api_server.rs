@@ -40,17 +40,12 @@ pub(crate) fn run(rolling: &mut Suite, scaling: &mut Suite) -> Outcome {
         format!("a member restarted more than once: {restarts:?}")
     })?;
     let restarts = restart_events(&scaling.kube)?.split_off(earlier_scaling);
-    ensure(restarts.is_empty(), || {
-        format!("the scale-up restarted {restarts:?}")
-    })?;
+    ensure(restarts.is_empty(), || format!("the scale-up restarted {restarts:?}"))?;
     // The operator could not report the problem in any status, but its container has an error message.
     let pod = operator::pod(&rolling.kube)?;
     let container = &pod["status"]["containerStatuses"][0];
     let message = container["lastState"]["terminated"]["message"].as_str();
     let message = message.ok_or_else(|| format!("the operator did not end: {container}"))?;
-    note!(
-        "  the operator ended with: {}",
-        message.lines().last().unwrap_or_default()
-    );
+    note!("  the operator ended with: {}", message.lines().last().unwrap_or_default());
     ensure(message.contains("the lease"), || message.to_owned())
 }

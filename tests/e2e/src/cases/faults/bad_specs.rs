@@ -74,22 +74,17 @@ fn check_bad_change(ensemble: &ChangingEnsemble<'_>, change: &BadChange) -> Outc
     let (suite, kube) = (ensemble.suite, &ensemble.suite.kube);
     kube.patch_spec(NAME, &change.spec)?;
     let problem = |resource: &Value| degraded(resource, "MemberCannotRun", &change.words);
-    let message = wait_until("the problem is reported", READY_TIMEOUT, || {
-        problem(&ensemble.resource()?)
-    })?;
+    let message =
+        wait_until("the problem is reported", READY_TIMEOUT, || problem(&ensemble.resource()?))?;
     note!("  {message}");
-    wait_until("one member has stopped", READY_TIMEOUT, || {
-        ensure_one_stopped(ensemble)
-    })?;
+    wait_until("one member has stopped", READY_TIMEOUT, || ensure_one_stopped(ensemble))?;
     let count = operator::reconcile_count(kube, &suite.environment)?;
     suite.wait_for_reconciles(count, 6, Duration::from_secs(60))?;
     wait_until("the problem is still reported", READY_TIMEOUT, || {
         let resource = ensemble.resource()?;
-        for (type_, expected) in [
-            ("Ready", "False"),
-            ("Progressing", "True"),
-            ("QuorumAvailable", "True"),
-        ] {
+        for (type_, expected) in
+            [("Ready", "False"), ("Progressing", "True"), ("QuorumAvailable", "True")]
+        {
             let found = condition(&resource, type_);
             let status = found.as_ref().map(|found| found.status.as_str());
             ensure(status == Some(expected), || format!("{type_} is {found:?}"))?;
@@ -108,10 +103,9 @@ fn ensure_one_stopped(ensemble: &ChangingEnsemble<'_>) -> Outcome {
     ensure(stopped.len() == 1, || format!("{stopped:?} do not serve"))?;
     let (restarted, remaining) = ensemble.split_by_restart(&pods);
     let leader = ensemble.before.leader.as_str();
-    ensure(
-        remaining.is_empty() || restarted.iter().all(|member| member.pod != leader),
-        || format!("{restarted:?} restarted before the leader {leader} was the last one"),
-    )
+    ensure(remaining.is_empty() || restarted.iter().all(|member| member.pod != leader), || {
+        format!("{restarted:?} restarted before the leader {leader} was the last one")
+    })
 }
 
 /// Upgrades the operator to a release whose server image does not exist. That must stop one member of
@@ -132,10 +126,7 @@ fn upgrade_to_missing_image(suites: [&Suite; 2]) -> Outcome {
             let resource = suite.kube.get(&["zk", NAME])?;
             let update = resource["status"]["update"]["state"].as_str();
             let degraded = condition(&resource, "Degraded").map(|found| found.reason);
-            found.push((
-                update.unwrap_or_default().to_owned(),
-                degraded.unwrap_or_default(),
-            ));
+            found.push((update.unwrap_or_default().to_owned(), degraded.unwrap_or_default()));
         }
         found.sort();
         let expected = [("RollingOut", "MemberCannotRun"), ("Waiting", "AsExpected")];

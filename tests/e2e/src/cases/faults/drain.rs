@@ -48,10 +48,7 @@ fn bind_first_restarted(rollout: &ChangingEnsemble<'_>) -> Outcome {
         restarted.ok_or_else(|| "none yet".to_owned())
     })?;
     let kube = &rollout.suite.kube;
-    let path = format!(
-        "/api/v1/namespaces/{}/pods/{}/binding",
-        kube.namespace, member.pod
-    );
+    let path = format!("/api/v1/namespaces/{}/pods/{}/binding", kube.namespace, member.pod);
     let binding = json!({
         "apiVersion": "v1",
         "kind": "Binding",
@@ -91,10 +88,7 @@ fn drain(changes: Changes<'_>) -> Outcome {
     wait_until(state, READY_TIMEOUT, || {
         let output = drain.output()?;
         let mut evictions = output.lines().filter(|line| line.contains(&eviction));
-        ensure(
-            evictions.any(|line| line.contains("disruption budget")),
-            || output.clone(),
-        )
+        ensure(evictions.any(|line| line.contains("disruption budget")), || output.clone())
     })?;
     let others = (1..=NODES).map(|number| format!("node{number}"));
     for other in others.filter(|other| *other != node) {
@@ -118,10 +112,9 @@ fn drain(changes: Changes<'_>) -> Outcome {
     changes.complete(GAP_MAX)?;
     for suite in suites {
         let pods = suite.kube.list(&["pods"])?;
-        ensure(
-            pods.iter().all(|pod| pod["spec"]["nodeName"] != node),
-            || format!("{node} was drained, but has members"),
-        )?;
+        ensure(pods.iter().all(|pod| pod["spec"]["nodeName"] != node), || {
+            format!("{node} was drained, but has members")
+        })?;
     }
     Ok(())
 }
@@ -154,9 +147,8 @@ impl ReadyMessages {
             let (_, list) = message.split_once('(')?;
             Some(list.split_once(')')?.0)
         });
-        ensure(
-            lists.any(|list| list.contains(" not") && list.contains(pod)),
-            || format!("no message names {pod}: {messages:?}"),
-        )
+        ensure(lists.any(|list| list.contains(" not") && list.contains(pod)), || {
+            format!("no message names {pod}: {messages:?}")
+        })
     }
 }

@@ -53,11 +53,7 @@ fn run_with(suite: &Suite, volumes: &mut SmallVolumes) -> Outcome {
     let after = wait_until("the rollout is complete", READY_TIMEOUT, || {
         let after = suite.wait_until_ready(NAME)?;
         let uids = after.uids();
-        let old = rollout
-            .before
-            .members
-            .iter()
-            .find(|old| uids.contains(&old.uid.as_str()));
+        let old = rollout.before.members.iter().find(|old| uids.contains(&old.uid.as_str()));
         ensure(old.is_none(), || format!("{old:?} has not restarted"))?;
         Ok(after)
     })?;
@@ -111,9 +107,7 @@ fn check_rollout(rollout: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome {
     let blocked_by = wait_until(state, REPORT_TIMEOUT, || {
         let resource = rollout.resource()?;
         full_disk_message(&resource, full)?;
-        ensure(is_true(&resource, "QuorumAvailable"), || {
-            "there is no quorum".to_owned()
-        })?;
+        ensure(is_true(&resource, "QuorumAvailable"), || "there is no quorum".to_owned())?;
         let blocked_by = resource["status"]["blockedBy"].to_string();
         ensure(
             blocked_by.contains("RestartedMembersAreBack") && blocked_by.contains(&full.pod),
@@ -136,16 +130,13 @@ fn check_rollout(rollout: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome {
 fn check_deleted_pod(rollout: &mut ChangingEnsemble<'_>, member: &Member) -> Outcome {
     let kube = &rollout.suite.kube;
     kube.run(&["delete", "pod", &member.pod, "--wait=false"])?;
-    wait_until(
-        "the quorum includes the deleted pod",
-        REPORT_TIMEOUT,
-        || {
-            let quorum = condition(&rollout.resource()?, "QuorumAvailable");
-            let includes = { quorum.as_ref() }
-                .is_some_and(|it| it.status == "True" && it.message.contains("being deleted"));
-            ensure(includes, || format!("QuorumAvailable is {quorum:?}"))
-        },
-    )?;
+    wait_until("the quorum includes the deleted pod", REPORT_TIMEOUT, || {
+        let quorum = condition(&rollout.resource()?, "QuorumAvailable");
+        let includes = quorum
+            .as_ref()
+            .is_some_and(|it| it.status == "True" && it.message.contains("being deleted"));
+        ensure(includes, || format!("QuorumAvailable is {quorum:?}"))
+    })?;
     rollout.writer.wait_for_writes(300)?;
     rollout.ensure_not_restarted(&[member])
 }
@@ -156,9 +147,7 @@ fn check_scale_up(scale_up: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome
     wait_until(state, REPORT_TIMEOUT, || {
         let resource = scale_up.resource()?;
         full_disk_message(&resource, full)?;
-        ensure(is_true(&resource, "QuorumAvailable"), || {
-            "there is no quorum".to_owned()
-        })?;
+        ensure(is_true(&resource, "QuorumAvailable"), || "there is no quorum".to_owned())?;
         let voters = &resource["status"]["replicas"];
         ensure(*voters == NEW_VOTERS, || format!("{voters} voters"))
     })?;

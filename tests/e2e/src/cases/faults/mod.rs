@@ -62,9 +62,8 @@ fn in_parallel<T: Send>(
     thread::scope(|scope| {
         let one = scope.spawn(move || (one(), crate::notes::take()));
         let other = other();
-        let (one, notes) = one
-            .join()
-            .unwrap_or_else(|_| (Err("a thread panicked".to_owned()), String::new()));
+        let (one, notes) =
+            one.join().unwrap_or_else(|_| (Err("a thread panicked".to_owned()), String::new()));
         crate::notes::add(notes.trim_end());
         Ok((one?, other?))
     })
@@ -73,13 +72,7 @@ fn in_parallel<T: Send>(
 impl<'a> ChangingEnsemble<'a> {
     fn new(suite: &'a Suite, name: &'static str, before: Ensemble, root: &str) -> Outcome<Self> {
         let writer = suite.start_writer(&before, root, 100)?;
-        Ok(Self {
-            suite,
-            name,
-            before,
-            writer,
-            since: now(),
-        })
+        Ok(Self { suite, name, before, writer, since: now() })
     }
 
     fn resource(&self) -> Outcome<Value> {
@@ -106,9 +99,7 @@ impl<'a> ChangingEnsemble<'a> {
         let pods = self.pods()?;
         for member in members {
             let mut uids = pods.iter().map(|pod| &pod["metadata"]["uid"]);
-            ensure(uids.any(|uid| *uid == member.uid), || {
-                format!("{} was restarted", member.pod)
-            })?;
+            ensure(uids.any(|uid| *uid == member.uid), || format!("{} was restarted", member.pod))?;
         }
         Ok(())
     }
@@ -143,10 +134,9 @@ impl<'a> ChangingEnsemble<'a> {
         let (_, message) = progressing(&resource)?;
         let voters = &resource["status"]["replicas"];
         let message = format!("{voters} voters; {message}");
-        ensure(
-            resource["spec"]["replicas"] == NEW_VOTERS && *voters == OLD_VOTERS + 1,
-            || message.clone(),
-        )?;
+        ensure(resource["spec"]["replicas"] == NEW_VOTERS && *voters == OLD_VOTERS + 1, || {
+            message.clone()
+        })?;
         Ok(message)
     }
 
@@ -195,18 +185,10 @@ impl<'a> Changes<'a> {
         let claim = HeldClaim::create(&scaling.kube)?;
         start_scale_up(&scaling.kube, excluded_node)?;
         // The scale-up stops here because of the claim. The rollout would not stop, so it starts last.
-        wait_until("one new member has its vote", READY_TIMEOUT, || {
-            scale_up.scale_up_progress()
-        })?;
+        wait_until("one new member has its vote", READY_TIMEOUT, || scale_up.scale_up_progress())?;
         start_rollout(&rollout)?;
-        let changes = Self {
-            rollout,
-            scale_up,
-            claim,
-        };
-        wait_until("one member has restarted", READY_TIMEOUT, || {
-            changes.ensure_incomplete()
-        })?;
+        let changes = Self { rollout, scale_up, claim };
+        wait_until("one member has restarted", READY_TIMEOUT, || changes.ensure_incomplete())?;
         Ok(changes)
     }
 
@@ -270,10 +252,7 @@ impl HeldClaim {
                 },
             }))?;
         }
-        let claim = Self {
-            kube: kube.clone(),
-            is_released: Cell::new(false),
-        };
+        let claim = Self { kube: kube.clone(), is_released: Cell::new(false) };
         kube.run(&["delete", "pvc", &name, "--wait=false"])?;
         Ok(claim)
     }

@@ -23,22 +23,14 @@ struct Fault {
 /// The node with the leader of the first ensemble, which the rollout has not restarted yet, dies.
 pub(crate) fn die(rolling: &mut Suite, scaling: &mut Suite) -> Outcome {
     let (ensemble, _) = spread_both(rolling, scaling)?;
-    let fault = Fault {
-        name: "death",
-        cause: "stop",
-        repair: "start",
-    };
+    let fault = Fault { name: "death", cause: "stop", repair: "start" };
     run(rolling, scaling, &ensemble, &fault)
 }
 
 /// The node with the leader of the second ensemble, which gets new members, is isolated.
 pub(crate) fn isolate(rolling: &mut Suite, scaling: &mut Suite) -> Outcome {
     let (_, ensemble) = spread_both(rolling, scaling)?;
-    let fault = Fault {
-        name: "isolation",
-        cause: "isolate",
-        repair: "join",
-    };
+    let fault = Fault { name: "isolation", cause: "isolate", repair: "join" };
     run(rolling, scaling, &ensemble, &fault)
 }
 
@@ -88,9 +80,7 @@ fn check_missing_member(ensemble: &mut ChangingEnsemble<'_>, node: &str) -> Outc
     let message = wait_until(state, Duration::from_secs(60), || {
         let resource = ensemble.resource()?;
         let leader = &resource["status"]["leader"];
-        ensure(leader != pod && leader.is_string(), || {
-            format!("the leader is {leader}")
-        })?;
+        ensure(leader != pod && leader.is_string(), || format!("the leader is {leader}"))?;
         ensure(is_true(&resource, "QuorumAvailable"), || {
             format!("{:?}", condition(&resource, "QuorumAvailable"))
         })?;
@@ -127,9 +117,7 @@ fn check_paused_rollout(rollout: &ChangingEnsemble<'_>) -> Outcome {
 pub(super) fn move_operator(kube: &Kube, node: &str) -> Outcome {
     let mut pods = operator::pods(kube)?;
     pods.retain(|pod| pod["spec"]["nodeName"] == node);
-    let names = pods
-        .iter()
-        .filter_map(|pod| pod["metadata"]["name"].as_str());
+    let names = pods.iter().filter_map(|pod| pod["metadata"]["name"].as_str());
     let names: Vec<String> = names.map(str::to_owned).collect();
     kube.run(&["cordon", node])?;
     let moved = operator::delete_pods(kube, &names, &[])
