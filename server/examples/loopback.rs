@@ -7,10 +7,10 @@ mod loopback;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
-use zookeeper_server::admin::{AdminServer, Certificates};
-use zookeeper_server::config::AdminConfig;
-use zookeeper_server::ids::ServerId;
-use zookeeper_server::service::Settings;
+use zk_config::AdminConfig;
+use zk_frontend::Settings;
+use zk_protocol::ids::ServerId;
+use zookeeper_server::admin::{AdminContext, AdminServer, Certificates};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -30,7 +30,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let admin = AdminServer::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
     println!("serving on {}, admin on {}", server.address, admin.local_address()?);
     tokio::spawn(admin.run(
-        Arc::clone(&server.service),
+        AdminContext::new(Arc::clone(&server.service)).into(),
         AdminConfig::default(),
         Certificates::none(),
         true,

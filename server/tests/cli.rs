@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
-use zookeeper_server::storage::Directories;
+use zk_storage::Directories;
 
 fn server(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_zookeeper-server")).args(args).output().unwrap()

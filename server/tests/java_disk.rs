@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use zookeeper_server::config::Compression;
-use zookeeper_server::ids::Zxid;
-use zookeeper_server::jute::Record;
-use zookeeper_server::proto::OpCode;
-use zookeeper_server::storage::{
+use zk_config::Compression;
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::Record;
+use zk_protocol::txn::TxnEntry;
+use zk_storage::{
     Directories, LogOptions, RecoverOptions, Recovered, SnapshotFile, SnapshotOptions, TxnLog,
     open_snapshot, read_log, recover_with, save_snapshot, verify_snapshot,
 };
-use zookeeper_server::tree::{Database, NodeRef};
-use zookeeper_server::txn::TxnEntry;
+use zk_tree::{Database, NodeRef};
 
 const LAST: Zxid = Zxid(0x17);
 

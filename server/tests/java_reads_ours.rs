@@ -6,13 +6,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use zookeeper_server::config::Compression;
-use zookeeper_server::ids::Zxid;
-use zookeeper_server::storage::{
+use zk_config::Compression;
+use zk_protocol::ids::Zxid;
+use zk_storage::{
     LogOptions, SnapshotFile, SnapshotOptions, TxnLog, open_snapshot, read_log, save_snapshot,
     verify_snapshot,
 };
-use zookeeper_server::tree::Database;
+use zk_tree::Database;
 
 fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/java-3.9.5/version-2").join(name)

@@ -8,16 +8,16 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
-use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
-use zookeeper_server::config::Compression;
-use zookeeper_server::ids::Zxid;
-use zookeeper_server::jute::Record;
-use zookeeper_server::proto::OpCode;
-use zookeeper_server::storage::{
+use zk_config::Compression;
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::Record;
+use zk_protocol::txn::TxnEntry;
+use zk_storage::{
     Directories, RecoverOptions, SnapshotOptions, list_snapshots, read_log, recover_with,
     verify_snapshot,
 };
-use zookeeper_server::txn::TxnEntry;
+use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 
 /// Long sessions with passwords that both servers know, and small files that follow each other soon.
 const CONFIG: &str = "tickTime=3000\nkeyedPasswordsDelayMs=-1\nadmin.enableServer=false\nextendedTypesEnabled=true\n\

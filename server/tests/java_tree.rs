@@ -5,14 +5,15 @@
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use zookeeper_server::ids::{ConnId, SessionId, WallMs, Xid, Zxid};
-use zookeeper_server::jute::{Reader, Record, Writer};
-use zookeeper_server::proto::{ErrorCode, Id, OpCode, Perms, Stat};
-use zookeeper_server::tree::acl::Schemes;
-use zookeeper_server::tree::{
+use zk_protocol::client::{ErrorCode, Id, OpCode, Perms, Stat};
+use zk_protocol::ids::{ConnId, SessionId, WallMs, Xid, Zxid};
+use zk_protocol::jute::{Reader, Record, Writer};
+use zk_protocol::txn::{Request, SessionCheck, Txn, TxnEntry};
+use zk_tree::acl::Schemes;
+use zk_tree::prepare::{PrepareSettings, Preparer};
+use zk_tree::{
     Database, DigestCheck, FiredEvent, Outcome, WatchMode, WatcherType, Watches, read_snapshot_with,
 };
-use zookeeper_server::txn::{PrepareSettings, Preparer, Request, SessionCheck, Txn, TxnEntry};
 
 fn unhex(text: &str) -> Vec<u8> {
     let digits = text.strip_prefix('.').expect("a dot before the digits");
@@ -48,7 +49,7 @@ fn contents(snapshot: &[u8]) -> Contents {
     }
     for _ in 0..input.count().expect("lists") {
         let id = input.long().expect("number");
-        let list: Vec<zookeeper_server::proto::Acl> = input.vector().expect("list");
+        let list: Vec<zk_protocol::client::Acl> = input.vector().expect("list");
         let mut out = Writer::new();
         out.vector(&list);
         read.lists.insert(id, out.into_vec());

@@ -4,17 +4,18 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use zookeeper_server::ids::{SessionId, WallMs, Xid, Zxid};
-use zookeeper_server::jute::{Record, Writer};
-use zookeeper_server::proto::change::{PathVersion, SetAclRequest, SetDataRequest};
-use zookeeper_server::proto::create::CreateRequest;
-use zookeeper_server::proto::multi::{MultiRequest, WriteOp};
-use zookeeper_server::proto::{Acl, Id, OpCode, Perms};
-use zookeeper_server::tree::{
+use zk_protocol::client::change::{PathVersion, SetAclRequest, SetDataRequest};
+use zk_protocol::client::create::CreateRequest;
+use zk_protocol::client::multi::{MultiRequest, WriteOp};
+use zk_protocol::client::{Acl, Id, OpCode, Perms};
+use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
+use zk_protocol::jute::{Record, Writer};
+use zk_protocol::txn::{Request, SessionCheck, TxnEntry};
+use zk_tree::prepare::{PrepareSettings, Preparer};
+use zk_tree::{
     Database, DigestCheck, FrozenDatabase, StatPersisted, Watches, open_unsafe, read_snapshot,
     read_unsafe,
 };
-use zookeeper_server::txn::{PrepareSettings, Preparer, Request, SessionCheck, TxnEntry};
 
 /// The inputs of one request.
 #[derive(Clone, Debug)]
@@ -335,6 +336,6 @@ proptest! {
         prop_assert_eq!(read.as_ref(), Ok(&entry));
         let applied = db.apply(&entry, &mut Vec::new(), &mut Watches::new());
         let mut out = Writer::new();
-        zookeeper_server::tree::write_reply(request.op, &applied, &mut out);
+        zk_tree::write_reply(request.op, &applied, &mut out);
     }
 }

@@ -2,7 +2,6 @@
 
 use super::backup::{refuse, require_superuser};
 use super::http::{AdminState, error_body, page};
-use crate::archive::Archiver;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
@@ -10,6 +9,7 @@ use serde_json::Map;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use zk_archive::Archiver;
 
 pub(super) const NAMES: [&str; 2] = ["archive", "backup"];
 
@@ -26,7 +26,7 @@ pub(super) async fn run(
         return refuse(name, from, refusal);
     }
     let argument = |key: &str| arguments.get(key).map_or("", String::as_str);
-    let outcome = match admin.service.archiver.get() {
+    let outcome = match admin.service.archiver.as_ref() {
         None => Err((StatusCode::CONFLICT, "this member has no archive; set archive.url".into())),
         Some(archiver) if name == "backup" => request_backup(archiver, argument("name")),
         Some(archiver) => set_active(Arc::clone(archiver), argument("active")).await,

@@ -1,8 +1,6 @@
 //! Reports to the audit log the requests that need the superuser, and those that are refused.
 
 use super::connection::Origin;
-use crate::audit::{AuditLog, Event, Outcome, cut};
-use crate::proto::Id;
 use axum::Extension;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::StatusCode;
@@ -12,6 +10,8 @@ use axum::response::Response;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
+use zk_frontend::audit::{AuditLog, Event, Outcome, cut};
+use zk_protocol::client::Id;
 
 /// Is recorded when dropped: a client that disconnects cancels the handler, but not its effect.
 struct AuditedRequest {

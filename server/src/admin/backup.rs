@@ -6,8 +6,7 @@ use super::audit::note_superuser;
 use super::commands::NOT_SERVING;
 use super::connection::Origin;
 use super::http::{AdminState, error_body, page};
-use crate::metrics::{METRICS, Number};
-use crate::service::{Maintenance, RestoreError, Serving, identities};
+use crate::admin::maintenance::{Maintenance, RestoreError};
 use axum::body::Body;
 use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::request::Parts;
@@ -26,6 +25,8 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 use tracing::{info, warn};
+use zk_frontend::{Serving, identities};
+use zk_metrics::{METRICS, Number};
 
 pub(super) struct RateLimits {
     snapshot: RateLimiter,
@@ -128,7 +129,7 @@ fn check_request(
     }
     let text = "snapshots are not available on this server";
     let refusal = Refusal(StatusCode::INTERNAL_SERVER_ERROR, text);
-    admin.service.maintenance().ok_or(refusal)
+    admin.service.maintenance.clone().ok_or(refusal)
 }
 
 pub(super) fn refuse(asked: &str, from: SocketAddr, Refusal(code, text): Refusal) -> Response {

@@ -1,7 +1,6 @@
 //! HTTP requests to the AdminServers of this ensemble.
 
 use super::connection::{AdminSecurity, Stream};
-use crate::ensemble::HostPort;
 use axum::body::Bytes;
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::client::conn::http1;
@@ -9,6 +8,7 @@ use hyper::{Request, header};
 use hyper_util::rt::TokioIo;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
+use zk_protocol::server_list::HostPort;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest response that is read. `/member` has about 200 bytes for each member.

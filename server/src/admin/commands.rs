@@ -1,14 +1,16 @@
 //! The AdminServer's commands, with Java's names and fields.
 //! Source: `Commands.java`, `JsonOutputter.java`.
 
+use super::AdminContext;
 use super::environment::environment;
 use super::page_text::{CONNECTIONS, SECURE_CONNECTIONS};
 use super::values::{self, PageLimit};
-use crate::ensemble::{Ensemble, HostPort, Member, PeerAddress};
-use crate::metrics::{METRICS, PROPOSAL_SIZES, RESPONSE_SIZES};
-use crate::service::{MemberState, Role, Service, Serving};
 use serde_json::{Map, Value, json};
 use std::time::UNIX_EPOCH;
+use zk_frontend::{MemberState, Serving};
+use zk_metrics::{METRICS, PROPOSAL_SIZES, RESPONSE_SIZES};
+use zk_protocol::server_list::Role;
+use zk_protocol::server_list::{Ensemble, HostPort, Member, PeerAddress};
 
 /// Names in alphabetical order, with their short forms.
 pub(super) const COMMANDS: [(&str, &[&str]); 32] = [
@@ -82,7 +84,7 @@ type PageResult = Result<Map<String, Value>, String>;
 
 /// Runs a command and returns its page. The caller adds the common fields and the list of
 /// connections. May read directories, so don't call it in an async task.
-pub(super) fn run_command(service: &Service, asked: &CommandRequest) -> Map<String, Value> {
+pub(super) fn run_command(service: &AdminContext, asked: &CommandRequest) -> Map<String, Value> {
     let answer = match asked.name {
         "stats" => stats(service, true),
         "server_stats" => stats(service, false),
@@ -119,7 +121,8 @@ pub(super) fn run_command(service: &Service, asked: &CommandRequest) -> Map<Stri
         }
         "observers" => observers(service),
         "observer_connection_stat_reset" => {
-            let reset = service.maintenance().and_then(|node| node.reset_learner_connections());
+            let reset =
+                service.maintenance.as_ref().and_then(|node| node.reset_learner_connections());
             reset.map(|()| Map::new()).ok_or(ENGINE_BUSY.to_owned())
         }
         "voting_view" => Ok(voting_view(service)),
@@ -132,7 +135,7 @@ pub(super) fn run_command(service: &Service, asked: &CommandRequest) -> Map<Stri
     answer.unwrap_or_else(|text| super::http::error_body(&text))
 }
 
-fn set_trace_mask(service: &Service, argument: Option<&str>) -> PageResult {
+fn set_trace_mask(service: &AdminContext, argument: Option<&str>) -> PageResult {
     const WANTED: &str = "setTraceMask requires long traceMask argument";
     let text = argument.ok_or(WANTED)?;
     let value = text.parse::<i64>().map_err(|_| format!("{WANTED}, got {text}"))?;
@@ -145,7 +148,7 @@ fn string_fields(pairs: Vec<(&'static str, String)>) -> Map<String, Value> {
     pairs.map(|(key, value)| (key.to_owned(), Value::from(value))).collect()
 }
 
-fn system_properties(service: &Service) -> Map<String, Value> {
+fn system_properties(service: &AdminContext) -> Map<String, Value> {
     let mut page = string_fields(environment());
     for (key, value) in &service.settings.properties {
         page.entry(format!("zookeeper.{key}")).or_insert(json!(value));
@@ -176,7 +179,7 @@ fn buffer_stats((last, min, max): (i64, i64, i64)) -> Value {
     json!({"last_buffer_size": last, "min_buffer_size": min, "max_buffer_size": max})
 }
 
-fn stats(service: &Service, clients: bool) -> PageResult {
+fn stats(service: &AdminContext, clients: bool) -> PageResult {
     let serving = service.serving().ok_or(NOT_SERVING)?;
     let latency = service.stats.latency();
     let (zxid, nodes) = {
@@ -222,11 +225,11 @@ fn stats(service: &Service, clients: bool) -> PageResult {
     Ok(page)
 }
 
-fn monitor(service: &Service) -> Map<String, Value> {
+fn monitor(service: &AdminContext) -> Map<String, Value> {
     Map::from_iter(super::metrics::monitor_values(service))
 }
 
-fn connections(service: &Service) -> PageResult {
+fn connections(service: &AdminContext) -> PageResult {
     service.serving().ok_or(NOT_SERVING)?;
     Ok(object(json!({
         CONNECTIONS: null,
@@ -234,7 +237,7 @@ fn connections(service: &Service) -> PageResult {
     })))
 }
 
-fn configuration(service: &Service) -> Map<String, Value> {
+fn configuration(service: &AdminContext) -> Map<String, Value> {
     let mut page: Map<String, Value> = service
         .configuration()
         .iter()
@@ -248,7 +251,7 @@ fn configuration(service: &Service) -> Map<String, Value> {
     page
 }
 
-fn leader(service: &Service) -> PageResult {
+fn leader(service: &AdminContext) -> PageResult {
     let status = service.status.read();
     if status.state == MemberState::Standalone {
         return Err("server is not initialized".to_owned());
@@ -264,8 +267,8 @@ fn leader(service: &Service) -> PageResult {
     })))
 }
 
-fn last_snapshot(service: &Service) -> PageResult {
-    let last = match service.maintenance() {
+fn last_snapshot(service: &AdminContext) -> PageResult {
+    let last = match service.maintenance.as_ref() {
         Some(maintenance) => maintenance.last_snapshot().map_err(|e| e.to_string())?,
         None => None,
     };
@@ -280,7 +283,7 @@ fn last_snapshot(service: &Service) -> PageResult {
     Ok(object(page))
 }
 
-fn dump(service: &Service) -> PageResult {
+fn dump(service: &AdminContext) -> PageResult {
     service.serving().ok_or(NOT_SERVING)?;
     let frozen = service.database.read().freeze();
     let mut page = PageLimit::new(service);
@@ -298,7 +301,8 @@ fn dump(service: &Service) -> PageResult {
     let timeouts = frozen.sessions().iter();
     let timeouts: Map<String, Value> =
         timeouts.map(|(session, timeout_ms)| (session.0.to_string(), json!(timeout_ms))).collect();
-    let expiries = service.maintenance().map(|node| node.session_expiries().ok_or(ENGINE_BUSY));
+    let expiries =
+        service.maintenance.as_ref().map(|node| node.session_expiries().ok_or(ENGINE_BUSY));
     Ok(object(json!({
         "expiry_time_to_session_ids": expiries.transpose()?,
         "session_id_to_timeout_ms": timeouts,
@@ -306,28 +310,30 @@ fn dump(service: &Service) -> PageResult {
     })))
 }
 
-fn hash(service: &Service) -> Map<String, Value> {
+fn hash(service: &AdminContext) -> Map<String, Value> {
     let digests: Vec<_> = service.database.read().digest_log().collect();
-    let version = crate::tree::DIGEST_VERSION;
+    let version = zk_tree::DIGEST_VERSION;
     let digests = digests
         .into_iter()
         .map(|(zxid, digest)| json!({"zxid": zxid.0, "digest": digest, "digest_version": version}));
     object(json!({"digests": digests.collect::<Vec<_>>()}))
 }
 
-pub(super) fn directory_sizes(service: &Service) -> Result<crate::service::DirectorySizes, String> {
-    match service.maintenance() {
+pub(super) fn directory_sizes(
+    service: &AdminContext,
+) -> Result<crate::admin::maintenance::DirectorySizes, String> {
+    match service.maintenance.as_ref() {
         Some(maintenance) => maintenance.directory_sizes().map_err(|e| e.to_string()),
-        None => Ok(crate::service::DirectorySizes::default()),
+        None => Ok(crate::admin::maintenance::DirectorySizes::default()),
     }
 }
 
-fn dirs(service: &Service) -> PageResult {
+fn dirs(service: &AdminContext) -> PageResult {
     let sizes = directory_sizes(service)?;
     Ok(object(json!({"datadir_size": sizes.data, "logdir_size": sizes.log})))
 }
 
-fn watch_summary(service: &Service) -> Map<String, Value> {
+fn watch_summary(service: &AdminContext) -> Map<String, Value> {
     let (connections, paths, total) = service.watches.lock().data_summary();
     object(json!({
         "num_connections": connections,
@@ -336,7 +342,7 @@ fn watch_summary(service: &Service) -> Map<String, Value> {
     }))
 }
 
-fn watches(service: &Service) -> PageResult {
+fn watches(service: &AdminContext) -> PageResult {
     let map: Map<_, _> = values::watched_paths_by_session(service)?
         .into_iter()
         .map(|(session, paths)| (session.0.to_string(), Value::from(paths)))
@@ -344,7 +350,7 @@ fn watches(service: &Service) -> PageResult {
     Ok(object(json!({"session_id_to_watched_paths": map})))
 }
 
-fn watches_by_path(service: &Service) -> PageResult {
+fn watches_by_path(service: &AdminContext) -> PageResult {
     let sessions = values::sessions_by_connection(service);
     let mut page = PageLimit::new(service);
     let mut map = Map::new();
@@ -363,8 +369,8 @@ fn watches_by_path(service: &Service) -> PageResult {
     Ok(object(json!({"path_to_session_ids": map})))
 }
 
-fn observers(service: &Service) -> PageResult {
-    let connections = service.maintenance().and_then(|node| node.learner_connections());
+fn observers(service: &AdminContext) -> PageResult {
+    let connections = service.maintenance.as_ref().and_then(|node| node.learner_connections());
     let mut synced = connections.ok_or(ENGINE_BUSY)?;
     let status = service.status.read();
     synced.retain(|connection| {
@@ -376,7 +382,7 @@ fn observers(service: &Service) -> PageResult {
     Ok(object(json!({"synced_observers": synced.len(), "observers": synced})))
 }
 
-fn voting_view(service: &Service) -> Map<String, Value> {
+fn voting_view(service: &AdminContext) -> Map<String, Value> {
     let ensemble = Ensemble::parse(&service.status.read().config_text).unwrap_or_default();
     let voters = ensemble.voters().map(|voter| (voter.id.to_string(), voter_view(voter)));
     object(json!({"current_config": voters.collect::<Map<_, _>>()}))
@@ -407,7 +413,7 @@ fn addresses_view(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Value 
     })
 }
 
-fn zabstate(service: &Service) -> Map<String, Value> {
+fn zabstate(service: &AdminContext) -> Map<String, Value> {
     let serving = service.serving();
     let last_zxid = service.database.read().last_processed();
     let status = service.status.read();

@@ -1,14 +1,15 @@
 //! Connections to the AdminServers of this ensemble, with or without TLS.
 
-use crate::config::AdminConfig;
-use crate::ensemble::HostPort;
-use crate::metrics::METRICS;
-use crate::net::tls::{HandshakeError, PeerTls, begins_with_handshake};
-use crate::net::{Refusals, is_over_loopback};
+use crate::net::Refusals;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use tokio_util::either::Either;
+use zk_config::AdminConfig;
+use zk_frontend::listen::is_over_loopback;
+use zk_metrics::METRICS;
+use zk_protocol::server_list::HostPort;
+use zk_tls::{HandshakeError, PeerTls, begins_with_handshake};
 
 pub(crate) type Stream = Either<TlsStream<TcpStream>, TcpStream>;
 

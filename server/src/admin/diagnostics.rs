@@ -4,8 +4,6 @@
 use super::backup::{refuse, require_superuser};
 use super::commands::object;
 use super::http::{AdminState, error_body, page};
-use crate::ensemble::Ensemble;
-use crate::tree::{FrozenDatabase, NodeRef};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
@@ -18,6 +16,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
+use zk_protocol::server_list::Ensemble;
+use zk_tree::{FrozenDatabase, NodeRef};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the results of lookups are reused. Anybody may request them, and a lookup occupies a

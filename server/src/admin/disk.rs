@@ -1,12 +1,13 @@
 //! The state of the disks, for `/member` and as metrics.
 
-use crate::history::{format_time, now};
-use crate::ids::WallMs;
-use crate::metrics::{METRICS, Report};
-use crate::service::NodeStatus;
 use serde_json::{Value, json};
+use zk_frontend::MemberStatus;
+use zk_metrics::{METRICS, Report};
+use zk_os::now;
+use zk_protocol::ids::WallMs;
+use zk_protocol::moment::format_time;
 
-pub(super) fn page(status: &NodeStatus) -> Option<Value> {
+pub(super) fn page(status: &MemberStatus) -> Option<Value> {
     let disk = status.disk.as_ref()?;
     let damage = disk.last_damage.as_ref().map(|damage| {
         json!({
@@ -28,7 +29,7 @@ pub(super) fn page(status: &NodeStatus) -> Option<Value> {
     }))
 }
 
-pub(super) fn report(status: &NodeStatus, report: &mut Report) {
+pub(super) fn report(status: &MemberStatus, report: &mut Report) {
     let disk = status.disk.clone().unwrap_or_default();
     report.set(&METRICS.disk_low, u8::from(disk.is_low));
     report.set(&METRICS.disk_refusing_writes, u8::from(status.refuses_writes));

@@ -12,7 +12,7 @@ pub(super) fn environment() -> Vec<(&'static str, String)> {
     let architecture = std::env::consts::ARCH.replace("x86_64", "amd64");
     let directory = std::env::current_dir().ok();
     let (user, home) = user_and_home().unzip();
-    let (used, max) = (resident_bytes(), crate::config::usable_bytes());
+    let (used, max) = (resident_bytes(), zk_config::usable_bytes());
     let megabytes = |bytes: u64| format!("{}MB", bytes >> 20);
     let free = used.map(|used| max.saturating_sub(used));
     [

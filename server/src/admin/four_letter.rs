@@ -1,15 +1,17 @@
 //! Four-letter words, such as `echo srvr | nc host 2181`. Source: `server/command/*.java`.
 
+use super::AdminContext;
 use crate::admin::commands::{self, directory_sizes};
 use crate::admin::environment::environment;
 use crate::admin::values::PageLimit;
 use crate::admin::{full_version, values};
-use crate::metrics::PROPOSAL_SIZES;
-use crate::service::{Connection, Phase, Service, Serving};
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
+use zk_frontend::ports::{WordAnswer, WordHandler};
+use zk_frontend::{Connection, Phase, Serving};
+use zk_metrics::PROPOSAL_SIZES;
 
 const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
 
@@ -24,10 +26,22 @@ const WORDS: [&str; 18] = [
 
 /// The four-letter word that a connection's input starts with. It can't be the length of a packet,
 /// which would be over a gigabyte.
-#[must_use]
-pub fn word(input: &[u8]) -> Option<&'static str> {
+fn word(input: &[u8]) -> Option<&'static str> {
     let first = input.get(..4)?;
     WORDS.into_iter().find(|word| word.as_bytes() == first)
+}
+
+/// Answers the four-letter words on a client port.
+#[must_use]
+pub fn handler(context: Arc<AdminContext>) -> WordHandler {
+    Arc::new(move |input| {
+        let word = word(input)?;
+        Some(if is_slow(&context, word) {
+            WordAnswer::Slow(Box::pin(execute_slow(Arc::clone(&context), word)))
+        } else {
+            WordAnswer::Ready(execute(&context, word, &input[4..]))
+        })
+    })
 }
 
 /// Whether the answer's length depends on the number of sessions, connections or watches.
@@ -36,15 +50,15 @@ fn is_listing(word: &str) -> bool {
 }
 
 /// Whether the word may wait for the disk or the engine, or is a listing.
-pub(crate) fn is_slow(service: &Service, word: &str) -> bool {
+fn is_slow(service: &AdminContext, word: &str) -> bool {
     (is_listing(word) || matches!(word, "conf" | "dirs" | "mntr"))
         && service.settings.client.allows_word(word)
 }
 
 /// Runs a slow word on a blocking thread. A listing comes with its permit: the caller holds it until
 /// the answer is sent, which limits the memory for clients that don't read.
-pub(crate) async fn execute_slow(
-    service: Arc<Service>,
+async fn execute_slow(
+    service: Arc<AdminContext>,
     word: &'static str,
 ) -> (String, Option<OwnedSemaphorePermit>) {
     /// Without it, connections would accumulate while a disk is stalled.
@@ -72,7 +86,7 @@ pub(crate) async fn execute_slow(
 
 /// Runs a four-letter word and returns the response. `argument` is the input behind the word.
 #[must_use]
-pub fn execute(service: &Service, word: &str, argument: &[u8]) -> String {
+pub fn execute(service: &AdminContext, word: &str, argument: &[u8]) -> String {
     if !service.settings.client.allows_word(word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
@@ -137,7 +151,7 @@ pub fn execute(service: &Service, word: &str, argument: &[u8]) -> String {
 }
 
 /// Source: `StatCommand.java`, `ServerStats.java` toString.
-fn srvr(service: &Service, serving: Serving, clients: bool) -> String {
+fn srvr(service: &AdminContext, serving: Serving, clients: bool) -> String {
     let mut out = format!("Zookeeper version: {}\n", full_version());
     if serving == Serving::ReadOnly {
         out.push_str("READ-ONLY mode; serving only read-only clients\n");
@@ -211,7 +225,7 @@ fn describe(connection: &Connection, brief: bool, out: &mut String) {
     out.push_str(")\n");
 }
 
-fn cons(service: &Service) -> String {
+fn cons(service: &AdminContext) -> String {
     let mut out = String::new();
     service.for_each_connection(|connection| describe(connection, false, &mut out));
     out.push('\n');
@@ -219,7 +233,7 @@ fn cons(service: &Service) -> String {
 }
 
 /// Source: `MonitorCommand.java`.
-fn mntr(service: &Service) -> String {
+fn mntr(service: &AdminContext) -> String {
     let mut out = String::new();
     for (name, value) in super::metrics::monitor_values(service) {
         let _ = match value.as_str() {
@@ -231,7 +245,7 @@ fn mntr(service: &Service) -> String {
 }
 
 /// Source: `ZooKeeperServer.java` and `QuorumZooKeeperServer.java` dumpConf.
-fn conf(service: &Service) -> String {
+fn conf(service: &AdminContext) -> String {
     let mut out = String::new();
     let sizes = directory_sizes(service);
     for (key, value) in &service.configuration() {
@@ -251,12 +265,12 @@ fn conf(service: &Service) -> String {
 
 /// Source: `DumpCommand.java`, `ExpiryQueue.java` dump, `LearnerSessionTracker.java` dumpSessions,
 /// `DataTree.java` dumpEphemerals.
-fn dump(service: &Service) -> Listing {
+fn dump(service: &AdminContext) -> Listing {
     let mut page = PageLimit::new(service);
     let mut out = String::from("SessionTracker dump:\n");
     let frozen = service.database.read().freeze();
     let expires_sessions = matches!(service.serving(), Some(Serving::Leader | Serving::Standalone));
-    let node = service.maintenance().filter(|_| expires_sessions);
+    let node = service.maintenance.as_ref().filter(|_| expires_sessions);
     if let Some(expiries) = node.and_then(|node| node.session_expiries()) {
         let count: usize = expiries.values().map(Vec::len).sum();
         let _ = writeln!(out, "Session Sets ({})/({count}):", expiries.len());
@@ -304,7 +318,7 @@ fn envi() -> String {
 }
 
 /// Source: `WatchManager.java` dumpWatches.
-fn watches_by_path(service: &Service) -> Listing {
+fn watches_by_path(service: &AdminContext) -> Listing {
     let sessions = values::sessions_by_connection(service);
     let mut page = PageLimit::new(service);
     let mut out = String::new();
@@ -323,7 +337,7 @@ fn watches_by_path(service: &Service) -> Listing {
     Ok(out)
 }
 
-fn watches_by_session(service: &Service) -> Listing {
+fn watches_by_session(service: &AdminContext) -> Listing {
     let mut out = String::new();
     for (session, paths) in values::watched_paths_by_session(service)? {
         let _ = writeln!(out, "{session}");

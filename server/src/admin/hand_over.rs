@@ -3,8 +3,6 @@
 
 use super::backup::{refuse, require_superuser};
 use super::http::{AdminState, error_body, page};
-use crate::ids::ServerId;
-use crate::service::MemberState;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
@@ -13,6 +11,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tracing::info;
+use zk_frontend::MemberState;
+use zk_protocol::ids::ServerId;
 
 /// How long to wait for the new leader.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,17 +1,11 @@
 //! `/commands/history`, `session_journal` and `has_session`, not in Java: what the tools `history`
 //! and `restore` read. They are for the superuser only. The first two stream [`Item`]s.
 
+use super::AdminContext;
 use super::backup::{refuse, require_superuser};
 use super::http::{AdminState, page};
-use crate::archive::Archive;
-use crate::background;
-use crate::history::Source;
-use crate::history::items::{ITEMS_TYPE, Item};
-use crate::history::subtree::{Sink, SubtreeReader};
-use crate::ids::{SessionId, WallMs};
-use crate::jute::{Record, Writer};
-use crate::service::{JournalEntry, Service, Serving};
-use crate::tree::{Database, paths};
+use crate::admin::history_items::{ITEMS_TYPE, Item};
+use crate::admin::subtree::{Sink, SubtreeReader};
 use axum::body::Body;
 use axum::extract::Query;
 use axum::http::header::CONTENT_TYPE;
@@ -28,6 +22,15 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use zk_archive::Archive;
+use zk_frontend::{JournalEntry, Serving};
+use zk_os::low_priority;
+use zk_protocol::ids::{SessionId, WallMs};
+use zk_protocol::jute::{Record, Writer};
+use zk_protocol::moment::Moment;
+use zk_protocol::paths;
+use zk_storage::timeline::Source;
+use zk_tree::Database;
 
 /// The number of [`AdminState::history_permits`]. Further requests wait.
 pub(super) const READERS_MAX: usize = 2;
@@ -64,7 +67,7 @@ pub(super) fn stream(
     name: &str,
     request: &Parts,
     from: SocketAddr,
-    read: fn(&Arc<Service>, &Handle, &Uri, &dyn Sink) -> Outcome,
+    read: fn(&Arc<AdminContext>, &Handle, &Uri, &dyn Sink) -> Outcome,
 ) -> Response {
     if let Err(refusal) = require_superuser(admin, request, from.ip()) {
         return refuse(name, from, refusal);
@@ -78,7 +81,7 @@ pub(super) fn stream(
             () = pieces.closed() => return,
         };
         let runtime = Handle::current();
-        let started = background::spawn("history", move || {
+        let started = low_priority::spawn("history", move || {
             let sink =
                 BodySink { pieces, piece: RefCell::default(), reported: Instant::now().into() };
             let error = read(&service, &runtime, &uri, &sink).err();
@@ -150,7 +153,7 @@ struct HistoryQuery {
 }
 
 pub(super) fn read_history(
-    service: &Arc<Service>,
+    service: &Arc<AdminContext>,
     runtime: &Handle,
     uri: &Uri,
     sink: &dyn Sink,
@@ -166,7 +169,7 @@ pub(super) fn read_history(
     }
     require_quorum(service)?;
     let end = service.applied();
-    let maintenance = service.maintenance().ok_or("the server has no disk")?;
+    let maintenance = service.maintenance.as_ref().ok_or("the server has no disk")?;
     let archive = query.archive.then(|| open_archive(service)).transpose()?;
     let extended_types = read_database(service, runtime, |it| it.tree.extended_types())?;
     let reader = SubtreeReader {
@@ -177,10 +180,10 @@ pub(super) fn read_history(
         root: &query.path,
         is_recursive: query.recursive,
         is_restore: query.restore,
-        until: query.until.parse()?,
+        until: Moment::parse(&query.until, zk_os::now())?,
         sink,
     };
-    reader.send_past(query.since.map(|since| since.parse()).transpose()?)?;
+    reader.send_past(query.since.map(|since| Moment::parse(&since, zk_os::now())).transpose()?)?;
     if query.restore {
         let tree = read_database(service, runtime, Database::freeze)?;
         require_quorum(service)?;
@@ -193,7 +196,7 @@ pub(super) fn read_history(
 
 /// Takes the lock on the runtime, because a low-priority thread must not hold it.
 fn read_database<T: Send + 'static>(
-    service: &Arc<Service>,
+    service: &Arc<AdminContext>,
     runtime: &Handle,
     read: fn(&Database) -> T,
 ) -> Outcome<T> {
@@ -202,13 +205,13 @@ fn read_database<T: Send + 'static>(
     Ok(runtime.block_on(task)?)
 }
 
-fn open_archive(service: &Service) -> Outcome<Archive> {
-    let archiver = service.archiver.get().ok_or("archive.url is not set")?;
+fn open_archive(service: &AdminContext) -> Outcome<Archive> {
+    let archiver = service.archiver.as_ref().ok_or("archive.url is not set")?;
     Ok(Archive::open(archiver.location())?)
 }
 
 /// Without a quorum, a member does not know which of its transactions are committed.
-fn require_quorum(service: &Service) -> Outcome {
+fn require_quorum(service: &AdminContext) -> Outcome {
     match service.serving() {
         None | Some(Serving::ReadOnly) => Err("the member is not part of a quorum".into()),
         Some(_) => Ok(()),
@@ -226,7 +229,7 @@ struct JournalQuery {
 }
 
 pub(super) fn read_journal(
-    service: &Arc<Service>,
+    service: &Arc<AdminContext>,
     _: &Handle,
     uri: &Uri,
     sink: &dyn Sink,

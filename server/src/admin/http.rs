@@ -1,6 +1,7 @@
 //! The AdminServer: probes, the status page that the operator reads, and Java's commands.
 //! Source for the commands: `Commands.java`, `JettyAdminServer.java`.
 
+use super::AdminContext;
 use super::VERSION;
 use super::archive;
 use super::audit::audit_request;
@@ -15,12 +16,8 @@ use super::log_level;
 use super::page_text::render_page;
 use super::serve::serve;
 use super::usage::{count_seconds, usage};
-use crate::config::AdminConfig;
+use crate::net::Refusals;
 use crate::net::peer::PeerSecurity;
-use crate::net::tls::TlsServer;
-use crate::net::{BACKLOG, Refusals, listen_on};
-use crate::service::{LearnerStatus, MemberState, Service, Serving};
-use crate::sessions::SessionPasswords;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Path, Query, Request, State};
 use axum::http::StatusCode;
@@ -39,6 +36,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use zk_config::AdminConfig;
+use zk_frontend::listen::{BACKLOG, listen_on};
+use zk_frontend::{LearnerStatus, MemberState, Serving};
+use zk_tls::TlsServer;
+use zk_tree::sessions::SessionPasswords;
 
 /// `/live` fails if the engine loop's last heartbeat is older.
 const HEARTBEAT_MAX: Duration = Duration::from_secs(15);
@@ -62,7 +64,7 @@ impl Certificates {
 
 /// What all request handlers share.
 pub(super) struct AdminState {
-    pub(super) service: Arc<Service>,
+    pub(super) service: Arc<AdminContext>,
     pub(super) config: AdminConfig,
     certificates: Certificates,
     /// How to connect to other AdminServers.
@@ -87,7 +89,7 @@ pub(super) struct AdminState {
 
 impl AdminState {
     pub(super) fn new(
-        service: Arc<Service>,
+        service: Arc<AdminContext>,
         config: AdminConfig,
         certificates: Certificates,
         snapshots_have_zxid: bool,
@@ -145,7 +147,7 @@ impl AdminServer {
     /// Serves until dropped.
     pub async fn run(
         self,
-        service: Arc<Service>,
+        service: Arc<AdminContext>,
         config: AdminConfig,
         certificates: Certificates,
         snapshots_have_zxid: bool,
@@ -239,7 +241,7 @@ async fn member(State(admin): Shared) -> Json<Value> {
     Json(member_page(&admin.service, &admin.certificates))
 }
 
-fn member_page(service: &Service, certificates: &Certificates) -> Value {
+fn member_page(service: &AdminContext, certificates: &Certificates) -> Value {
     let Certificates { clients, members } = certificates;
     let serving = service.serving();
     let connections = service.connection_count();
@@ -247,7 +249,7 @@ fn member_page(service: &Service, certificates: &Certificates) -> Value {
         let database = service.database.read();
         (database.last_processed(), SessionPasswords::of(&database))
     };
-    let archive = service.archiver.get();
+    let archive = service.archiver.as_ref();
     let archive = archive.map(|archiver| archiver.status.lock().page(last_zxid));
     let status = service.status.read();
     let learner = |learner: &LearnerStatus| {
@@ -417,15 +419,16 @@ fn with_common_fields(name: &str, mut body: Map<String, Value>) -> Map<String, V
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::Settings;
-    use crate::tree::Database;
     use futures::FutureExt;
+    use zk_frontend::Settings;
+    use zk_tree::Database;
 
     #[tokio::test]
     async fn a_cancelled_command_keeps_its_permit_while_its_thread_runs() {
-        let service = Service::new(Settings::default(), Database::new(), 0);
+        let service = zk_frontend::Service::new(Settings::default(), Database::new(), 0);
         service.start_serving(Serving::Standalone);
         let (config, address) = (AdminConfig::default(), (Ipv4Addr::LOCALHOST, 1).into());
+        let service = AdminContext::new(service).into();
         let admin = AdminState::new(service, config, Certificates::none(), true, address);
         let admin = Arc::new(admin);
         let _blocks_the_thread = admin.service.database.write();

@@ -8,10 +8,6 @@
 use super::client;
 use super::connection::AdminSecurity;
 use super::http::AdminState;
-use crate::ensemble::{Ensemble, HostPort};
-use crate::ids::ServerId;
-use crate::service::{MemberState, NodeStatus, Role};
-use crate::shutdown_permission::{Exemption, QuorumView, StopRequestAges, Verdict};
 use axum::Json;
 use axum::extract::{ConnectInfo, Query, State};
 use serde::{Deserialize, Serialize};
@@ -24,6 +20,11 @@ use std::time::{Duration, Instant};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tracing::info;
+use zk_frontend::{MemberState, MemberStatus};
+use zk_protocol::ids::ServerId;
+use zk_protocol::server_list::Role;
+use zk_protocol::server_list::{Ensemble, HostPort};
+use zk_zab::shutdown_permission::{Exemption, QuorumView, StopRequestAges, Verdict};
 
 /// The time limit for resolving a member's names. The member waits two seconds for the response.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -155,7 +156,7 @@ async fn request_permission(admin: &AdminState) -> LeaveResponse {
 
 /// The leader's AdminServer. All members are expected to use the same port. The connection's IP
 /// address comes first: the host name may no longer resolve while the whole ensemble is deleted.
-fn leader_admin_server(status: &NodeStatus, port: u16) -> Option<HostPort> {
+fn leader_admin_server(status: &MemberStatus, port: u16) -> Option<HostPort> {
     if let Some(ip) = status.leader_ip {
         return Some(HostPort::new(ip.to_string(), port));
     }
@@ -229,7 +230,7 @@ fn decide(
 }
 
 /// The leader and its followers that are in sync.
-fn serving_voters(status: &NodeStatus) -> BTreeSet<ServerId> {
+fn serving_voters(status: &MemberStatus) -> BTreeSet<ServerId> {
     status
         .learners
         .iter()
@@ -326,10 +327,10 @@ pub(super) type SharedLeaveState = parking_lot::Mutex<LeaveState>;
 mod tests {
     use super::*;
     use crate::admin::Certificates;
-    use crate::config::AdminConfig;
-    use crate::ids::Zxid;
-    use crate::service::{LearnerStatus, Service, Serving, Settings};
-    use crate::tree::Database;
+    use zk_config::AdminConfig;
+    use zk_frontend::{LearnerStatus, Service, Serving, Settings};
+    use zk_protocol::ids::Zxid;
+    use zk_tree::Database;
 
     /// Server 1 leads, and 2 and 3 follow. The address of server `N` is 10.0.0.N.
     fn leader() -> AdminState {
@@ -352,7 +353,13 @@ mod tests {
             status.learners = [2, 3].map(learner).into();
         }
         let address = SocketAddr::from(([10, 0, 0, 1], 8080));
-        AdminState::new(service, AdminConfig::default(), Certificates::none(), false, address)
+        AdminState::new(
+            crate::admin::AdminContext::new(service).into(),
+            AdminConfig::default(),
+            Certificates::none(),
+            false,
+            address,
+        )
     }
 
     #[tokio::test]

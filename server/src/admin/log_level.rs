@@ -24,7 +24,7 @@ pub(crate) fn replaceable_filter(level: &str) -> reload::Layer<EnvFilter, Regist
     layer
 }
 
-/// Parses a level such as `info,zookeeper_server::zab=debug`.
+/// Parses a level such as `info,zk_zab=debug`.
 pub(crate) fn parse(text: &str) -> Result<EnvFilter, String> {
     // `EnvFilter` reads a misspelt level as the name of a module, and then logs nothing.
     for directive in text.split(',') {

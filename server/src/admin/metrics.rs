@@ -1,21 +1,23 @@
 //! Reads the metrics that describe this member's current state.
 
+use super::AdminContext;
 use super::full_version;
 use super::values::java_node_count;
-use crate::metrics::{METRICS, OTHER_LABEL, PROPOSAL_SIZES, RESPONSE_SIZES, Report, namespace};
-use crate::proto::Perms;
-use crate::service::{Role, Service, Serving};
-use crate::tree::Database;
-use crate::tree::quota::{LIMIT_NODE, QUOTA_ROOT, STAT_NODE, StatsTrack};
 use rustix::process::{Resource, getrlimit};
 use serde_json::Value;
 use std::fs;
+use zk_frontend::Serving;
+use zk_metrics::{METRICS, OTHER_LABEL, PROPOSAL_SIZES, RESPONSE_SIZES, Report, namespace};
+use zk_protocol::client::Perms;
+use zk_protocol::server_list::Role;
+use zk_tree::Database;
+use zk_tree::quota::{LIMIT_NODE, QUOTA_ROOT, STAT_NODE, StatsTrack};
 
 /// Nodes with quotas that are visited for one report.
 const QUOTA_NODES_MAX: usize = 2_000;
 
 /// The keys and values of `monitor` and `mntr`. Source: `ZooKeeperServer.java` dumpMonitorValues.
-pub(super) fn monitor_values(service: &Service) -> Vec<(String, Value)> {
+pub(super) fn monitor_values(service: &AdminContext) -> Vec<(String, Value)> {
     let serving = service.serving();
     let mut values = vec![
         ("version".to_owned(), full_version().into()),
@@ -34,9 +36,9 @@ pub(super) fn monitor_values(service: &Service) -> Vec<(String, Value)> {
 }
 
 /// May wait for the disk, so the caller must not hold a lock.
-pub(super) fn refresh_slow_metrics(service: &Service) {
+pub(super) fn refresh_slow_metrics(service: &AdminContext) {
     service.slow_metrics.refresh(|| {
-        let mut report = service.node_metrics.get().map(|read| read()).unwrap_or_default();
+        let mut report = (service.engine_metrics)();
         add_process(&mut report);
         add_unsent_replies(&mut report, service);
         add_quotas(&mut report, service);
@@ -45,13 +47,13 @@ pub(super) fn refresh_slow_metrics(service: &Service) {
 }
 
 /// All metrics, the slow ones as of the last [`refresh_slow_metrics`].
-pub(super) fn report(service: &Service) -> Report {
+pub(super) fn report(service: &AdminContext) -> Report {
     let mut report = service.slow_metrics.get();
     METRICS.report(&mut report);
     add_clients(&mut report, service);
     add_memory(&mut report, service);
     add_ensemble(&mut report, service);
-    if let Some(archiver) = service.archiver.get() {
+    if let Some(archiver) = service.archiver.as_ref() {
         archiver.status.lock().report(service.applied(), &mut report);
     }
     let db = service.database.read();
@@ -69,7 +71,7 @@ pub(super) fn report(service: &Service) -> Report {
 
 /// Whether a client without credentials may list the root. A member that does not serve may have
 /// replaced its tree by an empty one, whose root is open.
-fn is_root_public(service: &Service, db: &Database) -> bool {
+fn is_root_public(service: &AdminContext, db: &Database) -> bool {
     let (client, auth) = (&service.settings.client, &service.settings.auth);
     let root = db.tree.get("/");
     service.serving().is_some()
@@ -79,7 +81,7 @@ fn is_root_public(service: &Service, db: &Database) -> bool {
         && root.is_some_and(|root| root.access_list().allows(Perms::READ, &[]))
 }
 
-fn add_clients(report: &mut Report, service: &Service) {
+fn add_clients(report: &mut Report, service: &AdminContext) {
     let stats = &service.stats;
     let latency = stats.latency();
     report.set(&METRICS.avg_latency, latency.average_ms());
@@ -103,7 +105,7 @@ fn add_clients(report: &mut Report, service: &Service) {
     }
 }
 
-fn add_memory(report: &mut Report, service: &Service) {
+fn add_memory(report: &mut Report, service: &AdminContext) {
     let (memory, limits) = (&service.memory, &service.settings.client);
     report.set(&METRICS.connection_memory_bytes, memory.held_bytes());
     report.set(&METRICS.connection_memory_limit_bytes, limits.connection_bytes_max);
@@ -115,7 +117,7 @@ fn add_memory(report: &mut Report, service: &Service) {
     report.set(&METRICS.watch_memory_bytes, watches.bytes());
 }
 
-fn add_unsent_replies(report: &mut Report, service: &Service) {
+fn add_unsent_replies(report: &mut Report, service: &AdminContext) {
     let (mut sum, mut max) = (0, 0);
     service.for_each_connection(|connection| {
         let bytes = connection.state.lock().unsent_bytes();
@@ -126,7 +128,7 @@ fn add_unsent_replies(report: &mut Report, service: &Service) {
     report.set(&METRICS.unsent_reply_limit_bytes, service.settings.output_bytes_max);
 }
 
-fn add_ensemble(report: &mut Report, service: &Service) {
+fn add_ensemble(report: &mut Report, service: &AdminContext) {
     let serving = service.serving();
     report.set(&METRICS.serving, u8::from(serving.is_some()));
     let state = serving.map_or("not-serving", Serving::as_str);
@@ -168,7 +170,7 @@ fn add_ensemble(report: &mut Report, service: &Service) {
 }
 
 /// Adds up the quotas in each namespace. Source: `QuotaMetricsUtils.java`.
-fn add_quotas(report: &mut Report, service: &Service) {
+fn add_quotas(report: &mut Report, service: &AdminContext) {
     type Field = fn(&StatsTrack) -> i64;
     fn limit(hard: i64, soft: i64) -> i64 {
         if hard > -1 { hard } else { soft }

@@ -6,22 +6,29 @@ mod backup;
 pub(crate) mod client;
 mod commands;
 pub(crate) mod connection;
+mod context;
 pub(crate) mod diagnostics;
 mod disk;
 mod environment;
 pub mod four_letter;
+#[cfg(test)]
+mod four_letter_tests;
 mod hand_over;
 mod history;
+pub(crate) mod history_items;
 mod http;
 pub(crate) mod leave;
 pub(crate) mod log_level;
+pub mod maintenance;
 mod metrics;
 mod page_text;
 mod prometheus;
 mod serve;
+mod subtree;
 mod usage;
 mod values;
 
+pub use context::AdminContext;
 pub use http::{AdminServer, Certificates};
 pub(crate) use prometheus::serve_metrics;
 

@@ -2,10 +2,10 @@
 //! thousand of them would take six times the memory of their text.
 
 use super::values;
-use crate::service::{Connection, Phase, Service};
 use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
+use zk_frontend::{Connection, Phase, Service};
 
 /// The field whose value [`render_page`] replaces with the list of connections.
 pub(super) const CONNECTIONS: &str = "connections";
@@ -126,10 +126,10 @@ impl ConnectionInfo {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::SessionId;
-    use crate::service::Settings;
-    use crate::tree::Database;
     use std::net::{Ipv4Addr, SocketAddr};
+    use zk_frontend::Settings;
+    use zk_protocol::ids::SessionId;
+    use zk_tree::Database;
 
     #[test]
     fn the_connections_page_has_javas_fields_and_allocates_no_more_than_its_text() {

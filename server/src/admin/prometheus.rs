@@ -1,10 +1,9 @@
 //! The metrics port: `GET /metrics` in Prometheus's text format or in OpenMetrics.
 
+use super::AdminContext;
 use super::connection::AdminSecurity;
 use super::metrics::{refresh_slow_metrics, report};
 use super::serve::serve;
-use crate::metrics::Format;
-use crate::service::Service;
 use axum::Router;
 use axum::extract::State;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
@@ -16,6 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
+use zk_metrics::Format;
 
 /// Everybody may ask for the page, so all requests of this period share one.
 const PAGE_LIFETIME: Duration = Duration::from_millis(250);
@@ -24,13 +24,13 @@ const PAGE_LIFETIME: Duration = Duration::from_millis(250);
 type Pages = Arc<Mutex<[Option<(Instant, Bytes)>; 2]>>;
 
 /// Serves until dropped.
-pub(crate) async fn serve_metrics(socket: TcpListener, service: Arc<Service>) {
+pub(crate) async fn serve_metrics(socket: TcpListener, service: Arc<AdminContext>) {
     let app = Router::new().route("/metrics", get(metrics)).with_state((service, Pages::default()));
     serve(socket, app, AdminSecurity::default()).await;
 }
 
 async fn metrics(
-    State((service, pages)): State<(Arc<Service>, Pages)>,
+    State((service, pages)): State<(Arc<AdminContext>, Pages)>,
     headers: HeaderMap,
 ) -> Response {
     let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
@@ -67,9 +67,9 @@ async fn metrics(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::Report;
-    use crate::service::Settings;
-    use crate::tree::Database;
+    use zk_frontend::{Service, Settings};
+    use zk_metrics::Report;
+    use zk_tree::Database;
 
     #[tokio::test]
     async fn a_stalled_disk_blocks_only_one_scrape() {
@@ -80,7 +80,8 @@ mod tests {
             stall.send(resume).unwrap();
             resumed.recv().unwrap()
         };
-        service.node_metrics.get_or_init(|| Box::new(read_disk));
+        let engine_metrics = Box::new(read_disk);
+        let service = Arc::new(AdminContext { engine_metrics, ..AdminContext::new(service) });
         let state = State((service, Pages::default()));
         let first = tokio::spawn(metrics(state.clone(), HeaderMap::new()));
         let resume = stalls.recv().await.unwrap();

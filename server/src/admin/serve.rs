@@ -50,7 +50,7 @@ async fn serve_connection(
     app: Router,
     security: &AdminSecurity,
 ) -> io::Result<()> {
-    crate::os::set_tcp_user_timeout(&stream, CLIENT_TIMEOUT)?;
+    zk_os::set_tcp_user_timeout(&stream, CLIENT_TIMEOUT)?;
     let accepted = timeout(CLIENT_TIMEOUT, security.accept(stream)).await?;
     if let Err(error) = &accepted
         && error.is_about_certificate()

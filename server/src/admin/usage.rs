@@ -4,8 +4,6 @@ use super::backup::require_superuser;
 use super::commands::object;
 use super::connection::Origin;
 use super::http::{AdminState, error_body, page};
-use crate::service::Service;
-use crate::usage::Window;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
@@ -14,6 +12,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
+use zk_frontend::Service;
+use zk_frontend::load::Window;
 
 const NAME: &str = "usage";
 
@@ -65,10 +65,10 @@ pub(super) async fn usage(
 mod tests {
     use super::*;
     use crate::admin::Certificates;
-    use crate::config::AdminConfig;
-    use crate::service::Settings;
-    use crate::tree::Database;
     use axum::http::Request;
+    use zk_config::AdminConfig;
+    use zk_frontend::Settings;
+    use zk_tree::Database;
 
     #[tokio::test]
     async fn from_another_host_only_the_superuser_gets_the_page() {
@@ -76,8 +76,13 @@ mod tests {
         settings.auth.super_digest = Some(settings.auth.digest_algorithm.id_of("super:secret"));
         let service = Service::new(settings, Database::new(), 0);
         let from = SocketAddr::from(([10, 0, 0, 1], 1));
-        let admin =
-            AdminState::new(service, AdminConfig::default(), Certificates::none(), true, from);
+        let admin = AdminState::new(
+            crate::admin::AdminContext::new(service).into(),
+            AdminConfig::default(),
+            Certificates::none(),
+            true,
+            from,
+        );
         for (login, window, status) in [
             ("", "hour", 401),
             ("digest super:guess", "hour", 403),

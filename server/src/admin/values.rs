@@ -1,11 +1,11 @@
 //! Values that several commands report.
 //! Source: `Commands.java`.
 
-use crate::ids::{ConnId, SessionId};
-use crate::service::Service;
-use crate::tree::Database;
 use hashbrown::HashMap;
 use std::net::SocketAddr;
+use zk_frontend::Service;
+use zk_protocol::ids::{ConnId, SessionId};
+use zk_tree::Database;
 
 /// Java counts the root twice, as `""` and `"/"`.
 pub(super) fn java_node_count(db: &Database) -> usize {

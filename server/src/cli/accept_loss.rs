@@ -2,10 +2,10 @@
 
 use super::disk::DataDirs;
 use super::{FAILED, USAGE, fail};
-use crate::ids::Zxid;
-use crate::storage::accept_loss_after;
 use clap::Args;
 use std::process::ExitCode;
+use zk_protocol::ids::Zxid;
+use zk_storage::accept_loss_after;
 
 #[derive(Args)]
 pub(super) struct AcceptLoss {

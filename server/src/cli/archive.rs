@@ -2,14 +2,16 @@
 
 use super::disk::{Output, PrintError, Printing, run_listing, version_dir};
 use super::text::{format_bytes, printable};
-use crate::archive::{self, Archive, Location, Scope};
-use crate::history::{self, DataDir, Moment, Progress, Range, Source};
-use crate::storage::{Directories, list_logs, list_snapshots};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use zk_archive::{Archive, Location, Scope};
+use zk_protocol::moment::{Moment, Range};
+use zk_storage::timeline;
+use zk_storage::timeline::{DataDir, Progress, Source};
+use zk_storage::{Directories, list_logs, list_snapshots};
 
 #[derive(Subcommand)]
 pub(super) enum ArchiveCommand {
@@ -126,7 +128,7 @@ pub(super) struct Verify {
 pub(super) struct Restore {
     /// A time (2026-12-17T10:00:00Z), an age ("10 minutes ago"), the zxid of the last transaction
     /// to keep (0x100000a2f), or `latest`.
-    #[arg(long, value_name = "MOMENT")]
+    #[arg(long, value_name = "MOMENT", value_parser = crate::cli::moment)]
     at: Moment,
     /// The new dataDir. Its version-2 must be missing or empty.
     #[arg(long, value_name = "DIR")]
@@ -177,7 +179,7 @@ fn write_content(
 ) -> Result<bool, PrintError> {
     let (ranges, snapshots) = (source.ranges()?, source.snapshots()?);
     if output == Output::Json {
-        let describe = |it: &history::Snapshot| json!({"name": it.name, "at": it.position(), "bytes": it.bytes});
+        let describe = |it: &timeline::Snapshot| json!({"name": it.name, "at": it.position(), "bytes": it.bytes});
         let snapshots: Vec<_> = snapshots.iter().map(describe).collect();
         writeln!(
             out,
@@ -244,7 +246,7 @@ impl Restore {
         let source = self.origin.open()?;
         let logs = self.data_log_dir.as_ref().unwrap_or(&self.data_dir);
         let target = Directories::open(&self.data_dir, logs, true)?;
-        let restored = history::restore(&*source, self.at, &target, self.ignore_digest, &warn)?;
+        let restored = timeline::restore(&*source, self.at, &target, self.ignore_digest, &warn)?;
         match self.printing.output {
             Output::Text => writeln!(out, "{restored}")?,
             Output::Json => {
@@ -265,7 +267,7 @@ impl Import {
     fn run(self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let source = open_data_dir(&self.data_dir, self.from_log_dir.as_deref())?;
         let (progress, mut bytes) = (Progress::new("bytes uploaded", 0), 0);
-        let archive = archive::import(&source, &self.access.at(self.url), &mut |done| {
+        let archive = zk_archive::import(&source, &self.access.at(self.url), &mut |done| {
             progress.advance(done.saturating_sub(bytes));
             bytes = done;
         })?;

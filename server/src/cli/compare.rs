@@ -2,14 +2,14 @@
 //! Source for the thresholds: `SnapshotComparer.java`.
 
 use super::disk::{Output, PrintError, Printing, snapshot_at};
-use crate::storage::open_snapshot;
-use crate::tree::{Database, NodeRef, Tree};
 use clap::Args;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::PathBuf;
+use zk_storage::open_snapshot;
+use zk_tree::{Database, NodeRef, Tree};
 
 #[derive(Args)]
 pub(super) struct Compare {

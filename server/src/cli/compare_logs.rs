@@ -2,16 +2,16 @@
 
 use super::disk::{Output, PrintError, Printing};
 use super::txnlog::open_log;
-use crate::ids::Zxid;
-use crate::jute::Record;
-use crate::storage::{LogReader, StorageError};
-use crate::txn::TxnEntry;
 use bytes::Bytes;
 use clap::Args;
 use serde_json::json;
 use std::cmp::Ordering;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::Record;
+use zk_protocol::txn::TxnEntry;
+use zk_storage::{LogReader, StorageError};
 
 #[derive(Args)]
 pub(super) struct CompareLogs {

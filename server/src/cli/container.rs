@@ -4,13 +4,6 @@
 use super::logging::Logging;
 use super::run::Run;
 use super::{FAILED, USAGE, fail, key_value};
-use crate::config::{
-    ConfigError, Generated, IdNeed, ServerConfig, generate, read_config, script_properties,
-    system_properties, without_prefix,
-};
-use crate::ensemble::Ensemble;
-use crate::ids::ServerId;
-use crate::storage::{LOCK_FILE, StorageError, VERSION_DIR, write_myid};
 use clap::Args;
 use std::ffi::OsString;
 use std::io::{ErrorKind, Write};
@@ -19,6 +12,13 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::{env, fs, io};
+use zk_config::{
+    ConfigError, Generated, IdNeed, ServerConfig, generate, read_config, script_properties,
+    system_properties, without_prefix,
+};
+use zk_protocol::ids::ServerId;
+use zk_protocol::server_list::Ensemble;
+use zk_storage::{LOCK_FILE, StorageError, VERSION_DIR, write_myid};
 
 /// The directories of zoo.cfg in the official image and in images that unpack Apache's release.
 const CONFIG_DIRS: [&str; 4] =

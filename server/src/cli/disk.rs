@@ -1,13 +1,13 @@
 //! Arguments, output and errors that the commands for files share.
 
 use super::{FAILED, USAGE, fail};
-use crate::config::{IdNeed, PurgeConfig, read_config};
-use crate::ids::{WallMs, Zxid};
-use crate::storage::{SnapshotFile, VERSION_DIR};
 use clap::{Args, ValueEnum};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use zk_config::{IdNeed, PurgeConfig, read_config};
+use zk_protocol::ids::{WallMs, Zxid};
+use zk_storage::{SnapshotFile, VERSION_DIR};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(super) enum Output {
@@ -118,13 +118,13 @@ pub(super) fn run_listing(
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PrintError {
     #[error(transparent)]
-    Storage(#[from] crate::storage::StorageError),
+    Storage(#[from] zk_storage::StorageError),
     #[error(transparent)]
-    Archive(#[from] crate::archive::ArchiveError),
+    Archive(#[from] zk_archive::ArchiveError),
     #[error(transparent)]
-    History(#[from] crate::history::HistoryError),
+    History(#[from] zk_storage::timeline::HistoryError),
     #[error(transparent)]
-    Restore(#[from] crate::history::RestoreError),
+    Restore(#[from] zk_storage::timeline::RestoreError),
     #[error("can't write to standard output: {0}")]
     Output(#[from] io::Error),
     #[error("{0}")]
@@ -133,7 +133,7 @@ pub(super) enum PrintError {
 
 /// Formats milliseconds since 1970 as `2026-02-11T20:18:00.123Z`.
 pub(super) fn format_time(ms: i64) -> String {
-    crate::history::format_time(WallMs(ms))
+    zk_protocol::moment::format_time(WallMs(ms))
 }
 
 #[cfg(test)]

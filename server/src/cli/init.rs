@@ -2,21 +2,22 @@
 
 use super::archive::warn;
 use super::{FAILED, USAGE, fail};
-use crate::archive::{Archive, ArchiveError, Location};
-use crate::config::{IdNeed, ServerConfig, read_config};
-use crate::history::{Moment, RestoreError, Restored, format_time, restore};
-use crate::ids::ServerId;
-use crate::storage::{
-    Directories, StorageError, accept_any_loss, is_empty_disk, read_restore_record,
-    remove_initialize_marker, remove_restore_record, write_cluster_id, write_initialize_marker,
-    write_myid, write_restore_record,
-};
 use clap::Args;
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use zk_archive::{Archive, ArchiveError, Location};
+use zk_config::{IdNeed, ServerConfig, read_config};
+use zk_protocol::ids::ServerId;
+use zk_protocol::moment::{InvalidMoment, format_time};
+use zk_storage::timeline::{RestoreError, Restored, restore};
+use zk_storage::{
+    Directories, StorageError, accept_any_loss, is_empty_disk, read_restore_record,
+    remove_initialize_marker, remove_restore_record, write_cluster_id, write_initialize_marker,
+    write_myid, write_restore_record,
+};
 
 /// Kubernetes truncates a termination message after 4096 bytes.
 const WARNINGS_MAX: usize = 5;
@@ -84,7 +85,7 @@ enum InitError {
     #[error("can't restore: {0}")]
     Restore(#[from] RestoreError),
     #[error("can't restore: the moment is invalid: {0}")]
-    Moment(String),
+    Moment(InvalidMoment),
     #[error(
         "can't restore: zoo.cfg lists other members than server.{0}; restore one member, then add the others"
     )]
@@ -184,7 +185,7 @@ impl Init {
         }
         // Parsed only here, so that an invalid moment never stops a member that has data.
         let moment = self.restore_at.as_deref().unwrap_or_default();
-        let moment: Moment = moment.parse().map_err(InitError::Moment)?;
+        let moment = super::moment(moment).map_err(InitError::Moment)?;
         let archive = Archive::open(&Location {
             url: url.to_owned(),
             endpoint: self.restore_endpoint.clone(),

@@ -4,12 +4,12 @@ use super::{FAILED, USAGE, block_on, fail, own_admin_server};
 use crate::admin::client;
 use crate::admin::connection::AdminSecurity;
 use crate::admin::leave::{LeavePermission, LeaveResponse, post_leave};
-use crate::config::{IdNeed, read_config};
-use crate::ensemble::HostPort;
 use clap::Args;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
+use zk_config::{IdNeed, read_config};
+use zk_protocol::server_list::HostPort;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The wait ends once no leader has decided for this long. An election is faster, and without a

@@ -1,8 +1,6 @@
 //! Logging to standard error, coloured only on a terminal.
 
 use crate::admin::log_level;
-use crate::metrics::METRICS;
-use crate::stderr;
 use clap::{Args, ValueEnum};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -13,6 +11,8 @@ use tracing::warn;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
 use tracing_subscriber::prelude::*;
+use zk_metrics::METRICS;
+use zk_metrics::log_writer;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Format {
@@ -28,7 +28,7 @@ pub(super) struct Logging {
     #[arg(long, value_enum, default_value = "text")]
     log_format: Format,
     /// Log level: error, warn, info, debug or trace. Modules can have their own levels, for example
-    /// info,zookeeper_server::zab=debug.
+    /// info,zk_zab=debug.
     #[arg(long, default_value = "info", value_parser = filter)]
     log_level: String,
 }
@@ -68,7 +68,7 @@ fn count_panics() {
         let thread = std::thread::current();
         let name = thread.name().unwrap_or_default();
         let text = format!("thread '{name}' {panic}\n{}\n", Backtrace::capture());
-        let _closed = stderr::Lines.write_all(text.as_bytes());
+        let _closed = log_writer::Lines.write_all(text.as_bytes());
     }));
 }
 
@@ -81,7 +81,7 @@ impl Logging {
             tracing_subscriber::registry().with(log_level::replaceable_filter(&self.log_level));
         let lines = tracing_subscriber::fmt::layer()
             .with_timer(Clock(zone.unwrap_or(TimeZone::UTC)))
-            .with_writer(|| stderr::Lines);
+            .with_writer(|| log_writer::Lines);
         match self.log_format {
             Format::Json => logger.with(lines.json().flatten_event(true)).init(),
             Format::Text => {
@@ -90,7 +90,7 @@ impl Logging {
                 logger.with(lines.with_ansi(colour)).init();
             }
         }
-        if let Err(error) = stderr::start_thread() {
+        if let Err(error) = log_writer::start_thread() {
             warn!(%error, "can't start a thread for log lines: the server will wait for standard error");
         }
         count_panics();

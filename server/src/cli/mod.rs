@@ -27,9 +27,6 @@ mod txnlog;
 mod undo;
 
 use crate::admin::connection::AdminSecurity;
-use crate::config::{HostPort, PeerTlsConfig, ServerConfig};
-use crate::net::tls::{PeerTls, TlsError};
-use crate::stderr;
 use clap::{Parser, Subcommand};
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -38,6 +35,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
+use zk_config::{PeerTlsConfig, ServerConfig};
+use zk_metrics::log_writer;
+use zk_protocol::moment::{InvalidMoment, Moment};
+use zk_protocol::server_list::HostPort;
+use zk_tls::{PeerTls, TlsError};
 
 /// The exit code of a command that failed.
 pub(crate) const FAILED: u8 = 1;
@@ -172,11 +174,11 @@ pub fn main() -> ExitCode {
         Command::AcceptLoss(accept) => accept.execute(),
         Command::Archive(archive) => archive.execute(),
         Command::Keys => {
-            print!("{}", crate::config::reference());
+            print!("{}", zk_config::reference());
             ExitCode::SUCCESS
         }
         Command::MetricNames => {
-            print!("{}", crate::metrics::reference());
+            print!("{}", zk_metrics::reference());
             ExitCode::SUCCESS
         }
         Command::Purge(purge) => purge.execute(),
@@ -198,7 +200,7 @@ fn is_plugin() -> bool {
 /// Prints the error as one line on standard error, and returns the exit code.
 fn fail(code: u8, error: impl Display) -> ExitCode {
     let name = if is_plugin() { "kubectl zk" } else { "zookeeper-server" };
-    let _closed = stderr::Lines.write_all(format!("{name}: {error}\n").as_bytes());
+    let _closed = log_writer::Lines.write_all(format!("{name}: {error}\n").as_bytes());
     ExitCode::from(code)
 }
 
@@ -245,6 +247,10 @@ fn own_admin_server(config: &ServerConfig) -> Result<(HostPort, AdminSecurity), 
         host => host,
     };
     Ok((HostPort::new(host, admin.port), security))
+}
+
+fn moment(text: &str) -> Result<Moment, InvalidMoment> {
+    Moment::parse(text, zk_os::now())
 }
 
 /// Parses the `key=value` of a `-D` option.

@@ -3,10 +3,10 @@
 
 use super::disk::{DataDirs, Output, Printing};
 use super::{FAILED, USAGE, fail};
-use crate::storage::{VERSION_DIR, purge};
 use clap::Args;
 use serde_json::json;
 use std::process::ExitCode;
+use zk_storage::{VERSION_DIR, purge};
 
 #[derive(Args)]
 pub(super) struct Purge {

@@ -4,13 +4,13 @@ use super::container::{config_file, jvm_properties};
 use super::{FAILED, USAGE, block_on, fail, key_value, own_admin_server};
 use crate::admin::client::request;
 use crate::admin::connection::AdminSecurity;
-use crate::config::{IdNeed, ServerConfig, read_config};
-use crate::ensemble::HostPort;
 use clap::Args;
 use serde_json::Value;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use zk_config::{IdNeed, ServerConfig, read_config};
+use zk_protocol::server_list::HostPort;
 
 #[derive(Args)]
 pub(super) struct Ready {

@@ -2,14 +2,15 @@
 
 use super::logging::Logging;
 use super::{FAILED, USAGE, fail, key_value, memory, open_files};
-use crate::config::{IdNeed, ServerConfig, read_config};
-use crate::node::{self, NodeError};
-use crate::stderr::FlushOnDrop;
+use crate::engine;
+use crate::engine::EngineError;
 use clap::Args;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use tokio::runtime::{Builder, Runtime};
+use zk_config::{IdNeed, ServerConfig, read_config};
+use zk_metrics::log_writer::FlushOnDrop;
 
 #[derive(Args)]
 pub(super) struct Run {
@@ -70,13 +71,13 @@ impl Run {
             Err(error) => return fail(FAILED, format!("can't start threads: {error}")),
         };
         clients.spawn(memory::wake_threads());
-        let ended = clients.block_on(node::run(config, peers.handle()));
+        let ended = clients.block_on(engine::run(config, peers.handle()));
         // Doesn't wait for pending DNS lookups.
         peers.shutdown_background();
         match ended {
             Ok(()) => ExitCode::SUCCESS,
             // An invalid key store or trust store is a configuration error.
-            Err(error @ NodeError::Tls(_)) => fail(USAGE, error),
+            Err(error @ EngineError::Tls(_)) => fail(USAGE, error),
             Err(error) => fail(FAILED, error),
         }
     }

@@ -4,13 +4,13 @@ use super::compare::Compare;
 use super::disk::{
     Output, PrintError, Printing, format_time, run_listing, snapshot_at, version_dir,
 };
-use crate::storage::{StorageError, list_snapshots, open_snapshot, verify_snapshot};
-use crate::tree::NodeRef;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use zk_storage::{StorageError, list_snapshots, open_snapshot, verify_snapshot};
+use zk_tree::NodeRef;
 
 #[derive(Subcommand)]
 pub(super) enum Snapshot {

@@ -3,14 +3,14 @@
 //! checksum of a damaged record.
 
 use super::disk::{Output, PrintError, Printing};
-use crate::ids::Zxid;
-use crate::storage::{
-    StorageError, copy_log_start, lock_directory_of, read_log_file, truncate_log_file,
-};
 use clap::Args;
 use serde_json::json;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use zk_protocol::ids::Zxid;
+use zk_storage::{
+    StorageError, copy_log_start, lock_directory_of, read_log_file, truncate_log_file,
+};
 
 #[derive(Args)]
 pub(super) struct Trim {

@@ -3,16 +3,16 @@
 use super::compare_logs::CompareLogs;
 use super::disk::{Output, PrintError, Printing, format_time, run_listing, version_dir};
 use super::trim::Trim;
-use crate::ids::Zxid;
-use crate::jute::Record;
-use crate::proto::OpCode;
-use crate::storage::{LogReader, StorageError, read_log, read_log_file};
-use crate::txn::{Txn, TxnEntry};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::Record;
+use zk_protocol::txn::{Txn, TxnEntry};
+use zk_storage::{LogReader, StorageError, read_log, read_log_file};
 
 #[derive(Subcommand)]
 pub(super) enum TxnLog {

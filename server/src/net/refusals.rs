@@ -1,10 +1,10 @@
 //! Reports connections that the ports for members or the AdminServer refuse.
 
-use super::tls::HandshakeError;
-use crate::audit::{AuditLog, cut};
-use crate::service::RefusalLogLimit;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use tracing::info;
+use zk_frontend::RefusalLogLimit;
+use zk_frontend::audit::{AuditLog, Event, Outcome, cut};
+use zk_tls::HandshakeError;
 
 /// Where refusals are reported.
 #[derive(Debug, Default)]
@@ -25,7 +25,7 @@ impl Refusals {
     /// Writes a failed handshake to the log, and a failed login also to the audit log.
     pub(crate) fn report(&self, what: &str, from: SocketAddr, error: &HandshakeError) {
         if let Some((log, operation)) = &self.audit {
-            log.record(error.audit_event(operation, from.ip()));
+            log.record(audit_event(error, operation, from.ip()));
         }
         self.log(what, from, &cut(&error.to_string()));
     }
@@ -36,4 +36,20 @@ impl Refusals {
             info!(%from, "refused {what}: {}", reason.escape_debug());
         }
     }
+}
+
+/// The event for the audit log, if a certificate or a password was missing or refused.
+fn audit_event(error: &HandshakeError, operation: &'static str, from: IpAddr) -> Option<Event> {
+    let scheme = match error {
+        HandshakeError::NoLogin | HandshakeError::LoginFailed(_) => "sasl",
+        _ if error.is_about_certificate() => "x509",
+        _ => return None,
+    };
+    Some(Event {
+        ip: Some(from),
+        operation,
+        scheme: Some(scheme.to_owned()),
+        outcome: Outcome::Failure(cut(&error.to_string())),
+        ..Event::default()
+    })
 }

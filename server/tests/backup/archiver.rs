@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
-use zookeeper_server::archive::{Archive, Location, Scope};
-use zookeeper_server::history::{self, HistoryError, Source};
-use zookeeper_server::ids::Zxid;
+use zk_archive::{Archive, Location, Scope};
+use zk_protocol::ids::Zxid;
+use zk_storage::timeline::{HistoryError, Source};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
 const STANDBY: &str = "archive.standby=true\n";
@@ -395,7 +395,7 @@ fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
     assert_eq!(later["backups"], status["backups"]);
     assert_eq!(["snapshots", "logs"].map(|dir| files(&s3, dir).len()), [1, 1]);
 
-    let now = Some(history::now());
+    let now = Some(zk_os::now());
     let is_later = || open(&s3).complete_until() > now;
     wait_until("an idle ensemble's heartbeat", PATIENCE, is_later).unwrap();
 }

@@ -6,16 +6,18 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
-use zookeeper_server::config::StorageConfig;
-use zookeeper_server::history::{DataDir, HistoryError, Moment, Source, now};
-use zookeeper_server::ids::{Epoch, SessionId, WallMs, Xid, Zxid};
-use zookeeper_server::jute::Record;
-use zookeeper_server::proto::OpCode;
-use zookeeper_server::storage::{
+use zk_config::StorageConfig;
+use zk_os::now;
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::{Epoch, SessionId, WallMs, Xid, Zxid};
+use zk_protocol::jute::Record;
+use zk_protocol::moment::Moment;
+use zk_protocol::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
+use zk_storage::timeline::{DataDir, HistoryError, Source};
+use zk_storage::{
     LogOptions, SnapshotOptions, TxnLog, list_snapshots, open_snapshot, save_snapshot,
 };
-use zookeeper_server::tree::{DIGEST_VERSION, Database, Watches, open_unsafe};
-use zookeeper_server::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
+use zk_tree::{DIGEST_VERSION, Database, Watches, open_unsafe};
 
 /// A member's disk in `old`. Each transaction creates a TTL node, at the minute of its epoch and the
 /// second of its counter.
@@ -392,10 +394,12 @@ fn init_reports_what_it_restored_and_refuses_a_late_correction() {
 fn a_moment_can_be_an_age_and_is_never_guessed() {
     for (text, age_ms) in [("10 minutes ago", 600_000), ("1d 1s ago", 86_401_000)] {
         let before = now();
-        let Ok(Moment::Time(time)) = text.parse() else { panic!("{text} is no time") };
+        let Ok(Moment::Time(time)) = Moment::parse(text, zk_os::now()) else {
+            panic!("{text} is no time")
+        };
         assert!((before.0..=now().0).contains(&(time.0 + age_ms)));
     }
     for text in ["", "10 minutes", "2026-12-17T10:00:00", "0x-1", "100000002"] {
-        assert!(text.parse::<Moment>().is_err(), "{text}");
+        assert!(Moment::parse(text, zk_os::now()).is_err(), "{text}");
     }
 }

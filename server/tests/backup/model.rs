@@ -4,7 +4,8 @@ use crate::backup::random::Random;
 use harness::wire::{ALL, code, op};
 use harness::{Client, Connect, Decoder, Encoder, PATIENCE, Server, wait_for};
 use std::collections::BTreeMap;
-use zookeeper_server::history::{format_time, now};
+use zk_os::now;
+use zk_protocol::moment::format_time;
 
 /// The subtree that the workload changes.
 pub(crate) const ROOT: &str = "/app";

@@ -7,9 +7,9 @@ use harness::{Connect, Decoder, Encoder, Ensemble, PATIENCE, Programs, S3, Serve
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
-use zookeeper_server::archive::{Archive, Location};
-use zookeeper_server::config::{IdNeed, read_config};
-use zookeeper_server::history::Source;
+use zk_archive::{Archive, Location};
+use zk_config::{IdNeed, read_config};
+use zk_storage::timeline::Source;
 
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_zookeeper-server");
 

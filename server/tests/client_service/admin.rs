@@ -4,8 +4,8 @@ use super::*;
 use harness::four_letter_word;
 use std::io::Read as _;
 use std::sync::Arc;
-use zookeeper_server::admin::{AdminServer, Certificates};
-use zookeeper_server::config::AdminConfig;
+use zk_config::AdminConfig;
+use zookeeper_server::admin::{AdminContext, AdminServer, Certificates};
 
 const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));
 
@@ -65,8 +65,12 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         let admin = runtime.block_on(AdminServer::bind(any)).unwrap();
         let address = admin.local_address().unwrap();
         let service = Arc::clone(&server.service);
-        let task =
-            runtime.spawn(admin.run(service, AdminConfig::default(), Certificates::none(), true));
+        let task = runtime.spawn(admin.run(
+            AdminContext::new(service).into(),
+            AdminConfig::default(),
+            Certificates::none(),
+            true,
+        ));
         let _client = connect(server);
 
         assert_eq!(http_get(address, "/live").0, 200);

@@ -2,7 +2,7 @@
 
 use super::*;
 use harness::{REQUEST_HEADER_BYTES, four_letter_word};
-use zookeeper_server::config::ConnectionThrottleConfig;
+use zk_config::ConnectionThrottleConfig;
 
 #[test]
 fn a_client_that_does_not_read_its_events_is_disconnected() {

@@ -1,7 +1,7 @@
 //! What clients see, byte for byte: real sockets and raw frames against a [`Service`] without an
 //! ensemble.
 //!
-//! [`Service`]: zookeeper_server::service::Service
+//! [`Service`]: zk_frontend::Service
 
 mod admin;
 mod auth;
@@ -20,8 +20,8 @@ use harness::{
 use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
-use zookeeper_server::ids::ServerId;
-use zookeeper_server::service::Settings;
+use zk_frontend::Settings;
+use zk_protocol::ids::ServerId;
 
 fn settings() -> Settings {
     let mut settings =

@@ -5,9 +5,9 @@ use crate::ensemble::{ENSEMBLE_OF_ONE, configure, start};
 use crate::http::{Response, SUPER_DIGEST, SUPERUSER, request};
 use harness::{Ensemble, PATIENCE, Server, wait_for};
 use std::fs;
+use zk_protocol::ids::Zxid;
+use zk_storage::{SnapshotFile, open_snapshot};
 use zookeeper_client::Error;
-use zookeeper_server::ids::Zxid;
-use zookeeper_server::storage::{SnapshotFile, open_snapshot};
 
 fn take_snapshot(member: &Server, headers: &str) -> Response {
     request(member, "GET", "/commands/snapshot", headers, b"").unwrap()

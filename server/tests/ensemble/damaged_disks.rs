@@ -162,7 +162,7 @@ async fn a_member_that_votes_after_an_accepted_loss_does_not_outrank_one_with_mo
     ensemble.leader().unwrap();
     ensemble.members.iter_mut().for_each(Server::kill);
     flip_a_bit(&ensemble.members[1], "/kept");
-    zookeeper_server::storage::accept_any_loss(&ensemble.members[1].dir.join("data")).unwrap();
+    zk_storage::accept_any_loss(&ensemble.members[1].dir.join("data")).unwrap();
     ensemble.members[0].start().unwrap();
     ensemble.members[1].start().unwrap();
     ensemble.leader().unwrap();

@@ -57,7 +57,7 @@ async fn start_with_snapshots(config: &str, count: usize) -> (harness::Ensemble,
         let taken = http::request(server, "GET", "/commands/snapshot", http::SUPERUSER, b"");
         assert_eq!(taken.unwrap().status, 200);
     }
-    let files = zookeeper_server::storage::list_snapshots(&server.dir.join("data/version-2"));
+    let files = zk_storage::list_snapshots(&server.dir.join("data/version-2"));
     let paths = files.unwrap().into_iter().rev().map(|file| file.path).collect();
     (ensemble, paths)
 }

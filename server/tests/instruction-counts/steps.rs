@@ -9,19 +9,20 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use zookeeper_server::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Zxid};
-use zookeeper_server::jute::{Reader, Record, Writer};
-use zookeeper_server::proto::OpCode;
-use zookeeper_server::proto::change::SetDataRequest;
-use zookeeper_server::proto::connect::ConnectRequest;
-use zookeeper_server::proto::create::CreateRequest;
-use zookeeper_server::quorum_proto::BatchEncoder;
-use zookeeper_server::service::{Connection, Consensus, Service, Serving, Settings, WriteRequest};
-use zookeeper_server::sessions::Password;
-use zookeeper_server::storage::{LogOptions, TxnLog};
-use zookeeper_server::tree::{Database, open_unsafe};
-use zookeeper_server::txn::{PrepareSettings, Preparer, SessionCheck, TxnEntry};
-use zookeeper_server::zab::Batch;
+use zk_frontend::{Connection, Consensus, Service, Serving, Settings, WriteRequest};
+use zk_protocol::client::OpCode;
+use zk_protocol::client::change::SetDataRequest;
+use zk_protocol::client::connect::ConnectRequest;
+use zk_protocol::client::create::CreateRequest;
+use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Zxid};
+use zk_protocol::jute::{Reader, Record, Writer};
+use zk_protocol::txn::{SessionCheck, TxnEntry};
+use zk_storage::{LogOptions, TxnLog};
+use zk_tree::prepare::{PrepareSettings, Preparer};
+use zk_tree::sessions::Password;
+use zk_tree::{Database, open_unsafe};
+use zk_zab::Batch;
+use zk_zab::wire::BatchEncoder;
 
 /// The server's allocator.
 #[global_allocator]

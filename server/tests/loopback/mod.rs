@@ -8,13 +8,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use zookeeper_server::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
-use zookeeper_server::net::client::Listener;
-use zookeeper_server::proto::OpCode;
-use zookeeper_server::service::{Consensus, Service, Serving, Settings, WriteRequest};
-use zookeeper_server::sessions::{Password, SessionTracker};
-use zookeeper_server::tree::Database;
-use zookeeper_server::txn::{PrepareSettings, Preparer, Request, SessionCheck, TxnEntry};
+use zk_frontend::ports::Listener;
+use zk_frontend::{Consensus, Service, Serving, Settings, WriteRequest};
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
+use zk_protocol::txn::{Request, SessionCheck, TxnEntry};
+use zk_tree::Database;
+use zk_tree::prepare::{PrepareSettings, Preparer};
+use zk_tree::sessions::{Password, SessionTracker};
+use zookeeper_server::admin::{AdminContext, four_letter};
 
 const OWN_ID: ServerId = ServerId(1);
 const TICK: Duration = Duration::from_millis(100);
@@ -200,7 +202,8 @@ impl Server {
         };
         // The thread ends when the service and the server are dropped, which hold its channel.
         std::thread::spawn(move || engine.run(&inbox));
-        let listener = tokio::spawn(listener.run(Arc::clone(&service)));
+        let words = four_letter::handler(Arc::new(AdminContext::new(Arc::clone(&service))));
+        let listener = tokio::spawn(listener.run(Arc::clone(&service), words));
         Ok(Server { service, address, tasks, listener })
     }
 

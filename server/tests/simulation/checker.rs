@@ -3,10 +3,10 @@
 
 use super::disk::{Tree, Txn};
 use super::spec::{IllegalStep, Spec, Violations};
-use crate::ids::{Epoch, Zxid};
-use crate::zab::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use zk_protocol::ids::{Epoch, Zxid};
+use zk_zab::Entry;
 
 /// Everything that members have proposed, acknowledged and committed.
 pub(crate) struct Checker {

@@ -2,11 +2,11 @@
 
 use super::log_bytes::LogBytes;
 use super::random::Random;
-use crate::ids::{Epoch, Zxid};
-use crate::zab::{Config, DurableState, Entry};
 use bytes::Bytes;
 use std::rc::Rc;
 use std::sync::Arc;
+use zk_protocol::ids::{Epoch, Zxid};
+use zk_zab::{Config, DurableState, Entry};
 
 /// A transaction. No two proposals have the same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,12 +5,11 @@ use super::disk::Tree;
 use super::member::Clock;
 use super::network::{End, Packet};
 use super::simulation::{Simulation, member_of, server_id, trace};
-use crate::ids::{Epoch, Zxid};
-use crate::zab::{
-    Entry, Input, LeaderMessage, LearnerConn, Output, Role, Settings, SyncSettings, Zab,
-};
 use std::rc::Rc;
 use std::sync::Arc;
+use zk_protocol::ids::{Epoch, Zxid};
+use zk_protocol::server_list::Role;
+use zk_zab::{Entry, Input, LeaderMessage, LearnerConn, Output, Settings, SyncSettings, Zab};
 
 impl Simulation {
     pub(crate) fn start_fsync(&mut self, id: usize) {

@@ -1,9 +1,10 @@
 //! Configurations of the simulation. The consensus treats them as opaque, as text and in proposals.
 
 use super::simulation::{member_of, server_id};
-use crate::ids::{ServerId, Zxid};
-use crate::zab::{Codec, Config, Membership};
 use std::collections::{BTreeMap, BTreeSet};
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::server_list::Membership;
+use zk_zab::{Codec, Config};
 
 /// An ensemble's voters and observers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,10 +4,10 @@ use super::counters::Totals;
 use super::disk::Disk;
 use super::random::Random;
 use super::simulation::{Params, Simulation, trace};
-use crate::ids::Zxid;
-use crate::zab::{Input, Output};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
+use zk_protocol::ids::Zxid;
+use zk_zab::{Input, Output};
 
 pub(crate) const FAULTS: [&str; 24] = [
     "crash",

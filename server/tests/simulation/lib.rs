@@ -1,28 +1,13 @@
-//! Deterministic simulation tests of the consensus: `zab::Zab` as the server runs it, on a
+//! Deterministic simulation tests of the consensus: [`zk_zab::Zab`] as the server runs it, on a
 //! simulated network, disks and clocks. A seed determines the whole run.
 //!
-//! The package compiles the server's own sources of the consensus, and those that distinguish a
-//! torn log from a damaged one. It needs nothing else of the server, so it builds within seconds,
-//! with optimisations and debug assertions.
+//! It uses the server's own consensus, and its functions that distinguish a torn log from a damaged
+//! one. This package and `zk-zab` are optimised in development builds, and keep their assertions.
 //!
 //! `SIMULATION_SEEDS=N` runs N seeds, and `SIMULATION_FIRST=N` starts at seed N.
 //! `SIMULATION_SEED=N` replays one seed and prints its trace.
 
 #![cfg(test)]
-
-#[path = "../../src/ids.rs"]
-pub mod ids;
-// Only the server reads the values for metrics.
-#[allow(dead_code)]
-#[path = "../../src/zab/mod.rs"]
-pub mod zab;
-
-// Only the server reads and writes whole files.
-#[allow(dead_code)]
-#[path = "../../src/storage/log/format.rs"]
-mod format;
-#[path = "../../src/storage/log/tail.rs"]
-mod tail;
 
 mod checker;
 mod counters;

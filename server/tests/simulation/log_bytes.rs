@@ -2,10 +2,10 @@
 
 use super::disk::Txn;
 use super::random::Random;
-use crate::format::{self, Parsed};
-use crate::ids::Zxid;
-use crate::tail;
-use crate::zab::Entry;
+use zk_protocol::ids::Zxid;
+use zk_storage::log::format::{self, Parsed};
+use zk_storage::log::tail;
+use zk_zab::Entry;
 
 const SECTOR_BYTES: usize = 512;
 

@@ -1,9 +1,9 @@
 //! One member: its process, clock and disk.
 
 use super::disk::{Disk, Tree};
-use crate::ids::{Epoch, Zxid};
-use crate::zab::{LearnerConn, NowMs, Output, Zab};
 use std::rc::Rc;
+use zk_protocol::ids::{Epoch, Zxid};
+use zk_zab::{LearnerConn, NowMs, Output, Zab};
 
 /// A monotonic clock that can run fast or slow and jump forward.
 pub(crate) struct Clock {

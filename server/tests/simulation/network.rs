@@ -2,11 +2,11 @@
 //! Election notifications can be lost and duplicated.
 
 use super::disk::Tree;
-use crate::ids::Zxid;
-use crate::zab::{Batch, Config, Entry, LeaderMessage, LearnerConn, LearnerMessage, Notification};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
+use zk_protocol::ids::Zxid;
+use zk_zab::{Batch, Config, Entry, LeaderMessage, LearnerConn, LearnerMessage, Notification};
 
 /// A message on a learner's connection.
 pub(crate) enum Packet {

@@ -3,10 +3,9 @@
 use super::disk::Tree;
 use super::network::{End, Network, Packet};
 use super::simulation::{Simulation, server_id};
-use crate::ids::Zxid;
-use crate::zab::{
-    Input, LeaderMessage, LearnerConn, LearnerMessage, Notification, Role, Zab, ZabState,
-};
+use zk_protocol::ids::Zxid;
+use zk_protocol::server_list::Role;
+use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Notification, Zab, ZabState};
 
 /// Whether each end takes the other for an Apache server: every proposal has its ACK and COMMIT.
 fn is_like_apache(conn: LearnerConn) -> bool {

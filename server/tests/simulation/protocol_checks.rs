@@ -2,11 +2,10 @@
 
 use super::simulation::{Simulation, server_id};
 use super::spec::IllegalStep;
-use crate::ids::{Epoch, ServerId, Zxid};
-use crate::zab::{
-    Config, DisconnectReason, Input, LeaderMessage, LearnerMessage, Output, Role, ZabState,
-};
 use std::fmt;
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
+use zk_protocol::server_list::Role;
+use zk_zab::{Config, DisconnectReason, Input, LeaderMessage, LearnerMessage, Output, ZabState};
 
 /// Whether a sync follows this proposal.
 pub(crate) fn has_sync(zxid: Zxid) -> bool {

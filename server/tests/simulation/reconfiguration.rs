@@ -3,10 +3,11 @@
 use super::disk::Txn;
 use super::ensemble::{CODEC, Ensemble};
 use super::simulation::{Simulation, member_of, server_id, trace};
-use crate::ids::{ServerId, Zxid};
-use crate::zab::{Batch, Codec, Config, Membership, Role, Zab};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::server_list::{Membership, Role};
+use zk_zab::{Batch, Codec, Config, Zab};
 
 impl Simulation {
     fn initial_config(&self) -> Config {

@@ -8,9 +8,10 @@ use super::network::{Network, batch_of};
 use super::protocol_checks::has_sync;
 use super::queue::EventQueue;
 use super::random::Random;
-use crate::ids::{ServerId, Zxid};
-use crate::zab::{Entry, Input, Role, Zab, ZabState};
 use std::collections::BTreeSet;
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::server_list::Role;
+use zk_zab::{Entry, Input, Zab, ZabState};
 
 /// The ensemble's size and settings, and how its environment behaves. Times are in milliseconds,
 /// probabilities in percent.

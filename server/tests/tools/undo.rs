@@ -14,9 +14,10 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::UNIX_EPOCH;
-use zookeeper_server::archive::{Archive, Location};
-use zookeeper_server::history::{format_time, now};
-use zookeeper_server::ids::WallMs;
+use zk_archive::{Archive, Location};
+use zk_os::now;
+use zk_protocol::ids::WallMs;
+use zk_protocol::moment::format_time;
 
 fn start_with(layout: &str, config: &str) -> Ensemble {
     let common = "extendedTypesEnabled=true\nznode.container.checkIntervalMs=3600000\ndiskCheckIntervalSeconds=0";

@@ -5,9 +5,9 @@ use super::report::Severity::{self, Error, Warning};
 use super::report::{Check, Report};
 use super::{checks, manifest};
 use crate::cli::text::format_bytes;
-use crate::usage::{Client, Counts};
 use jiff::Timestamp;
 use std::collections::BTreeMap;
+use zk_frontend::load::{Client, Counts};
 
 const LAG_MS_MAX: u64 = 2000;
 const ARCHIVE_LAG_SECONDS_MAX: f64 = 60.0;
@@ -478,7 +478,8 @@ mod tests {
     use super::super::facts::Status;
     use super::*;
     use crate::admin::diagnostics::Diagnostics;
-    use crate::usage::{self, Entry};
+    use zk_frontend::load;
+    use zk_frontend::load::Entry;
 
     fn member(server_id: i64) -> MemberFacts {
         MemberFacts {
@@ -486,7 +487,7 @@ mod tests {
             node: None,
             status: Status { server_id, ..Status::default() },
             monitor: Ok(serde_json::json!({})),
-            usage: Ok(usage::Report::default()),
+            usage: Ok(load::Report::default()),
             diagnostics: Ok(Diagnostics::default()),
             request_ms: (0, 0),
         }
@@ -528,10 +529,10 @@ mod tests {
                 session: "0x1".into(),
                 user: "sasl:a".into(),
             };
-            let mut page = usage::Report {
+            let mut page = load::Report {
                 seconds: 60,
                 clients: vec![Entry { key, counts }],
-                ..usage::Report::default()
+                ..load::Report::default()
             };
             page.total.add(counts, equal_clients);
             let mut member = member(1);

@@ -22,7 +22,7 @@ pub(super) struct MemberFacts {
     pub(super) node: Option<String>,
     pub(super) status: Status,
     pub(super) monitor: Result<Value, String>,
-    pub(super) usage: Result<crate::usage::Report, String>,
+    pub(super) usage: Result<zk_frontend::load::Report, String>,
     pub(super) diagnostics: Result<Diagnostics, String>,
     /// This machine's clock before and after the request for `diagnostics`, since 1970.
     pub(super) request_ms: (i64, i64),

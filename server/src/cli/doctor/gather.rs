@@ -3,14 +3,14 @@
 use super::facts::{DirectoryFacts, Disk, EnsembleFacts, MemberFacts};
 use crate::admin::diagnostics::LargestNodes;
 use crate::cli::target::{Member, Target, TargetError, TargetOptions};
-use crate::config::ClientConfig;
-use crate::storage::{self, StorageError, VERSION_DIR, list_snapshots, verify_snapshot};
 use futures::future::join_all;
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+use zk_config::ClientConfig;
+use zk_storage::{StorageError, VERSION_DIR, list_snapshots, verify_snapshot};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum GatherError {
@@ -137,7 +137,7 @@ pub(super) fn data_directory(data: &Path, log: &Path) -> Result<DirectoryFacts, 
     // Other errors are no damage: a running server may have purged the file.
     let damaged = errors.filter(|error| matches!(error, StorageError::InvalidFile { .. }));
     let limit_bytes = ClientConfig::default().jute_buffer_bytes_max;
-    let database = match storage::inspect(data, log) {
+    let database = match zk_storage::inspect(data, log) {
         Ok(Some(database)) => Ok(database),
         Ok(None) => return Err(GatherError::NoData(data.into())),
         Err(error) if error.is_damage() => Err(error.to_string()),
@@ -148,7 +148,7 @@ pub(super) fn data_directory(data: &Path, log: &Path) -> Result<DirectoryFacts, 
         tree: database.map(|it| LargestNodes::of(&it.freeze(), limit_bytes)),
         damaged_snapshots: damaged.map(|error| error.to_string()).collect(),
         disks,
-        has_log: storage::read_log(&log.join(VERSION_DIR), crate::ids::Zxid::ZERO)?
+        has_log: zk_storage::read_log(&log.join(VERSION_DIR), zk_protocol::ids::Zxid::ZERO)?
             .next()
             .is_some(),
     })

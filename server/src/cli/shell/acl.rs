@@ -1,7 +1,7 @@
 //! Access control lists as text: `world:anyone:r,sasl:alice:cdrwa`.
 
-use crate::proto::{Acl, Id, Perms};
 use std::str::FromStr;
+use zk_protocol::client::{Acl, Id, Perms};
 
 #[derive(Clone)]
 pub(super) struct AclList(pub(super) Vec<Acl>);

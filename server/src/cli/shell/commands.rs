@@ -9,15 +9,16 @@ use super::{Outcome, file_error, read_file, refuse};
 use crate::admin::VERSION;
 use crate::cli::target::session::{WatchKind, read_children, read_data};
 use crate::cli::target::{RequestError, Session};
-use crate::ensemble::{Ensemble, HostPort};
-use crate::jute::{Record, Writer, text};
-use crate::proto::auth::AuthPacket;
-use crate::proto::change::ReconfigRequest;
-use crate::proto::create::CreateMode;
-use crate::proto::{Acl, ErrorCode, OpCode, Stat};
-use crate::tree::{CONFIG_NODE, paths};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
+use zk_protocol::client::auth::AuthPacket;
+use zk_protocol::client::change::ReconfigRequest;
+use zk_protocol::client::create::CreateMode;
+use zk_protocol::client::{Acl, ErrorCode, OpCode, Stat};
+use zk_protocol::jute::{Record, Writer, text};
+use zk_protocol::paths;
+use zk_protocol::server_list::{Ensemble, HostPort};
+use zk_tree::CONFIG_NODE;
 
 #[derive(Clone, Copy)]
 pub(super) struct Executor<'a> {

@@ -3,10 +3,10 @@
 use super::Outcome;
 use crate::cli::disk::{Output, format_time};
 use crate::cli::text::{printable, printable_json};
-use crate::proto::Stat;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use std::io::{self, IsTerminal, Write};
+use zk_protocol::client::Stat;
 
 /// A result in both formats.
 pub(super) struct Report {

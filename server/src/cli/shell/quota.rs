@@ -6,10 +6,10 @@ use super::commands::{Executor, ancestors, unless};
 use super::print::Report;
 use super::syntax::{DelQuota, SetQuota};
 use super::{Outcome, refuse};
-use crate::proto::ErrorCode;
-use crate::tree::paths::is_same_or_below;
-use crate::tree::quota::{LIMIT_NODE, QUOTA_ROOT, StatsTrack, limit_path, stat_path};
 use serde_json::json;
+use zk_protocol::client::ErrorCode;
+use zk_protocol::paths::is_same_or_below;
+use zk_tree::quota::{LIMIT_NODE, QUOTA_ROOT, StatsTrack, limit_path, stat_path};
 
 const LIMIT_KEYS: [&str; 4] = ["count", "bytes", "countHardLimit", "byteHardLimit"];
 const NO_LIMIT: i64 = -1;

@@ -7,14 +7,14 @@ use super::{Outcome, refuse};
 use crate::cli::target::session::read_children;
 use crate::cli::target::{RequestError, Session};
 use crate::cli::text::format_bytes;
-use crate::jute::text;
-use crate::proto::{ErrorCode, OpCode, Stat};
-use crate::tree::CONFIG_NODE;
-use crate::tree::quota::QUOTA_ROOT;
 use futures::future::join_all;
 use serde_json::json;
 use std::cmp::Reverse;
 use wildmatch::WildMatch;
+use zk_protocol::client::{ErrorCode, OpCode, Stat};
+use zk_protocol::jute::text;
+use zk_tree::CONFIG_NODE;
+use zk_tree::quota::QUOTA_ROOT;
 
 /// Requests in flight. Through a forwarded port, round trips would otherwise take most of the time.
 pub(super) const PIPELINE_DEPTH: usize = 64;

@@ -3,13 +3,14 @@
 use super::acl::AclList;
 use crate::cli::disk::zxid;
 use crate::cli::target::ConnectString;
-use crate::ids::Zxid;
-use crate::tree::paths::{self, PathError};
 use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, ArgGroup, Args, Parser, Subcommand, ValueEnum, value_parser};
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
+use zk_protocol::ids::Zxid;
+use zk_protocol::paths;
+use zk_protocol::paths::PathError;
 
 #[derive(Parser)]
 #[command(multicall = true, help_template = "{subcommands}")]

@@ -10,8 +10,6 @@ use super::{Outcome, ShellError, file_error, read_file, refuse};
 use crate::cli::target::RequestError;
 use crate::cli::target::session::relative;
 use crate::cli::text::printable_json;
-use crate::proto::{Acl, ErrorCode, Perms, Stat};
-use crate::tree::{open_unsafe, paths};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
@@ -21,6 +19,9 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use zk_protocol::client::{Acl, ErrorCode, Perms, Stat};
+use zk_protocol::paths;
+use zk_tree::open_unsafe;
 
 /// A node in a file.
 #[derive(Serialize, Deserialize)]

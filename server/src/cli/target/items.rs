@@ -1,9 +1,8 @@
 //! Reads the streams of the AdminServer's commands `history` and `session_journal`.
 
 use super::{Member, RESPONSE_BYTES_MAX, Target, TargetError, page_request, within};
+use crate::admin::history_items::{ITEMS_TYPE, Item};
 use crate::cli::text::printable;
-use crate::history::items::{ITEMS_TYPE, Item};
-use crate::jute::Record;
 use futures::TryStreamExt;
 use http_body_util::BodyExt;
 use hyper::client::conn::http1;
@@ -12,6 +11,7 @@ use hyper_util::rt::TokioIo;
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio_util::io::StreamReader;
+use zk_protocol::jute::Record;
 
 impl Target {
     /// Succeeds only if the stream is complete. The timeout applies to each item.

@@ -2,9 +2,7 @@
 //! the server needs no Kubernetes client.
 
 use super::{ADMIN_PORT, Login, Member, SUPERUSER, TargetError, within};
-use crate::auth::Credentials;
 use crate::cli::text::printable;
-use crate::ensemble::HostPort;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::Args;
 use parking_lot::Mutex;
@@ -18,6 +16,8 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
+use zk_auth::Credentials;
+use zk_protocol::server_list::HostPort;
 
 const CLUSTERS: &str = "zookeeperclusters.zookeeper.ensemble.dev";
 

@@ -5,17 +5,17 @@ use super::{
     ADMIN_PORT, CLIENT_PORT, DevEnsemble, Endpoint, Login, Member, Route, SUPERUSER, Target,
     TargetError,
 };
-use crate::auth::Credentials;
 use crate::cli::is_plugin;
-use crate::ensemble::HostPort;
-use crate::net::tls::TlsClient;
-use crate::tree::paths;
 use clap::{ArgMatches, Args, Command, FromArgMatches, value_parser};
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{env, fs};
+use zk_auth::Credentials;
+use zk_protocol::paths;
+use zk_protocol::server_list::HostPort;
+use zk_tls::TlsClient;
 
 const SECURE_CLIENT_PORT: u16 = 2281;
 
@@ -139,8 +139,7 @@ impl AddressOptions {
         let has_https = self.admin.iter().any(|admin| admin.endpoint.uses_tls);
         let uses_tls = self.tls || (!has_https && (self.cacert.is_some() || self.cert.is_some()));
         let tls = (uses_tls || has_https).then(|| {
-            let trusted =
-                self.cacert.as_deref().unwrap_or(Path::new(crate::os::SYSTEM_AUTHORITIES));
+            let trusted = self.cacert.as_deref().unwrap_or(Path::new(zk_os::SYSTEM_AUTHORITIES));
             let password = env::var("ZOOKEEPER_STORE_PASSWORD").unwrap_or_default();
             TlsClient::new(trusted, self.cert.as_deref(), self.key.as_deref(), &password)
         });

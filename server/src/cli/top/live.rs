@@ -4,7 +4,6 @@ use super::poll::Poller;
 use super::view::View;
 use super::{Options, TopError, tables};
 use crate::cli::target::Target;
-use crate::usage::{Measure, Window};
 use crossterm::cursor::{Hide, MoveTo, Show};
 use crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use crossterm::style::{Print, Stylize as _};
@@ -17,6 +16,7 @@ use std::io::{self, Write as _};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval};
+use zk_frontend::load::{Measure, Window};
 
 const KEYS: &str = "q quit   s sort by the next column   w minute or hour";
 

@@ -10,12 +10,12 @@ use super::disk::{Output, Printing};
 use super::target::{Target, TargetError, TargetOptions};
 use super::text::printable_json;
 use super::{FAILED, block_on, fail};
-use crate::usage::{Measure, Window};
 use clap::{Args, value_parser};
 use poll::Poller;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::process::ExitCode;
 use std::time::Duration;
+use zk_frontend::load::{Measure, Window};
 
 /// Rows of each list in text that is not drawn on a screen.
 const PRINTED_ROWS: usize = 10;

@@ -3,11 +3,11 @@
 use super::view::{MemberReadings, Reading, View};
 use super::{Options, TopError};
 use crate::cli::target::{Member, Target, TargetError};
-use crate::usage::Window;
 use futures::future::LocalBoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use std::collections::BTreeMap;
 use std::time::Instant;
+use zk_frontend::load::Window;
 
 enum Answer {
     Members(Result<Vec<Member>, TargetError>),

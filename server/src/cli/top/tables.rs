@@ -2,8 +2,8 @@
 
 use super::view::{LoadRow, MemberRow, View};
 use crate::cli::text::{format_bytes, printable};
-use crate::usage::{Client, Measure};
 use crossterm::style::{StyledContent, Stylize as _};
+use zk_frontend::load::{Client, Measure};
 
 type Line = StyledContent<String>;
 

@@ -1,12 +1,12 @@
 //! What `top` shows, derived from each member's last two readings. Also its JSON output.
 
 use super::Options;
-use crate::tree::paths;
-use crate::usage::{Client, Counts, Entry, Measure, Report, Window};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Instant;
+use zk_frontend::load::{Client, Counts, Entry, Measure, Report, Window};
+use zk_protocol::paths;
 
 /// A member's values are hidden once a request has been pending for this many seconds.
 const STALE_S: u64 = 3;

@@ -1,20 +1,20 @@
 //! Carries out a plan with one multi at a time, so that other clients wait only briefly.
 
 use super::plan::{PathStep, Stage, Step};
-use crate::audit::cut;
+use crate::admin::history_items::Node;
 use crate::cli::target::{RequestError, Session};
-use crate::history::Progress;
-use crate::history::items::Node;
-use crate::jute::{JuteError, Reader, Record, Writer};
-use crate::proto::change::{PathVersion, SetDataRequest};
-use crate::proto::create::{CreateMode, CreateRequest, CreateTtlRequest};
-use crate::proto::multi::{MultiHeader, MultiRequest, WriteOp};
-use crate::proto::reply::REQUEST_HEADER;
-use crate::proto::restore::{Expected, RestoreOptions};
-use crate::proto::{ErrorCode, OpCode};
-use crate::tree::EphemeralKind;
-use crate::tree::paths::parent;
 use std::collections::{BTreeMap, HashSet};
+use zk_frontend::audit::cut;
+use zk_protocol::client::change::{PathVersion, SetDataRequest};
+use zk_protocol::client::create::{CreateMode, CreateRequest, CreateTtlRequest};
+use zk_protocol::client::multi::{MultiHeader, MultiRequest, WriteOp};
+use zk_protocol::client::reply::REQUEST_HEADER;
+use zk_protocol::client::restore::{Expected, RestoreOptions};
+use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::ephemeral::EphemeralKind;
+use zk_protocol::jute::{JuteError, Reader, Record, Writer};
+use zk_protocol::paths::parent;
+use zk_storage::timeline::Progress;
 
 /// A multi ends after about this many bytes: a few hundred small nodes.
 const BATCH_BYTES: usize = 32 << 10;

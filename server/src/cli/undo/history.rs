@@ -4,21 +4,21 @@ use super::nodes::{Nodes, describe, node_json, replay};
 use super::{
     Members, Outcome, UndoError, count_nodes, execute, parse_path, path_option, show_progress,
 };
-use crate::audit::{cut, operation_name};
+use crate::admin::history_items::{Item, Node};
 use crate::cli::disk::{Output, zxid};
 use crate::cli::target::TargetOptions;
 use crate::cli::text::{printable, printable_json};
-use crate::history::items::{Item, Node};
-use crate::history::{Moment, Position, format_time};
-use crate::ids::{SessionId, WallMs, Zxid};
-use crate::service::JournalEntry;
-use crate::tree::paths::{is_same_or_below, parent};
-use crate::txn::{TxnEntry, TxnHeader};
 use clap::Args;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::io::{self, Write};
 use std::process::ExitCode;
+use zk_frontend::JournalEntry;
+use zk_frontend::audit::{cut, operation_name};
+use zk_protocol::ids::{SessionId, WallMs, Zxid};
+use zk_protocol::moment::{Moment, Position, format_time};
+use zk_protocol::paths::{is_same_or_below, parent};
+use zk_protocol::txn::{TxnEntry, TxnHeader};
 
 /// Deletions of one session with shorter pauses than this count as one series.
 const SERIES_PAUSE_MS: i64 = 60_000;
@@ -46,10 +46,10 @@ struct HistoryArguments {
     recursive: bool,
     /// Only changes after this moment: "10 minutes ago", 2026-12-17T10:00:00Z, or a zxid. Default:
     /// all that a member's disk has.
-    #[arg(long, value_name = "MOMENT")]
+    #[arg(long, value_name = "MOMENT", value_parser = crate::cli::moment)]
     since: Option<Moment>,
     /// Only changes up to this moment.
-    #[arg(long, value_name = "MOMENT", default_value = "latest")]
+    #[arg(long, value_name = "MOMENT", default_value = "latest", value_parser = crate::cli::moment)]
     until: Moment,
     /// List only the newest changes; 0 lists all.
     #[arg(long, value_name = "COUNT", default_value_t = 100)]

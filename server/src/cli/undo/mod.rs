@@ -14,10 +14,7 @@ use super::disk::zxid;
 use super::target::{Member, RequestError, Target, TargetError, TargetOptions};
 use super::text::{printable, shell_quoted};
 use super::{FAILED, fail};
-use crate::history::Progress;
-use crate::history::items::Item;
-use crate::ids::{SessionId, Zxid};
-use crate::tree::paths;
+use crate::admin::history_items::Item;
 use futures::future::join_all;
 use serde_json::Value;
 use std::collections::VecDeque;
@@ -25,6 +22,9 @@ use std::io;
 use std::process::ExitCode;
 use std::time::Duration;
 use url::form_urlencoded::byte_serialize;
+use zk_protocol::ids::{SessionId, Zxid};
+use zk_protocol::paths;
+use zk_storage::timeline::Progress;
 
 #[derive(Debug, thiserror::Error)]
 enum UndoError {

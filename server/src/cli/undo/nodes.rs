@@ -1,13 +1,14 @@
 //! Replays changes on a subtree, and describes how two states of a node differ.
 
-use crate::audit::acl_texts;
+use crate::admin::history_items::Node;
 use crate::cli::text::format_bytes;
-use crate::history::items::Node;
-use crate::tree::{EphemeralKind, paths};
-use crate::txn::{Txn, TxnEntry};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use zk_frontend::audit::acl_texts;
+use zk_protocol::ephemeral::EphemeralKind;
+use zk_protocol::paths;
+use zk_protocol::txn::{Txn, TxnEntry};
 
 /// Characters of a node's data in a line of text.
 const PREVIEW_CHARS: usize = 48;

@@ -1,12 +1,12 @@
 //! Compares a subtree's old and current state, and derives the writes that restore it. No I/O.
 
 use super::nodes::{Nodes, data};
-use crate::history::items::Node;
-use crate::ids::SessionId;
-use crate::proto::{Acl, Perms};
-use crate::tree::EphemeralKind;
-use crate::tree::paths::{is_same_or_below, parent};
+use crate::admin::history_items::Node;
 use std::collections::HashSet;
+use zk_protocol::client::{Acl, Perms};
+use zk_protocol::ephemeral::EphemeralKind;
+use zk_protocol::ids::SessionId;
+use zk_protocol::paths::{is_same_or_below, parent};
 
 /// What has happened to a node since the moment.
 #[derive(Clone, Copy, PartialEq, Eq)]

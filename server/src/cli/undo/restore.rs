@@ -4,18 +4,19 @@ use super::apply::apply;
 use super::nodes::{Nodes, describe, node_json, raise_counter, replay};
 use super::plan::{Difference, Plan, Status, plan};
 use super::{Members, Outcome, UndoError, count_nodes, execute, parse_path, path_option};
-use crate::audit::cut;
+use crate::admin::history_items::Item;
 use crate::cli::disk::{Output, zxid};
 use crate::cli::target::{Session, SessionOptions, TargetOptions};
 use crate::cli::text::{printable, printable_json};
-use crate::history::items::Item;
-use crate::history::{Moment, format_time, now};
-use crate::ids::{WallMs, Zxid};
-use crate::proto::ErrorCode;
 use clap::{ArgGroup, Args};
 use serde_json::{Value, json};
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
+use zk_frontend::audit::cut;
+use zk_os::now;
+use zk_protocol::client::ErrorCode;
+use zk_protocol::ids::{WallMs, Zxid};
+use zk_protocol::moment::{Moment, format_time};
 
 /// Lines of text for each status, except in a dry run.
 const LINES_MAX: usize = 20;
@@ -42,7 +43,7 @@ struct RestoreArguments {
     #[arg(long, value_parser = parse_path)]
     path: String,
     /// The moment to return to: "10 minutes ago", 2026-12-17T10:00:00Z, or a zxid.
-    #[arg(long, value_name = "MOMENT", group = "moment")]
+    #[arg(long, value_name = "MOMENT", group = "moment", value_parser = crate::cli::moment)]
     at: Option<Moment>,
     /// Return to the state just before this transaction. `history` lists the zxids.
     #[arg(long, value_name = "ZXID", value_parser = zxid, group = "moment")]

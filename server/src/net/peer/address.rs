@@ -1,8 +1,6 @@
 //! Connecting to members and listening for them. Host names are resolved at every attempt, since in
 //! Kubernetes a name's address changes (ZOOKEEPER-2184, 3991, 4728).
 
-use crate::config::HostPort;
-use crate::net::{BACKLOG, listen_on};
 use futures::{FutureExt, TryFutureExt};
 use std::fmt;
 use std::io;
@@ -11,6 +9,8 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::time::timeout;
+use zk_frontend::listen::{BACKLOG, listen_on};
+use zk_protocol::server_list::HostPort;
 
 /// Timeout for a peer's recent IP address, before its name is resolved.
 const RECENT_IP_TIMEOUT: Duration = Duration::from_millis(300);

@@ -4,12 +4,7 @@
 use super::acceptor::Acceptor;
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink};
-use crate::config::HostPort;
-use crate::ids::ServerId;
 use crate::net::BoundedTasks;
-use crate::net::tls::HandshakeError;
-use crate::quorum_proto::{ELECTION_FRAME_MAX, Hello, decode_notification, encode_notification};
-use crate::zab::Notification;
 use futures::future::join;
 use parking_lot::Mutex;
 use socket2::{SockRef, TcpKeepalive};
@@ -24,6 +19,11 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
+use zk_protocol::ids::ServerId;
+use zk_protocol::server_list::HostPort;
+use zk_tls::HandshakeError;
+use zk_zab::Notification;
+use zk_zab::wire::{ELECTION_FRAME_MAX, Hello, decode_notification, encode_notification};
 
 /// Once this many peers are known, others, like observers and joining members, are refused.
 const KNOWN_PEERS_MAX: usize = 256;
@@ -518,7 +518,7 @@ fn enable_keepalive(stream: &TcpStream) {
         TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
     let enabled = socket
         .set_tcp_keepalive(&probes)
-        .and_then(|()| crate::os::set_tcp_user_timeout(stream, UNACKNOWLEDGED_TIMEOUT));
+        .and_then(|()| zk_os::set_tcp_user_timeout(stream, UNACKNOWLEDGED_TIMEOUT));
     if let Err(error) = enabled {
         warn!(%error, "can't enable TCP keepalive on an election connection");
     }

@@ -7,14 +7,6 @@ use super::progress::{ProgressReader, ProgressReporter};
 use super::send_queue::SendQueue;
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{PeerEvent, PeerSecurity, PeerSink};
-use crate::config::HostPort;
-use crate::ids::Zxid;
-use crate::jute::{Reader, Record};
-use crate::net::tls::HandshakeError;
-use crate::quorum_proto::{FromLeader, FromLearner, PacketType, QuorumPacket, read_proposals};
-use crate::storage::SnapshotDir;
-use crate::txn::Request;
-use crate::zab::{LeaderMessage, LearnerMessage};
 use parking_lot::Mutex;
 use std::io;
 use std::net::IpAddr;
@@ -26,6 +18,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::{Reader, Record};
+use zk_protocol::server_list::HostPort;
+use zk_protocol::txn::Request;
+use zk_storage::SnapshotDir;
+use zk_tls::HandshakeError;
+use zk_zab::wire::{FromLeader, FromLearner, PacketType, QuorumPacket, read_proposals};
+use zk_zab::{LeaderMessage, LearnerMessage};
 
 /// Delay between attempts to connect to the leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -36,7 +36,7 @@ const UNKNOWN_ADDRESS_DELAY: Duration = Duration::from_millis(200);
 /// leader that sends faster than our disk writes has to wait.
 const READ_AHEAD_KB: usize = 64 * 1024;
 /// The total wait for the log that causes a [`PeerEvent::ReadDelayed`]. A shorter one is well
-/// within [`crate::sessions::LOST_MEMBER_GRACE_MS`].
+/// within [`zk_tree::sessions::LOST_MEMBER_GRACE_MS`].
 const READ_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// What is left of `READ_AHEAD_KB`. All links of a member share it: a member whose disk hangs keeps

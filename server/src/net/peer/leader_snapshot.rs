@@ -5,15 +5,15 @@
 use super::packets::invalid_data;
 use super::progress::ProgressReader;
 use super::stream::PeerReadHalf;
-use crate::ids::Zxid;
-use crate::quorum_proto::SNAPSHOT_SIGNATURE;
-use crate::storage::{SnapshotDir, SnapshotWriter, StorageError, UnpublishedSnapshot};
-use crate::tree::{Database, read_leader_snapshot};
 use std::io::{self, Read, Write};
 use std::pin::Pin;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, BufReader};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
+use zk_protocol::ids::Zxid;
+use zk_storage::{SnapshotDir, SnapshotWriter, StorageError, UnpublishedSnapshot};
+use zk_tree::{Database, read_leader_snapshot};
+use zk_zab::wire::SNAPSHOT_SIGNATURE;
 
 pub(super) type Input = BufReader<ProgressReader<PeerReadHalf>>;
 

@@ -8,12 +8,8 @@ use super::progress::{ProgressReader, ProgressReporter};
 use super::send_queue::{COPIED_BYTES_MAX, SendQueue};
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink};
-use crate::ids::{ServerId, Zxid};
+use crate::admin::maintenance::LearnerConnection;
 use crate::net::BoundedTasks;
-use crate::net::tls::HandshakeError;
-use crate::quorum_proto::{FromLeader, FromLearner, PacketType, write_proposal};
-use crate::service::LearnerConnection;
-use crate::zab::{LeaderMessage, LearnerConn, LearnerMessage};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::io;
@@ -29,6 +25,10 @@ use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_tls::HandshakeError;
+use zk_zab::wire::{FromLeader, FromLearner, PacketType, write_proposal};
+use zk_zab::{LeaderMessage, LearnerConn, LearnerMessage};
 
 /// A transfer is produced in chunks of this many bytes, a few of them ahead of the connection.
 const CHUNK_BYTES: usize = 256 * 1024;
@@ -566,10 +566,10 @@ impl io::Write for ChunkWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{Epoch, ServerId};
-    use crate::jute::Record as _;
-    use crate::zab::Role;
     use std::net::SocketAddr;
+    use zk_protocol::ids::{Epoch, ServerId};
+    use zk_protocol::jute::Record as _;
+    use zk_protocol::server_list::Role;
 
     const TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -1,18 +1,18 @@
 //! Logins between members. On the quorum port and the observer master port, they come first after
-//! TLS, on the election port after the [`Hello`](crate::quorum_proto::Hello).
+//! TLS, on the election port after the [`Hello`](zk_zab::wire::Hello).
 //! Source: `SaslQuorumAuthServer.java`, `SaslQuorumAuthLearner.java`, `QuorumAuth.java`.
 
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf, within};
-use crate::auth::digest_md5::{Exchange, MEMBER_REALM, Reply, Response};
-use crate::auth::{Credentials, Users};
-use crate::config::PeerAuthConfig;
-use crate::jute::Writer;
-use crate::net::tls::HandshakeError;
-use crate::service::random_nonce;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
+use zk_auth::digest_md5::{Exchange, MEMBER_REALM, Reply, Response};
+use zk_auth::{Credentials, Users};
+use zk_config::PeerAuthConfig;
+use zk_os::random_nonce;
+use zk_protocol::jute::Writer;
+use zk_tls::HandshakeError;
 
 /// Begins each message. A member that does not log in continues with the byte 0x00.
 const MAGIC: i64 = 0x5f24_3501_3501_edcc;

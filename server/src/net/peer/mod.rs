@@ -25,13 +25,13 @@ pub use leader_snapshot::LeaderSnapshot;
 pub use learners::{LearnerNet, LearnerSettings, Transfer};
 pub use stream::PeerSecurity;
 
-use crate::ids::{ServerId, Zxid};
-use crate::quorum_proto::{FromLeader, FromLearner};
-use crate::storage::StorageError;
-use crate::zab::{LearnerConn, Notification};
 use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_storage::StorageError;
+use zk_zab::wire::{FromLeader, FromLearner};
+use zk_zab::{LearnerConn, Notification};
 
 /// An event on a connection to another member.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 //! Reads [`QuorumPacket`]s from a stream, field by field, as they have no length prefix. Every
 //! length is checked before memory is allocated.
 
-use crate::jute::Reader;
-use crate::proto::Id;
-use crate::quorum_proto::{PacketError, PacketType, QuorumPacket, USUAL_PACKET_BYTES};
 use bytes::Bytes;
 use std::io;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+use zk_protocol::client::Id;
+use zk_protocol::jute::Reader;
+use zk_zab::wire::{PacketError, PacketType, QuorumPacket, USUAL_PACKET_BYTES};
 
 /// Memory for the identities of a forwarded request; the rest is skipped. Our members send far less
 /// (`identityMaxBytes`), but Apache's followers have no limit.
@@ -143,8 +143,8 @@ pub(super) async fn read_packet<R: AsyncRead + Unpin>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::jute::Record as _;
     use bytes::BufMut as _;
+    use zk_protocol::jute::Record as _;
 
     #[tokio::test]
     async fn each_request_of_a_batch_keeps_its_own_identities() {

@@ -1,8 +1,8 @@
 //! Records the metrics of a learner's send queue, by following one sampled packet at a time.
 
-use crate::ids::ServerId;
-use crate::metrics::{METRICS, Sample, Site, ms, sample};
 use std::time::Instant;
+use zk_metrics::{METRICS, Sample, Site, ms, sample};
+use zk_protocol::ids::ServerId;
 
 pub(super) struct QueueMeter {
     learner: String,

@@ -5,9 +5,6 @@
 
 use super::Transfer;
 use super::queue_meter::QueueMeter;
-use crate::ids::ServerId;
-use crate::jute::{Record, Writer};
-use crate::quorum_proto::QuorumPacket;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -19,6 +16,9 @@ use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
+use zk_protocol::ids::ServerId;
+use zk_protocol::jute::{Record, Writer};
+use zk_zab::wire::QuorumPacket;
 
 /// More bytes than these are left to the task, so that the calling thread is not held up.
 const DIRECT_BYTES_MAX: usize = BUFFER_BYTES;

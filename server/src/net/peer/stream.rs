@@ -2,10 +2,7 @@
 
 use super::address;
 use super::login::Logins;
-use crate::audit::AuditLog;
-use crate::config::{AdminConfig, HostPort, PeerAuthConfig, PeerTlsConfig};
 use crate::net::Refusals;
-use crate::net::tls::{HandshakeError, PeerTls, TlsError, begins_with_handshake};
 use std::future::Future;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -20,6 +17,10 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 use tokio_rustls::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
+use zk_config::{AdminConfig, PeerAuthConfig, PeerTlsConfig};
+use zk_frontend::audit::AuditLog;
+use zk_protocol::server_list::HostPort;
+use zk_tls::{HandshakeError, PeerTls, TlsError, begins_with_handshake};
 
 /// Whether connections between members use TLS, and whether members log in.
 #[derive(Clone)]

@@ -1,12 +1,6 @@
 //! Large transfers over real connections: their memory use, and how they end.
 
 use super::*;
-use crate::config::HostPort;
-use crate::ids::Epoch;
-use crate::jute::{Record, Writer};
-use crate::storage::{Directories, SnapshotDir, SnapshotOptions};
-use crate::tree::Database;
-use crate::zab::{Entry, LeaderMessage, LearnerMessage, Role};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -14,6 +8,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
+use zk_protocol::ids::Epoch;
+use zk_protocol::jute::{Record, Writer};
+use zk_protocol::server_list::HostPort;
+use zk_protocol::server_list::Role;
+use zk_storage::{Directories, SnapshotDir, SnapshotOptions};
+use zk_tree::Database;
+use zk_zab::{Entry, LeaderMessage, LearnerMessage};
 
 /// Generous, since test machines stall.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -287,7 +288,7 @@ async fn a_received_snapshot_is_on_disk_when_it_is_reported() {
     let mut bytes = encode(LeaderMessage::Snap { zxid });
     Database::new().freeze().write_snapshot(&mut bytes).unwrap();
     let mut signature = Writer::new();
-    signature.string(crate::quorum_proto::SNAPSHOT_SIGNATURE);
+    signature.string(zk_zab::wire::SNAPSHOT_SIGNATURE);
     bytes.extend_from_slice(signature.as_slice());
     leader.write_all(&bytes).await.unwrap();
     let tree = next_event(&mut events, |event| match event {
@@ -296,8 +297,8 @@ async fn a_received_snapshot_is_on_disk_when_it_is_reported() {
     })
     .await;
     let path = tree.file.publish().unwrap();
-    let file = crate::storage::SnapshotFile::at(&path).unwrap();
-    let (stored, info) = crate::storage::open_snapshot(&file).unwrap();
+    let file = zk_storage::SnapshotFile::at(&path).unwrap();
+    let (stored, info) = zk_storage::open_snapshot(&file).unwrap();
     assert_eq!((info.zxid, info.last_processed), (zxid, Some(zxid)));
     assert_eq!(stored.digest(), tree.database.digest());
     assert_eq!(info.digest, Some((zxid, stored.digest())));

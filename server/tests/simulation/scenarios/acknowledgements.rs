@@ -1,7 +1,7 @@
 //! Members acknowledge only what is durable, and in order.
 
 use super::*;
-use crate::zab::Output;
+use zk_zab::Output;
 
 #[test]
 fn nothing_is_acknowledged_while_a_quorum_of_disks_is_stuck() {

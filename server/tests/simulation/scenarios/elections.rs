@@ -2,7 +2,7 @@
 
 use super::super::simulation::server_id;
 use super::*;
-use crate::zab::ZabState;
+use zk_zab::ZabState;
 
 #[test]
 fn a_single_member_serves_at_once() {

@@ -1,7 +1,7 @@
 //! All members have one history: committed transactions stay in it, others are truncated.
 
 use super::*;
-use crate::zab::Output;
+use zk_zab::Output;
 
 #[test]
 fn the_uncommitted_tail_of_an_isolated_leader_is_truncated_for_good() {

@@ -9,8 +9,8 @@ mod reconfigurations;
 
 use super::disk::{Disk, Txn};
 use super::simulation::{Params, Simulation};
-use crate::ids::{Epoch, Zxid};
-use crate::zab::Zab;
+use zk_protocol::ids::{Epoch, Zxid};
+use zk_zab::Zab;
 
 /// An ensemble that has a leader.
 fn started(params: Params, seed: u64) -> Simulation {

@@ -2,8 +2,8 @@
 
 use super::super::ensemble::Ensemble;
 use super::*;
-use crate::zab::{Input, ZabState};
 use std::collections::BTreeSet;
+use zk_zab::{Input, ZabState};
 
 /// An ensemble of voters, with spare members on empty disks.
 fn with_spares(voters: usize, spares: usize, seed: u64) -> Simulation {

@@ -13,9 +13,9 @@ mod predicates;
 mod tests;
 
 use super::disk::{Tree, Txn};
-use crate::ids::Epoch;
 use std::collections::BTreeMap;
 use std::fmt;
+use zk_protocol::ids::Epoch;
 
 /// Steps that must never happen. Source: `violatedInvariants`, checked by ShouldNotBeTriggered in
 /// `Zab.tla` and CheckDuringAction in `ZkV3_7_0.tla`.

@@ -1,8 +1,8 @@
 //! The specification's invariants as predicates over one state, under their names there.
 
 use super::{Server, Spec};
-use crate::ids::Zxid;
 use std::collections::BTreeMap;
+use zk_protocol::ids::Zxid;
 
 type Predicate = fn(&Spec) -> bool;
 

@@ -3,7 +3,7 @@
 
 use super::super::random::Random;
 use super::*;
-use crate::ids::Zxid;
+use zk_protocol::ids::Zxid;
 
 fn txn(epoch: i64, counter: u32, value: u64) -> Txn {
     let zxid = Zxid::new(Epoch(epoch), counter);

@@ -8,12 +8,12 @@ pub(in crate::cli) use watches::WatchKind;
 
 use super::{Login, Route, Target, TargetError};
 use crate::cli::text::printable;
-use crate::ids::SessionId;
-use crate::jute::{JuteError, Reader, Record, Writer};
-use crate::proto::create::CreateMode;
-use crate::proto::{Acl, ErrorCode, Id, OpCode, Stat};
 use std::time::Duration;
 use tokio::sync::{broadcast, mpsc, oneshot};
+use zk_protocol::client::create::CreateMode;
+use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Stat};
+use zk_protocol::ids::SessionId;
+use zk_protocol::jute::{JuteError, Reader, Record, Writer};
 
 /// Events that wait for a slow reader. The reader learns how many more were dropped.
 const EVENTS_MAX: usize = 4096;

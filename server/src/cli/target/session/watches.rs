@@ -1,9 +1,9 @@
 //! The watches of a session, which it sets again on each new connection.
 
-use crate::ids::Zxid;
-use crate::jute::{JuteError, Reader, Writer};
-use crate::proto::{ErrorCode, OpCode};
 use std::collections::BTreeSet;
+use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::{JuteError, Reader, Writer};
 
 /// Source of the numbers: `Watcher.java` WatcherType.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

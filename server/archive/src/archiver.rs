@@ -1,0 +1,226 @@
+//! The archiver of a member: three low-priority threads and what they share.
+//!
+//! One thread ships the log (`shipping`). Two others upload snapshots and verify (`upkeep`), so
+//! that neither delays the log. Threads that serve clients lock only the status.
+
+use crate::catalog::{Catalog, Object};
+use crate::objects::Objects;
+use crate::status::Status;
+use crate::{ArchiveError, Location, Result, shipping, upkeep};
+use bytes::Bytes;
+use parking_lot::{Condvar, Mutex};
+use std::fs::File;
+use std::io::{self, Seek};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use zk_config::{ArchiveConfig, ServerConfig};
+use zk_os::low_priority;
+use zk_os::now;
+use zk_protocol::ids::{WallMs, Zxid};
+use zk_protocol::moment::Position;
+use zk_storage::{StorageError, VERSION_DIR, files};
+use zk_tree::FrozenDatabase;
+
+/// In dataDir while a command overrides `archive.standby`: `true` or `false`.
+const ACTIVE_FILE: &str = "archive-active";
+
+/// What a member has committed.
+#[derive(Clone, Copy, Debug)]
+pub struct Committed {
+    /// The tree's last transaction, and when the member last had contact with a quorum.
+    pub position: Position,
+    pub digest: i64,
+    /// The last committed transaction in the log files.
+    pub durable: Zxid,
+    /// While it stays the same, the log is not truncated and gets no hole.
+    pub serving_since: Instant,
+}
+
+/// The key of session passwords and the time of its last change, if the tree has one.
+pub type Secret = Option<(Bytes, WallMs)>;
+
+/// The member that is archived. Without a quorum, its tree may have transactions that are not
+/// committed, so the methods return `None`.
+pub trait Member: Send + Sync {
+    fn committed(&self) -> Option<Committed>;
+    /// Waits briefly until the tree has all transactions that the leader has committed.
+    fn sync(&self) -> Option<()>;
+    fn secret(&self) -> Option<Secret>;
+    fn freeze(&self) -> Option<(Committed, FrozenDatabase)>;
+    fn save(&self, tree: &FrozenDatabase) -> std::result::Result<File, StorageError>;
+}
+
+/// An archive that this member has continued.
+#[derive(Clone)]
+pub(crate) struct Shipped {
+    pub(crate) objects: Objects,
+    pub(crate) last: Zxid,
+    pub(crate) serving_since: Instant,
+}
+
+/// Uploads from a file keep no frozen tree in memory, and can be repeated without a new snapshot.
+pub(crate) struct LocalSnapshot {
+    pub(crate) at: Position,
+    pub(crate) serving_since: Instant,
+    /// It completes the backups that were requested earlier.
+    pub(crate) started: Instant,
+    file: File,
+}
+
+impl LocalSnapshot {
+    pub(crate) fn upload(&self, objects: &Objects) -> Result<Object> {
+        let snapshot = objects.put_snapshot(self.at, || {
+            (&self.file).rewind().map_err(ArchiveError::local)?;
+            Ok(&self.file)
+        })?;
+        tracing::info!(zxid = %snapshot.last, bytes = snapshot.bytes, "snapshot archived");
+        Ok(snapshot)
+    }
+}
+
+pub struct Archiver {
+    location: Location,
+    pub(crate) config: ArchiveConfig,
+    pub(crate) server_id: i64,
+    pub(crate) data_dir: PathBuf,
+    pub(crate) snapshots: PathBuf,
+    pub(crate) logs: PathBuf,
+    member: Arc<dyn Member>,
+    /// A history and its objects. Locked before the status.
+    pub(crate) catalog: Mutex<(String, Catalog)>,
+    /// `None` on a standby, and while shipping fails.
+    pub(crate) shipped: Mutex<Option<Shipped>>,
+    pub status: Mutex<Status>,
+    /// Makes [`ACTIVE_FILE`] and the status change together.
+    activation: Mutex<()>,
+    /// Wakes the threads before their interval has passed.
+    pub(crate) wake: Condvar,
+}
+
+impl Archiver {
+    /// `None` without `archive.url`. Problems with the archive show only in the status.
+    pub fn start(config: &ServerConfig, member: Arc<dyn Member>) -> io::Result<Option<Arc<Self>>> {
+        let Some(location) = Location::of(&config.archive) else {
+            return Ok(None);
+        };
+        let command = files::read_text(&config.data_dir.join(ACTIVE_FILE)).unwrap_or_default();
+        let is_active = command.map_or(!config.archive.standby, |text| text == "true");
+        let archiver = Arc::new(Archiver {
+            location,
+            config: config.archive.clone(),
+            server_id: config.server_id.map_or(0, |id| id.0),
+            data_dir: config.data_dir.clone(),
+            snapshots: config.data_dir.join(VERSION_DIR),
+            logs: config.data_log_dir.join(VERSION_DIR),
+            member,
+            catalog: Mutex::default(),
+            shipped: Mutex::default(),
+            status: Mutex::default(),
+            activation: Mutex::default(),
+            wake: Condvar::new(),
+        });
+        archiver.status.lock().set_active(is_active);
+        for (name, run) in [
+            ("archive-log", shipping::run as fn(&Archiver)),
+            ("archive-snap", upkeep::run_snapshots),
+            ("archive-verify", upkeep::run_verification),
+        ] {
+            let archiver = Arc::clone(&archiver);
+            low_priority::spawn(name, move || run(&archiver))?;
+        }
+        Ok(Some(archiver))
+    }
+
+    pub fn location(&self) -> &Location {
+        &self.location
+    }
+
+    /// The last archived transaction, while this member archives; `ZERO` until it has read the archive.
+    pub fn archived(&self) -> Option<Zxid> {
+        let status = self.status.lock();
+        status.is_active.then(|| status.archived.unwrap_or(Zxid::ZERO))
+    }
+
+    /// Starts or stops shipping; durable on return.
+    pub fn set_active(&self, is_active: bool) -> std::result::Result<(), StorageError> {
+        let _alone = self.activation.lock();
+        let path = self.data_dir.join(ACTIVE_FILE);
+        if is_active == self.config.standby {
+            files::replace(&path, is_active.to_string().as_bytes())?;
+        } else {
+            files::remove(&path)?;
+        }
+        self.status.lock().set_active(is_active);
+        self.wake.notify_all();
+        Ok(())
+    }
+
+    /// Requests a snapshot, unless this name was requested before. The error is the reason.
+    pub fn request_backup(&self, name: &str) -> std::result::Result<(), &'static str> {
+        self.status.lock().add_backup(name)?;
+        self.wake.notify_all();
+        Ok(())
+    }
+
+    pub(crate) fn interval(&self) -> Duration {
+        Duration::from_millis(self.config.interval_ms.into())
+    }
+
+    /// The pause after a failure of work that is expensive to repeat.
+    pub(crate) fn backoff(&self) -> Duration {
+        self.interval() * 12
+    }
+
+    pub(crate) fn wait(&self, time: Duration) {
+        self.wake.wait_for(&mut self.status.lock(), time);
+    }
+
+    pub(crate) fn committed(&self) -> Result<Committed> {
+        self.member.committed().ok_or_else(not_serving)
+    }
+
+    pub(crate) fn secret(&self) -> Result<Secret> {
+        self.member.secret().ok_or_else(not_serving)
+    }
+
+    /// Returns a time up to which the tree has all acknowledged writes.
+    pub(crate) fn sync(&self) -> Result<WallMs> {
+        let started = now();
+        self.member.sync().map(|()| started).ok_or_else(|| {
+            ArchiveError::local(
+                "this member is behind its leader; it continues when it has caught up",
+            )
+        })
+    }
+
+    pub(crate) fn take_snapshot(&self) -> Result<LocalSnapshot> {
+        let started = Instant::now();
+        self.sync()?;
+        let (committed, tree) = self.member.freeze().ok_or_else(not_serving)?;
+        Ok(LocalSnapshot {
+            at: Position { zxid: tree.last_processed(), time: now() },
+            serving_since: committed.serving_since,
+            started,
+            file: self.member.save(&tree)?,
+        })
+    }
+
+    /// Changes the catalog and the status, unless the manifest names another history by now.
+    pub(crate) fn update_catalog(&self, objects: &Objects, change: impl FnOnce(&mut Catalog)) {
+        let (history, catalog) = &mut *self.catalog.lock();
+        if *history == objects.history {
+            change(catalog);
+            let summary = (&*catalog).into();
+            self.status.lock().summary = Some(summary);
+        }
+    }
+}
+
+fn not_serving() -> ArchiveError {
+    ArchiveError::local("this member does not serve; it continues when it is in sync with a leader")
+}
+
+pub(crate) fn seconds_since(time: WallMs) -> f64 {
+    now().0.saturating_sub(time.0).max(0) as f64 / 1000.0
+}

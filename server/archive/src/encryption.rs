@@ -1,0 +1,66 @@
+//! AES-256-GCM in chunks, with a key for each object.
+//!
+//! The object's name is part of its key, and a chunk's number is its nonce. Only the last chunk is
+//! shorter than [`CHUNK_BYTES`], and may be empty. So a renamed, reordered or truncated object
+//! fails to decrypt.
+
+use crate::{ArchiveError, Result};
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce};
+use ring::{hkdf, rand};
+use std::path::Path;
+
+pub(crate) const SALT_BYTES: usize = 32;
+pub(crate) const CHUNK_BYTES: usize = 64 << 10;
+pub(crate) const TAG_BYTES: usize = 16;
+const KEY_BYTES_MIN: usize = 32;
+
+/// The content of a key file, without white space at its ends.
+pub(crate) fn read_key(path: &Path) -> Result<Vec<u8>> {
+    let problem = match std::fs::read(path) {
+        Ok(key) if key.trim_ascii().len() >= KEY_BYTES_MIN => return Ok(key.trim_ascii().to_vec()),
+        Ok(_) => format!("it has fewer than {KEY_BYTES_MIN} bytes; use `openssl rand -base64 32`"),
+        Err(error) => error.to_string(),
+    };
+    let path = path.display();
+    Err(ArchiveError::InvalidSettings(format!("can't use the encryption key {path}: {problem}")))
+}
+
+pub(crate) fn random<T: rand::RandomlyConstructable>() -> Result<T> {
+    let random = rand::generate(&rand::SystemRandom::new()).map(rand::Random::expose);
+    random.map_err(|_| ArchiveError::local("the system has no random numbers"))
+}
+
+/// Encrypts or decrypts the chunks of one object, in order.
+pub(crate) struct Cipher {
+    key: LessSafeKey,
+    chunks: u64,
+}
+
+impl Cipher {
+    pub(crate) fn new(key: &[u8], salt: &[u8], name: &str) -> Result<Self> {
+        let key = hkdf::Salt::new(hkdf::HKDF_SHA256, salt).extract(key);
+        let info = [name.as_bytes()];
+        let key = key.expand(&info, &AES_256_GCM).map_err(ArchiveError::local)?;
+        Ok(Cipher { key: LessSafeKey::new(key.into()), chunks: 0 })
+    }
+
+    fn next_nonce(&mut self) -> Nonce {
+        let mut nonce = [0; NONCE_LEN];
+        nonce[4..].copy_from_slice(&self.chunks.to_be_bytes());
+        self.chunks += 1;
+        Nonce::assume_unique_for_key(nonce)
+    }
+
+    pub(crate) fn encrypt(&mut self, chunk: &mut Vec<u8>) -> Result<()> {
+        let nonce = self.next_nonce();
+        let sealed = self.key.seal_in_place_append_tag(nonce, Aad::empty(), chunk);
+        sealed.map_err(ArchiveError::local)
+    }
+
+    /// `None` if the chunk is not authentic.
+    pub(crate) fn decrypt(&mut self, chunk: &mut [u8]) -> Option<usize> {
+        let nonce = self.next_nonce();
+        let plain = self.key.open_in_place(nonce, Aad::empty(), chunk);
+        plain.ok().map(|plain| plain.len())
+    }
+}

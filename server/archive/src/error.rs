@@ -1,0 +1,104 @@
+//! Why an archive can't be read or written.
+
+use std::fmt::Display;
+use zk_storage::StorageError;
+use zk_storage::timeline::HistoryError;
+
+/// Its text is one line without secrets.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ArchiveError {
+    /// A request to the storage failed.
+    #[error("can't {doing} {url}: {problem}; check the endpoint, the bucket and the credentials")]
+    Storage {
+        /// The request, as a verb.
+        doing: &'static str,
+        /// The archive.
+        url: String,
+        /// The cause.
+        problem: String,
+    },
+    /// The URL, or a file with credentials or the key, can't be used.
+    #[error("{0}")]
+    InvalidSettings(String),
+    /// The archive has another key, or none.
+    #[error("the archive {url} {problem}")]
+    WrongKey {
+        /// The archive.
+        url: String,
+        /// The mismatch, and what to do.
+        problem: &'static str,
+    },
+    /// Writing could mix two histories.
+    #[error(
+        "refusing to write to {url}: {problem}; an ensemble that is new, was restored or has lost \
+         transactions needs an unused URL"
+    )]
+    Foreign {
+        /// The archive.
+        url: String,
+        /// The evidence.
+        problem: &'static str,
+    },
+    /// Another program has added or deleted objects.
+    #[error("the archive {url} {problem}")]
+    Changed {
+        /// The archive.
+        url: String,
+        /// The change, and what to do.
+        problem: String,
+    },
+    /// An object has changed since its upload.
+    #[error("the archive's object {name} is damaged: {problem}")]
+    Damaged {
+        /// Its name below the archive's URL.
+        name: String,
+        /// The evidence.
+        problem: String,
+    },
+    /// The member or directory that is archived failed.
+    #[error("{0}")]
+    Local(String),
+}
+
+impl ArchiveError {
+    pub(crate) fn local(problem: impl Display) -> Self {
+        ArchiveError::Local(problem.to_string())
+    }
+
+    pub(crate) fn damaged(name: &str, problem: impl Display) -> Self {
+        ArchiveError::Damaged { name: name.to_owned(), problem: problem.to_string() }
+    }
+
+    /// The `reason` in `/member`.
+    pub(crate) fn reason(&self) -> &'static str {
+        match self {
+            ArchiveError::Storage { .. } => "StorageFailed",
+            ArchiveError::InvalidSettings(_) => "InvalidSettings",
+            ArchiveError::WrongKey { .. } => "WrongKey",
+            ArchiveError::Foreign { .. } => "ForeignArchive",
+            ArchiveError::Changed { .. } | ArchiveError::Damaged { .. } => "Damaged",
+            ArchiveError::Local(_) => "MemberFailed",
+        }
+    }
+}
+
+impl From<StorageError> for ArchiveError {
+    fn from(error: StorageError) -> Self {
+        ArchiveError::local(error)
+    }
+}
+
+impl From<HistoryError> for ArchiveError {
+    fn from(error: HistoryError) -> Self {
+        ArchiveError::local(error)
+    }
+}
+
+impl From<ArchiveError> for HistoryError {
+    fn from(error: ArchiveError) -> Self {
+        match error {
+            ArchiveError::Damaged { name, problem } => HistoryError::Damaged { name, problem },
+            other => HistoryError::Unavailable(Box::new(other)),
+        }
+    }
+}

@@ -1,0 +1,512 @@
+//! Uploads and downloads the objects of an archive, with checksums and encryption.
+
+use crate::catalog::{Catalog, DAMAGED_SUFFIX, Kind, Object};
+use crate::encryption::{CHUNK_BYTES, Cipher, SALT_BYTES, TAG_BYTES, random, read_key};
+use crate::store::{Body, Credentials, Location, Store};
+use crate::{ArchiveError, Result};
+use bytes::{Buf, BytesMut};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::collections::BTreeSet;
+use std::io::{self, Read};
+use zk_protocol::ids::{WallMs, Zxid};
+use zk_protocol::moment::Position;
+use zk_storage::log::format::{file_header, write_record};
+use zk_storage::timeline::{HistoryError, Transaction};
+
+const MANIFEST: &str = "manifest.json";
+const HEARTBEAT: &str = "heartbeat.json";
+const FORMAT: u32 = 1;
+/// A segment ends with the transaction that makes it larger.
+const SEGMENT_BYTES: usize = 4 << 20;
+/// The limit for objects that are read into memory: all but snapshots.
+const OBJECT_BYTES_MAX: u64 = 256 << 20;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Manifest {
+    format: u32,
+    /// The directory of all other objects.
+    history: String,
+    /// Tells a wrong key from damage. `None` without encryption.
+    key_check: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Heartbeat {
+    zxid: i64,
+    time_ms: i64,
+}
+
+/// A store with the user's encryption key.
+#[derive(Clone)]
+pub(crate) struct Connection {
+    pub(crate) store: Store,
+    credentials: Credentials,
+    key: Option<Vec<u8>>,
+}
+
+impl Connection {
+    /// Reads the credentials and the key. Reuses `previous` if the credentials are the same.
+    pub(crate) fn new(location: &Location, previous: Option<Self>) -> Result<Self> {
+        let key = location.encryption_key_file.as_deref().map(read_key).transpose()?;
+        let credentials = location.read_credentials()?;
+        let store = match previous {
+            Some(previous) if previous.credentials == credentials => previous.store,
+            _ => Store::new(location, &credentials)?,
+        };
+        Ok(Connection { store, credentials, key })
+    }
+
+    /// The objects that the manifest names; `None` if there is no manifest.
+    pub(crate) fn open(&self) -> Result<Option<Objects>> {
+        let Some(download) = Download::start(&self.store, MANIFEST.into(), None)? else {
+            return Ok(None);
+        };
+        let manifest = serde_json::from_slice::<Manifest>(&download.into_vec()?).ok();
+        let manifest = manifest.filter(|manifest| {
+            manifest.format == FORMAT && u64::from_str_radix(&manifest.history, 16).is_ok()
+        });
+        let unknown = || ArchiveError::damaged(MANIFEST, "this release does not know its format");
+        let Manifest { history, key_check, .. } = manifest.ok_or_else(unknown)?;
+        let objects = self.objects(history);
+        let problem = match (key_check, objects.key_check()) {
+            (stored, given) if stored == given => return Ok(Some(objects)),
+            (None, _) => "is not encrypted; remove the key, or use another URL",
+            (_, None) => "is encrypted; add its encryption key",
+            _ => "is encrypted with another key; use that key, or another URL",
+        };
+        let url = self.store.url.clone();
+        Err(ArchiveError::WrongKey { url, problem })
+    }
+
+    /// A new history, which readers see after [`Objects::put_manifest`]. Two ensembles that start
+    /// at the same time write to different directories, and the later manifest wins.
+    pub(crate) fn create(&self) -> Result<Objects> {
+        Ok(self.objects(format!("{:016x}", u64::from_be_bytes(random()?))))
+    }
+
+    pub(crate) fn objects(&self, history: String) -> Objects {
+        Objects { store: self.store.clone(), key: self.key.clone(), history }
+    }
+}
+
+/// The objects of one history.
+#[derive(Clone)]
+pub(crate) struct Objects {
+    pub(crate) store: Store,
+    pub(crate) history: String,
+    key: Option<Vec<u8>>,
+}
+
+impl Objects {
+    pub(crate) fn path(&self, name: &str) -> String {
+        format!("{}/{name}", self.history)
+    }
+
+    /// Starts with the key, so that a name can't confirm a guess of encrypted content.
+    fn hasher(&self) -> Sha256 {
+        Sha256::new_with_prefix(self.key.as_deref().unwrap_or_default())
+    }
+
+    fn key_check(&self) -> Option<String> {
+        let sum = checksum(self.hasher().chain_update(&self.history));
+        self.key.is_some().then(|| format!("{sum:016x}"))
+    }
+
+    pub(crate) fn put_manifest(&self) -> Result<()> {
+        let manifest =
+            Manifest { format: FORMAT, history: self.history.clone(), key_check: self.key_check() };
+        self.store.put(MANIFEST, |out| {
+            serde_json::to_writer(out, &manifest).map_err(ArchiveError::local)?;
+            Ok(false)
+        })?;
+        Ok(())
+    }
+
+    pub(crate) fn put(&self, name: &str, mut content: impl Read) -> Result<u64> {
+        let name = self.path(name);
+        let mut cipher = None;
+        self.store.put(&name, |out| {
+            if let (Some(key), None) = (&self.key, &cipher) {
+                let salt: [u8; SALT_BYTES] = random()?;
+                out.extend_from_slice(&salt);
+                cipher = Some(Cipher::new(key, &salt, &name)?);
+            }
+            let mut chunk = read_chunk(&mut content)?;
+            let has_more = chunk.len() == CHUNK_BYTES;
+            if let Some(cipher) = &mut cipher {
+                cipher.encrypt(&mut chunk)?;
+            }
+            out.extend_from_slice(&chunk);
+            Ok(has_more)
+        })
+    }
+
+    pub(crate) fn put_heartbeat(&self, at: Position) -> Result<()> {
+        let heartbeat = Heartbeat { zxid: at.zxid.0, time_ms: at.time.0 };
+        let text = serde_json::to_vec(&heartbeat).map_err(ArchiveError::local)?;
+        self.put(HEARTBEAT, &text[..]).map(drop)
+    }
+
+    /// Reads the file twice, because its checksum is part of its name.
+    pub(crate) fn put_snapshot<R: Read>(
+        &self,
+        at: Position,
+        open: impl Fn() -> Result<R>,
+    ) -> Result<Object> {
+        let (mut file, mut hasher) = (open()?, self.hasher());
+        let mut chunk = read_chunk(&mut file)?;
+        let kind = match chunk.first() {
+            Some(0x1f) => Kind::GzipSnapshot,
+            Some(0x82) => Kind::SnappySnapshot,
+            _ => Kind::Snapshot,
+        };
+        while !chunk.is_empty() {
+            hasher.update(&chunk);
+            chunk = read_chunk(&mut file)?;
+        }
+        self.put_object(kind, at.zxid, at, hasher, open()?)
+    }
+
+    /// Uploads as many of the transactions that follow `after` as fit; `None` if there are none.
+    pub(crate) fn put_segment(
+        &self,
+        after: Zxid,
+        transactions: impl Iterator<Item = Result<Transaction>>,
+    ) -> Result<Option<Object>> {
+        let (mut file, mut end) = (file_header().to_vec(), None);
+        for transaction in transactions {
+            let transaction = transaction?;
+            let len = i32::try_from(transaction.payload.len()).map_err(ArchiveError::local)?;
+            write_record(&mut file, &transaction.payload, len);
+            end = Some(transaction.position());
+            if file.len() >= SEGMENT_BYTES {
+                break;
+            }
+        }
+        let hasher = self.hasher().chain_update(&file);
+        end.map(|end| self.put_object(Kind::Segment, after, end, hasher, &file[..])).transpose()
+    }
+
+    fn put_object(
+        &self,
+        kind: Kind,
+        after: Zxid,
+        end: Position,
+        hasher: Sha256,
+        content: impl Read,
+    ) -> Result<Object> {
+        let mut object = Object {
+            after,
+            last: end.zxid,
+            time: end.time,
+            bytes: 0,
+            checksum: checksum(hasher),
+            kind,
+        };
+        object.bytes = self.put(&object.name(), content)?;
+        Ok(object)
+    }
+
+    pub(crate) fn delete(&self, names: impl IntoIterator<Item = String>) -> Result<()> {
+        self.store.delete(names.into_iter().map(|name| self.path(&name)))
+    }
+
+    /// A small object; `None` if it is missing or damaged.
+    pub(crate) fn get_optional(&self, name: &str) -> Result<Option<Vec<u8>>> {
+        let download = Download::start(&self.store, self.path(name), self.key.as_deref())?;
+        match download.map(Download::into_vec).transpose() {
+            Err(error @ ArchiveError::Damaged { .. }) => {
+                tracing::warn!(%error, "ignoring an object that a restore does not need");
+                Ok(None)
+            }
+            other => other,
+        }
+    }
+
+    pub(crate) fn get(&self, object: &Object) -> Result<Download> {
+        let name = self.path(&object.name());
+        let missing = self.store.error("read", format!("{name} was deleted meanwhile"));
+        let mut download =
+            Download::start(&self.store.patient(), name, self.key.as_deref())?.ok_or(missing)?;
+        download.expected = Some((self.hasher(), object.checksum));
+        Ok(download)
+    }
+
+    /// Adds the objects that end at the catalog's head or later.
+    pub(crate) fn list(&self, catalog: Catalog) -> Result<Catalog> {
+        self.list_from(catalog.head().map(|head| head.last), catalog)
+    }
+
+    /// Lists all objects while an archiver may add more.
+    pub(crate) fn list_all(&self) -> Result<Catalog> {
+        let mut catalog = self.list(Catalog::default())?;
+        // The listing of a directory has no order: it can miss a new segment and have a newer one.
+        if let Some(gap) = catalog.lost_end() {
+            let again = self.list_from(Some(gap.from.zxid), Catalog::default())?;
+            let missed = again.segments.into_iter().filter(|it| it.after < gap.to.zxid);
+            catalog.segments.extend(missed);
+        }
+        Ok(catalog)
+    }
+
+    /// The last snapshot before `time` and all later objects; all objects if there is none.
+    pub(crate) fn list_since(&self, time: WallMs) -> Result<Catalog> {
+        let mut base = None;
+        self.store.list(&self.path("snapshots"), None, |file, _| {
+            let snapshot = Object::parse(&format!("snapshots/{file}"), 0);
+            base = base.max(snapshot.filter(|it| it.time < time).map(|it| it.last));
+        })?;
+        let recent = self.list_from(base, Catalog::default())?;
+        if recent.snapshots.is_empty() {
+            // The base is marked as damaged.
+            return self.list(Catalog::default());
+        }
+        Ok(recent)
+    }
+
+    fn list_from(&self, first: Option<Zxid>, mut catalog: Catalog) -> Result<Catalog> {
+        // In the opposite order of uploads, so that a concurrent upload does not look like a gap.
+        let heartbeat = self.get_optional(HEARTBEAT)?.unwrap_or_default();
+        let heartbeat = serde_json::from_slice::<Heartbeat>(&heartbeat).ok();
+        catalog.heartbeat =
+            heartbeat.map(|at| Position { zxid: Zxid(at.zxid), time: WallMs(at.time_ms) });
+        let offset = first.map(|zxid| format!("{:016x}", zxid.0));
+        let mut markers = BTreeSet::new();
+        for dir in ["snapshots", "logs"] {
+            self.store.list(&self.path(dir), offset.as_deref(), |file, meta| {
+                let name = format!("{dir}/{file}");
+                if let Some(name) = name.strip_suffix(DAMAGED_SUFFIX) {
+                    markers.extend(Object::parse(name, 0));
+                } else if let Some(object) = Object::parse(&name, meta.size) {
+                    catalog.insert(object);
+                }
+            })?;
+        }
+        let is_marked = |object: &Object| markers.contains(&Object { bytes: 0, ..*object });
+        for object in catalog.objects().copied().filter(is_marked).collect::<Vec<_>>() {
+            catalog.mark_damaged(object);
+        }
+        Ok(catalog)
+    }
+
+    /// The names of the session journals, with the times of their uploads.
+    pub(crate) fn list_journals(&self) -> Result<BTreeSet<(String, WallMs)>> {
+        let mut journals = BTreeSet::new();
+        self.store.list(&self.path("sessions"), None, |file, meta| {
+            let uploaded = WallMs(meta.last_modified.timestamp_millis());
+            journals.insert((format!("sessions/{file}"), uploaded));
+        })?;
+        Ok(journals)
+    }
+}
+
+/// The first 64 bits of the hash.
+fn checksum(hasher: Sha256) -> u64 {
+    (&hasher.finalize()[..]).get_u64()
+}
+
+fn read_chunk(file: impl Read) -> Result<Vec<u8>> {
+    let mut chunk = Vec::with_capacity(CHUNK_BYTES + TAG_BYTES);
+    match file.take(CHUNK_BYTES as u64).read_to_end(&mut chunk) {
+        Ok(_) => Ok(chunk),
+        Err(error) => {
+            Err(ArchiveError::Local(format!("can't read a file for the archive: {error}")))
+        }
+    }
+}
+
+/// The decrypted content of an object. The last chunk is returned only if the checksum matches.
+pub(crate) struct Download {
+    store: Store,
+    name: String,
+    body: Body,
+    received: BytesMut,
+    cipher: Option<Cipher>,
+    expected: Option<(Sha256, u64)>,
+    chunk: BytesMut,
+    is_last_chunk: bool,
+    failure: Option<ArchiveError>,
+}
+
+impl Download {
+    fn start(store: &Store, name: String, key: Option<&[u8]>) -> Result<Option<Self>> {
+        let Some(body) = store.get(&name)? else {
+            return Ok(None);
+        };
+        let mut download = Download {
+            store: store.clone(),
+            name,
+            body,
+            received: BytesMut::new(),
+            cipher: None,
+            expected: None,
+            chunk: BytesMut::new(),
+            is_last_chunk: false,
+            failure: None,
+        };
+        if let Some(key) = key {
+            let salt = download.receive(SALT_BYTES)?;
+            download.cipher = Some(Cipher::new(key, &salt, &download.name)?);
+        }
+        Ok(Some(download))
+    }
+
+    /// Returns fewer bytes only at the end.
+    fn receive(&mut self, len: usize) -> Result<BytesMut> {
+        while self.received.len() < len
+            && let Some(bytes) = self.store.receive(&mut self.body)?
+        {
+            self.received.extend_from_slice(&bytes);
+        }
+        Ok(self.received.split_to(len.min(self.received.len())))
+    }
+
+    fn next_chunk(&mut self) -> Result<()> {
+        let tag_bytes = self.cipher.as_ref().map_or(0, |_| TAG_BYTES);
+        let mut chunk = self.receive(CHUNK_BYTES + tag_bytes)?;
+        if let Some(cipher) = &mut self.cipher {
+            let len = cipher.decrypt(&mut chunk);
+            chunk.truncate(len.ok_or_else(|| self.error("it can't be decrypted"))?);
+        }
+        self.is_last_chunk = chunk.len() < CHUNK_BYTES;
+        if let Some((hasher, expected)) = &mut self.expected {
+            hasher.update(&chunk);
+            if self.is_last_chunk && checksum(hasher.clone()) != *expected {
+                return Err(self.error("its checksum does not match its name"));
+            }
+        }
+        self.chunk = chunk;
+        Ok(())
+    }
+
+    /// The error of a parser that has read from here: damage, unless the download itself failed.
+    pub(crate) fn error(&self, problem: &str) -> ArchiveError {
+        self.failure.clone().unwrap_or_else(|| ArchiveError::damaged(&self.name, problem))
+    }
+
+    pub(crate) fn into_vec(mut self) -> Result<Vec<u8>> {
+        let mut content = Vec::new();
+        match self.by_ref().take(OBJECT_BYTES_MAX).read_to_end(&mut content) {
+            Ok(_) if self.is_last_chunk => Ok(content),
+            _ => Err(self.error("it is too large")),
+        }
+    }
+}
+
+impl Read for Download {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        if self.chunk.is_empty() && !self.is_last_chunk && self.failure.is_none() {
+            self.failure = self.next_chunk().err();
+        }
+        match &self.failure {
+            Some(failure) => Err(io::Error::other(HistoryError::from(failure.clone()))),
+            None => (&mut self.chunk).reader().read(out),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use std::path::Path;
+
+    const KEY: Option<&str> = Some("a key that has thirty-two bytes.");
+
+    fn connect(dir: &Path, key: Option<&str>) -> Connection {
+        fs::write(dir.join("key"), key.unwrap_or_default()).unwrap();
+        let location = Location {
+            url: format!("file://{}", dir.display()),
+            encryption_key_file: key.map(|_| dir.join("key")),
+            ..Location::default()
+        };
+        Connection::new(&location, None).unwrap()
+    }
+
+    #[test]
+    fn objects_of_any_size_are_read_back_unless_they_were_changed() {
+        let dir = tempfile::tempdir().unwrap();
+        for key in [None, KEY] {
+            let objects = connect(dir.path(), key).create().unwrap();
+            for len in [1, CHUNK_BYTES, CHUNK_BYTES + 1, 8 << 20] {
+                let (content, at) = (vec![7; len], Position { zxid: Zxid(1), time: WallMs(1) });
+                let object = objects.put_snapshot(at, || Ok(&content[..])).unwrap();
+                let read = || objects.get(&object).unwrap().into_vec();
+                assert!(read().unwrap() == content);
+                let path = dir.path().join(objects.path(&object.name()));
+                let mut stored = fs::read(&path).unwrap();
+                assert_eq!(stored.len() as u64, object.bytes);
+                assert_eq!(stored == content, key.is_none());
+                stored[len - 1] ^= 1;
+                fs::write(path, stored).unwrap();
+                assert!(matches!(read(), Err(ArchiveError::Damaged { .. })));
+            }
+        }
+    }
+
+    #[test]
+    fn an_encrypted_object_can_be_neither_renamed_nor_truncated() {
+        let dir = tempfile::tempdir().unwrap();
+        let objects = connect(dir.path(), KEY).create().unwrap();
+        objects.put("a", &vec![7; 2 * CHUNK_BYTES][..]).unwrap();
+        let stored = fs::read(dir.path().join(objects.path("a"))).unwrap();
+        let is_accepted = |name, len| {
+            fs::write(dir.path().join(objects.path(name)), &stored[..len]).unwrap();
+            objects.get_optional(name).unwrap().is_some()
+        };
+        assert!(is_accepted("a", stored.len()));
+        assert!(!is_accepted("b", stored.len()));
+        for chunks in 0..=2 {
+            assert!(!is_accepted("a", SALT_BYTES + chunks * (CHUNK_BYTES + TAG_BYTES)));
+        }
+    }
+
+    #[test]
+    fn a_wrong_missing_or_needless_key_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        for (written, read, expected) in [
+            (KEY, Some("another key with at least 32 bytes"), "with another key"),
+            (KEY, None, "add its encryption key"),
+            (None, KEY, "is not encrypted"),
+        ] {
+            connect(dir.path(), written).create().unwrap().put_manifest().unwrap();
+            let error = connect(dir.path(), read).open().err().unwrap();
+            assert!(error.to_string().contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_recent_listing_starts_at_the_last_snapshot_before_its_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let objects = connect(dir.path(), None).create().unwrap();
+        for at in 1..=3 {
+            let at = Position { zxid: Zxid(at), time: WallMs(at) };
+            objects.put_snapshot(at, || Ok(io::empty())).unwrap();
+        }
+        let listed = |time| objects.list_since(WallMs(time)).unwrap().snapshots.len();
+        assert_eq!([1, 3, 9].map(listed), [3, 2, 1]);
+    }
+
+    #[test]
+    fn a_directory_that_grows_during_its_listing_has_no_gap() {
+        let dir = tempfile::tempdir().unwrap();
+        let objects = connect(dir.path(), None).create().unwrap();
+        let add = |name: String| {
+            let path = dir.path().join(objects.path(&format!("{name}-0-{:016x}", 0)));
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
+        };
+        add(format!("snapshots/{:016x}", 0));
+        std::thread::scope(|scope| {
+            let segment = |last: i64| add(format!("logs/{last:016x}-{:016x}", last - 1));
+            let uploads = scope.spawn(move || (1..5_000).for_each(segment));
+            while !uploads.is_finished() {
+                assert_eq!(objects.list_all().unwrap().gaps(), []);
+            }
+        });
+        assert_eq!(objects.list_all().unwrap().highest_zxid(), Zxid(4_999));
+    }
+}

@@ -1,0 +1,445 @@
+//! Ships committed transactions and the session journal.
+//!
+//! A member writes to an archive only after it has proved that the archive has its own history.
+//! It repeats the proof after each election and each failure of its own.
+
+use crate::archiver::{Archiver, Committed, LocalSnapshot, Shipped};
+use crate::catalog::{Catalog, Kind, Object};
+use crate::local_log::{Overlap, Tail, find_overlap};
+use crate::objects::{Connection, Objects};
+use crate::status::Task;
+use crate::{ArchiveError, Result};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::time::{Duration, Instant};
+use tracing::{info, warn};
+use zk_os::now;
+use zk_protocol::ids::{WallMs, Zxid};
+use zk_protocol::jute::Record;
+use zk_protocol::txn::TxnEntry;
+use zk_storage::{ARCHIVE_ID_FILE, files};
+use zk_tree::Database;
+use zk_zab::FORGOTTEN_EPOCHS_MAX;
+
+/// How often a member that does not serve checks whether it does.
+const SERVING_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Filling a gap uploads all later transactions again, which delays the new ones.
+const FILLABLE_GAP_AGE_MS_MAX: i64 = 600_000;
+
+pub(crate) fn run(archiver: &Archiver) {
+    let mut shipper = Shipper {
+        archiver,
+        connection: None,
+        proved: None,
+        epoch_ends: Vec::new(),
+        tail: None,
+        synced_at: None,
+        snapshot: None,
+        journal_sizes: BTreeMap::new(),
+    };
+    loop {
+        let started = Instant::now();
+        let is_active = archiver.status.lock().is_active;
+        // A member that is behind still ships what it has.
+        shipper.synced_at = is_active.then(|| archiver.sync().ok()).flatten();
+        let committed = archiver.committed();
+        let result =
+            committed.clone().and_then(|committed| shipper.run_round(committed, is_active));
+        if let Err(error) = &result {
+            (shipper.tail, *archiver.shipped.lock()) = (None, None);
+            if !matches!(error, ArchiveError::Storage { .. }) {
+                shipper.proved = None;
+            }
+        }
+        let interval = match (&committed, &result) {
+            (Err(_), _) => SERVING_POLL_INTERVAL,
+            (_, Err(ArchiveError::Foreign { .. })) => archiver.backoff(),
+            _ => archiver.interval(),
+        };
+        // The ensemble logs its own starts and elections.
+        match committed {
+            Ok(_) => archiver.note_result(Task::Log, &result),
+            Err(error) => _ = archiver.status.lock().set_error(Task::Log, Some(&error)),
+        }
+        let spent = result.map_or(Duration::ZERO, |()| started.elapsed());
+        archiver.wait(interval.saturating_sub(spent));
+    }
+}
+
+impl Archiver {
+    pub(crate) fn note_result(&self, task: Task, result: &Result<()>) {
+        let has_changed = self.status.lock().set_error(task, result.as_ref().err());
+        if let (true, Err(error)) = (has_changed, result) {
+            warn!(?task, %error, "archiving failed, and will be retried");
+        }
+    }
+}
+
+struct Shipper<'a> {
+    archiver: &'a Archiver,
+    connection: Option<Connection>,
+    /// Outlasts failures of the storage, because a new proof reads the whole backlog.
+    proved: Option<Shipped>,
+    /// [`Overlap::epoch_ends`] of the last part of the log that was found complete.
+    epoch_ends: Vec<Zxid>,
+    /// Continues `proved`.
+    tail: Option<Tail>,
+    /// The start of this round's sync with the leader, if it succeeded.
+    synced_at: Option<WallMs>,
+    /// Kept until its upload succeeds.
+    snapshot: Option<LocalSnapshot>,
+    /// As uploaded, by their paths in the archive.
+    journal_sizes: BTreeMap<String, u64>,
+}
+
+impl Shipper<'_> {
+    fn run_round(&mut self, mut committed: Committed, is_active: bool) -> Result<()> {
+        let archiver = self.archiver;
+        if let Some(synced_at) = self.synced_at {
+            committed.position.time = committed.position.time.min(synced_at);
+            if archiver.archived() >= Some(committed.position.zxid) {
+                archiver.status.lock().current_at = committed.position.time;
+            }
+        }
+        let connection = Connection::new(archiver.location(), self.connection.take())?;
+        let found = self.connection.insert(connection.clone()).open()?;
+        let own = if is_active {
+            self.ship(&connection, found, committed)?
+        } else {
+            self.stand_by(found)?
+        };
+        archiver.status.lock().can_continue = own.is_some();
+        if let Some(objects) = own {
+            archiver.note_result(Task::Journals, &self.upload_journals(&objects));
+        }
+        Ok(())
+    }
+
+    /// Proves the history early, while the log still reaches back to the archive's head.
+    fn stand_by(&mut self, found: Option<Objects>) -> Result<Option<Objects>> {
+        (self.tail, self.snapshot, *self.archiver.shipped.lock()) = (None, None, None);
+        self.proved = None;
+        let Some(objects) = found else {
+            return Ok(None);
+        };
+        if !self.is_proved(&objects)? {
+            let Some(head) = self.find_head(&objects)?.filter(|head| head.last > Zxid::ZERO) else {
+                return Ok(None);
+            };
+            self.prove(&objects, &head)?;
+        }
+        *self.archiver.catalog.lock() = Default::default();
+        Ok(Some(objects))
+    }
+
+    fn ship(
+        &mut self,
+        connection: &Connection,
+        found: Option<Objects>,
+        committed: Committed,
+    ) -> Result<Option<Objects>> {
+        let archiver = self.archiver;
+        let serving_since = committed.serving_since;
+        let previous = self.proved.take().filter(|it| it.serving_since == serving_since);
+        self.snapshot.take_if(|it| it.serving_since != serving_since);
+        let (objects, mut tail) = match (found, previous, self.tail.take()) {
+            (Some(objects), Some(previous), tail)
+                if objects.history == previous.objects.history =>
+            {
+                (objects, tail.unwrap_or_else(|| Tail::after(previous.last, &self.epoch_ends)))
+            }
+            (found, ..) => {
+                *archiver.shipped.lock() = None;
+                self.epoch_ends.clear();
+                let Some((objects, last)) = self.resume(connection, found)? else {
+                    return Ok(None);
+                };
+                (objects, Tail::after(last, &self.epoch_ends))
+            }
+        };
+        let mut is_first = archiver.shipped.lock().is_none();
+        loop {
+            let after = tail.last;
+            archiver.status.lock().archived = Some(after);
+            let proved = self.proved.insert(Shipped {
+                objects: objects.clone(),
+                last: after,
+                serving_since,
+            });
+            let log = tail.read_until(&archiver.logs, committed.durable)?;
+            let segment = objects.put_segment(after, log)?;
+            if let Some(segment) = segment {
+                archiver.update_catalog(&objects, |catalog| catalog.insert(segment));
+                archiver.status.lock().current_at = segment.time;
+            } else if tail.last == committed.position.zxid && self.synced_at.is_some() {
+                let result = objects.put_heartbeat(committed.position).map(|()| {
+                    archiver.update_catalog(&objects, |it| it.heartbeat = Some(committed.position));
+                });
+                archiver.note_result(Task::Heartbeat, &result);
+                archiver.status.lock().current_at = committed.position.time;
+            }
+            proved.last = tail.last;
+            *archiver.shipped.lock() = Some(proved.clone());
+            archiver.wake.notify_all();
+            if std::mem::take(&mut is_first) {
+                info!(url = objects.store.url, %after, "archiving the log");
+                archiver.note_result(Task::Log, &Ok(()));
+            }
+            if segment.is_none() || !archiver.status.lock().is_active {
+                self.tail = Some(tail);
+                return Ok(Some(objects));
+            }
+        }
+    }
+
+    /// Returns the transaction after which the log is shipped; `None` to try again later.
+    fn resume(
+        &mut self,
+        connection: &Connection,
+        found: Option<Objects>,
+    ) -> Result<Option<(Objects, Zxid)>> {
+        let found = match found {
+            None => self.recover_manifest(connection)?,
+            found => found,
+        };
+        let Some(objects) = found else {
+            return self.create_history(connection);
+        };
+        let head = self.find_head(&objects)?;
+        if head.is_none_or(|head| head.last == Zxid::ZERO) && !self.is_proved(&objects)? {
+            // An empty tree proves nothing. The first member with a transaction gets the URL.
+            if self.archiver.committed()?.position.zxid > Zxid::ZERO {
+                return self.create_history(connection);
+            }
+            self.archiver.status.lock().archived = Some(Zxid::ZERO);
+            return Ok(None);
+        }
+        if let Some(head) = head {
+            let continues = self.prove(&objects, &head)?;
+            self.archiver.update_catalog(&objects, |catalog| {
+                self.archiver.status.lock().current_at =
+                    catalog.end().map_or(head.time, |end| end.time);
+            });
+            self.snapshot.take_if(|snapshot| continues || snapshot.at.zxid <= head.last);
+            if continues {
+                let start = self.find_fillable_gap()?.unwrap_or(head.last);
+                return Ok(Some((objects, start)));
+            }
+        }
+        let snapshot = self.upload_snapshot(&objects)?;
+        warn!(until = %snapshot.last, "the archive has a gap: this member's log does not reach back to its end");
+        self.archiver.update_catalog(&objects, |catalog| catalog.insert(snapshot));
+        Ok(Some((objects, snapshot.last)))
+    }
+
+    /// The start of a recent gap that this member's log covers. An archiver leaves such a gap if it
+    /// restarts and gets its leader's snapshot before another member has taken over.
+    fn find_fillable_gap(&mut self) -> Result<Option<Zxid>> {
+        let gap = {
+            let (_, catalog) = &*self.archiver.catalog.lock();
+            // The same segment would get the same name, which is marked.
+            let is_damage = |start| catalog.damaged.iter().any(|it| it.after == start);
+            catalog.gaps().pop().filter(|gap| !is_damage(gap.from.zxid))
+        };
+        let Some(gap) = gap.filter(|gap| gap.to.time.0 > now().0 - FILLABLE_GAP_AGE_MS_MAX) else {
+            return Ok(None);
+        };
+        let (start, durable) = (gap.from.zxid, self.archiver.committed()?.durable);
+        Ok(self.read_backlog(start, durable)?.continues.then_some(start))
+    }
+
+    fn read_backlog(&mut self, head: Zxid, durable: Zxid) -> Result<Overlap> {
+        let overlap = find_overlap(&self.archiver.snapshots, &self.archiver.logs, head, durable)?;
+        if overlap.continues {
+            self.epoch_ends.clone_from(&overlap.epoch_ends);
+        }
+        Ok(overlap)
+    }
+
+    /// Writes a lost manifest again, if this member's history still has objects.
+    fn recover_manifest(&self, connection: &Connection) -> Result<Option<Objects>> {
+        let Some(history) = files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?
+        else {
+            return Ok(None);
+        };
+        let objects = connection.objects(history);
+        // Reading an object checks the key.
+        match objects.list_since(now())?.head() {
+            Some(head) if head.kind == Kind::Segment => drop(objects.read_segment(&head)?),
+            Some(head) => drop(objects.check_snapshot(&head)?),
+            None => {
+                warn!(
+                    url = objects.store.url,
+                    "this member's previous archive is not at this URL; starting a new one"
+                );
+                return Ok(None);
+            }
+        }
+        objects.put_manifest()?;
+        warn!(
+            url = objects.store.url,
+            "manifest.json was missing and was written again; check the bucket's lifecycle rules"
+        );
+        Ok(Some(objects))
+    }
+
+    fn create_history(&mut self, connection: &Connection) -> Result<Option<(Objects, Zxid)>> {
+        let objects = connection.create()?;
+        let snapshot = self.upload_snapshot(&objects)?;
+        if let Some(other) = connection.open()?
+            && other.list(Catalog::default())?.highest_zxid() > Zxid::ZERO
+        {
+            objects.delete([snapshot.name()])?;
+            return Err(self.foreign("another archiver has started to use it"));
+        }
+        self.note_proved(&objects)?;
+        objects.put_manifest()?;
+        *self.archiver.catalog.lock() = (objects.history.clone(), Catalog::default());
+        self.archiver.update_catalog(&objects, |catalog| catalog.insert(snapshot));
+        Ok(Some((objects, snapshot.last)))
+    }
+
+    fn upload_snapshot(&mut self, objects: &Objects) -> Result<Object> {
+        let local = self.snapshot.take().map_or_else(|| self.archiver.take_snapshot(), Ok)?;
+        let snapshot = self.snapshot.insert(local).upload(objects)?;
+        self.snapshot = None;
+        Ok(snapshot)
+    }
+
+    /// Lists what was added since the last listing. The verification lists older objects.
+    fn find_head(&self, objects: &Objects) -> Result<Option<Object>> {
+        let (history, catalog) = &mut *self.archiver.catalog.lock();
+        if *history != objects.history {
+            (*history, *catalog) = (objects.history.clone(), Catalog::default());
+        }
+        let (mut known, head) = (catalog.clone(), catalog.head());
+        // The head must be listed again, because it may have been deleted.
+        head.inspect(|head| known.remove(head));
+        *catalog = match head {
+            Some(_) => objects.list(known)?,
+            None => objects.list_since(WallMs(now().0 - FILLABLE_GAP_AGE_MS_MAX))?,
+        };
+        Ok(catalog.head())
+    }
+
+    /// Fails unless the archive has this member's history. Returns whether the log continues it.
+    fn prove(&mut self, objects: &Objects, head: &Object) -> Result<bool> {
+        let (archiver, zxid) = (self.archiver, head.last);
+        // Another archiver can be ahead of this member for a moment.
+        let mut committed = archiver.committed()?;
+        if committed.durable < zxid {
+            std::thread::sleep(archiver.interval());
+            committed = archiver.committed()?;
+        }
+        if committed.durable < zxid {
+            return Err(self.foreign("it has later transactions than this member"));
+        }
+        let overlap = self.read_backlog(zxid, committed.durable)?;
+        let is_same = match compare(archiver, objects, head, &overlap, &committed) {
+            // The verification marks it and uploads a snapshot.
+            Err(ArchiveError::Damaged { .. }) if self.is_proved(objects)? => None,
+            is_same => is_same?,
+        };
+        // A leader's snapshot hides a fork, but skipped epochs show that the quorum was recovered.
+        // They count from the leader's epoch, which can be lower than the head's.
+        let may_have_lost_head = !overlap.continues
+            && committed.position.zxid.epoch().0 - zxid.epoch().0 > FORGOTTEN_EPOCHS_MAX / 2;
+        match is_same {
+            Some(false) => {
+                files::remove(&archiver.snapshots.join(ARCHIVE_ID_FILE))?;
+                return Err(self.foreign("its last transaction is not in this ensemble's history"));
+            }
+            _ if may_have_lost_head => {
+                return Err(self.foreign(
+                    "an empty disk has voted since its last transaction, which may be lost",
+                ));
+            }
+            _ if self.is_proved(objects)? => {}
+            Some(true) => self.note_proved(objects)?,
+            None => {
+                return Err(self.foreign(
+                    "this member has never had its last transaction, but an older member may",
+                ));
+            }
+        }
+        Ok(overlap.continues)
+    }
+
+    fn foreign(&self, problem: &'static str) -> ArchiveError {
+        let mut status = self.archiver.status.lock();
+        (status.can_continue, status.archived, status.summary) = (false, None, None);
+        let url = self.archiver.location().url.clone();
+        ArchiveError::Foreign { url, problem }
+    }
+
+    fn is_proved(&self, objects: &Objects) -> Result<bool> {
+        let proved = files::read_text(&self.archiver.snapshots.join(ARCHIVE_ID_FILE))?;
+        Ok(proved.as_ref() == Some(&objects.history))
+    }
+
+    fn note_proved(&self, objects: &Objects) -> Result<()> {
+        let path = self.archiver.snapshots.join(ARCHIVE_ID_FILE);
+        Ok(files::replace(&path, objects.history.as_bytes())?)
+    }
+
+    /// Uploads journal files that have grown, newest first, and only a few in each round.
+    fn upload_journals(&mut self, objects: &Objects) -> Result<()> {
+        const UPLOADS_MAX: usize = 8;
+        let mut journals = BTreeMap::new();
+        // The directory may not exist yet, and old files are deleted at any time.
+        let entries = fs::read_dir(self.archiver.data_dir.join("sessions"));
+        for entry in entries.into_iter().flatten().flatten() {
+            if let Some(start) = entry.file_name().to_str().and_then(|it| it.strip_suffix(".jsonl"))
+                && let Ok(meta) = entry.metadata()
+            {
+                let name = format!("sessions/{start}-{}.jsonl", self.archiver.server_id);
+                journals.insert(objects.path(&name), (name, entry.path(), meta.len()));
+            }
+        }
+        self.journal_sizes.retain(|key, _| journals.contains_key(key));
+        journals.retain(|key, (.., size)| self.journal_sizes.get(key) != Some(size));
+        for (key, (name, path, size)) in journals.into_iter().rev().take(UPLOADS_MAX) {
+            if let Ok(file) = File::open(path) {
+                objects.put(&name, file)?;
+                self.journal_sizes.insert(key, size);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the member has the same record or tree at the archive's head; `None` if it has neither,
+/// or if another ensemble could have the same tree.
+fn compare(
+    archiver: &Archiver,
+    objects: &Objects,
+    head: &Object,
+    overlap: &Overlap,
+    committed: &Committed,
+) -> Result<Option<bool>> {
+    if overlap.has_forked {
+        return Ok(Some(false));
+    }
+    let digest_of = |record: &[u8]| Some(TxnEntry::from_slice(record).ok()?.digest?.tree_digest);
+    let tree_digest = (committed.position.zxid == head.last).then_some(committed.digest);
+    let own = overlap.record.as_deref().and_then(digest_of).or(tree_digest);
+    let mut is_unique = own != Some(Database::new().digest());
+    let archived = if head.kind == Kind::Segment {
+        let record = objects.read_segment(head)?.pop().map(|last| last.payload);
+        if overlap.record.is_some() {
+            return Ok(Some(overlap.record == record));
+        }
+        record.as_deref().and_then(digest_of)
+    } else if own.is_some() {
+        let (digest, secret) = objects.check_snapshot(head)?;
+        // The digest omits the secret. Restores have the same one until their first leader changes it.
+        if let Some((_, changed)) = secret {
+            is_unique = changed > WallMs(0) && secret == archiver.secret()?;
+        }
+        digest
+    } else {
+        None
+    };
+    let is_same = own.zip(archived).map(|(own, archived)| own == archived);
+    Ok(is_same.filter(|is_same| !is_same || is_unique))
+}

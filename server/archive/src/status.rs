@@ -1,0 +1,234 @@
+//! What an archiver reports in `/member` and as metrics.
+
+use crate::archiver::seconds_since;
+use crate::catalog::{Catalog, Object};
+use crate::{ArchiveError, Result};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+use zk_metrics::{METRICS, Report};
+use zk_os::now;
+use zk_protocol::ids::{WallMs, Zxid};
+use zk_protocol::moment::{Position, Range, format_time};
+
+const GAPS_SHOWN: usize = 20;
+const BACKUPS_MAX: usize = 32;
+/// A backup that is older fails with the next error of a snapshot, or if the log has failed as long.
+const BACKUP_RETRY_TIME: Duration = Duration::from_secs(300);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Task {
+    Log,
+    Snapshots,
+    Journals,
+    Heartbeat,
+}
+
+pub(crate) struct Summary {
+    ranges: Vec<Range>,
+    gaps: Vec<Range>,
+    newest_snapshot: Option<Position>,
+    bytes: u64,
+}
+
+impl From<&Catalog> for Summary {
+    fn from(catalog: &Catalog) -> Self {
+        Summary {
+            ranges: catalog.ranges(),
+            gaps: catalog.gaps(),
+            newest_snapshot: catalog.snapshots.last().map(Object::end),
+            bytes: catalog.bytes(),
+        }
+    }
+}
+
+struct Backup {
+    name: String,
+    requested: Instant,
+    started: WallMs,
+    outcome: Option<Result<Completed>>,
+}
+
+struct Completed {
+    range: Range,
+    bytes: u64,
+    duration: Duration,
+}
+
+#[derive(Default)]
+pub struct Status {
+    pub(crate) is_active: bool,
+    /// This member has proved that the archive has its ensemble's history.
+    pub(crate) can_continue: bool,
+    /// The last archived transaction, once this member has continued the archive.
+    pub(crate) archived: Option<Zxid>,
+    /// No transaction before this time waits for its upload.
+    pub(crate) current_at: WallMs,
+    pub(crate) summary: Option<Summary>,
+    pub(crate) verification: Option<(WallMs, Result<()>)>,
+    /// Only a warning: the archive grows, but stays complete.
+    pub(crate) expiry_error: Option<ArchiveError>,
+    /// By [`Task`], each with the time of the first failure in a row.
+    errors: [Option<(ArchiveError, WallMs)>; 4],
+    backups: Vec<Backup>,
+}
+
+impl Status {
+    pub(crate) fn set_active(&mut self, is_active: bool) {
+        if is_active != self.is_active {
+            // The next archiver gets these requests again.
+            self.backups.retain(|backup| backup.outcome.is_some());
+            *self = Status {
+                is_active,
+                can_continue: self.can_continue,
+                current_at: now(),
+                backups: std::mem::take(&mut self.backups),
+                ..Status::default()
+            };
+        }
+    }
+
+    /// Returns whether the task's result has changed.
+    pub(crate) fn set_error(&mut self, task: Task, error: Option<&ArchiveError>) -> bool {
+        let (old, since) = self.errors[task as usize].take().unzip();
+        let has_lasted =
+            since.is_some_and(|it| seconds_since(it) > BACKUP_RETRY_TIME.as_secs_f64());
+        if let ((Task::Log, true) | (Task::Snapshots, _), Some(error)) = ((task, has_lasted), error)
+        {
+            for backup in &mut self.backups {
+                if backup.requested.elapsed() > BACKUP_RETRY_TIME {
+                    backup.outcome.get_or_insert_with(|| Err(error.clone()));
+                }
+            }
+        }
+        self.errors[task as usize] = error.map(|error| (error.clone(), since.unwrap_or_else(now)));
+        old.as_ref() != error
+    }
+
+    pub(crate) fn add_backup(&mut self, name: &str) -> std::result::Result<(), &'static str> {
+        if !self.is_active {
+            return Err("this member is a standby; ask the member that archives");
+        }
+        if self.backups.iter().any(|backup| backup.name == name) {
+            return Ok(());
+        }
+        if self.backups.len() == BACKUPS_MAX {
+            let oldest = self.backups.iter().position(|backup| backup.outcome.is_some());
+            self.backups.remove(oldest.ok_or("too many backups are running; try again later")?);
+        }
+        self.backups.push(Backup {
+            name: name.to_owned(),
+            requested: Instant::now(),
+            started: now(),
+            outcome: None,
+        });
+        Ok(())
+    }
+
+    pub(crate) fn has_running_backup(&self) -> bool {
+        self.backups.iter().any(|backup| backup.outcome.is_none())
+    }
+
+    pub(crate) fn complete_backups(&mut self, requested_until: Instant, snapshot: &Object) {
+        let to = snapshot.end();
+        let mut starts = self.summary.iter().flat_map(|it| &it.ranges).map(|range| range.from);
+        let from = starts.rfind(|from| from.zxid <= to.zxid).unwrap_or(to);
+        for backup in &mut self.backups {
+            if backup.requested <= requested_until {
+                backup.outcome.get_or_insert(Ok(Completed {
+                    range: Range { from, to },
+                    bytes: snapshot.bytes,
+                    duration: backup.requested.elapsed(),
+                }));
+            }
+        }
+    }
+
+    fn lag_seconds(&self, applied: Zxid) -> f64 {
+        if self.archived >= Some(applied) { 0.0 } else { seconds_since(self.current_at) }
+    }
+
+    /// The field `archive` of `/member`. `applied` is the tree's last transaction.
+    pub fn page(&self, applied: Zxid) -> Value {
+        let span = |range: &Range| json!({"from": range.from, "until": range.to});
+        let summary = self.summary.as_ref();
+        let gaps =
+            summary.map_or(&[][..], |it| &it.gaps[it.gaps.len().saturating_sub(GAPS_SHOWN)..]);
+        let restorable = summary
+            .and_then(|it| Some(Range { from: it.ranges.first()?.from, to: it.ranges.last()?.to }));
+        let backups = self.backups.iter().map(|backup| {
+            let (state, done, error) = match &backup.outcome {
+                None => ("running", None, None),
+                Some(Ok(done)) => ("completed", Some(done), None),
+                Some(Err(error)) => ("failed", None, Some(error.to_string())),
+            };
+            json!({
+                "name": backup.name,
+                "state": state,
+                "started": format_time(backup.started),
+                "error": error,
+                "zxid": done.map(|done| done.range.to.zxid.to_string()),
+                "sizeBytes": done.map(|done| done.bytes),
+                "durationSeconds": done.map(|done| done.duration.as_secs_f64()),
+                "range": done.map(|done| span(&done.range)),
+            })
+        });
+        json!({
+            "active": self.is_active,
+            "canContinue": self.can_continue,
+            "lagSeconds": self.is_active.then(|| self.lag_seconds(applied)),
+            "error": self.errors.iter().flatten().next().map(|(error, since)| json!({
+                "reason": error.reason(),
+                "message": error.to_string(),
+                "since": format_time(*since),
+            })),
+            "expiryError": self.expiry_error.as_ref().map(ToString::to_string),
+            "restorable": restorable.as_ref().map(span),
+            "gaps": gaps.iter().map(span).collect::<Vec<_>>(),
+            "newestSnapshot": summary.and_then(|it| it.newest_snapshot),
+            "sizeBytes": summary.map_or(0, |it| it.bytes),
+            "verification": self.verification.as_ref().map(|(time, result)| json!({
+                "time": format_time(*time),
+                "error": result.as_ref().err().map(ToString::to_string),
+            })),
+            "backups": backups.collect::<Vec<_>>(),
+        })
+    }
+
+    pub fn report(&self, applied: Zxid, report: &mut Report) {
+        report.set(&METRICS.archive_active, u8::from(self.is_active));
+        if !self.is_active {
+            return;
+        }
+        report.set(&METRICS.archive_lag_seconds, self.lag_seconds(applied));
+        report.set(&METRICS.archive_failing, u8::from(self.errors.iter().any(Option::is_some)));
+        if let Some(summary) = &self.summary {
+            report.set(&METRICS.archive_gaps, summary.gaps.len());
+            report.set(&METRICS.archive_size_bytes, summary.bytes);
+            if let Some(newest) = summary.newest_snapshot {
+                report.set(&METRICS.archive_snapshot_age_seconds, seconds_since(newest.time));
+            }
+        }
+        if let Some((time, result)) = &self.verification {
+            report.set(&METRICS.archive_verification_failed, u8::from(result.is_err()));
+            report.set(&METRICS.archive_verification_age_seconds, seconds_since(*time));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lasting_error_of_the_log_fails_a_long_backup() {
+        let (mut status, error) = (Status::default(), ArchiveError::local("down"));
+        status.set_active(true);
+        status.add_backup("long").unwrap();
+        status.backups[0].requested -= BACKUP_RETRY_TIME * 2;
+        status.set_error(Task::Log, Some(&error));
+        assert!(status.has_running_backup());
+        status.errors[Task::Log as usize] = Some((error.clone(), WallMs(0)));
+        status.set_error(Task::Log, Some(&error));
+        assert!(!status.has_running_backup());
+    }
+}

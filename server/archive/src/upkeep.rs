@@ -1,0 +1,216 @@
+//! Uploads snapshots, verifies the archive and deletes expired objects.
+
+use crate::archiver::{Archiver, LocalSnapshot};
+use crate::catalog::{Catalog, DAMAGED_SUFFIX, DAY_MS, Object};
+use crate::objects::Objects;
+use crate::status::Task;
+use crate::{Archive, ArchiveError, Result, Scope};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+use tracing::{info, warn};
+use zk_os::now;
+use zk_protocol::ids::WallMs;
+use zk_protocol::moment::format_time;
+
+/// Each new snapshot is verified at once.
+const VERIFICATION_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+/// Journals are kept longer than transactions, because a session starts before its writes.
+const JOURNAL_MARGIN_MS: i64 = 2 * DAY_MS;
+
+pub(crate) fn run_snapshots(archiver: &Archiver) {
+    let mut pending = None;
+    loop {
+        archiver.wait(archiver.interval());
+        let result = upload_snapshot_if_due(archiver, &mut pending);
+        archiver.note_result(Task::Snapshots, &result);
+        if result.is_err() {
+            thread::sleep(archiver.backoff());
+        }
+    }
+}
+
+fn upload_snapshot_if_due(archiver: &Archiver, pending: &mut Option<LocalSnapshot>) -> Result<()> {
+    let Some(shipped) = archiver.shipped.lock().clone() else {
+        *pending = None;
+        return Ok(());
+    };
+    let is_requested = archiver.status.lock().has_running_backup();
+    if pending.is_none() && (is_requested || archiver.catalog.lock().1.needs_snapshot(now())) {
+        *pending = Some(archiver.take_snapshot()?);
+        archiver.wake.notify_all();
+    }
+    pending.take_if(|local| local.serving_since != shipped.serving_since);
+    // The log goes first. Otherwise, the next archiver would continue after a gap.
+    if let Some(local) = pending.as_mut().filter(|local| local.at.zxid <= shipped.last) {
+        local.at.time = archiver.catalog.lock().1.snapshot_time(local.at);
+        let snapshot = local.upload(&shipped.objects)?;
+        archiver.update_catalog(&shipped.objects, |catalog| catalog.insert(snapshot));
+        archiver.status.lock().complete_backups(local.started, &snapshot);
+        *pending = None;
+    }
+    Ok(())
+}
+
+pub(crate) fn run_verification(archiver: &Archiver) {
+    let (mut verified, mut due) = (None, Instant::now());
+    loop {
+        archiver.wait(archiver.interval());
+        let Some(shipped) = archiver.shipped.lock().clone() else {
+            continue;
+        };
+        let newest = archiver.catalog.lock().1.snapshots.last().copied();
+        if newest == verified
+            && Instant::now() < due
+            && archiver.status.lock().verification.is_some()
+        {
+            continue;
+        }
+        let result = verify(archiver, shipped.objects, verified).map(|found| {
+            let Verified { archive, expired, deletion } = found;
+            let expiry =
+                expired.and_then(|expired| expire(archiver, &archive, &expired)).inspect_err(
+                    |error| warn!(%error, "expired objects stay until the next verification"),
+                );
+            archiver.status.lock().expiry_error = expiry.err();
+            (verified, due) =
+                (archive.catalog.snapshots.last().copied(), Instant::now() + VERIFICATION_INTERVAL);
+            deletion
+        });
+        archiver.status.lock().verification = Some((now(), result.clone().flatten()));
+        if let Err(error) = result {
+            warn!(%error, "the verification of the archive failed, and will be repeated");
+            due = Instant::now();
+            thread::sleep(archiver.backoff());
+        }
+    }
+}
+
+struct Verified {
+    archive: Archive,
+    /// The objects that may be deleted now, or the storage's error that forbids deletions.
+    expired: Result<Vec<Object>>,
+    /// Reported until the next regular verification, because a repetition would not find it again.
+    deletion: Result<()>,
+}
+
+/// Removes lost and damaged objects from the catalog, which then needs a snapshot. `verified` is
+/// the snapshot of the previous verification.
+fn verify(archiver: &Archiver, objects: Objects, verified: Option<Object>) -> Result<Verified> {
+    let before = archiver.catalog.lock().1.clone();
+    let archive = Archive::list(objects)?;
+    let Archive { objects, catalog: listed } = &archive;
+    check_no_other_ensemble(archiver, listed)?;
+    let deletion = check_no_early_deletion(archiver, &before, listed)
+        .inspect_err(|error| warn!(%error, "older moments can't be restored any more"));
+    archiver.update_catalog(objects, move |catalog| {
+        // Uploads during the listing stay.
+        before.objects().for_each(|object| catalog.remove(object));
+        listed.objects().for_each(|object| catalog.insert(*object));
+        catalog.damaged.clone_from(&listed.damaged);
+    });
+    let previous = verified.or(listed.snapshots.iter().nth_back(1).copied());
+    let start = previous.min(listed.snapshots.last().copied());
+    let scope = start.map_or(Scope::Newest, |start| Scope::After(start.last));
+    let result = archive.verify(scope, &mut |_, _| {}).and_then(|()| {
+        match find_expired(archiver, &archive) {
+            // An old snapshot may be in cold storage. Each retry would download the newest one again.
+            Err(error @ ArchiveError::Storage { .. }) => Ok(Err(error)),
+            expired => expired.map(Ok),
+        }
+    });
+    if let Err(ArchiveError::Damaged { name, .. }) = &result
+        && let Some(object) = listed.objects().find(|object| name.ends_with(&object.name()))
+    {
+        objects.put(&(object.name() + DAMAGED_SUFFIX), io::empty())?;
+        archiver.update_catalog(objects, |catalog| catalog.mark_damaged(*object));
+    }
+    Ok(Verified { expired: result?, archive, deletion })
+}
+
+/// A copy of the ensemble's disks passes the proof of the history, and continues in a later epoch.
+fn check_no_other_ensemble(archiver: &Archiver, listed: &Catalog) -> Result<()> {
+    let last = listed.highest_zxid();
+    if archiver.archived() >= Some(last) {
+        return Ok(());
+    }
+    // Another member may have archived it.
+    archiver.sync()?;
+    if archiver.committed()?.position.zxid >= last {
+        return Ok(());
+    }
+    Err(ArchiveError::Changed {
+        url: archiver.location().url.clone(),
+        problem: format!(
+            "has the transaction {last} of another ensemble, such as a copy of this one's disks; \
+             give both ensembles unused URLs"
+        ),
+    })
+}
+
+/// A missing start of the archive is no gap, so only a comparison of two listings shows it.
+fn check_no_early_deletion(archiver: &Archiver, before: &Catalog, listed: &Catalog) -> Result<()> {
+    let mut missing = before.snapshots.difference(&listed.snapshots);
+    let oldest = retention_start(archiver);
+    match missing.find(|it| it.time > oldest && !listed.damaged.contains(it)) {
+        None => Ok(()),
+        Some(snapshot) => Err(ArchiveError::Changed {
+            url: archiver.location().url.clone(),
+            problem: format!(
+                "has lost the snapshot of {} before its expiry; check the bucket's lifecycle rules",
+                format_time(snapshot.time)
+            ),
+        }),
+    }
+}
+
+fn retention_start(archiver: &Archiver) -> WallMs {
+    WallMs(now().0 - i64::from(archiver.config.retain_days) * DAY_MS)
+}
+
+/// Requires that the newest snapshot was verified. Verifies the one that will be the oldest.
+fn find_expired(
+    archiver: &Archiver,
+    Archive { objects, catalog }: &Archive,
+) -> Result<Vec<Object>> {
+    let Some(verified) = catalog.snapshots.last() else {
+        return Ok(Vec::new());
+    };
+    let oldest = retention_start(archiver);
+    let expired = catalog.expired(verified, oldest, archiver.config.retain_count);
+    if let Some(base) = new_base(catalog, &expired).filter(|base| *base != verified) {
+        objects.check_snapshot(base)?;
+    }
+    Ok(expired)
+}
+
+/// The oldest snapshot that stays; `None` if nothing has expired.
+fn new_base<'a>(catalog: &'a Catalog, expired: &[Object]) -> Option<&'a Object> {
+    let base = catalog.snapshots.iter().find(|it| !expired.contains(it));
+    base.filter(|_| !expired.is_empty())
+}
+
+fn expire(
+    archiver: &Archiver,
+    Archive { objects, catalog }: &Archive,
+    expired: &[Object],
+) -> Result<()> {
+    let Some(base) = new_base(catalog, expired) else {
+        return Ok(());
+    };
+    // Otherwise, a bucket's rule for old objects would delete the manifest or move it to cold storage.
+    objects.put_manifest()?;
+    // One call deletes concurrently, in any order.
+    for group in expired.chunk_by(|a, b| a.kind == b.kind) {
+        objects.delete(group.iter().map(Object::name))?;
+    }
+    let marked = expired.iter().filter(|object| catalog.damaged.contains(object));
+    objects.delete(marked.map(|object| object.name() + DAMAGED_SUFFIX))?;
+    archiver.update_catalog(objects, |catalog| {
+        expired.iter().for_each(|object| catalog.remove(object))
+    });
+    info!(objects = expired.len(), "deleted expired objects from the archive");
+
+    let mut journals = objects.list_journals()?;
+    journals.retain(|(_, uploaded)| uploaded.0 < base.time.0 - JOURNAL_MARGIN_MS);
+    objects.delete(journals.into_iter().map(|(name, _)| name))
+}

@@ -1,0 +1,247 @@
+//! Authentication and authorisation of clients.
+
+use crate::error::ConfigError;
+use crate::key::{computed, flag, named, number, path, section, text, words, yes_no};
+use crate::peer_auth;
+use crate::peer_auth::PeerAuthConfig;
+use crate::settings::{Setting, Settings, read_file};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use zk_auth::jaas;
+use zk_auth::jaas::Section;
+use zk_auth::password_hash::PasswordHash;
+use zk_auth::{Users, x509};
+
+section! {
+    /// Authentication and authorisation of clients.
+    pub struct AuthConfig {
+        /// Ignores all access control lists.
+        skip_acl: bool = yes_no("skipACL", false);
+        /// The superuser of the scheme `digest`: `super:` and the hash of its password.
+        super_digest: Option<String> =
+            text("DigestAuthenticationProvider.superDigest", "").optional();
+        /// File that contains the same. The server reads it at each login, so that a new password
+        /// needs no restart.
+        super_digest_file: Option<PathBuf> =
+            path("DigestAuthenticationProvider.superDigestFile").optional().only_here();
+        /// Offers the scheme `digest`.
+        digest_enabled: bool = flag("DigestAuthenticationProvider.enabled", true);
+        /// Hash of the passwords of the scheme `digest`. It must be the same on all members.
+        digest_algorithm: PasswordHash = named(
+            "DigestAuthenticationProvider.digestAlg",
+            "SHA1",
+            PasswordHash::Sha1,
+            "MD5, SHA1, SHA-224, SHA-256, SHA-384, SHA-512",
+            PasswordHash::from_name,
+        );
+        /// Whether certificates identify clients: if there is a port with TLS.
+        x509_enabled: bool = computed(false);
+        /// Name in the certificate of a superuser.
+        x509_super_user: Option<String> =
+            text("X509AuthenticationProvider.superUser", "").optional();
+        /// Accepts a certificate as an identity only if its subject is `CN=` and the name of a user
+        /// who can log in by SASL. So a removed user's certificate is useless before it expires.
+        x509_users_only: bool = flag("X509AuthenticationProvider.usersOnly", false).only_here();
+        /// Whether access control lists may use the scheme `sasl`.
+        sasl_enabled: bool = computed(false);
+        /// Users who can log in by SASL. `None`: SASL is off.
+        sasl_users: Option<Users> = computed(None);
+        /// File with more users, a `NAME=PASSWORD` on each line. The server reads it at each login,
+        /// so that a new password needs no restart.
+        sasl_users_file: Option<PathBuf> = path("sasl.usersFile").not_empty().optional().only_here();
+        /// Users of SASL who are superusers.
+        sasl_super_users: Vec<String> = computed(Vec::new());
+        /// Schemes of which a client must use one before the server answers it. `None`: no login is
+        /// required.
+        enforced_schemes: Option<Vec<String>> = computed(None);
+        /// Serves clients whose SASL login failed, without an identity.
+        allow_sasl_failed_clients: bool = flag("allowSaslFailedClients", false);
+        /// Bytes that the identities of one connection may take.
+        identity_bytes_max: usize =
+            number("identityMaxBytes", 1024, 1 << 30, 16 << 10).only_here();
+        /// Whether an `authProvider.N` turns on the scheme `ensemble`.
+        ensemble_enabled: bool = computed(false);
+        /// Names that a client may give by the scheme `ensemble`.
+        ensemble_names: Option<Vec<String>> =
+            words("ensembleAuthName", &[]).optional().default_text("all");
+    }
+}
+
+section! {
+    /// Logins.
+    struct Logins {
+        /// JAAS file with the users of SASL: clients and other members.
+        jaas_file: Option<String> = text("java.security.auth.login.config", "").not_empty().optional();
+        /// Section of the JAAS file with the clients' users.
+        jaas_section: String = text("sasl.serverconfig", "Server");
+        /// Password of the SASL user `super`.
+        super_password: Option<String> =
+            text("SASLAuthenticationProvider.superPassword", "").optional();
+        /// SASL user who is a superuser. More can follow as `superUser.1` and so on.
+        super_user: Option<String> = text("superUser", "").optional();
+        /// Requires a login by SASL.
+        require_sasl: bool = flag("sessionRequireClientSASLAuth", false);
+        /// Requires a login by one of `enforce.auth.schemes`.
+        enforce: bool = flag("enforce.auth.enabled", false);
+        /// Schemes by which clients can log in.
+        schemes: Vec<String> = words("enforce.auth.schemes", &[]);
+    }
+}
+
+type Result<T> = std::result::Result<T, ConfigError>;
+
+/// Java's providers that are off unless an `authProvider.N` names them.
+const SASL_PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+const ENSEMBLE_PROVIDER: &str = "org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider";
+const X509_PROVIDER: &str = "org.apache.zookeeper.server.auth.X509AuthenticationProvider";
+/// Java's providers that need no `authProvider.N`.
+const OTHER_PROVIDERS: [&str; 2] = [
+    "org.apache.zookeeper.server.auth.DigestAuthenticationProvider",
+    "org.apache.zookeeper.server.auth.IPAuthenticationProvider",
+];
+
+/// Reads the section, and the one about logins between members, whose users are in the same JAAS
+/// file. `has_tls` says whether clients can use TLS.
+pub(crate) fn read(settings: &mut Settings, has_tls: bool) -> Result<(AuthConfig, PeerAuthConfig)> {
+    let mut auth = AuthConfig::read(settings)?;
+    let logins = Logins::read(settings)?;
+    let providers = providers(settings);
+    let has_provider = |class: &str| providers.iter().any(|provider| provider == class);
+    auth.ensemble_enabled = has_provider(ENSEMBLE_PROVIDER);
+    auth.x509_enabled = has_tls || has_provider(X509_PROVIDER);
+    let name = auth.x509_super_user.as_deref();
+    if let Some(name) = name.filter(|name| !x509::is_name(name)) {
+        let problem = format!("`{name}` cannot be the name in a certificate");
+        settings.warn("X509AuthenticationProvider.superUser", problem);
+    }
+    check_users_file(settings, &auth)?;
+    let jaas = read_jaas_file(&logins)?;
+    let section = find_section(settings, &jaas, &logins.jaas_section)?;
+    auth.sasl_users = section.map(Section::users);
+    auth.sasl_enabled = has_provider(SASL_PROVIDER) || auth.sasl_users_file.is_some();
+    for (name, setting) in settings.take_prefix("sasl.user.") {
+        let users = auth.sasl_users.get_or_insert_default();
+        users.insert(name, setting.value);
+        auth.sasl_enabled = true;
+    }
+    // Source: `SaslServerCallbackHandler.java` handlePasswordCallback.
+    if let (Some(password), Some(users)) = (&logins.super_password, &mut auth.sasl_users)
+        && users.password("super").is_some()
+    {
+        users.insert("super", password.clone());
+    }
+    // Source: `ZooKeeperServer.java` isSaslSuperUser.
+    let more = settings.take_prefix("superUser.").into_iter();
+    let more = more.map(|(_, setting)| setting.value);
+    let super_users = logins.super_user.iter().cloned().chain(more);
+    auth.sasl_super_users = super_users.filter(|user| !user.is_empty()).collect();
+    auth.enforced_schemes = enforced_schemes(settings, &logins, &auth)?;
+    Ok((auth, peer_auth::read(settings, &jaas)?))
+}
+
+/// Documents the section's keys.
+pub(crate) fn keys() -> Vec<crate::KeyInfo> {
+    [AuthConfig::keys(), Logins::keys()].concat()
+}
+
+/// The Java classes that the `authProvider.N` keys name. Warns about those that don't exist here.
+fn providers(settings: &mut Settings) -> Vec<String> {
+    let mut classes = Vec::new();
+    for (_, Setting { place, key, value }) in settings.take_prefix("authProvider.") {
+        let known = [SASL_PROVIDER, ENSEMBLE_PROVIDER, X509_PROVIDER];
+        if !known.iter().chain(&OTHER_PROVIDERS).any(|class| *class == value) {
+            settings.warnings.push(format!(
+                "{place}: {key}: `{value}` is a Java class that does not exist here; nobody can log in by its scheme"
+            ));
+        }
+        classes.push(value);
+    }
+    classes
+}
+
+/// Finds the schemes of which a client must use one. Source: `AuthenticationHelper.java`.
+fn enforced_schemes(
+    settings: &Settings,
+    logins: &Logins,
+    auth: &AuthConfig,
+) -> Result<Option<Vec<String>>> {
+    let (key, schemes) = if logins.require_sasl {
+        ("sessionRequireClientSASLAuth", vec!["sasl".to_owned()])
+    } else if logins.enforce {
+        ("enforce.auth.schemes", logins.schemes.clone())
+    } else {
+        return Ok(None);
+    };
+    if schemes.is_empty() {
+        let problem = "must name a scheme, since enforce.auth.enabled is true";
+        return Err(settings.wrong(key, problem));
+    }
+    for scheme in &schemes {
+        let is_active = match scheme.as_str() {
+            "digest" => auth.digest_enabled,
+            "sasl" => auth.sasl_enabled,
+            "x509" => auth.x509_enabled,
+            "ip" => true,
+            // Not in Java: a superuser needs no other identity.
+            "super" => auth.super_digest.is_some() || auth.super_digest_file.is_some(),
+            "ensemble" => auth.ensemble_enabled,
+            _ => false,
+        };
+        if !is_active {
+            let problem = format!(
+                "the scheme {scheme} is not active; an authProvider.N or a secureClientPort activates it"
+            );
+            return Err(settings.wrong(key, problem));
+        }
+    }
+    Ok(Some(schemes))
+}
+
+/// The sections of the JAAS file.
+fn read_jaas_file(logins: &Logins) -> Result<Vec<Section>> {
+    let Some(path) = &logins.jaas_file else {
+        return Ok(Vec::new());
+    };
+    let path = path.strip_prefix("file:").unwrap_or(path);
+    let text = read_file(Path::new(path))?;
+    jaas::parse(&String::from_utf8_lossy(&text)).map_err(|error| ConfigError::Whole {
+        place: format!("{path}:{}", error.line),
+        problem: error.problem,
+    })
+}
+
+/// The section `name` of the JAAS file, which must not use Kerberos.
+/// Source: `ServerCnxnFactory.java` configureSaslLogin.
+pub(crate) fn find_section<'a>(
+    settings: &Settings,
+    jaas: &'a [Section],
+    name: &str,
+) -> Result<Option<&'a Section>> {
+    let section = jaas.iter().find(|section| section.name == name);
+    if section.is_some_and(Section::uses_kerberos) {
+        return Err(settings.wrong(
+            "java.security.auth.login.config",
+            format!("section {name} uses Kerberos, which this server does not support; use DigestLoginModule"),
+        ));
+    }
+    Ok(section)
+}
+
+/// Checks `sasl.usersFile`. A mounted secret may appear a moment after the server starts, so that a
+/// missing file is only a warning.
+fn check_users_file(settings: &mut Settings, auth: &AuthConfig) -> Result<()> {
+    let Some(path) = &auth.sasl_users_file else {
+        return Ok(());
+    };
+    let problem = match read_file(path) {
+        Ok(bytes) if Users::parse(&bytes).is_empty() => "has no NAME=PASSWORD",
+        Ok(_) => return Ok(()),
+        Err(ConfigError::Unreadable { source, .. }) if source.kind() == ErrorKind::NotFound => {
+            "does not exist"
+        }
+        Err(error) => return Err(error),
+    };
+    let path = path.display();
+    settings.warn("sasl.usersFile", format!("{path} {problem}: none of its users can log in yet"));
+    Ok(())
+}

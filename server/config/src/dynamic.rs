@@ -1,0 +1,207 @@
+//! The ensemble. Either zoo.cfg lists it, or the file that `dynamicConfigFile` names. Each
+//! reconfiguration writes a new version of that file.
+
+use crate::error::ConfigError;
+use crate::key::{path, section, text};
+use crate::settings::{Setting, Settings, read_file};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use zk_protocol::properties;
+use zk_protocol::server_list::Ensemble;
+
+/// The files of the dynamic configuration, `<stem>.<version>` and `<stem>.next`.
+/// Source: `QuorumPeer.java` makeDynamicConfigFilename, getNextDynamicConfigFilename.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DynamicConfig {
+    /// The path without a version: that of `dynamicConfigFile`, or as in Java that of zoo.cfg with
+    /// `.dynamic`. `None` without a zoo.cfg.
+    pub stem: Option<PathBuf>,
+}
+
+impl DynamicConfig {
+    /// The file of the configuration with this version.
+    #[must_use]
+    pub fn versioned(&self, version: i64) -> Option<PathBuf> {
+        self.with_suffix(&format!("{version:x}"))
+    }
+
+    /// The file of a proposed configuration that is not active yet.
+    #[must_use]
+    pub fn next(&self) -> Option<PathBuf> {
+        self.with_suffix("next")
+    }
+
+    fn with_suffix(&self, suffix: &str) -> Option<PathBuf> {
+        let mut path = self.stem.clone()?.into_os_string();
+        path.push(".");
+        path.push(suffix);
+        Some(path.into())
+    }
+
+    /// The version at the end of a file's name, in hexadecimal.
+    /// Source: `QuorumPeerConfig.java` getVersionFromFilename.
+    #[must_use]
+    pub fn version_of(path: &Path) -> Option<i64> {
+        let (_, version) = path.file_name()?.to_str()?.rsplit_once('.')?;
+        i64::from_str_radix(version, 16).ok()
+    }
+}
+
+section! {
+    /// Where the ensemble is listed.
+    pub(crate) struct DynamicKeys {
+        /// File with the `server.N` lines, which `reconfig` replaces by newer ones. Use a name without
+        /// a version where zoo.cfg is read-only: the newest `<file>.<version>` is then used. Its
+        /// directory must be writable, or a restart loses the result of a `reconfig`.
+        file: Option<PathBuf> = path("dynamicConfigFile").optional();
+        /// Version of the ensemble that zoo.cfg lists, in hexadecimal.
+        version: Option<String> = text("version", "").optional().default_text("0");
+    }
+}
+
+type Result<T> = std::result::Result<T, ConfigError>;
+
+/// What the files list.
+pub(crate) struct Listed {
+    /// The newest ensemble.
+    pub(crate) ensemble: Ensemble,
+    /// A newer one that was proposed.
+    pub(crate) next: Option<Ensemble>,
+    /// What zoo.cfg itself lists. It is the ensemble before the first reconfiguration.
+    pub(crate) seed: Ensemble,
+    pub(crate) dynamic: DynamicConfig,
+    /// The file of a stored ensemble, if zoo.cfg names none.
+    pub(crate) ignored: Option<PathBuf>,
+}
+
+fn is_ensemble_key(key: &str) -> bool {
+    key.starts_with("server.") || key.starts_with("group") || key.starts_with("weight")
+}
+
+/// Finds the newest ensemble. A `dynamicConfigFile` with a version in its name is used as it is:
+/// Java writes the new name into zoo.cfg at each reconfiguration. Without a version in its name,
+/// the newest `<file>.<version>` is used, and before the first reconfiguration the file itself or
+/// zoo.cfg's own list.
+pub(crate) fn ensemble(s: &mut Settings, file: Option<&Path>, multi: bool) -> Result<Listed> {
+    let mut inline: Vec<(String, Setting)> = Vec::new();
+    for prefix in ["server.", "group", "weight"] {
+        for (rest, setting) in s.take_prefix(prefix) {
+            inline.push((format!("{prefix}{rest}"), setting));
+        }
+    }
+    let DynamicKeys { file: named, version } = DynamicKeys::read(s)?;
+    let mut seed = Ensemble::default();
+    for (key, setting) in &inline {
+        seed.add_property(key, &setting.value, multi).map_err(|problem| setting.wrong(problem))?;
+    }
+    if let (None, Some(version)) = (&named, version) {
+        seed.add_property("version", &version, multi)
+            .map_err(|problem| s.wrong("version", problem))?;
+    }
+    seed.check_groups().map_err(|problem| s.invalid(problem))?;
+    let Some(named) = named else {
+        let stem = file.map(|file| with_suffix(file, ".dynamic"));
+        let ignored = stem.as_deref().and_then(|stem| newest(stem).ok()?);
+        let dynamic = DynamicConfig { stem };
+        return Ok(Listed { ignored, ensemble: seed.clone(), next: None, seed, dynamic });
+    };
+    let exact = DynamicConfig::version_of(&named).is_some();
+    let dynamic =
+        DynamicConfig { stem: Some(if exact { named.with_extension("") } else { named.clone() }) };
+    let current = if exact {
+        Some(named)
+    } else {
+        newest(&named)?.or_else(|| named.exists().then(|| named.clone()))
+    };
+    let ensemble = match (current, inline.first()) {
+        (Some(path), Some((_, setting))) if exact || DynamicConfig::version_of(&path).is_none() => {
+            return Err(setting.wrong("belongs in the file that dynamicConfigFile names"));
+        }
+        (Some(path), _) => read(&path, multi)?,
+        (None, Some(_)) => seed.clone(),
+        // Fails with the reason why the file cannot be read.
+        (None, None) => read(dynamic.stem.as_deref().unwrap_or(Path::new("")), multi)?,
+    };
+    let next = dynamic.next().filter(|next| next.exists());
+    let next = next.map(|next| read_next(&next, multi)).transpose()?;
+    Ok(Listed {
+        ignored: None,
+        next: next.filter(|next| next.version > ensemble.version),
+        ensemble,
+        seed,
+        dynamic,
+    })
+}
+
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut path = path.as_os_str().to_owned();
+    path.push(suffix);
+    path.into()
+}
+
+/// The newest `<stem>.<version>`.
+fn newest(stem: &Path) -> Result<Option<PathBuf>> {
+    let dir = match stem.parent() {
+        Some(dir) if !dir.as_os_str().is_empty() => dir,
+        _ => Path::new("."),
+    };
+    let entries = match std::fs::read_dir(dir) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(source) => {
+            let path = dir.to_owned();
+            return Err(ConfigError::Unreadable { path, source });
+        }
+    };
+    let versions = entries
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| path.with_extension("").file_name() == stem.file_name())
+        .filter_map(|path| Some((DynamicConfig::version_of(&path)?, path)));
+    Ok(versions.max().map(|(_, path)| path))
+}
+
+/// Reads a dynamic file, whose name ends in its version.
+fn read(path: &Path, multi: bool) -> Result<Ensemble> {
+    let bytes = read_file(path)?;
+    let mut ensemble = Ensemble::default();
+    let mut seen = BTreeMap::new();
+    for property in properties::parse(&bytes) {
+        let setting = Setting {
+            place: format!("{}:{}", path.display(), property.line),
+            key: property.key.clone(),
+            value: property.value,
+        };
+        if !is_ensemble_key(&property.key) {
+            return Err(setting.wrong(
+                "does not belong in a dynamic file; only server.N, group.N and weight.N do",
+            ));
+        }
+        if let Some(line) = seen.insert(property.key.clone(), property.line) {
+            return Err(setting.wrong(format!("is already set on line {line}")));
+        }
+        ensemble
+            .add_property(&property.key, &setting.value, multi)
+            .map_err(|problem| setting.wrong(problem))?;
+    }
+    ensemble.check_groups().map_err(|problem| whole(path, problem))?;
+    ensemble.version = DynamicConfig::version_of(path).unwrap_or(0);
+    Ok(ensemble)
+}
+
+/// Reads `<stem>.next`, which has its version in the line `version=…`.
+fn read_next(path: &Path, multi: bool) -> Result<Ensemble> {
+    let bytes = read_file(path)?;
+    let mut ensemble = Ensemble::default();
+    for property in properties::parse(&bytes) {
+        ensemble
+            .add_property(&property.key, &property.value, multi)
+            .map_err(|problem| whole(path, problem))?;
+    }
+    ensemble.check_groups().map_err(|problem| whole(path, problem))?;
+    Ok(ensemble)
+}
+
+fn whole(path: &Path, problem: String) -> ConfigError {
+    ConfigError::Whole { place: path.display().to_string(), problem }
+}

@@ -1,0 +1,77 @@
+//! Keys of Apache's server that have no effect here, from `ignored_keys.txt`.
+
+use crate::error::ConfigError;
+use crate::reference;
+use crate::settings::Settings;
+
+/// A line of `ignored_keys.txt`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IgnoredKey {
+    /// The key, or `name.*` for all keys that begin with `name.`.
+    pub name: &'static str,
+    /// Values that the server accepts without a message.
+    pub accepted: &'static str,
+    /// Why the key has no effect.
+    pub reason: &'static str,
+    /// Whether the server refuses to start with any other value.
+    pub is_refused: bool,
+}
+
+/// All lines of `ignored_keys.txt`.
+pub(crate) fn all() -> impl Iterator<Item = IgnoredKey> {
+    include_str!("ignored_keys.txt").lines().filter_map(|line| {
+        let mut columns = line.split('|').map(str::trim);
+        let (name, accepted, reason) = (columns.next()?, columns.next()?, columns.next()?);
+        let refused = name.strip_prefix('!');
+        (!name.starts_with('#')).then_some(IgnoredKey {
+            name: refused.unwrap_or(name),
+            accepted,
+            reason,
+            is_refused: refused.is_some(),
+        })
+    })
+}
+
+impl IgnoredKey {
+    fn covers(&self, key: &str) -> bool {
+        match self.name.strip_suffix('*') {
+            Some(prefix) => key.starts_with(prefix),
+            None => key == self.name,
+        }
+    }
+
+    fn accepts(&self, value: &str) -> bool {
+        let mut accepted = self.accepted.split(", ").filter(|accepted| !accepted.is_empty());
+        accepted.any(|accepted| accepted == "any" || accepted.eq_ignore_ascii_case(value))
+    }
+}
+
+/// The known key from which `key` differs by at most two letters.
+fn similar_key(key: &str) -> Option<&'static str> {
+    let distance = |name: &str| strsim::damerau_levenshtein(key, name);
+    // The distance takes time in proportion to the product of both lengths.
+    let length = key.chars().count();
+    reference::key_names()
+        .filter(|name| name.len().abs_diff(length) <= 2 && distance(name) <= 2)
+        .min_by_key(|name| distance(name))
+}
+
+/// Warns about the keys that no section has read. Fails for those that are marked `!` in
+/// `ignored_keys.txt` and have another value than the accepted ones.
+pub(crate) fn check(settings: &mut Settings) -> Result<(), ConfigError> {
+    let mut warnings = Vec::new();
+    for (key, setting) in settings.unknown() {
+        let problem = match all().find(|ignored| ignored.covers(key)) {
+            Some(ignored) if ignored.accepts(&setting.value) => continue,
+            Some(ignored) if ignored.is_refused => return Err(setting.wrong(ignored.reason)),
+            Some(ignored) => format!("has no effect: {}", ignored.reason),
+            None => match similar_key(key) {
+                Some(name) => format!("is unknown and ignored; did you mean {name}?"),
+                None => "is unknown and ignored".to_owned(),
+            },
+        };
+        warnings.push(format!("{}: {}: {problem}", setting.place, setting.key));
+    }
+    settings.warnings.append(&mut warnings);
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! How much memory this process may use, from which the defaults of memory limits follow.
+
+use std::fs;
+use std::path::Path;
+
+/// Bytes that the process may use: the limit of its cgroup, or what the machine has.
+pub fn usable_bytes() -> u64 {
+    let machine = zk_os::memory_bytes();
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let limit = smallest_limit(Path::new("/sys/fs/cgroup"), &groups);
+    limit.map_or(machine, |limit| limit.min(machine))
+}
+
+/// The smallest memory limit of the cgroups in `groups` and of their ancestors. A container may see
+/// the host's path of its cgroup, although that cgroup is mounted at `root` itself.
+/// Source: cgroups(7), `/proc/pid/cgroup`.
+fn smallest_limit(root: &Path, groups: &str) -> Option<u64> {
+    let mut smallest = None;
+    for line in groups.lines() {
+        let mut fields = line.splitn(3, ':').skip(1);
+        let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else {
+            continue;
+        };
+        let (root, file) = match controllers {
+            "" => (root.to_owned(), "memory.max"),
+            _ if controllers.split(',').any(|one| one == "memory") => {
+                (root.join("memory"), "memory.limit_in_bytes")
+            }
+            _ => continue,
+        };
+        for group in Path::new(path.trim_start_matches('/')).ancestors() {
+            let limit = fs::read_to_string(root.join(group).join(file));
+            // `max` means that there is no limit. It does not parse as a number.
+            let limit = limit.ok().and_then(|text| text.trim().parse::<u64>().ok());
+            smallest = smallest.into_iter().chain(limit).min();
+        }
+    }
+    smallest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_smallest_limit_of_a_cgroup_and_those_around_it_holds() {
+        let root = tempfile::tempdir().unwrap();
+        let write = |path: &str, text: &str| {
+            let path = root.path().join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        };
+        write("memory.max", "max\n");
+        write("pods/memory.max", "536870912\n");
+        write("pods/zk/memory.max", "max\n");
+        write("memory/memory.limit_in_bytes", "1073741824\n");
+        let limit = |groups| smallest_limit(root.path(), groups);
+        assert_eq!(limit("0::/pods/zk\n"), Some(512 << 20));
+        assert_eq!(limit("0::/\n"), None);
+        assert_eq!(limit("5:cpu:/\n4:hugetlb,memory:/docker/1\n"), Some(1 << 30));
+        assert_eq!(limit(""), None);
+    }
+}

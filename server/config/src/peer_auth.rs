@@ -1,0 +1,72 @@
+//! Logins between members. Source: `QuorumPeerConfig.java`, `QuorumAuth.java`.
+
+use crate::auth::find_section;
+use crate::error::ConfigError;
+use crate::key::{computed, flag, section, text};
+use crate::settings::Settings;
+use zk_auth::jaas::Section;
+use zk_auth::{Credentials, Users};
+
+section! {
+    /// Logins between members.
+    pub struct PeerAuthConfig {
+        /// Accepts logins of other members by SASL DIGEST-MD5, and reads the users from the JAAS file.
+        enable_sasl: bool = flag("quorum.auth.enableSasl", false);
+        /// Logs in to other members.
+        learner_require_sasl: bool = flag("quorum.auth.learnerRequireSasl", false);
+        /// Refuses members that do not log in.
+        server_require_sasl: bool = flag("quorum.auth.serverRequireSasl", false);
+        /// Section of the JAAS file with the name and password of this member.
+        learner_section: String = text("quorum.auth.learner.saslLoginContext", "QuorumLearner");
+        /// Section of the JAAS file with the users that other members log in as.
+        server_section: String = text("quorum.auth.server.saslLoginContext", "QuorumServer");
+        /// What this member logs in with; `None` if it does not log in.
+        credentials: Option<Credentials> = computed(None);
+        /// Users that other members log in as.
+        users: Users = computed(Users::default());
+    }
+}
+
+/// Reads the section. `jaas` is the content of the JAAS file.
+pub(crate) fn read(
+    settings: &mut Settings,
+    jaas: &[Section],
+) -> Result<PeerAuthConfig, ConfigError> {
+    let mut auth = PeerAuthConfig::read(settings)?;
+    // A member that refuses others without a login must log in itself.
+    for (key, is_set, needed_key, is_needed_set) in [
+        (
+            "quorum.auth.learnerRequireSasl",
+            auth.learner_require_sasl,
+            "quorum.auth.enableSasl",
+            auth.enable_sasl,
+        ),
+        (
+            "quorum.auth.serverRequireSasl",
+            auth.server_require_sasl,
+            "quorum.auth.learnerRequireSasl",
+            auth.learner_require_sasl,
+        ),
+    ] {
+        if is_set && !is_needed_set {
+            return Err(settings.wrong(key, format!("needs {needed_key}=true")));
+        }
+    }
+    if !auth.enable_sasl {
+        return Ok(auth);
+    }
+    let missing = |section: &str, content: &str| {
+        settings.wrong(
+            "quorum.auth.enableSasl",
+            format!("needs a section {section} with {content} in the file that java.security.auth.login.config names"),
+        )
+    };
+    let (learner, server) = (&auth.learner_section, &auth.server_section);
+    let credentials = find_section(settings, jaas, learner)?.and_then(Section::credentials);
+    let credentials = credentials.ok_or_else(|| missing(learner, "username and password"))?;
+    let users = find_section(settings, jaas, server)?.map(Section::users);
+    let users = users.filter(|users| !users.is_empty());
+    auth.users = users.ok_or_else(|| missing(server, "user_NAME=\"PASSWORD\""))?;
+    auth.credentials = auth.learner_require_sasl.then_some(credentials);
+    Ok(auth)
+}

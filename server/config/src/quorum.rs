@@ -1,0 +1,55 @@
+//! The other members of the ensemble.
+
+use crate::error::ConfigError;
+use crate::key::{COUNT_MAX, choice, flag, number, section};
+use crate::settings::Settings;
+use zk_protocol::server_list::Role;
+
+section! {
+    /// Connections between the members of an ensemble.
+    pub struct QuorumConfig {
+        /// Ticks in which a learner must connect to the leader and synchronise.
+        init_limit_ticks: i32 =
+            number("initLimit", 0, 1_000_000, 0).default_text("none; required in an ensemble");
+        /// Ticks after which a leader disconnects a follower that sends nothing or acknowledges no
+        /// proposal, and after which a follower leaves a silent leader.
+        sync_limit_ticks: i32 =
+            number("syncLimit", 0, 1_000_000, 0).default_text("none; required in an ensemble");
+        /// Ticks in which a learner must connect to the leader.
+        connect_to_learner_master_limit_ticks: i32 =
+            number("connectToLearnerMasterLimit", 0, 1_000_000, 0).default_text("`initLimit`");
+        /// Has no effect: the role in `server.N` applies. The server warns if the two differ.
+        peer_type: Role = choice(
+            "peerType",
+            &[("participant", Role::Participant), ("observer", Role::Observer)],
+        );
+        /// Listens for members on all addresses instead of the one in `server.N`.
+        listen_on_all_ips: bool = flag("quorumListenOnAllIPs", false);
+        /// Port on which a follower serves observers, so that they cost the leader nothing. 0: none.
+        observer_master_port: u16 = number("observerMasterPort", 0, u16::MAX, 0);
+        /// Accepts several addresses for a member, separated by `|`. The first one is used.
+        multi_address_enabled: bool = flag("multiAddress.enabled", false);
+        /// Milliseconds in which a connection for the leader election must open.
+        cnx_timeout_ms: u32 = number("cnxTimeout", 1, COUNT_MAX, 5000);
+        /// Milliseconds that an observer waits before it looks for a new leader.
+        observer_election_delay_ms: u32 = number("observer.election.DelayMs", 0, COUNT_MAX, 200);
+        /// Milliseconds that an observer waits before it reconnects.
+        observer_reconnect_delay_ms: u32 = number("observer.reconnectDelayMs", 0, COUNT_MAX, 0);
+        /// Learners to which a leader sends the whole tree at the same time.
+        concurrent_snap_syncs_max: u32 = number("leader.maxConcurrentSnapSyncs", 1, COUNT_MAX, 10);
+        /// Learners to which a leader sends missing transactions at the same time.
+        concurrent_diff_syncs_max: u32 =
+            number("leader.maxConcurrentDiffSyncs", 1, COUNT_MAX, 100);
+        /// Always sends learners the whole tree. For tests.
+        force_snapshot_sync: bool = flag("forceSnapshotSync", false);
+    }
+}
+
+/// Reads the section, with the defaults that depend on other keys.
+pub(crate) fn read(settings: &mut Settings) -> Result<QuorumConfig, ConfigError> {
+    let mut quorum = QuorumConfig::read(settings)?;
+    if quorum.connect_to_learner_master_limit_ticks == 0 {
+        quorum.connect_to_learner_master_limit_ticks = quorum.init_limit_ticks;
+    }
+    Ok(quorum)
+}

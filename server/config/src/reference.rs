@@ -1,0 +1,147 @@
+//! The reference of zoo.cfg's keys, as Markdown.
+
+use crate::admin;
+use crate::admin::AdminConfig;
+use crate::archive::ArchiveConfig;
+use crate::audit::AuditConfig;
+use crate::client;
+use crate::dynamic::DynamicKeys;
+use crate::key::KeyInfo;
+use crate::peer_auth::PeerAuthConfig;
+use crate::quorum::QuorumConfig;
+use crate::server::ServerConfig;
+use crate::storage::{ContainerConfig, PurgeConfig, StorageConfig};
+use crate::{auth, ignored, limits, tls};
+use std::fmt::{self, Write as _};
+
+/// Keys whose names have a part that the user chooses.
+const PATTERNS: [(&str, &[(&str, &str)]); 3] = [
+    ("Clients and sessions", limits::KEYS),
+    (
+        "Server and ensemble",
+        &[
+            (
+                "server.N",
+                "Member `N` of the ensemble: `host:2888:3888[:participant\\|observer][;[host:]2181]`.",
+            ),
+            (
+                "group.N",
+                "Members of group `N`, separated by `:`. A quorum is then a majority in most groups.",
+            ),
+            ("weight.N", "Weight of member `N`'s vote. Default: 1."),
+        ],
+    ),
+    (
+        "Authentication",
+        &[
+            ("sasl.user.NAME", "Password of the SASL user `NAME`. Only in this server."),
+            ("superUser.X", "Another SASL user who is a superuser."),
+            (
+                "authProvider.N",
+                "Java's class of an authentication scheme that is off by default: SASL, X509 or ensemble.",
+            ),
+        ],
+    ),
+];
+
+fn sections() -> [(&'static str, Vec<KeyInfo>); 15] {
+    [
+        ("Server and ensemble", [ServerConfig::keys(), DynamicKeys::keys()].concat()),
+        ("Members", QuorumConfig::keys()),
+        ("Clients and sessions", client::keys()),
+        ("Limit on new sessions", client::throttle_keys()),
+        ("Transaction log and snapshots", StorageConfig::keys()),
+        ("Deletion of old files", PurgeConfig::keys()),
+        ("Container and TTL nodes", ContainerConfig::keys()),
+        ("AdminServer", AdminConfig::keys()),
+        ("Metrics", admin::metrics_keys()),
+        ("Authentication", auth::keys()),
+        ("TLS for clients", tls::keys()),
+        ("TLS between members", tls::peer_keys()),
+        ("Logins between members", PeerAuthConfig::keys()),
+        ("Archive", ArchiveConfig::keys()),
+        ("Audit log", AuditConfig::keys()),
+    ]
+}
+
+/// The names of all keys that have an effect.
+pub(crate) fn key_names() -> impl Iterator<Item = &'static str> {
+    let keys = sections().into_iter().flat_map(|(_, keys)| keys);
+    keys.map(|key| key.name)
+}
+
+/// All keys of zoo.cfg, with their values, defaults and meaning, as a Markdown page.
+#[must_use]
+pub fn reference() -> String {
+    let mut page = String::new();
+    // Writing into a string does not fail.
+    let _ = write(&mut page);
+    page
+}
+
+fn write(page: &mut String) -> fmt::Result {
+    writeln!(page, "# Keys of zoo.cfg\n")?;
+    writeln!(
+        page,
+        "Printed by `zookeeper-server keys`. Names and defaults are those of Apache ZooKeeper 3.9; keys \
+         marked * exist only in this server. Each key can also be set by `-D`, with or without the prefix \
+         `zookeeper.`; zoo.cfg takes precedence."
+    )?;
+    for (heading, keys) in sections() {
+        writeln!(
+            page,
+            "\n## {heading}\n\n| key | default | values | effect |\n| --- | --- | --- | --- |"
+        )?;
+        for KeyInfo { name, text, values, default, only_here } in keys {
+            let mark = if only_here { " *" } else { "" };
+            let text = text.replace('|', "\\|");
+            writeln!(page, "| `{name}`{mark} | {default} | {values} | {text} |")?;
+        }
+        let patterns = PATTERNS.iter().filter(|(of, _)| *of == heading);
+        for (name, text) in patterns.flat_map(|(_, keys)| *keys) {
+            writeln!(page, "| `{name}` | | | {text} |")?;
+        }
+    }
+    writeln!(
+        page,
+        "\n## Keys without effect\n\nThe server accepts these keys of Apache's server and warns about \
+         values other than the accepted ones. It does not start with another value of a key marked !.\n\n\
+         | key | accepted | reason |\n| --- | --- | --- |"
+    )?;
+    for key in ignored::all() {
+        let mark = if key.is_refused { " !" } else { "" };
+        writeln!(page, "| `{}`{mark} | {} | {} |", key.name, key.accepted, key.reason)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    #[test]
+    fn each_key_is_defined_once_and_documented() {
+        let mut names = BTreeSet::new();
+        for key in sections().into_iter().flat_map(|(_, keys)| keys) {
+            assert!(names.insert(key.name), "{} is defined twice", key.name);
+            assert!(key.text.ends_with('.'), "{}: {}", key.name, key.text);
+        }
+        for key in ignored::all() {
+            assert!(names.insert(key.name), "{} is defined and ignored", key.name);
+            assert!(!key.reason.is_empty(), "{}", key.name);
+        }
+        assert!(names.len() > 190, "{}", names.len());
+    }
+
+    #[test]
+    fn the_reference_page_is_up_to_date() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/zoo-cfg.md");
+        let page = std::fs::read_to_string(path).unwrap();
+        assert!(
+            page == reference(),
+            "run: cargo run -p zookeeper-server -- keys > docs/reference/zoo-cfg.md"
+        );
+    }
+}

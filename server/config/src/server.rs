@@ -1,0 +1,341 @@
+//! The whole configuration of one server.
+
+use crate::admin::{AdminConfig, MetricsConfig};
+use crate::archive::ArchiveConfig;
+use crate::audit::AuditConfig;
+use crate::auth::AuthConfig;
+use crate::client;
+use crate::client::ClientConfig;
+use crate::dynamic;
+use crate::dynamic::DynamicConfig;
+use crate::error::ConfigError;
+use crate::key::{computed, flag, number, path, section};
+use crate::peer_auth::PeerAuthConfig;
+use crate::quorum;
+use crate::quorum::QuorumConfig;
+use crate::settings::Settings;
+use crate::storage;
+use crate::storage::{ContainerConfig, PurgeConfig, StorageConfig};
+use crate::tls::{PeerTlsConfig, TlsConfig};
+use crate::{admin, auth, ignored, tls};
+use std::path::{Path, PathBuf};
+use zk_protocol::ids::ServerId;
+use zk_protocol::server_list::{Ensemble, Member, Role};
+
+section! {
+    /// The server and its ensemble.
+    pub struct ServerConfig {
+        /// The file that it was read from; `None` for the built-in standalone server.
+        file: Option<PathBuf> = computed(None);
+        /// The content of `myid`; a standalone server needs none.
+        server_id: Option<ServerId> = computed(None);
+        /// Directory of snapshots, epochs and `myid`. Required.
+        data_dir: PathBuf = path("dataDir");
+        /// Directory of the transaction log. A disk of its own makes writes faster.
+        data_log_dir: PathBuf = path("dataLogDir").default_text("`dataDir`");
+        /// Milliseconds of a tick, the unit of timeouts and limits.
+        tick_time_ms: i32 = number("tickTime", 1, 3_600_000, 3000);
+        /// The ensemble; empty for a standalone server.
+        ensemble: Ensemble = computed(Ensemble::default());
+        /// A newer ensemble that was proposed, and not active yet when the server stopped.
+        ensemble_next: Option<Ensemble> = computed(None);
+        /// This server in the first list that names it. It says where the server listens while the
+        /// ensemble does not contain it.
+        own: Option<Member> = computed(None);
+        /// The files of configurations that clients make.
+        dynamic: DynamicConfig = computed(DynamicConfig::default());
+        /// Runs a single server without an ensemble, so that it cannot grow by `reconfig`.
+        standalone_enabled: bool = flag("standaloneEnabled", true);
+        /// Allows the superuser to add and remove members by `reconfig`.
+        reconfig_enabled: bool = flag("reconfigEnabled", false);
+        /// Clients, sessions and requests.
+        client: ClientConfig = computed(ClientConfig::default());
+        /// The other members.
+        quorum: QuorumConfig = computed(QuorumConfig::default());
+        /// Transaction log and snapshots.
+        storage: StorageConfig = computed(StorageConfig::default());
+        /// Deletion of old snapshots and logs.
+        purge: PurgeConfig = computed(PurgeConfig::default());
+        /// The continuous archive.
+        archive: ArchiveConfig = computed(ArchiveConfig::default());
+        /// Container and TTL nodes.
+        container: ContainerConfig = computed(ContainerConfig::default());
+        /// The HTTP AdminServer.
+        admin: AdminConfig = computed(AdminConfig::default());
+        /// The metrics endpoint.
+        metrics: MetricsConfig = computed(MetricsConfig::default());
+        /// Authentication and authorisation of clients.
+        auth: AuthConfig = computed(AuthConfig::default());
+        /// The audit log.
+        audit: AuditConfig = computed(AuditConfig::default());
+        /// TLS for clients.
+        tls: TlsConfig = computed(TlsConfig::default());
+        /// TLS between members.
+        peer_tls: PeerTlsConfig = computed(PeerTlsConfig::default());
+        /// Logins between members.
+        peer_auth: PeerAuthConfig = computed(PeerAuthConfig::default());
+        /// The keys of zoo.cfg and of the command line with their values, without secrets.
+        properties: Vec<(String, String)> = computed(Vec::new());
+        /// What the server logs at its start: unknown keys, even ensembles, replaced values.
+        warnings: Vec<String> = computed(Vec::new());
+    }
+}
+
+/// Whether the caller of [`read_config`] needs this server's id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IdNeed {
+    /// Reads `myid`, which a member of an ensemble must have.
+    Required,
+    /// Does not read `myid`.
+    Ignored,
+}
+
+type Result<T> = std::result::Result<T, ConfigError>;
+
+/// Reads zoo.cfg, its dynamic part and `myid`. `overrides` are the `-D` options of the command
+/// line. As in Java, zoo.cfg takes precedence over them.
+///
+/// # Errors
+/// [`ConfigError`], one line that names file, line and key.
+pub fn read_config(
+    file: &Path,
+    overrides: &[(String, String)],
+    need: IdNeed,
+) -> Result<ServerConfig> {
+    build(Settings::read(file, overrides)?, need, Some(file))
+}
+
+impl ServerConfig {
+    /// The server that runs without a zoo.cfg: standalone on the loopback address, with its data in
+    /// the working directory.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if an override is invalid.
+    pub fn without_file(overrides: &[(String, String)]) -> Result<Self> {
+        const BUILT_IN: &[u8] =
+            b"dataDir=./zookeeper-data\nclientPort=2181\nclientPortAddress=127.0.0.1\nadmin.serverAddress=127.0.0.1\n";
+        let settings = Settings::parse(Path::new("built-in defaults"), BUILT_IN, &[])?;
+        build(settings.overridden(overrides), IdNeed::Ignored, None)
+    }
+
+    /// Whether this server is a member of an ensemble, not a standalone one.
+    /// Source: `QuorumPeerConfig.java` isDistributed.
+    #[must_use]
+    pub fn is_distributed(&self) -> bool {
+        !self.standalone_enabled || self.ensemble.voters().count() > 1
+    }
+
+    /// This server's role in the ensemble's list, or else its `peerType`.
+    #[must_use]
+    pub fn role(&self) -> Role {
+        let member = self.server_id.and_then(|id| self.ensemble.members.get(&id));
+        match member {
+            Some(member) => member.role,
+            None if self.is_distributed() => self.quorum.peer_type,
+            None => Role::Participant,
+        }
+    }
+}
+
+fn build(mut settings: Settings, need: IdNeed, file: Option<&Path>) -> Result<ServerConfig> {
+    let s = &mut settings;
+    let mut config = ServerConfig::read(s)?;
+    config.file = file.map(Path::to_owned);
+    if config.data_dir.as_os_str().is_empty() {
+        return Err(s.wrong("dataDir", "must name the directory of the data"));
+    }
+    if config.data_log_dir.as_os_str().is_empty() {
+        config.data_log_dir.clone_from(&config.data_dir);
+    }
+    config.quorum = quorum::read(s)?;
+    config.client = client::read(s, config.tick_time_ms)?;
+    config.storage = storage::read(s)?;
+    config.purge = storage::read_purge(s)?;
+    config.container = ContainerConfig::read(s)?;
+    config.admin = admin::read(s)?;
+    config.metrics = admin::read_metrics(s)?;
+    config.archive = ArchiveConfig::read(s)?;
+    config.audit = AuditConfig::read(s)?;
+    let secure_port = config.client.secure_address.is_some();
+    config.tls = tls::read(s, secure_port)?;
+    config.peer_tls = tls::read_peers(s, &config.admin)?;
+    let has_tls = secure_port || config.tls.client_port_unification;
+    (config.auth, config.peer_auth) = auth::read(s, has_tls)?;
+    let listed = dynamic::ensemble(s, file, config.quorum.multi_address_enabled)?;
+    config.ensemble = listed.ensemble;
+    config.ensemble_next = listed.next.filter(|_| config.reconfig_enabled);
+    config.dynamic = listed.dynamic;
+    if let Some(ignored) = listed.ignored.filter(|_| config.reconfig_enabled) {
+        let problem = format!(
+            "zoo.cfg does not name {}, so this member forgets any `reconfig`; if zoo.cfg is \
+             generated or read-only, set dynamicConfigFile={}",
+            ignored.display(),
+            ignored.with_extension("").display()
+        );
+        s.warn("reconfigEnabled", problem);
+    }
+    check_ensemble(s, &config)?;
+    if need == IdNeed::Required {
+        config.server_id = read_server_id(s, &config)?;
+        find_own_member(s, &mut config, &listed.seed)?;
+    }
+    ignored::check(s)?;
+    warn(s, &config);
+    config.properties = settings.without_secrets();
+    config.warnings = settings.warnings;
+    Ok(config)
+}
+
+/// Source: `QuorumPeerConfig.java` parseDynamicConfig and checkValidity.
+fn check_ensemble(s: &Settings, config: &ServerConfig) -> Result<()> {
+    let voters = config.ensemble.voters().count();
+    let observers = config.ensemble.observers().count();
+    if voters == 0 && !config.standalone_enabled {
+        return Err(s.wrong(
+            "standaloneEnabled",
+            "is false, so the list needs at least one server.N with a vote",
+        ));
+    }
+    if voters <= 1 && config.standalone_enabled && observers > 0 {
+        return Err(s.invalid(
+            "observers need an ensemble of at least two voters, or standaloneEnabled=false",
+        ));
+    }
+    if config.is_distributed() {
+        for (key, ticks) in [
+            ("initLimit", config.quorum.init_limit_ticks),
+            ("syncLimit", config.quorum.sync_limit_ticks),
+        ] {
+            if ticks == 0 {
+                return Err(s.wrong(key, "must be set in an ensemble, in ticks"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The content of `myid`. Source: `QuorumPeerConfig.java` setupMyId.
+fn read_server_id(s: &Settings, config: &ServerConfig) -> Result<Option<ServerId>> {
+    let path = config.data_dir.join("myid");
+    let text = match std::fs::read_to_string(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            if config.is_distributed() {
+                return Err(s.invalid(format!(
+                    "{} is missing; it must contain the number of this member (zookeeper-server init writes it)",
+                    path.display()
+                )));
+            }
+            return Ok(None);
+        }
+        Err(source) => return Err(ConfigError::Unreadable { path, source }),
+    };
+    let first = text.lines().next().unwrap_or_default().trim();
+    match first.parse::<i64>() {
+        Ok(id) if id >= 0 => Ok(Some(ServerId(id))),
+        _ => Err(ConfigError::Whole {
+            place: path.display().to_string(),
+            problem: format!("`{first}` is not a server id; an id is a number from 1 to 255"),
+        }),
+    }
+}
+
+/// Finds this server in the list, and from there its client address and role.
+/// Source: `QuorumPeerConfig.java` setupClientPort, setupPeerType; `QuorumPeer.java` start.
+fn find_own_member(s: &mut Settings, config: &mut ServerConfig, seed: &Ensemble) -> Result<()> {
+    let Some(id) = config.server_id else {
+        return Ok(());
+    };
+    let distributed = config.is_distributed();
+    let own = config.ensemble.members.get(&id);
+    let next = config.ensemble_next.as_ref();
+    let next = next.and_then(|next| next.members.get(&id));
+    config.own = own.or(next).or_else(|| seed.members.get(&id)).cloned();
+    if own.is_none() && distributed && config.reconfig_enabled && config.own.is_some() {
+        // Either the member was removed, or a reconfiguration that adds it is in progress and may
+        // need its vote. Java's server refuses to start, so such a reconfiguration never completes.
+        s.warnings.push(format!(
+            "{}: server.{id} is not in the configuration {:x}; it follows without a vote until it is added",
+            s.file().display(),
+            config.ensemble.version
+        ));
+        // The active configuration lacks its client address and role.
+        if let Some(seeded) = &config.own {
+            config.quorum.peer_type = seeded.role;
+            if config.client.address.is_none() {
+                config.client.address.clone_from(&seeded.client);
+            }
+        }
+        return Ok(());
+    }
+    let Some(member) = config.ensemble.members.get_mut(&id) else {
+        if distributed {
+            let known = config.ensemble.members.keys().map(ServerId::to_string);
+            return Err(s.invalid(format!(
+                "{} contains {id}, but there is no server.{id}; the list has {}",
+                config.data_dir.join("myid").display(),
+                known.collect::<Vec<_>>().join(", ")
+            )));
+        }
+        return Ok(());
+    };
+    match (&member.client, &config.client.address) {
+        (Some(listed), Some(own)) => {
+            let any = own.host == "0.0.0.0" || own.host == "::";
+            if own.port != listed.port || (!any && own.host != listed.host) {
+                let problem = format!("{own} differs from {listed} in server.{id}");
+                return Err(s.wrong("clientPort", problem));
+            }
+            config.client.address = Some(listed.clone());
+        }
+        (Some(listed), None) => config.client.address = Some(listed.clone()),
+        (None, Some(own)) => {
+            member.client = Some(own.clone());
+            member.client_from_static = true;
+        }
+        (None, None) => {}
+    }
+    // Many lists name observers whose zoo.cfg has no `peerType`; only a contradiction is worth a
+    // warning.
+    let listed = member.role;
+    if listed != config.quorum.peer_type && config.quorum.peer_type == Role::Observer {
+        let problem =
+            format!("is observer, but server.{id} is a {listed}; the list takes precedence");
+        s.warn("peerType", problem);
+    }
+    config.quorum.peer_type = listed;
+    Ok(())
+}
+
+/// Warns about configurations that are valid but unusual.
+fn warn(s: &mut Settings, config: &ServerConfig) {
+    let file = s.file().display().to_string();
+    let mut warn = |problem: String| s.warnings.push(format!("{file}: {problem}"));
+    let voters = config.ensemble.voters().count();
+    if config.is_distributed() && voters == 2 {
+        warn("with two voters, the ensemble stops when either fails; use three".to_owned());
+    } else if config.is_distributed() && voters > 2 && voters.is_multiple_of(2) {
+        let fewer = voters - 1;
+        warn(format!("{voters} voters tolerate no more failures than {fewer}; use an odd number"));
+    }
+    if config.client.address.is_none() && config.client.secure_address.is_none() {
+        warn("clientPort is not set; no client can connect".to_owned());
+    }
+    for member in config.ensemble.members.values() {
+        if member.addresses.len() > 1 {
+            let used = member.address().quorum();
+            warn(format!("server.{}: only the first of its addresses is used, {used}", member.id));
+        }
+    }
+    for id in config.ensemble.members.keys().chain(&config.server_id) {
+        if id.0 > 255 {
+            warn(format!("server id {id} is above 255; session ids of such servers can collide"));
+        }
+    }
+    for (key, path) in [("dataDir", &config.data_dir), ("dataLogDir", &config.data_log_dir)] {
+        if config.file.is_some() && path.is_relative() {
+            let path = path.display();
+            warn(format!("{key}: `{path}` is relative to the working directory"));
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! The settings in zoo.cfg and on the command line, each with the place where it is set.
+
+use crate::error::ConfigError;
+use crate::key::Key;
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use zk_protocol::properties;
+
+const COMMAND_LINE: &str = "command line";
+
+/// A value and where it was set.
+#[derive(Clone, Debug)]
+pub(crate) struct Setting {
+    pub(crate) key: String,
+    pub(crate) value: String,
+    /// `file:line`, or the command line.
+    pub(crate) place: String,
+}
+
+impl Setting {
+    /// An error about this setting.
+    pub(crate) fn wrong(&self, problem: impl Display) -> ConfigError {
+        ConfigError::Key {
+            place: self.place.clone(),
+            key: self.key.clone(),
+            problem: problem.to_string(),
+        }
+    }
+}
+
+/// The settings by key, without the prefix `zookeeper.`. Reading a key marks it as known. The
+/// server warns about keys that stay unknown.
+#[derive(Debug)]
+pub(crate) struct Settings {
+    file: PathBuf,
+    by_key: BTreeMap<String, (Setting, bool)>,
+    pub(crate) warnings: Vec<String>,
+}
+
+/// `zookeeper.x` and `x` are one key: Java reads `x` of zoo.cfg as the property `zookeeper.x`.
+pub fn without_prefix(key: &str) -> &str {
+    key.strip_prefix("zookeeper.").unwrap_or(key)
+}
+
+/// Whether the key's value is a password or a hash of one.
+pub fn is_secret(key: &str) -> bool {
+    let key = key.to_ascii_lowercase();
+    ["password", "passwd", "superdigest", "secret", "sasl.user."]
+        .iter()
+        .any(|word| key.contains(word))
+}
+
+/// The length of a value before a comment, as in `tickTime=2000  # milliseconds`. Apache's server
+/// takes the comment for a part of the value and does not start. Passwords may contain ` #`.
+fn length_before_comment(key: &str, value: &str) -> Option<usize> {
+    if is_secret(key) {
+        return None;
+    }
+    let space_before = |at: &usize| value[..*at].ends_with(char::is_whitespace);
+    let (at, _) = value.match_indices('#').find(|(at, _)| space_before(at))?;
+    Some(value[..at].trim_end().len())
+}
+
+impl Settings {
+    /// The settings of `file`, and those of the command line that the file does not set: in Java, a
+    /// key of zoo.cfg overrides the system property of the same name.
+    pub(crate) fn read(file: &Path, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
+        let bytes = read_file(file)?;
+        Self::parse(file, &bytes, overrides)
+    }
+
+    pub(crate) fn parse(
+        file: &Path,
+        bytes: &[u8],
+        overrides: &[(String, String)],
+    ) -> Result<Self, ConfigError> {
+        let settings =
+            Settings { file: file.to_owned(), by_key: BTreeMap::new(), warnings: Vec::new() };
+        let mut settings = settings.overridden(overrides);
+        for property in properties::parse(bytes) {
+            let mut setting = Setting {
+                place: format!("{}:{}", file.display(), property.line),
+                key: property.key,
+                value: property.value,
+            };
+            let comment = length_before_comment(&setting.key, &setting.value);
+            if let Some(length) = comment {
+                setting.value.truncate(length);
+                settings.warnings.push(format!(
+                    "{}: {}: ignored the comment after the value; put it on its own line, because Apache's server reads it as part of the value",
+                    setting.place, setting.key
+                ));
+            }
+            let (key, value) = (without_prefix(&setting.key), setting.value.as_str());
+            if matches!((key, value), ("forceSync", "no") | ("skipACL", "yes"))
+                && (comment.is_some() || key != setting.key)
+            {
+                return Err(setting.wrong(format!(
+                    "has no effect on Apache's server: remove the line, or write only {key}={value}"
+                )));
+            }
+            settings.add(setting)?;
+        }
+        Ok(settings)
+    }
+
+    fn add(&mut self, setting: Setting) -> Result<(), ConfigError> {
+        let key = without_prefix(&setting.key).to_owned();
+        if let Some((before, _)) = self.by_key.get(&key)
+            && before.place != COMMAND_LINE
+        {
+            if key.starts_with("server.") {
+                return Err(setting.wrong(format!("is already set at {}", before.place)));
+            }
+            if before.value != setting.value {
+                self.warnings.push(format!(
+                    "{}: {}: replaces the value set at {}, as in Java",
+                    setting.place, setting.key, before.place
+                ));
+            }
+        }
+        self.by_key.insert(key, (setting, false));
+        Ok(())
+    }
+
+    /// The same settings, where `overrides` take precedence.
+    pub(crate) fn overridden(mut self, overrides: &[(String, String)]) -> Self {
+        for (key, value) in overrides {
+            let setting = Setting {
+                key: key.clone(),
+                value: value.trim().to_owned(),
+                place: COMMAND_LINE.to_owned(),
+            };
+            let key = without_prefix(key).to_owned();
+            self.by_key.insert(key, (setting, false));
+        }
+        self
+    }
+
+    /// The known keys and their values, with passwords masked. An unknown key may be a misspelt
+    /// password's.
+    pub(crate) fn without_secrets(&self) -> Vec<(String, String)> {
+        let known = self.by_key.iter().filter(|(_, (_, is_known))| *is_known);
+        let pairs = known.map(|(key, (setting, _))| {
+            let value = if is_secret(key) { "***" } else { &setting.value };
+            (key.clone(), value.to_owned())
+        });
+        pairs.collect()
+    }
+
+    /// The file that the settings come from.
+    pub(crate) fn file(&self) -> &Path {
+        &self.file
+    }
+
+    /// An error about the configuration as a whole.
+    pub(crate) fn invalid(&self, problem: impl Display) -> ConfigError {
+        ConfigError::Whole { place: self.file.display().to_string(), problem: problem.to_string() }
+    }
+
+    /// An error about a key, at the place where it is set.
+    pub(crate) fn wrong(&self, key: &str, problem: impl Display) -> ConfigError {
+        let (place, key) = self.locate(key);
+        ConfigError::Key { place, key, problem: problem.to_string() }
+    }
+
+    /// Warns about a key.
+    pub(crate) fn warn(&mut self, key: &str, problem: impl Display) {
+        let (place, key) = self.locate(key);
+        self.warnings.push(format!("{place}: {key}: {problem}"));
+    }
+
+    /// Where a key is set, and how it is written there.
+    fn locate(&self, key: &str) -> (String, String) {
+        match self.by_key.get(key) {
+            Some((setting, _)) => (setting.place.clone(), setting.key.clone()),
+            None => (self.file.display().to_string(), key.to_owned()),
+        }
+    }
+
+    /// The value of a key, or its default.
+    pub(crate) fn get<T>(&mut self, key: Key<T>) -> Result<T, ConfigError> {
+        let Some((setting, is_known)) = self.by_key.get_mut(key.name) else {
+            return Ok(key.default);
+        };
+        *is_known = true;
+        match (key.parse)(&setting.value) {
+            Ok(value) => Ok(value.unwrap_or(key.default)),
+            Err(problem) => Err(setting.wrong(format!("`{}` {problem}", setting.value))),
+        }
+    }
+
+    /// Reads all settings whose key starts with `prefix`. Returns them with the rest of their key.
+    pub(crate) fn take_prefix(&mut self, prefix: &str) -> Vec<(String, Setting)> {
+        let mut found = Vec::new();
+        for (key, (setting, is_known)) in &mut self.by_key {
+            if let Some(rest) = key.strip_prefix(prefix) {
+                *is_known = true;
+                found.push((rest.to_owned(), setting.clone()));
+            }
+        }
+        found
+    }
+
+    /// The settings that nothing has read.
+    pub(crate) fn unknown(&self) -> impl Iterator<Item = (&str, &Setting)> {
+        let unknown = self.by_key.iter().filter(|(_, (_, is_known))| !is_known);
+        unknown.map(|(key, (setting, _))| (key.as_str(), setting))
+    }
+}
+
+/// Reads a small file. A configuration of more than a megabyte is surely a wrong path.
+pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, ConfigError> {
+    const CONFIG_BYTES_MAX: u64 = 1 << 20;
+    let unreadable = |source| ConfigError::Unreadable { path: path.to_owned(), source };
+    let meta = std::fs::metadata(path).map_err(unreadable)?;
+    if meta.len() > CONFIG_BYTES_MAX {
+        return Err(ConfigError::Whole {
+            place: path.display().to_string(),
+            problem: format!("{} bytes are too many for a configuration", meta.len()),
+        });
+    }
+    std::fs::read(path).map_err(unreadable)
+}

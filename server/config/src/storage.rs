@@ -1,0 +1,137 @@
+//! The transaction log, snapshots and the tree.
+
+use crate::error::ConfigError;
+use crate::key::{
+    COUNT_MAX, choice, eighth_of_memory, flag, fraction, kibibytes, number, section, yes_no,
+};
+use crate::settings::Settings;
+
+/// How snapshots are compressed. Source: `SnapStream.java` StreamMode.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Compression {
+    /// Not at all.
+    #[default]
+    None,
+    /// `gz`.
+    Gzip,
+    /// `snappy`.
+    Snappy,
+}
+
+section! {
+    /// Transaction log and snapshots.
+    pub struct StorageConfig {
+        /// Step in KiB by which a log file grows, at most a quarter of the disk's reserve.
+        /// 0: only by what is written.
+        pre_alloc_bytes: u64 = kibibytes("preAllocSize", 0, 16 << 20, 65_536);
+        /// Transactions between two snapshots, at least 2. If it is not set, a member with a large
+        /// tree also pauses after each snapshot, for up to ten times as long as that took.
+        snap_count: Option<u32> =
+            number("snapCount", 0, COUNT_MAX, 0).optional().default_text("100000");
+        /// KiB of log between two snapshots. 0 or less sets no limit.
+        snap_size_limit_bytes: u64 = kibibytes("snapSizeLimitInKb", -1, 1 << 40, 4 << 20);
+        /// KiB after which a new log file begins. 0 or less sets no limit.
+        txn_log_size_limit_bytes: u64 = kibibytes("txnLogSizeLimitInKb", -1, 1 << 40, -1);
+        /// Transactions kept in memory for followers that lack a few.
+        commit_log_count: usize = number("commitLogCount", 0, 10_000_000, 500);
+        /// Bytes that these transactions may take.
+        commit_log_bytes_max: usize =
+            number("commitLogMaxBytes", 0, usize::MAX, eighth_of_memory(16 << 20))
+                .default_text("an eighth of the memory").only_here();
+        /// A learner gets missing transactions from the log on disk while they are at most this
+        /// share of the tree's size, and otherwise the whole tree. A negative value always sends the
+        /// tree.
+        snapshot_size_factor: f64 =
+            fraction("snapshotSizeFactor", f64::MIN, f64::MAX, SNAPSHOT_SIZE_FACTOR);
+        /// Syncs the log to disk before a transaction is acknowledged. Without it, a power cut
+        /// loses data.
+        force_sync: bool = yes_no("forceSync", true);
+        /// Milliseconds from which the log names a slow write to the transaction log, with its sync.
+        fsync_warning_threshold_ms: u32 = number("fsync.warningthresholdms", 0, COUNT_MAX, 1000);
+        /// Adds a checksum of the tree to transactions and snapshots, and compares it.
+        digest_enabled: bool = flag("digest.enabled", true);
+        /// Writes the last transaction's position into snapshots.
+        serialize_last_processed_zxid: bool = flag("serializeLastProcessedZxid.enabled", true);
+        /// Accepts logs without any snapshot, and logs that lack transactions. Set it only for the
+        /// first start after an upgrade from ZooKeeper 3.4.
+        trust_empty_snapshot: bool = flag("snapshot.trust.empty", false);
+        /// Compression of snapshots.
+        compression: Compression = choice(
+            "snapshot.compression.method",
+            &[("", Compression::None), ("gz", Compression::Gzip), ("snappy", Compression::Snappy)],
+        );
+        /// Creates missing data directories.
+        datadir_autocreate: bool = flag("datadir.autocreate", true);
+        /// Treats an empty disk as an empty database. If false, a member on an empty disk has no vote
+        /// until a leader has synchronised it, unless the file `initialize` exists.
+        db_autocreate: bool = flag("db.autocreate", true);
+        /// Bytes to keep free on each volume, but at most a tenth of it. If a quorum lacks them,
+        /// writes that add data are refused. 0: free space neither refuses writes nor deletes files
+        /// before the disk is full.
+        reserve_bytes_max: u64 = number("diskReserveMaxBytes", 0, u64::MAX, 256 << 20).only_here();
+        /// Seconds between two checks of all old snapshots and logs. 0: never.
+        check_interval_seconds: u32 =
+            number("diskCheckIntervalSeconds", 0, COUNT_MAX, 86_400).only_here();
+    }
+}
+
+section! {
+    /// Deletion of old snapshots and logs.
+    pub struct PurgeConfig {
+        /// Snapshots to keep, each with the logs that follow it; at least 3.
+        snap_retain_count: usize = number("autopurge.snapRetainCount", 0, 1_000_000, RETAIN_MIN);
+        /// Hours between two deletions by age. 0: files are never deleted, not even for free space.
+        purge_interval_hours: u32 = number("autopurge.purgeInterval", 0, 1_000_000, 0);
+        /// Hours of history to keep for undo, as far as free disk space allows.
+        retain_hours: u32 = number("autopurge.retainHours", 0, 1_000_000, 24).only_here();
+    }
+}
+
+section! {
+    /// Container and TTL nodes.
+    pub struct ContainerConfig {
+        /// Milliseconds between two searches for unused containers and expired TTL nodes.
+        check_interval_ms: u32 = number("znode.container.checkIntervalMs", 1, COUNT_MAX, 60_000);
+        /// Nodes that a search may delete in a minute.
+        max_per_minute: u32 = number("znode.container.maxPerMinute", 1, COUNT_MAX, 10_000);
+        /// Milliseconds after which a container that never had a child is deleted. 0: never.
+        never_used_interval_max_ms: i64 =
+            number("znode.container.maxNeverUsedIntervalMs", 0, i64::MAX, 0);
+        /// Allows TTL nodes.
+        extended_types_enabled: bool = flag("extendedTypesEnabled", false);
+    }
+}
+
+/// Source: `ZKDatabase.java` DEFAULT_SNAPSHOT_SIZE_FACTOR.
+const SNAPSHOT_SIZE_FACTOR: f64 = 0.33;
+/// Source: `QuorumPeerConfig.java` MIN_SNAP_RETAIN_COUNT.
+const RETAIN_MIN: usize = 3;
+
+/// Reads the section of the log and snapshots.
+pub(crate) fn read(settings: &mut Settings) -> Result<StorageConfig, ConfigError> {
+    let mut storage = StorageConfig::read(settings)?;
+    // Java raises smaller ones to 2 without a message (`ZooKeeperServer.java` getSnapCount).
+    storage.snap_count = storage.snap_count.map(|count| count.max(2));
+    // Source: `ZKDatabase.java`, its constructor.
+    if storage.snapshot_size_factor > 1.0 {
+        settings.warnings.push(format!(
+            "snapshotSizeFactor: {} is more than 1; {SNAPSHOT_SIZE_FACTOR} is used",
+            storage.snapshot_size_factor
+        ));
+        storage.snapshot_size_factor = SNAPSHOT_SIZE_FACTOR;
+    }
+    Ok(storage)
+}
+
+/// Reads the section of deletions.
+pub(crate) fn read_purge(settings: &mut Settings) -> Result<PurgeConfig, ConfigError> {
+    let mut purge = PurgeConfig::read(settings)?;
+    if purge.snap_retain_count < RETAIN_MIN {
+        settings.warnings.push(format!(
+            "autopurge.snapRetainCount: {} is too few; {RETAIN_MIN} are kept",
+            purge.snap_retain_count
+        ));
+        purge.snap_retain_count = RETAIN_MIN;
+    }
+    Ok(purge)
+}

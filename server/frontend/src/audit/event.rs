@@ -1,0 +1,391 @@
+//! What the audit log records about a request.
+
+use super::line::{TEXT_BYTES_MAX, cut, cut_list};
+use std::collections::BTreeSet;
+use std::iter;
+use std::net::IpAddr;
+use std::sync::Arc;
+use zk_protocol::client::multi::MultiHeader;
+use zk_protocol::client::record::skip_multi_op;
+use zk_protocol::client::watches::read_path;
+use zk_protocol::client::{Acl, ErrorCode, Id, OpCode};
+use zk_protocol::ids::SessionId;
+use zk_protocol::jute::{Reader, Record as _};
+use zk_protocol::txn::{Request, Txn};
+use zk_tree::CONFIG_NODE;
+
+/// The operation of a login.
+pub(super) const LOGIN: &str = "login";
+
+/// How a request ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Outcome {
+    #[default]
+    Success,
+    /// With the reason.
+    Failure(String),
+    /// The client disconnected before the result was known.
+    Invoked,
+}
+
+impl From<ErrorCode> for Outcome {
+    fn from(err: ErrorCode) -> Self {
+        match err {
+            ErrorCode::OK => Outcome::Success,
+            err => Outcome::Failure(err.to_string()),
+        }
+    }
+}
+
+/// A login's scheme and result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Login {
+    scheme: String,
+    pub outcome: Outcome,
+}
+
+impl Login {
+    /// `scheme` is empty if the request was refused without decoding it.
+    pub fn new(scheme: &str, outcome: Outcome) -> Self {
+        Login { scheme: cut(scheme), outcome }
+    }
+}
+
+/// One line of the audit log. All texts that clients choose are cut, except those in `user`, which
+/// have a limit of their own (`identityMaxBytes`).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Event {
+    /// 0 if there is none yet.
+    pub session: SessionId,
+    /// `None` for what the server does itself.
+    pub ip: Option<IpAddr>,
+    pub user: Arc<[Id]>,
+    pub operation: &'static str,
+    /// Of a login.
+    pub scheme: Option<String>,
+    /// The method and path of a request to the AdminServer.
+    pub request: Option<String>,
+    pub znode: Option<String>,
+    /// Of a created node.
+    pub znode_type: Option<&'static str>,
+    pub acl: Option<Vec<String>>,
+    pub outcome: Outcome,
+}
+
+impl Event {
+    /// The login of this event's client.
+    pub fn with_login(self, login: Login) -> Self {
+        Event {
+            operation: LOGIN,
+            scheme: Some(login.scheme).filter(|scheme| !scheme.is_empty()),
+            outcome: login.outcome,
+            ..self
+        }
+    }
+
+    /// A request that was refused before it reached the ensemble.
+    pub fn refused(self, op: OpCode, znode: Option<String>, err: ErrorCode) -> Self {
+        Event { operation: operation_name(op), znode, outcome: err.into(), ..self }
+    }
+
+    /// The memory that the event takes in the queue, without `user`.
+    pub(super) fn size_bytes(&self) -> usize {
+        let error = match &self.outcome {
+            Outcome::Failure(reason) => reason.len(),
+            Outcome::Success | Outcome::Invoked => 0,
+        };
+        let texts = [&self.scheme, &self.request, &self.znode].into_iter().flatten();
+        let acl = self.acl.iter().flatten().map(|entry| size_of::<String>() + entry.len());
+        size_of::<Self>() + error + texts.map(String::len).chain(acl).sum::<usize>()
+    }
+
+    /// The memory of `user`, which the events of a connection share.
+    pub(super) fn user_bytes(&self) -> usize {
+        let ids = self.user.iter();
+        ids.map(|id| size_of::<Id>() + id.scheme.len() + id.id.len()).sum()
+    }
+}
+
+/// The events of a client's write. `txn` is its committed transaction, `None` if the client
+/// disconnected before. Without `with_changes`, returns only refused requests and those that change
+/// an access list or the ensemble.
+pub(super) fn write_events(
+    request: &Request,
+    ip: IpAddr,
+    txn: Option<&Txn>,
+    with_changes: bool,
+) -> Vec<Event> {
+    let error = txn.and_then(first_error);
+    let is_refused = matches!(error, Some((_, ErrorCode::NO_AUTH)));
+    let changes_access = matches!(request.op, OpCode::SET_ACL | OpCode::RECONFIG);
+    if !with_changes && !is_refused && !changes_access {
+        return Vec::new();
+    }
+    let client = Event {
+        session: request.session,
+        ip: Some(ip),
+        user: Arc::clone(&request.auth),
+        ..Event::default()
+    };
+    match (txn, error) {
+        (None, _) if request.op == OpCode::MULTI => parts_of_multi(&request.body)
+            .filter(|(op, _)| *op != OpCode::CHECK)
+            .map(|(op, path)| Event {
+                operation: operation_name(op),
+                znode: path,
+                outcome: Outcome::Invoked,
+                ..client.clone()
+            })
+            .collect(),
+        (None, _) => vec![from_request(client, request, None, Outcome::Invoked)],
+        (_, Some((part, err))) => vec![from_request(client, request, part, err.into())],
+        (Some(Txn::Multi { txns }), None) => {
+            let changes = txns.iter();
+            let changes = changes.filter_map(|(op, txn)| from_txn(client.clone(), *op, txn));
+            changes.collect()
+        }
+        (Some(txn), None) => from_txn(client, request.op, txn).into_iter().collect(),
+    }
+}
+
+/// The first error of a transaction. In a multi, also the index of the operation that failed.
+fn first_error(txn: &Txn) -> Option<(Option<usize>, ErrorCode)> {
+    match txn {
+        Txn::Error { err } => Some((None, *err)),
+        Txn::Multi { txns } => txns.iter().enumerate().find_map(|(part, (_, txn))| {
+            let (_, err) = first_error(txn)?;
+            Some((Some(part), err))
+        }),
+        _ => None,
+    }
+}
+
+/// A request that changed nothing, or whose result is unknown. `part` is the operation of a multi
+/// that failed.
+fn from_request(client: Event, request: &Request, part: Option<usize>, outcome: Outcome) -> Event {
+    let acl = (request.op == OpCode::SET_ACL).then(|| {
+        let mut input = Reader::new(&request.body);
+        let _path = read_path(&mut input);
+        let mut count = input.count().unwrap_or(0);
+        if outcome != Outcome::Invoked {
+            // The list has no effect, so it is enough to decode what can fit into a line.
+            count = count.min(TEXT_BYTES_MAX);
+        }
+        let acl: Vec<_> = (0..count).map_while(|_| Acl::read(&mut input).ok()).collect();
+        acl_texts(&acl)
+    });
+    let znode = match part {
+        Some(part) => parts_of_multi(&request.body).nth(part).and_then(|(_, path)| path),
+        None => path_in_request(request.op, &request.body),
+    };
+    Event { operation: operation_name(request.op), znode, acl, outcome, ..client }
+}
+
+/// A successful change. `None` for a version check, which changes nothing.
+fn from_txn(client: Event, op: OpCode, txn: &Txn) -> Option<Event> {
+    let (znode, znode_type) = match txn {
+        Txn::Create { path, ephemeral, .. } => {
+            let kind = if *ephemeral { "ephemeral" } else { "persistent" };
+            (Some(path), Some(kind))
+        }
+        Txn::CreateContainer { path, .. } => (Some(path), Some("container")),
+        Txn::CreateTtl { path, .. } => (Some(path), Some("persistent_with_ttl")),
+        Txn::Delete { path } | Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => {
+            (Some(path), None)
+        }
+        Txn::CreateSession { .. } | Txn::CloseSession { .. } => (None, None),
+        Txn::Check { .. } | Txn::Error { .. } | Txn::Multi { .. } => return None,
+    };
+    let acl = match txn {
+        Txn::SetAcl { acl, .. } => Some(acl_texts(acl)),
+        _ => None,
+    };
+    Some(Event {
+        operation: operation_name(op),
+        znode: znode.map(|path| cut(path)),
+        znode_type,
+        acl,
+        ..client
+    })
+}
+
+/// Source: `AuditConstants.java` for changes, and for others the name of the client's method.
+pub fn operation_name(op: OpCode) -> &'static str {
+    match op {
+        OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER | OpCode::CREATE_TTL => {
+            "create"
+        }
+        OpCode::DELETE => "delete",
+        OpCode::SET_DATA => "setData",
+        OpCode::SET_ACL => "setAcl",
+        OpCode::MULTI => "multiOperation",
+        OpCode::RECONFIG => "reconfig",
+        OpCode::CLOSE_SESSION => "closeSession",
+        OpCode::EXISTS => "exists",
+        OpCode::GET_DATA => "getData",
+        OpCode::GET_ACL => "getAcl",
+        OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => "getChildren",
+        OpCode::GET_ALL_CHILDREN_NUMBER => "getAllChildrenNumber",
+        OpCode::MULTI_READ => "multiRead",
+        OpCode::SYNC => "sync",
+        OpCode::GET_EPHEMERALS => "getEphemerals",
+        OpCode::ADD_WATCH => "addWatch",
+        OpCode::SET_WATCHES | OpCode::SET_WATCHES2 => "setWatches",
+        OpCode::CHECK_WATCHES => "checkWatches",
+        OpCode::REMOVE_WATCHES => "removeWatches",
+        OpCode::WHO_AM_I => "whoAmI",
+        OpCode::NOTIFICATION => "notification",
+        _ => "other",
+    }
+}
+
+/// The path in a request's body.
+pub fn path_in_request(op: OpCode, body: &[u8]) -> Option<String> {
+    match op {
+        OpCode::RECONFIG => Some(CONFIG_NODE.to_owned()),
+        OpCode::CREATE
+        | OpCode::CREATE2
+        | OpCode::CREATE_CONTAINER
+        | OpCode::CREATE_TTL
+        | OpCode::DELETE
+        | OpCode::SET_DATA
+        | OpCode::SET_ACL
+        | OpCode::EXISTS
+        | OpCode::GET_DATA
+        | OpCode::GET_ACL
+        | OpCode::GET_CHILDREN
+        | OpCode::GET_CHILDREN2
+        | OpCode::GET_ALL_CHILDREN_NUMBER => {
+            let path = read_path(&mut Reader::new(body)).ok()?;
+            Some(cut(&path))
+        }
+        _ => None,
+    }
+}
+
+/// The operations in the body of a multi, with their paths.
+fn parts_of_multi(body: &[u8]) -> impl Iterator<Item = (OpCode, Option<String>)> {
+    let mut input = Reader::new(body);
+    iter::from_fn(move || {
+        let header = MultiHeader::read(&mut input).ok().filter(|header| !header.done)?;
+        let path = read_path(&mut input.clone()).ok().map(|path| cut(&path));
+        skip_multi_op(header.op, &mut input).ok()?;
+        Some((header.op, path))
+    })
+}
+
+/// Everybody's permissions come first and only once, so that no other entries push them out of the line.
+pub fn acl_texts(acl: &[Acl]) -> Vec<String> {
+    let (everybody, others) = acl.iter().partition::<Vec<_>, _>(|acl| acl.id.scheme == "world");
+    let everybody: BTreeSet<_> = everybody.into_iter().map(entry_text).collect();
+    cut_list(everybody.into_iter().chain(others.into_iter().map(entry_text)))
+}
+
+/// An identity without secrets: the hash in a `digest` would help to guess the password.
+pub(super) fn identity_text(id: &Id) -> String {
+    let name = match id.scheme.as_str() {
+        "digest" => id.id.split(':').next().unwrap_or_default(),
+        _ => &id.id,
+    };
+    match name {
+        "" => id.scheme.clone(),
+        name => format!("{}:{name}", id.scheme),
+    }
+}
+
+/// An entry of an access list, such as `sasl:alice:cdrwa`. Source: `ZKUtil.java` aclToString.
+fn entry_text(acl: &Acl) -> String {
+    format!("{}:{}", identity_text(&acl.id), acl.perms.letters())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::Ipv4Addr;
+    use zk_protocol::client::Perms;
+    use zk_protocol::ids::Xid;
+    use zk_protocol::jute::Writer;
+
+    fn request(op: OpCode, body: Writer) -> Request {
+        Request {
+            session: SessionId(7),
+            xid: Xid(1),
+            op,
+            body: body.into_vec().into(),
+            auth: Arc::from([Id::new("sasl", "alice")]),
+        }
+    }
+
+    fn events(request: &Request, txn: Option<&Txn>, with_changes: bool) -> Vec<Event> {
+        write_events(request, Ipv4Addr::LOCALHOST.into(), txn, with_changes)
+    }
+
+    fn multi_of_three_deletes() -> Request {
+        let mut body = Writer::new();
+        for path in ["/a", "/b", "/c"] {
+            let op = OpCode::DELETE;
+            MultiHeader { op, done: false, err: -1 }.write(&mut body);
+            body.string(path);
+            body.int(-1);
+        }
+        MultiHeader::END.write(&mut body);
+        request(OpCode::MULTI, body)
+    }
+
+    #[test]
+    fn a_client_that_disconnects_can_not_hide_the_paths_of_a_multi() {
+        let recorded = events(&multi_of_three_deletes(), None, true);
+        let recorded = recorded.iter().map(|it| (it.operation, it.znode.as_deref(), &it.outcome));
+        let expected = ["/a", "/b", "/c"].map(|path| ("delete", Some(path), &Outcome::Invoked));
+        assert_eq!(recorded.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_refused_multi_is_one_event_with_the_path_of_the_operation_that_failed() {
+        let multi = multi_of_three_deletes();
+        let path = "/a".to_owned();
+        let error = |err| (OpCode::ERROR, Txn::Error { err });
+        let refused = |err| Txn::Multi {
+            txns: vec![
+                (OpCode::DELETE, Txn::Delete { path: path.clone().into() }),
+                error(err),
+                error(ErrorCode::RUNTIME_INCONSISTENCY),
+            ],
+        };
+        let recorded = events(&multi, Some(&refused(ErrorCode::NO_AUTH)), false);
+        assert_eq!(recorded.len(), 1);
+        assert_eq!(recorded[0].operation, "multiOperation");
+        assert_eq!(recorded[0].znode.as_deref(), Some("/b"));
+        assert_eq!(recorded[0].outcome, Outcome::Failure("NoAuth".to_owned()));
+        let not_empty = refused(ErrorCode::NOT_EMPTY);
+        assert!(events(&multi, Some(&not_empty), false).is_empty());
+        assert_eq!(events(&multi, Some(&not_empty), true).len(), 1);
+    }
+
+    #[test]
+    fn a_client_that_disconnects_can_not_hide_a_new_access_list() {
+        let mut body = Writer::new();
+        body.string("/a");
+        let entry = |perms, scheme, id| Acl { perms, id: Id::new(scheme, id) };
+        let mut acl = vec![entry(Perms::ALL, "digest", "bob:hash"); 2_000];
+        acl.extend(vec![entry(Perms::READ, "world", "anyone"); 2_000]);
+        acl.push(entry(Perms::WRITE, "world", "anyone"));
+        body.vector(&acl);
+        body.int(-1);
+        let recorded = events(&request(OpCode::SET_ACL, body), None, false);
+        assert_eq!(recorded[0].outcome, Outcome::Invoked);
+        let first = ["world:anyone:r", "world:anyone:w", "digest:bob:cdrwa"];
+        assert_eq!(recorded[0].acl.as_ref().unwrap()[..3], first);
+    }
+
+    #[test]
+    fn identities_are_shown_without_the_hashes_of_passwords() {
+        for (scheme, id, text) in [
+            ("digest", "bob:hash", "digest:bob"),
+            ("super", "", "super"),
+            ("x509", "CN=a:b,O=c", "x509:CN=a:b,O=c"),
+        ] {
+            assert_eq!(identity_text(&Id::new(scheme, id)), text);
+        }
+    }
+}

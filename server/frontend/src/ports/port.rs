@@ -1,0 +1,78 @@
+//! The client port, which a reconfiguration can move.
+//! Source: `QuorumPeer.java` processReconfig, `NIOServerCnxnFactory.java` reconfigure.
+
+use super::{Connections, Listener, Security, WordHandler};
+use crate::service::Service;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tracing::{info, warn};
+use zk_protocol::server_list::HostPort;
+
+/// Delay between attempts to listen on a new address, doubling. Java tries once, and accepts no new
+/// client if that fails.
+const RETRY_MIN: Duration = Duration::from_millis(20);
+const RETRY_MAX: Duration = Duration::from_secs(2);
+
+/// Resolves a name to its first address.
+///
+/// # Errors
+/// If the name has no address. Listening on all addresses instead could open the port to networks
+/// that the configuration excludes.
+pub async fn resolve(address: &HostPort) -> io::Result<SocketAddr> {
+    let mut found = tokio::net::lookup_host((address.host.as_str(), address.port)).await?;
+    found
+        .next()
+        .ok_or_else(|| io::Error::new(io::ErrorKind::AddrNotAvailable, "the host has no address"))
+}
+
+/// Accepts clients on `first`, and whenever `place` changes, on the new address. Established
+/// connections stay open. Dropping this future closes them all.
+pub async fn accept_clients(
+    first: Option<Listener>,
+    service: Arc<Service>,
+    words: WordHandler,
+    security: Security,
+    mut place: watch::Receiver<Option<HostPort>>,
+) {
+    let backlog = service.settings.client.listen_backlog;
+    let mut connections = Connections::new(service, words, security);
+    let mut listener = first;
+    loop {
+        let moved = tokio::select! {
+            moved = place.changed() => moved,
+            () = connections.accept_from(listener.as_ref()) => return,
+        };
+        if moved.is_err() {
+            // The sender is gone, so the address can't change any more.
+            connections.accept_from(listener.as_ref()).await;
+            return;
+        }
+        // Both addresses may use the same port, so the old socket is closed first.
+        drop(listener.take());
+        listener = listen(&mut place, backlog).await;
+    }
+}
+
+/// Listens on the address in `place`, retrying until that succeeds; `None` if there is no address.
+async fn listen(place: &mut watch::Receiver<Option<HostPort>>, backlog: i32) -> Option<Listener> {
+    let mut pause = RETRY_MIN;
+    loop {
+        let address = place.borrow_and_update().clone()?;
+        let listener = resolve(&address).await;
+        match listener.and_then(|address| Listener::bind(address, backlog)) {
+            Ok(listener) => {
+                info!(%address, "listening for clients");
+                return Some(listener);
+            }
+            Err(error) => {
+                warn!(%address, %error, "can't listen for clients on the new address; retrying");
+            }
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(RETRY_MAX);
+    }
+}

@@ -1,0 +1,181 @@
+//! When a connection renews its session. The tests poll the task themselves, so they can stall it.
+
+use super::task::{ConnectionGuard, Task};
+use crate::service::{CloseReason, Connection, PendingReply, Service, Serving, Settings};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Fuse};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+use tokio::io::{AsyncWriteExt as _, DuplexStream};
+use tokio::time::{advance, timeout};
+use zk_protocol::client::OpCode;
+use zk_protocol::client::connect::ConnectRequest;
+use zk_protocol::ids::{SessionId, Zxid};
+use zk_protocol::jute::{Record as _, Writer};
+use zk_tree::Database;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+const SOCKET_BYTES: usize = 1_000;
+
+/// A client that never reads, and its connection's task.
+struct Client {
+    service: Arc<Service>,
+    connection: Arc<Connection>,
+    socket: DuplexStream,
+    task: Fuse<BoxFuture<'static, ()>>,
+}
+
+impl Client {
+    /// Opens a session. The task has not noticed that yet.
+    async fn connect(settings: Settings) -> Self {
+        let service = Service::new(settings, Database::new(), 1);
+        service.start_serving(Serving::Follower);
+        let connection = service.accept(([127, 0, 0, 1], 1).into()).unwrap();
+        let guard = ConnectionGuard::new(
+            Arc::clone(&service),
+            super::words::no_words(),
+            Arc::clone(&connection),
+        );
+        let (socket, stream) = tokio::io::duplex(SOCKET_BYTES);
+        let mut client = Client {
+            service,
+            connection,
+            socket,
+            task: Task::new(guard, stream).run().boxed().fuse(),
+        };
+        let request = ConnectRequest {
+            protocol_version: 0,
+            last_zxid_seen: Zxid::ZERO,
+            timeout_ms: TIMEOUT.as_millis() as i32,
+            session: SessionId(0),
+            passwd: Vec::new(),
+            read_only: None,
+        };
+        client.send(&request.to_vec()).await;
+        let session = client.connection.state.lock().session;
+        let conn = client.connection.id;
+        client.service.complete_revalidation(conn, session, true);
+        client
+    }
+
+    /// Runs the task for this long, or until it ends.
+    async fn run_for(&mut self, time: Duration) {
+        let _ended = timeout(time, &mut self.task).await;
+    }
+
+    async fn send(&mut self, packet: &[u8]) {
+        self.socket.write_u32(packet.len() as u32).await.unwrap();
+        self.socket.write_all(packet).await.unwrap();
+        self.run_for(Duration::ZERO).await;
+    }
+
+    async fn request(&mut self, op: OpCode) {
+        self.send([1, op.0].map(i32::to_be_bytes).as_flattened()).await;
+    }
+
+    /// Begins a long read behind this many bytes of output. Its reply is sent to the result.
+    async fn begin_long_read(&mut self, preceding_bytes: usize) -> mpsc::Sender<Vec<u8>> {
+        let (sender, reply) = mpsc::channel();
+        let read = PendingReply {
+            preceding_output: Writer::append_to(vec![0; preceding_bytes]),
+            reply,
+            reply_bytes: Arc::default(),
+        };
+        self.connection.state.lock().pending_replies.push_back(read);
+        self.run_for(Duration::ZERO).await;
+        sender
+    }
+
+    /// Whether the next report to the leader has the session.
+    fn take_activity(&self) -> bool {
+        !self.service.drain_touched().is_empty()
+    }
+
+    fn close_reason(&self) -> Option<CloseReason> {
+        self.connection.state.lock().close
+    }
+
+    async fn assert_stall_ends_session(&mut self) {
+        assert!(self.take_activity());
+        // The session began at a time of the real clock, which may be ahead of the paused one.
+        advance(2 * TIMEOUT).await;
+        self.request(OpCode::PING).await;
+        assert_eq!(self.close_reason(), Some(CloseReason::TimedOut));
+        assert!(!self.take_activity());
+    }
+}
+
+async fn client_that_waits_for_memory() -> Client {
+    let mut settings = Settings::default();
+    settings.client.connection_bytes_max = 1 << 20;
+    let mut client = Client::connect(settings).await;
+    client.request(OpCode::PING).await;
+    // Outstanding writes, for which no connection is closed.
+    let other = client.service.accept(([127, 0, 0, 1], 2).into()).unwrap();
+    other.state.lock().queued_bytes = 1 << 20;
+    client.socket.write_u32(100_000).await.unwrap();
+    client.run_for(Duration::ZERO).await;
+    client
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_ping_does_not_renew_its_session() {
+    let mut client = Client::connect(Settings::default()).await;
+    client.request(OpCode::PING).await;
+    client.assert_stall_ends_session().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_task_that_notices_its_session_after_the_timeout_does_not_renew_it() {
+    let mut client = Client::connect(Settings::default()).await;
+    client.assert_stall_ends_session().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_after_the_timeout_does_not_renew_its_session() {
+    let mut client = client_that_waits_for_memory().await;
+    client.assert_stall_ends_session().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_for_memory_renews_a_session_for_one_timeout() {
+    let mut client = client_that_waits_for_memory().await;
+    client.run_for(TIMEOUT * 3 / 2).await;
+    assert_eq!(client.close_reason(), None);
+    client.run_for(TIMEOUT).await;
+    assert_eq!(client.close_reason(), Some(CloseReason::TimedOut));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ping_behind_a_throttled_write_renews_its_session() {
+    let mut settings = Settings::default();
+    settings.client.request_throttle_max_requests = 1;
+    settings.client.throttled_op_wait_ms = i32::MAX;
+    let mut client = Client::connect(settings).await;
+    client.request(OpCode::SYNC).await;
+    client.request(OpCode::SYNC).await;
+    assert!(client.take_activity());
+    client.request(OpCode::PING).await;
+    assert!(client.take_activity());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_read_does_not_keep_the_session_of_a_client_that_stopped_reading() {
+    let mut client = Client::connect(Settings::default()).await;
+    let reply = client.begin_long_read(2 * SOCKET_BYTES).await;
+    reply.send(vec![0]).unwrap();
+    assert!(client.take_activity());
+    client.run_for(2 * TIMEOUT).await;
+    assert_eq!(client.close_reason(), Some(CloseReason::TimedOut));
+    assert!(!client.take_activity());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_timeout_restarts_after_a_long_read() {
+    let mut client = Client::connect(Settings::default()).await;
+    let reply = client.begin_long_read(0).await;
+    advance(TIMEOUT).await;
+    reply.send(vec![0]).unwrap();
+    client.request(OpCode::PING).await;
+    assert_eq!(client.close_reason(), None);
+}

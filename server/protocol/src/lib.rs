@@ -1,0 +1,35 @@
+//! ZooKeeper's data on the wire and on disk: what a client, a member and a tool must agree on. This
+//! crate does no I/O and reads no clock. No input makes it panic.
+//!
+//! | module | content |
+//! | --- | --- |
+//! | [`ids`] | zxids, epochs, and the ids of sessions and servers |
+//! | [`jute`] | the encoding of all records |
+//! | [`client`] | requests and replies |
+//! | [`txn`] | transactions, and writes on their way to the leader |
+//! | [`paths`], [`ephemeral`] | the rules for a node's path and owner |
+//! | [`server_list`], [`properties`] | the `server.N` lines and their quorums; Java's properties files |
+//! | [`moment`] | points of a history, as people write them |
+//!
+//! ```
+//! use zk_protocol::ids::ServerId;
+//! use zk_protocol::server_list::Ensemble;
+//!
+//! let lines = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888";
+//! let membership = Ensemble::parse(lines).unwrap().membership();
+//! assert!(membership.is_quorum([ServerId(1), ServerId(3)]));
+//! assert!(!membership.is_quorum([ServerId(2)]));
+//! ```
+
+// No I/O, clock or randomness: see `clippy.toml`.
+#![warn(clippy::disallowed_methods, clippy::disallowed_types)]
+
+pub mod client;
+pub mod ephemeral;
+pub mod ids;
+pub mod jute;
+pub mod moment;
+pub mod paths;
+pub mod properties;
+pub mod server_list;
+pub mod txn;

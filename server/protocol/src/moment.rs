@@ -1,0 +1,156 @@
+//! Points and ranges of a history, as people write and read them.
+
+use crate::ids::{WallMs, Zxid};
+use crate::jute::{JuteError, Reader, Record, Writer};
+use jiff::{Span, SpanRelativeTo, Timestamp};
+use serde::{Serialize, Serializer};
+use std::fmt;
+
+/// The point of a history that a person asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Moment {
+    /// After the last known transaction.
+    Latest,
+    /// After this transaction.
+    Zxid(Zxid),
+    /// Before the first transaction with a later time.
+    Time(WallMs),
+}
+
+impl Moment {
+    /// Whether a transaction or snapshot is at or before this moment.
+    #[must_use]
+    pub fn includes(self, position: Position) -> bool {
+        match self {
+            Moment::Latest => true,
+            Moment::Zxid(zxid) => position.zxid <= zxid,
+            Moment::Time(time) => position.time <= time,
+        }
+    }
+
+    pub fn explain_absence(self, ranges: &[Range]) -> String {
+        let (before, after) = ranges.split_at(ranges.partition_point(|it| self.includes(it.from)));
+        match (before.last(), after.first()) {
+            (None, None) => "nothing can be restored: there is no snapshot".to_owned(),
+            (None, Some(first)) => {
+                format!("{self} is before the start of the history; choose a moment from {first}")
+            }
+            (Some(last), None) => format!(
+                "{self} is after the end of the history; choose `latest` or a moment from {last}"
+            ),
+            (Some(before), Some(after)) => format!(
+                "{self} is in a gap of the history; choose a moment from {before}, or from {after}"
+            ),
+        }
+    }
+
+    /// Parses `latest`, a hexadecimal zxid, a time in RFC 3339, or an age, which counts from `now`.
+    ///
+    /// # Errors
+    /// [`InvalidMoment`].
+    pub fn parse(text: &str, now: WallMs) -> Result<Self, InvalidMoment> {
+        Moment::parse_trimmed(text.trim(), now).ok_or(InvalidMoment)
+    }
+
+    fn parse_trimmed(text: &str, now: WallMs) -> Option<Self> {
+        if text == "latest" {
+            return Some(Moment::Latest);
+        }
+        if let Some(digits) = text.strip_prefix("0x") {
+            let zxid = u64::from_str_radix(digits, 16).ok()?;
+            return Some(Moment::Zxid(Zxid(zxid.try_into().ok()?)));
+        }
+        let time = if text.ends_with(" ago") {
+            let span: Span = text.parse().ok()?;
+            let negative = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+            Timestamp::from_millisecond(now.0).ok()?.checked_add(negative).ok()?
+        } else {
+            text.parse().ok()?
+        };
+        Some(Moment::Time(WallMs(time.as_millisecond())))
+    }
+}
+
+/// A text that is not a [`Moment`].
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "expected a time with its zone (2026-12-17T10:00:00Z), an age (\"10 minutes ago\"), \
+     a zxid (0x100000a2f) or `latest`"
+)]
+pub struct InvalidMoment;
+
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Moment::Latest => f.write_str("latest"),
+            Moment::Zxid(zxid) => zxid.fmt(f),
+            Moment::Time(time) => f.write_str(&format_time(*time)),
+        }
+    }
+}
+
+/// The place of a transaction or snapshot in a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// Its zxid.
+    pub zxid: Zxid,
+    /// Its time.
+    pub time: WallMs,
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", format_time(self.time), self.zxid)
+    }
+}
+
+impl Record for Position {
+    fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+        let (zxid, time) = (Zxid(input.long()?), WallMs(input.long()?));
+        Ok(Position { zxid, time })
+    }
+
+    fn write(&self, out: &mut Writer) {
+        out.long(self.zxid.0);
+        out.long(self.time.0);
+    }
+}
+
+impl Serialize for Position {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (zxid, time) = (self.zxid.to_string(), format_time(self.time));
+        serializer.collect_map([("zxid", zxid), ("time", time)])
+    }
+}
+
+/// A part of a history without a gap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Range {
+    /// Its first snapshot.
+    pub from: Position,
+    /// Its last transaction.
+    pub to: Position,
+}
+
+impl Range {
+    pub fn contains(&self, moment: Moment) -> bool {
+        match moment {
+            Moment::Latest => false,
+            Moment::Zxid(zxid) => (self.from.zxid..=self.to.zxid).contains(&zxid),
+            Moment::Time(time) => (self.from.time..=self.to.time).contains(&time),
+        }
+    }
+}
+
+impl fmt::Display for Range {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} to {}", self.from, self.to)
+    }
+}
+
+/// RFC 3339 in UTC, with milliseconds.
+#[must_use]
+pub fn format_time(time: WallMs) -> String {
+    Timestamp::from_millisecond(time.0)
+        .map_or_else(|_| format!("{} ms", time.0), |time| format!("{time:.3}"))
+}

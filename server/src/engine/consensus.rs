@@ -1,0 +1,155 @@
+//! The consensus and its connections. Other parts of the engine get a `&Mode`, with which they can
+//! read this server's role and queue messages, but can't step the consensus.
+
+use super::membership::Peers;
+use super::read_only::ReadOnly;
+use super::standalone::Standalone;
+use crate::net::peer::{LeaderLink, LeaderSnapshot, ReadAheadPermit};
+use zk_frontend::Serving;
+use zk_protocol::ids::Zxid;
+use zk_protocol::server_list::Role;
+use zk_zab::wire::FromLeader;
+use zk_zab::{Input, LearnerConn, NowMs, Output, Zab, ZabState};
+
+/// How transactions are ordered and committed.
+pub(super) enum Mode {
+    /// By this server, without an ensemble.
+    Standalone(Standalone),
+    /// By the consensus of an ensemble.
+    Member(Box<Member>),
+}
+
+/// State that only a member of an ensemble has.
+pub(super) struct Member {
+    pub(super) zab: Zab,
+    pub(super) peers: Peers,
+    /// The connection to the leader.
+    pub(super) link: Option<LeaderLink>,
+    /// The number of the last connection to a leader.
+    pub(super) last_link: u64,
+    /// The leader's snapshot, until the consensus installs it.
+    pub(super) received_snapshot: Option<LeaderSnapshot>,
+    /// Permits of the leader's transactions that are not passed to the log yet.
+    pub(super) read_ahead: Vec<ReadAheadPermit>,
+    pub(super) read_only: ReadOnly,
+}
+
+impl Mode {
+    /// Steps the consensus, which appends its work to `outputs`.
+    pub(super) fn step(&mut self, now: NowMs, input: Input, outputs: &mut Vec<Output>) {
+        match self {
+            Mode::Member(member) => member.zab.step(now, input, outputs),
+            Mode::Standalone(standalone) => match input {
+                Input::Propose(batch) => standalone.propose(batch, outputs),
+                Input::Persisted { zxid } => standalone.persisted(zxid, outputs),
+                _ => {}
+            },
+        }
+    }
+
+    pub(super) fn member(&self) -> Option<&Member> {
+        match self {
+            Mode::Standalone(_) => None,
+            Mode::Member(member) => Some(member),
+        }
+    }
+
+    pub(super) fn member_mut(&mut self) -> Option<&mut Member> {
+        match self {
+            Mode::Standalone(_) => None,
+            Mode::Member(member) => Some(member),
+        }
+    }
+
+    pub(super) fn zab(&self) -> Option<&Zab> {
+        self.member().map(|member| &member.zab)
+    }
+
+    pub(super) fn peers(&self) -> Option<&Peers> {
+        self.member().map(|member| &member.peers)
+    }
+
+    pub(super) fn peers_mut(&mut self) -> Option<&mut Peers> {
+        self.member_mut().map(|member| &mut member.peers)
+    }
+
+    /// The connection to the leader.
+    pub(super) fn link(&self) -> Option<&LeaderLink> {
+        self.member()?.link.as_ref()
+    }
+
+    /// The number of the last connection to a leader.
+    pub(super) fn last_link(&self) -> u64 {
+        self.member().map_or(0, |member| member.last_link)
+    }
+
+    pub(super) fn is_current_link(&self, link: u64) -> bool {
+        let member = self.member();
+        member.is_some_and(|member| member.link.is_some() && member.last_link == link)
+    }
+
+    pub(super) fn close_link(&mut self) {
+        if let Some(member) = self.member_mut() {
+            member.link = None;
+        }
+    }
+
+    /// Whether this server orders transactions: it is a serving leader or a standalone server.
+    pub(super) fn orders_transactions(&self) -> bool {
+        match self {
+            Mode::Standalone(_) => true,
+            Mode::Member(member) => member.zab.state() == ZabState::Leading { serving: true },
+        }
+    }
+
+    /// The zxid that follows `prepared` transactions which are not proposed yet. `None` if the epoch
+    /// has none left, or if this member is not a serving leader.
+    pub(super) fn next_zxid(&self, prepared: usize) -> Option<Zxid> {
+        match self {
+            Mode::Standalone(alone) => Some(alone.next_zxid(prepared)),
+            Mode::Member(member) => member.zab.next_zxid(prepared),
+        }
+    }
+
+    /// The role in which this server serves clients once it is synchronised.
+    pub(super) fn serving_role(&self) -> Serving {
+        match self.zab().map(|zab| (zab.state(), zab.role())) {
+            None => Serving::Standalone,
+            Some((ZabState::Leading { .. }, _)) => Serving::Leader,
+            Some((_, Role::Participant)) => Serving::Follower,
+            Some((_, Role::Observer)) => Serving::Observer,
+        }
+    }
+
+    /// The last proposal, unless it is committed.
+    pub(super) fn last_uncommitted(&self) -> Option<Zxid> {
+        match self {
+            Mode::Standalone(alone) => (!alone.is_idle()).then(|| alone.last_proposed()),
+            Mode::Member(member) => {
+                let history = member.zab.history();
+                (!history.pending().is_empty()).then(|| history.end())
+            }
+        }
+    }
+
+    pub(super) fn send_to_learner(&self, conn: LearnerConn, message: FromLeader) {
+        if let Some(Member { zab, peers, .. }) = self.member() {
+            let uncommitted_bytes = zab.history().pending_bytes();
+            peers.learners.queue(conn, message, uncommitted_bytes);
+        }
+    }
+
+    /// Takes the permits of the leader's transactions that are passed to the log next.
+    pub(super) fn take_read_ahead(&mut self) -> Vec<ReadAheadPermit> {
+        self.member_mut().map_or_else(Vec::new, |member| std::mem::take(&mut member.read_ahead))
+    }
+
+    pub(super) fn send_queued(&self) {
+        if let Some(peers) = self.peers() {
+            peers.learners.flush();
+        }
+        if let Some(link) = self.link() {
+            link.flush();
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! Deletes unused nodes: empty containers, and TTL nodes that have expired. Only the leader or a
+//! standalone server does this. Source: `ContainerManager.java`.
+
+use super::clock::wall_now;
+use bytes::Bytes;
+use std::collections::VecDeque;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+use tracing::{debug, warn};
+use zk_config::ContainerConfig;
+use zk_frontend::Service;
+use zk_os::low_priority;
+use zk_protocol::client::OpCode;
+use zk_protocol::ephemeral::EphemeralKind;
+use zk_protocol::ids::{SessionId, WallMs};
+use zk_protocol::jute::Writer;
+use zk_protocol::txn::Request;
+use zk_tree::{Database, FrozenDatabase, NodeRef};
+
+/// When to search for unused nodes, and which nodes the last search has found.
+pub(super) struct Containers {
+    check_interval: Duration,
+    /// Time between two deletions, so that clients don't wait for a burst of them.
+    pause: Duration,
+    /// The most nodes that one search returns. The next search finds the others.
+    candidates_max: usize,
+    never_used_max_ms: i64,
+    /// `None` while another member leads.
+    next_check: Option<Instant>,
+    next_delete: Instant,
+    /// The thread that searches: there may be millions of containers and TTL nodes.
+    search: Option<JoinHandle<Vec<String>>>,
+    candidates: VecDeque<String>,
+}
+
+impl Containers {
+    pub(super) fn new(config: &ContainerConfig, now: Instant) -> Self {
+        let per_minute = config.max_per_minute.max(1);
+        Containers {
+            check_interval: Duration::from_millis(config.check_interval_ms.max(1).into()),
+            pause: Duration::from_secs(60) / per_minute,
+            candidates_max: usize::try_from(per_minute).unwrap_or(usize::MAX),
+            never_used_max_ms: config.never_used_interval_max_ms,
+            next_check: None,
+            next_delete: now,
+            search: None,
+            candidates: VecDeque::new(),
+        }
+    }
+
+    /// When to call [`Containers::next_deletion`] next.
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        if self.candidates.is_empty() { self.next_check } else { Some(self.next_delete) }
+    }
+
+    /// Starts a search for unused nodes when one is due, and returns the request that deletes the
+    /// next found node.
+    pub(super) fn next_deletion(&mut self, service: &Service) -> Option<Request> {
+        let now = Instant::now();
+        let interval = self.check_interval;
+        let next_check = *self.next_check.get_or_insert(now + interval);
+        self.collect_candidates();
+        if self.candidates.is_empty() && now >= next_check {
+            self.next_check = Some(now + interval);
+            if self.search.is_none() {
+                let frozen = service.database.read().freeze();
+                self.start_search(frozen, wall_now());
+            }
+        }
+        if now < self.next_delete {
+            return None;
+        }
+        let path = self.candidates.pop_front()?;
+        let is_unused = {
+            let database = service.database.read();
+            self.is_still_unused(&database, &path, wall_now())
+        };
+        if !is_unused {
+            return None;
+        }
+        self.next_delete = now + self.pause;
+        debug!(path, "deleting an unused container or TTL node");
+        let mut body = Writer::new();
+        body.string(&path);
+        // The request fails if a change of the node or of its children is proposed.
+        Some(Request::internal(
+            SessionId(0),
+            OpCode::DELETE_CONTAINER,
+            Bytes::from(body.into_vec()),
+        ))
+    }
+
+    pub(super) fn stop(&mut self) {
+        self.next_check = None;
+        self.search = None;
+        self.candidates.clear();
+    }
+
+    /// Starts a thread that searches for nodes that are unused at `now`.
+    fn start_search(&mut self, frozen: FrozenDatabase, now: WallMs) {
+        let (never_used_max_ms, candidates_max) = (self.never_used_max_ms, self.candidates_max);
+        let search = move || find_unused(&frozen, now, never_used_max_ms, candidates_max);
+        match low_priority::spawn("containers", search) {
+            Ok(search) => self.search = Some(search),
+            Err(error) => {
+                warn!(%error, "can't start a thread to delete unused containers; the next run retries")
+            }
+        }
+    }
+
+    /// Checks a candidate again: since the search, a client may have changed the node, or created
+    /// another one at its path.
+    fn is_still_unused(&self, database: &Database, path: &str, now: WallMs) -> bool {
+        let node = database.tree.get(path);
+        node.is_some_and(|node| is_unused(&node, now, self.never_used_max_ms))
+    }
+
+    fn collect_candidates(&mut self) {
+        if let Some(search) = self.search.take_if(|search| search.is_finished()) {
+            self.candidates.extend(search.join().unwrap_or_default());
+        }
+    }
+}
+
+/// Returns the paths of at most `candidates_max` unused nodes.
+fn find_unused(
+    frozen: &FrozenDatabase,
+    now: WallMs,
+    never_used_max_ms: i64,
+    candidates_max: usize,
+) -> Vec<String> {
+    let nodes = frozen.containers().chain(frozen.ttls());
+    let unused = nodes.filter(|node| is_unused(node, now, never_used_max_ms));
+    unused.map(|node| node.path()).take(candidates_max).collect()
+}
+
+/// Whether the node is to be deleted. A container that never had a child stays for
+/// `never_used_max_ms` after its last change (0: for ever), because its first child may still be
+/// created.
+fn is_unused(node: &NodeRef<'_>, now: WallMs, never_used_max_ms: i64) -> bool {
+    if node.num_children() > 0 {
+        return false;
+    }
+    let stat = node.stat_persisted();
+    let unchanged_ms = now.0.saturating_sub(stat.mtime.0);
+    match node.kind() {
+        EphemeralKind::Container => {
+            stat.cversion > 0 || (never_used_max_ms != 0 && unchanged_ms > never_used_max_ms)
+        }
+        EphemeralKind::Ttl(ttl_ms) => ttl_ms != 0 && unchanged_ms > ttl_ms,
+        EphemeralKind::Persistent | EphemeralKind::Session(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zk_protocol::ids::{Xid, Zxid};
+    use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
+    use zk_tree::{Watches, open_unsafe};
+
+    fn config() -> ContainerConfig {
+        ContainerConfig {
+            check_interval_ms: 60_000,
+            max_per_minute: 10_000,
+            never_used_interval_max_ms: 0,
+            extended_types_enabled: true,
+        }
+    }
+
+    /// A database with these transactions, whose times are 1 ms, 2 ms and so on.
+    fn database_with(txns: Vec<(OpCode, Txn)>) -> Database {
+        let mut database = Database::with_extended_types(true);
+        for ((op, txn), zxid) in txns.into_iter().zip(1..) {
+            let header = TxnHeader {
+                client_id: SessionId(1),
+                cxid: Xid(1),
+                zxid: Zxid(zxid),
+                time: WallMs(zxid),
+                op,
+            };
+            let entry = TxnEntry { header, txn, digest: None };
+            database.apply(&entry, &mut Vec::new(), &mut Watches::default());
+        }
+        database
+    }
+
+    fn container(path: &str) -> (OpCode, Txn<'static>) {
+        let txn = Txn::CreateContainer {
+            path: path.to_owned().into(),
+            data: None,
+            acl: open_unsafe().into(),
+            parent_cversion: 1,
+        };
+        (OpCode::CREATE_CONTAINER, txn)
+    }
+
+    fn ttl_node(path: &str, ttl_ms: i64) -> (OpCode, Txn<'static>) {
+        let txn = Txn::CreateTtl {
+            path: path.to_owned().into(),
+            data: None,
+            acl: open_unsafe().into(),
+            parent_cversion: 1,
+            ttl_ms,
+        };
+        (OpCode::CREATE_TTL, txn)
+    }
+
+    fn delete(path: &str) -> (OpCode, Txn<'static>) {
+        let path = path.to_owned().into();
+        (OpCode::DELETE, Txn::Delete { path })
+    }
+
+    fn search(config: &ContainerConfig, database: &Database, now: i64) -> Vec<String> {
+        let mut containers = Containers::new(config, Instant::now());
+        containers.start_search(database.freeze(), WallMs(now));
+        let search = containers.search.take().expect("the search has started");
+        search.join().expect("the search has succeeded")
+    }
+
+    #[test]
+    fn a_container_is_deleted_after_its_last_child_but_not_before_its_first() {
+        let used = database_with(vec![
+            container("/used"),
+            container("/in-use"),
+            container("/never-used"),
+            ttl_node("/used/child", 1_000_000),
+            ttl_node("/in-use/child", 1_000_000),
+            delete("/used/child"),
+        ]);
+        assert_eq!(search(&config(), &used, 10_000), ["/used"]);
+    }
+
+    #[test]
+    fn a_container_that_never_had_a_child_is_deleted_after_the_configured_time() {
+        let database = database_with(vec![container("/never-used")]);
+        let config = ContainerConfig { never_used_interval_max_ms: 100, ..config() };
+        assert!(search(&config, &database, 101).is_empty());
+        assert_eq!(search(&config, &database, 102), ["/never-used"]);
+    }
+
+    #[test]
+    fn a_ttl_node_without_children_is_deleted_when_it_was_unchanged_for_its_ttl() {
+        let database = database_with(vec![
+            ttl_node("/short", 10),
+            ttl_node("/parent", 10),
+            ttl_node("/parent/child", 1_000),
+        ]);
+        assert!(search(&config(), &database, 11).is_empty());
+        assert_eq!(search(&config(), &database, 100), ["/short"]);
+    }
+
+    #[test]
+    fn a_node_that_replaced_an_unused_container_is_kept() {
+        let containers = Containers::new(&config(), Instant::now());
+        let mut txns = vec![container("/a"), ttl_node("/a/child", 1), delete("/a/child")];
+        let is_unused =
+            |txns: Vec<_>| containers.is_still_unused(&database_with(txns), "/a", WallMs(50));
+        assert!(is_unused(txns.clone()));
+        txns.extend([delete("/a"), ttl_node("/a", 1_000)]);
+        assert!(!is_unused(txns));
+    }
+
+    #[test]
+    fn a_search_finds_at_most_the_nodes_that_may_be_deleted_in_a_minute() {
+        let database = database_with((0..5).map(|n| ttl_node(&format!("/{n}"), 1)).collect());
+        let config = ContainerConfig { max_per_minute: 3, ..config() };
+        assert_eq!(search(&config, &database, 1_000).len(), 3);
+    }
+}

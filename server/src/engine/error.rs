@@ -1,0 +1,70 @@
+//! The errors of a node.
+
+use std::io;
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::JuteError;
+use zk_storage::StorageError;
+use zk_tls::TlsError;
+
+/// Why a server can't start or continue.
+#[derive(Debug, thiserror::Error)]
+pub enum EngineError {
+    /// An operation on the disk failed.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// A committed transaction can't be decoded.
+    #[error("the committed transaction {zxid} can't be decoded: {source}")]
+    Undecodable {
+        /// The transaction.
+        zxid: Zxid,
+        /// The cause.
+        source: JuteError,
+    },
+    /// After a truncation, the disk still has later transactions.
+    #[error(
+        "the log was truncated to {to}, but the disk has a newer snapshot, {at}: delete the content of dataDir and dataLogDir, except myid, and the member copies everything from the leader"
+    )]
+    TruncationFailed {
+        /// The last transaction to keep.
+        to: Zxid,
+        /// The last transaction on the disk.
+        at: Zxid,
+    },
+    /// The leader announced a snapshot with SNAP, but the snapshot is missing.
+    #[error("the leader announced a snapshot at {zxid}, but did not send it")]
+    MissingSnapshot {
+        /// The snapshot's position.
+        zxid: Zxid,
+    },
+    /// The state in memory is no longer usable. The member does not stop, but reads its disk and
+    /// rejoins the ensemble.
+    #[error("the member must read its disk again: {0}")]
+    ReloadDisk(&'static str),
+    /// A port can't be opened.
+    #[error("can't listen on {port} {address}: {source}")]
+    Listen {
+        /// The purpose of the port.
+        port: &'static str,
+        /// The configured address.
+        address: String,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The TLS configuration is invalid.
+    #[error("TLS: {0}")]
+    Tls(#[from] TlsError),
+    /// The operating system refused a thread, a task or a signal handler.
+    #[error("can't {operation}: {source}")]
+    System {
+        /// The operation, as a verb.
+        operation: &'static str,
+        /// The cause.
+        source: io::Error,
+    },
+    /// This release does not support the configuration.
+    #[error("{0}")]
+    Unsupported(String),
+    /// The engine's thread, or one that it needs, has panicked.
+    #[error("the server's engine has stopped unexpectedly")]
+    EngineStopped,
+}

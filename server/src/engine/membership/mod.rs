@@ -1,0 +1,341 @@
+//! Changes of the ensemble's configuration: parses it, stores it, and moves the ports and
+//! connections. Source: `QuorumPeer.java` processReconfig.
+
+mod observer_masters;
+mod start;
+mod unanswered_links;
+
+pub(super) use start::start_peers;
+
+use super::storage::LogThread;
+use crate::net::peer::{BindAddress, ElectionNet, LeaderLink, LearnerNet, LinkSettings, PeerSink};
+use observer_masters::ObserverMasters;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use tokio::sync::watch;
+use tracing::{error, info, warn};
+use unanswered_links::UnansweredLinks;
+use zk_frontend::Service;
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::jute::Record;
+use zk_protocol::server_list::{Ensemble, HostPort, PeerAddress};
+use zk_protocol::txn::{Txn, TxnEntry};
+use zk_storage::{DynamicConfigFiles, EpochFiles, StorageError};
+use zk_tree::prepare::EnsembleView;
+use zk_tree::{CONFIG_NODE, Database};
+use zk_zab::{Codec, Config, Output, Settings, Zab, ZabState};
+
+/// Offset of the type in an encoded transaction: after session, cxid, zxid and time.
+const OP_OFFSET: usize = 28;
+
+/// The consensus sees transactions as opaque bytes, and parses configurations with these functions.
+pub(super) const CODEC: Codec = Codec {
+    parse_text: |text| Ensemble::parse(text).ok().map(|ensemble| to_zab_config(&ensemble)),
+    parse_proposal,
+};
+
+fn parse_proposal(payload: &[u8]) -> Option<Config> {
+    let op = payload.get(OP_OFFSET..OP_OFFSET + 4)?;
+    if op != OpCode::RECONFIG.0.to_be_bytes() {
+        return None;
+    }
+    let entry = TxnEntry::from_slice(payload).ok()?;
+    let Txn::SetData { data, .. } = entry.txn else {
+        return None;
+    };
+    let ensemble = Ensemble::parse(std::str::from_utf8(&data?).ok()?).ok()?;
+    Some(to_zab_config(&ensemble))
+}
+
+/// The configuration in a tree, if its version is the node's mzxid, as after a server's write. That
+/// excludes a setData, unless its client has predicted the zxid. Source: `ZKDatabase.java`
+/// initConfigInZKDatabase.
+pub(super) fn read_config_node(database: &Database) -> Option<Config> {
+    let node = database.tree.get(CONFIG_NODE)?;
+    let config = (CODEC.parse_text)(std::str::from_utf8(node.data()?).ok()?)?;
+    (config.version == node.stat().mzxid).then_some(config)
+}
+
+pub(super) fn to_zab_config(ensemble: &Ensemble) -> Config {
+    let members = ensemble.members.values();
+    Config {
+        version: Zxid(ensemble.version),
+        membership: ensemble.membership(),
+        text: ensemble.to_string(),
+        leader_addresses: members
+            .map(|member| {
+                let addresses = member.addresses.iter();
+                let addresses = addresses.map(|address| address.quorum().to_string());
+                (member.id, addresses.collect::<Vec<_>>().join("|"))
+            })
+            .collect(),
+    }
+}
+
+/// Can't fail: the text was created from an [`Ensemble`].
+fn parse_ensemble(config: &Config) -> Ensemble {
+    Ensemble::parse(&config.text).unwrap_or_default()
+}
+
+/// The connections to other members, and what is known about the members.
+pub(super) struct Peers {
+    pub(super) election: ElectionNet,
+    pub(super) learners: LearnerNet,
+    /// Each member's quorum port, where learners connect to a leader.
+    quorum_addresses: BTreeMap<ServerId, HostPort>,
+    /// Followers that serve observers.
+    observer_masters: ObserverMasters,
+    pub(super) unanswered_links: UnansweredLinks,
+    /// The active configuration.
+    active: Ensemble,
+    /// The proposed configuration.
+    proposed: Option<Ensemble>,
+    /// A newer configuration that a peer reports as proposed.
+    reported: Option<Ensemble>,
+    files: DynamicConfigFiles,
+    /// The version of the active configuration in `files`. The log thread updates it.
+    stored_version: Arc<AtomicI64>,
+    standalone_enabled: bool,
+    /// Where this member listens for other members.
+    own_address: PeerAddress,
+    /// `quorumListenOnAllIPs`.
+    listen_on_all_ips: bool,
+    link_settings: LinkSettings,
+    sink: PeerSink,
+    /// The runtime of the connections between members.
+    runtime: tokio::runtime::Handle,
+    pub(super) epochs: EpochFiles,
+}
+
+/// Where a member listens whose configured address is `address`.
+fn bind_address(listen_on_all_ips: bool, address: HostPort) -> BindAddress {
+    if listen_on_all_ips {
+        BindAddress::AllAddresses(address.port)
+    } else {
+        BindAddress::Named(address)
+    }
+}
+
+/// Only logs that a file is unwritable, as Java does: ensembles that never change often have their
+/// files in a read-only directory. Other errors stop the member, as for a write to its log.
+fn ignore_if_unwritable(stored: Result<(), StorageError>) -> Result<(), StorageError> {
+    match stored {
+        Err(error) if error.is_unwritable() => {
+            error!(
+                %error,
+                "can't store the configuration, so a restart loses it; set dynamicConfigFile to a path in a writable directory before a reconfig"
+            );
+            Ok(())
+        }
+        stored => stored,
+    }
+}
+
+impl Peers {
+    /// Stores the proposed configuration and adds its members to the peers. `None` deletes it.
+    pub(super) fn store_proposed_config(
+        &mut self,
+        proposed: Option<&Config>,
+        log: &LogThread,
+    ) -> Result<(), StorageError> {
+        match proposed {
+            Some(proposed) => info!(version = %proposed.version, "a new configuration is proposed"),
+            None if self.proposed.is_some() => info!("the proposed configuration was dropped"),
+            None => {}
+        }
+        if proposed.map(|it| it.version.0) < self.proposed.as_ref().map(|it| it.version) {
+            // The old configuration is needed if a snapshot fails to replace its transaction.
+            log.flush()?;
+        }
+        self.proposed = proposed.map(parse_ensemble);
+        self.update_peer_addresses();
+        let files = self.files.clone();
+        let text = proposed.map(|proposed| proposed.text.clone());
+        // The file is durable before the transaction is logged. The next start needs it to know
+        // the quorum.
+        log.run_after_appends(move || ignore_if_unwritable(files.set_proposed(text.as_deref())))
+    }
+
+    /// Adds the members of a proposed configuration that another member reports to the peers.
+    /// `None` removes them.
+    pub(super) fn note_reported_config(&mut self, reported: Option<&Config>) {
+        if let Some(reported) = reported {
+            info!(version = %reported.version, "another member reports a newer configuration, which is not committed");
+        }
+        self.reported = reported.map(parse_ensemble);
+        self.update_peer_addresses();
+    }
+
+    /// Stores a configuration that has become active, updates the peers, and moves this member's
+    /// ports if their addresses have changed.
+    pub(super) fn activate_config(
+        &mut self,
+        config: &Arc<Config>,
+        me: ServerId,
+        service: &Service,
+        client_address: &watch::Sender<Option<HostPort>>,
+        log: &LogThread,
+    ) -> Result<(), StorageError> {
+        info!(version = %config.version, members = ?config.membership.voters(), observers = ?config.membership.observers(), "the configuration is active");
+        {
+            let mut status = service.status.write();
+            status.config_version = config.version.0;
+            status.config_text.clone_from(&config.text);
+        }
+        let obsolete = self.proposed.take_if(|proposed| proposed.version <= config.version.0);
+        let has_no_proposal = self.proposed.is_none();
+        let parsed = obsolete.filter(|proposed| proposed.version == config.version.0);
+        let ensemble = parsed.unwrap_or_else(|| parse_ensemble(config));
+        let own = ensemble.members.get(&me);
+        let has_client_address = own.is_some_and(|own| own.client.is_some());
+        if let Some(own) = own {
+            self.move_ports(own.address());
+            if let Some(client) = &own.client {
+                client_address.send_if_modified(|address| {
+                    let is_new = address.as_ref() != Some(client);
+                    if is_new {
+                        *address = Some(client.clone());
+                    }
+                    is_new
+                });
+                service.status.write().client_port = Some(client.port);
+            }
+        }
+        self.active = ensemble;
+        self.update_peer_addresses();
+        let files = self.files.clone();
+        let (config, stored_version) = (Arc::clone(config), Arc::clone(&self.stored_version));
+        log.run_after_appends(move || {
+            match files.set_active(config.version.0, &config.text, has_client_address) {
+                Ok(true) => {}
+                Ok(false) => {
+                    info!(
+                        "zoo.cfg can't be written and still names the previous configuration file"
+                    );
+                }
+                Err(error) => return ignore_if_unwritable(Err(error)),
+            }
+            stored_version.store(config.version.0, Ordering::Relaxed);
+            if has_no_proposal && let Err(error) = files.set_proposed(None) {
+                warn!(%error, "can't delete the file of the proposed configuration");
+            }
+            Ok(())
+        })
+    }
+
+    pub(super) fn proposed(&self) -> Option<Config> {
+        self.proposed.as_ref().map(to_zab_config)
+    }
+
+    /// The outputs that update the files and peers to the configurations in `settings`. A failure
+    /// of the disk may have discarded such outputs, or their writes.
+    pub(super) fn missed_outputs(&self, settings: &Settings) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        let active = &settings.config;
+        if active.version.0 > self.stored_version.load(Ordering::Relaxed) {
+            outputs.push(Output::ConfigActivated(Arc::new(active.clone())));
+        }
+        if settings.reconfig_enabled {
+            let proposed = settings.proposed_config.clone();
+            let proposed = proposed.filter(|proposed| proposed.version > active.version);
+            outputs.push(Output::ConfigProposed(proposed.map(Arc::new)));
+        }
+        outputs
+    }
+
+    /// The state of the ensemble that a reconfig request is checked against. `None` if this member
+    /// is not a serving leader.
+    pub(super) fn ensemble_view(&self, zab: &Zab, me: ServerId) -> Option<EnsembleView> {
+        let ZabState::Leading { serving: true } = zab.state() else {
+            return None;
+        };
+        let learners = zab.learners().into_iter();
+        let synced = learners
+            .filter(|learner| {
+                learner.synced && learner.role == zk_protocol::server_list::Role::Participant
+            })
+            .map(|learner| learner.id);
+        Some(EnsembleView {
+            ensemble: self.proposed.clone().unwrap_or_else(|| self.active.clone()),
+            in_progress: zab.proposed_config().is_some(),
+            synced: synced.chain([me]).collect(),
+            standalone_enabled: self.standalone_enabled,
+        })
+    }
+
+    /// The members of the active and the proposed configuration. An id may occur twice.
+    pub(super) fn member_ids(&self) -> impl Iterator<Item = ServerId> {
+        let configurations = [&self.active].into_iter().chain(&self.proposed);
+        configurations.flat_map(|ensemble| ensemble.members.keys().copied())
+    }
+
+    /// Starts the connection with the number `link` to the leader, or to a follower that serves
+    /// observers.
+    pub(super) fn connect_to_leader(
+        &mut self,
+        leader: ServerId,
+        observes: bool,
+        link: u64,
+    ) -> LeaderLink {
+        let mut destinations = self.next_destinations(leader, observes);
+        self.unanswered_links.start_attempt(leader, &mut destinations);
+        let sink = Arc::clone(&self.sink);
+        let Some(first) = destinations.first() else {
+            error!(%leader, "the elected leader has no address in this member's configuration");
+            return LeaderLink::without_address(&self.runtime, link, sink);
+        };
+        info!(%leader, at = %first.address, "following");
+        let settings = self.link_settings.clone();
+        LeaderLink::start(&self.runtime, link, destinations, settings, sink)
+    }
+
+    /// Moves the election port and the quorum port to their configured addresses.
+    fn move_ports(&mut self, own: &PeerAddress) {
+        if own.election() != self.own_address.election() {
+            let bind = bind_address(self.listen_on_all_ips, own.election());
+            self.election.rebind(own.election().to_string(), bind);
+        }
+        if own.quorum() != self.own_address.quorum() {
+            let bind = bind_address(self.listen_on_all_ips, own.quorum());
+            self.learners.rebind(&self.runtime, bind);
+        }
+        self.own_address = own.clone();
+    }
+
+    /// Sets the members that this one may connect to: those of the active, proposed and reported
+    /// configurations.
+    fn update_peer_addresses(&mut self) {
+        let mut election: BTreeMap<ServerId, HostPort> = BTreeMap::new();
+        self.quorum_addresses.clear();
+        // The active configuration is last, because its addresses take precedence.
+        let all = self.reported.iter().chain(&self.proposed).chain([&self.active]);
+        for member in all.flat_map(|ensemble| ensemble.members.values()) {
+            election.insert(member.id, member.address().election());
+            self.quorum_addresses.insert(member.id, member.address().quorum());
+        }
+        if let Some(tls) = self.link_settings.security.tls() {
+            let hosts = election.values().map(|address| address.host.clone());
+            tls.set_hosts(hosts.chain([self.own_address.host.clone()]).collect());
+        }
+        self.election.set_peers(&election);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zk_protocol::ids::WallMs;
+
+    #[test]
+    fn the_configuration_node_counts_only_if_its_version_is_its_mzxid() {
+        let text = "server.1=127.0.0.1:2888:3888:participant\nversion=100000003";
+        let mut database = Database::new();
+        assert!(read_config_node(&database).is_none_or(|config| config.version == Zxid::ZERO));
+        database.set_config(text.as_bytes(), Zxid(0x1_0000_0003), WallMs(1));
+        assert_eq!(read_config_node(&database).unwrap().text, text);
+        database.set_config(text.as_bytes(), Zxid(0x1_0000_0004), WallMs(1));
+        assert_eq!(read_config_node(&database), None);
+    }
+}

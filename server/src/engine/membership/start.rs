@@ -1,0 +1,115 @@
+//! Opens the election port and the quorum port when a member starts.
+
+use super::{ObserverMasters, Peers, bind_address};
+use crate::engine::{EngineError, settings};
+use crate::net::peer::{
+    ElectionNet, LearnerNet, LearnerSettings, LinkSettings, PeerSecurity, PeerSink, ReadAhead,
+    listen,
+};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+use tracing::info;
+use zk_config::ServerConfig;
+use zk_protocol::ids::ServerId;
+use zk_storage::{DynamicConfigFiles, EpochFiles, SnapshotDir};
+
+/// The limit for the data of a packet between members is never smaller, whatever `jute.maxbuffer`
+/// is: a transaction that was accepted once must never be refused later (ZOOKEEPER-4306).
+const PACKET_LIMIT_BYTES_MIN: usize = 64 << 20;
+
+/// Opens the ports for other members. Its caller's runtime serves their connections.
+pub(crate) async fn start_peers(
+    config: ServerConfig,
+    me: ServerId,
+    epochs: EpochFiles,
+    snapshots: SnapshotDir,
+    sink: PeerSink,
+    security: PeerSecurity,
+) -> Result<Peers, EngineError> {
+    let own = config
+        .own
+        .as_ref()
+        .ok_or_else(|| {
+            EngineError::Unsupported(format!("server.{me} is not in the configuration"))
+        })?
+        .address()
+        .clone();
+    let bind = |address| bind_address(config.quorum.listen_on_all_ips, address);
+    let dial_timeout = Duration::from_millis(config.quorum.cnx_timeout_ms.into());
+    let tick_ms = u64::try_from(config.tick_time_ms).unwrap_or(1);
+    let connect_ticks =
+        u64::try_from(config.quorum.connect_to_learner_master_limit_ticks).unwrap_or(1);
+    let handshake_timeout = Duration::from_millis(tick_ms * connect_ticks);
+    let init_ticks = u64::try_from(config.quorum.init_limit_ticks).unwrap_or(1);
+    // Replacing invalid UTF-8 can triple a request, and its `auth` entries add up to 16 MiB.
+    let data_max =
+        PACKET_LIMIT_BYTES_MIN.max(config.client.jute_buffer_bytes_max.saturating_mul(4));
+
+    let election_bind = bind(own.election());
+    let election = ElectionNet::start(
+        me,
+        own.election().to_string(),
+        &election_bind,
+        [],
+        dial_timeout,
+        security.clone(),
+        Arc::clone(&sink),
+    )
+    .await
+    .map_err(|source| EngineError::Listen {
+        port: "the election port",
+        address: election_bind.to_string(),
+        source,
+    })?;
+    let quorum_bind = bind(own.quorum());
+    let listener = listen(&quorum_bind).await.map_err(|source| EngineError::Listen {
+        port: "the quorum port",
+        address: quorum_bind.to_string(),
+        source,
+    })?;
+    info!(election = %election_bind, quorum = %quorum_bind, "listening for members");
+    let keyed_passwords = settings::keyed_passwords_delay_ms(&config).is_some();
+    let learner_settings = LearnerSettings {
+        handshake_timeout,
+        data_max,
+        queue_bytes_max: settings::learner_queue_bytes_max(&config),
+        keyed_passwords,
+    };
+    let learners =
+        LearnerNet::start(listener, learner_settings, security.clone(), Arc::clone(&sink));
+    let mut peers = Peers {
+        election,
+        learners,
+        quorum_addresses: BTreeMap::new(),
+        observer_masters: ObserverMasters::new(&config.quorum),
+        unanswered_links: Default::default(),
+        active: config.ensemble.clone(),
+        proposed: config.ensemble_next.clone(),
+        reported: None,
+        files: DynamicConfigFiles::new(config.dynamic.clone(), config.file.clone()),
+        stored_version: Arc::new(config.ensemble.version.into()),
+        standalone_enabled: config.standalone_enabled,
+        own_address: own,
+        listen_on_all_ips: config.quorum.listen_on_all_ips,
+        link_settings: LinkSettings {
+            security,
+            dial_timeout,
+            total_dial_timeout: handshake_timeout,
+            data_max,
+            read_ahead: ReadAhead::default(),
+            extended_types: config.container.extended_types_enabled,
+            snapshots,
+            init_limit: Duration::from_millis(tick_ms * init_ticks),
+            keyed_passwords,
+        },
+        sink,
+        runtime: Handle::current(),
+        epochs,
+    };
+    // Includes the members of a configuration that was proposed before a restart: the quorum may
+    // need them.
+    peers.update_peer_addresses();
+    Ok(peers)
+}

@@ -1,0 +1,842 @@
+//! Tests of an engine with real connections to other members, whose messages the tests send.
+
+use super::maintenance::Query;
+use super::membership::read_config_node;
+use super::start::prepare;
+use super::{EngineError, EngineEvent};
+use crate::engine::run_loop::Engine;
+use crate::net::peer::{Destination, LeaderLink, LinkSettings, PeerEvent, PeerSink};
+use crate::net::peer::{LearnerNet, LearnerSettings, PeerSecurity, ReadAhead};
+use harness::free_ports;
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::path::Path;
+use std::sync::{Arc, mpsc};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::Semaphore;
+use zk_config::ServerConfig;
+use zk_frontend::test_client::{Client, create, sync};
+use zk_frontend::{CloseReason, MemberState, Service, WriteRequest};
+use zk_protocol::client::change::ReconfigRequest;
+use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
+use zk_protocol::jute::Record;
+use zk_protocol::server_list::HostPort;
+use zk_protocol::server_list::Role;
+use zk_protocol::txn::{Request, Txn, TxnEntry, TxnHeader};
+use zk_storage::{Directories, SnapshotDir, SnapshotOptions, StorageError};
+use zk_tree::prepare::ENDING_TIMEOUT_MS;
+use zk_zab::wire::{FromLeader, FromLearner, Hello};
+use zk_zab::{Batch, Entry, LeaderMessage, LearnerConn, LearnerMessage};
+use zk_zab::{Notification, PeerState, Vote};
+
+const PATIENCE: Duration = Duration::from_secs(30);
+const DATA_MAX: usize = 1 << 20;
+/// The member under test.
+const ME: ServerId = ServerId(3);
+/// A learner with this id connects like Apache's server. It has no vote.
+const APACHE: ServerId = ServerId(9);
+
+struct Member {
+    service: Arc<Service>,
+    events: mpsc::Sender<EngineEvent>,
+    engine: Option<JoinHandle<Result<(), EngineError>>>,
+    /// The port that learners connect to: the quorum port of a leader, the observer master port of
+    /// a follower.
+    learner_port: u16,
+    _dir: tempfile::TempDir,
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        // The engine must end before its directory is deleted.
+        if let (Ok(()), Some(engine)) =
+            (self.events.send(EngineEvent::Shutdown), self.engine.take())
+        {
+            let _failed_already = engine.join();
+        }
+    }
+}
+
+/// Receives the events of the test's connection to the member.
+fn event_channel() -> (PeerSink, mpsc::Receiver<PeerEvent>) {
+    let (sender, events) = mpsc::channel();
+    let sink: PeerSink = Arc::new(move |event| {
+        let _test_ended = sender.send(event);
+    });
+    (sink, events)
+}
+
+fn config(dir: &Path, ports: &[u16], more: &[(&str, &str)]) -> ServerConfig {
+    let mut settings = [
+        ("dataDir", dir.display().to_string()),
+        ("tickTime", "60000".to_owned()),
+        ("initLimit", "10".to_owned()),
+        ("syncLimit", "10".to_owned()),
+        ("observerMasterPort", ports[6].to_string()),
+    ]
+    .map(|(key, value)| (key.to_owned(), value))
+    .to_vec();
+    settings.extend(more.iter().map(|&(key, value)| (key.into(), value.into())));
+    for (id, ports) in (1..=3).zip(ports.chunks(2)) {
+        let address = format!("127.0.0.1:{}:{}", ports[0], ports[1]);
+        settings.push((format!("server.{id}"), address));
+    }
+    let mut config = ServerConfig::without_file(&settings).unwrap();
+    config.server_id = Some(ME);
+    config.own = config.ensemble.members.get(&ME).cloned();
+    config
+}
+
+impl Member {
+    /// Starts one of three members. The two others have elected `leader`, or vote for it.
+    async fn start(leader: ServerId, ports: &[u16], settings: &[(&str, &str)]) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let config = config(dir.path(), ports, settings);
+        let (events, receiver) = mpsc::channel();
+        let prepared = prepare(&config, &events, &Handle::current()).await;
+        let prepared = prepared.unwrap();
+        let service = Arc::clone(&prepared.service);
+        service.set_consensus(prepared.inbox.clone());
+        for from in [1, 2].map(ServerId) {
+            let state = match leader {
+                ME => PeerState::Looking,
+                leader if leader == from => PeerState::Leading,
+                _ => PeerState::Following,
+            };
+            let notification = Notification {
+                state,
+                vote: Vote { leader, zxid: Zxid::ZERO, peer_epoch: Epoch(0), round: 1 },
+                config_text: String::new(),
+                proposed_text: String::new(),
+            };
+            let event = PeerEvent::Notification { from, notification, permit: None };
+            events.send(EngineEvent::Peer(event.into())).unwrap();
+        }
+        let engine = thread::spawn(move || (prepared.build_engine)().run(&receiver));
+        Member {
+            service,
+            events,
+            engine: Some(engine),
+            learner_port: ports[if leader == ME { 4 } else { 6 }],
+            _dir: dir,
+        }
+    }
+
+    /// Starts a leader and its two followers.
+    async fn leading() -> (Self, [Learner; 2]) {
+        Self::leading_with(&[]).await
+    }
+
+    async fn leading_with(settings: &[(&str, &str)]) -> (Self, [Learner; 2]) {
+        let member = Self::start(ME, &free_ports(7), settings).await;
+        let learners = [1, 2].map(|id| Learner::join(&member, ServerId(id), Role::Participant));
+        (member, learners)
+    }
+
+    /// Starts a follower of the first member.
+    async fn following() -> (Self, Leader) {
+        Self::following_with(None).await
+    }
+
+    /// Starts a follower of the first member, which synchronises it with this transaction.
+    async fn following_with(entry: Option<TxnEntry<'_>>) -> (Self, Leader) {
+        let ports = free_ports(7);
+        let port = tokio::net::TcpListener::bind(("127.0.0.1", ports[0])).await;
+        let (sink, events) = event_channel();
+        let settings = LearnerSettings {
+            keyed_passwords: true,
+            handshake_timeout: PATIENCE,
+            data_max: DATA_MAX,
+            queue_bytes_max: usize::MAX,
+        };
+        let net = LearnerNet::start(port.unwrap(), settings, PeerSecurity::plain(), sink);
+        net.set_leading(true);
+        let member = Self::start(ServerId(1), &ports, &[]).await;
+        let mut leader = Leader { net, events, unread: VecDeque::new(), conn: LearnerConn(0) };
+        let is_zab = |message: &FromLearner| matches!(message, FromLearner::Zab(_)).then_some(());
+        let mut history = vec![LeaderMessage::Diff {
+            zxid: entry.as_ref().map_or(Zxid::ZERO, |entry| entry.header.zxid),
+        }];
+        if let Some(entry) = entry {
+            let zxid = entry.header.zxid;
+            let payload = entry.to_vec().into();
+            history.push(LeaderMessage::Proposals(Entry { zxid, payload }.into()));
+            history.push(LeaderMessage::Commit { zxid });
+        }
+        history
+            .push(LeaderMessage::NewLeader { zxid: Epoch(1).start(), config_text: String::new() });
+        for answer in [
+            vec![LeaderMessage::Info { epoch: Epoch(1), is_cumulative: true }],
+            history,
+            vec![LeaderMessage::UpToDate],
+        ] {
+            leader.receive(is_zab);
+            for message in answer {
+                leader.send(FromLeader::Zab(message));
+            }
+        }
+        (member, leader)
+    }
+
+    fn wait_for(&self, what: &str, done: impl Fn(&Service) -> bool) {
+        let deadline = Instant::now() + PATIENCE;
+        while !done(&self.service) {
+            assert!(Instant::now() < deadline, "timed out waiting for {what}");
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+
+    /// Runs `query` on the engine, after all earlier events.
+    fn query<T: Send + 'static>(&self, query: impl FnOnce(&Engine) -> T + Send + 'static) -> T {
+        let (sender, result) = mpsc::channel();
+        let query = Query(Box::new(move |engine| drop(sender.send(query(engine)))));
+        self.events.send(EngineEvent::Query(query)).unwrap();
+        result.recv_timeout(PATIENCE).unwrap()
+    }
+
+    /// Connects a client to the leader, with a new session.
+    fn client(&self, learners: &[Learner; 2]) -> Client {
+        let client = Client::connect(&self.service, SessionId(0));
+        for learner in learners {
+            learner.ack(learner.next_proposal().0);
+        }
+        client.await_replies(1);
+        client
+    }
+}
+
+/// The leader of the member under test.
+struct Leader {
+    net: LearnerNet,
+    events: mpsc::Receiver<PeerEvent>,
+    unread: VecDeque<FromLearner>,
+    conn: LearnerConn,
+}
+
+impl Leader {
+    fn send(&self, message: FromLeader) {
+        self.net.queue(self.conn, message, 0);
+        self.net.flush();
+    }
+
+    /// Waits for a message for which `select` returns something, and skips others.
+    fn receive<T>(&mut self, select: impl Fn(&FromLearner) -> Option<T>) -> T {
+        loop {
+            while let Some(message) = self.unread.pop_front() {
+                if let Some(found) = select(&message) {
+                    return found;
+                }
+            }
+            let event = self.events.recv_timeout(PATIENCE);
+            match event.expect("a message from the member") {
+                PeerEvent::FromLearner { conn, messages } => {
+                    self.conn = conn;
+                    self.unread.extend(messages);
+                }
+                PeerEvent::LearnerDisconnected { .. } => panic!("the member disconnected"),
+                _ => {}
+            }
+        }
+    }
+}
+
+/// A learner of the member under test.
+struct Learner {
+    link: LeaderLink,
+    events: mpsc::Receiver<PeerEvent>,
+    unread: RefCell<VecDeque<FromLeader>>,
+    /// For a snapshot of the leader.
+    _dir: tempfile::TempDir,
+}
+
+impl Learner {
+    /// Connects, and continues up to ACKEPOCH. Without `last_logged`, it has an empty disk.
+    fn connect(member: &Member, id: ServerId, role: Role, last_logged: Option<Zxid>) -> Self {
+        let (sink, events) = event_channel();
+        let dir = tempfile::tempdir().unwrap();
+        let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
+        let settings = LinkSettings {
+            // Otherwise the leader would propose the key.
+            keyed_passwords: false,
+            security: PeerSecurity::plain(),
+            dial_timeout: PATIENCE,
+            total_dial_timeout: PATIENCE,
+            data_max: DATA_MAX,
+            read_ahead: ReadAhead::default(),
+            extended_types: false,
+            snapshots: SnapshotDir::new(&directories, SnapshotOptions::default()),
+            init_limit: PATIENCE,
+        };
+        let destination = Destination {
+            address: HostPort::new("127.0.0.1", member.learner_port),
+            recent_ip: None,
+            delay: Duration::ZERO,
+        };
+        let runtime = Handle::current();
+        let link = LeaderLink::start(&runtime, 1, vec![destination], settings, sink);
+        let learner = Learner { link, events, unread: RefCell::default(), _dir: dir };
+        let connected = learner.events.recv_timeout(PATIENCE);
+        assert!(matches!(connected, Ok(PeerEvent::LeaderConnected { .. })));
+        learner.send_zab(LearnerMessage::Info {
+            id,
+            role,
+            accepted_epoch: Epoch(0),
+            config_version: 0,
+            is_cumulative: id != APACHE,
+        });
+        learner.receive_zab(|message| matches!(message, LeaderMessage::Info { .. }).then_some(()));
+        learner.send_zab(LearnerMessage::AckEpoch { last_logged, current_epoch: Some(Epoch(0)) });
+        learner
+    }
+
+    /// Connects, and waits until it is synchronised.
+    fn join(member: &Member, id: ServerId, role: Role) -> Self {
+        let learner = Learner::connect(member, id, role, Some(Zxid::ZERO));
+        let epoch = learner.receive_zab(|message| match message {
+            LeaderMessage::NewLeader { zxid, .. } => Some(*zxid),
+            _ => None,
+        });
+        learner.ack(epoch);
+        learner.receive_zab(|message| matches!(message, LeaderMessage::UpToDate).then_some(()));
+        learner
+    }
+
+    fn send_zab(&self, message: LearnerMessage) {
+        self.send(FromLearner::Zab(message));
+    }
+
+    fn send(&self, message: FromLearner) {
+        self.link.queue(message);
+        self.link.flush();
+    }
+
+    fn ack(&self, zxid: Zxid) {
+        self.send_zab(LearnerMessage::Ack { zxid });
+    }
+
+    /// Forwards a client's request.
+    fn forward(&self, session: SessionId, (xid, op, body): (i32, OpCode, Vec<u8>)) {
+        self.send(FromLearner::Request {
+            session,
+            cxid: Xid(xid),
+            op,
+            body: body.into(),
+            auth: Arc::from([]),
+        });
+    }
+
+    /// Waits for the message of the next packet, and skips pings.
+    fn next(&self) -> FromLeader {
+        let is_ping =
+            |message: &FromLeader| matches!(message, FromLeader::Zab(LeaderMessage::Ping { .. }));
+        loop {
+            if let Some(message) = self.unread.borrow_mut().pop_front() {
+                return message;
+            }
+            match self.events.recv_timeout(PATIENCE).expect("a message from the leader") {
+                PeerEvent::FromLeader { messages, .. } => {
+                    let mut unread = self.unread.borrow_mut();
+                    for message in messages.into_iter().filter(|message| !is_ping(message)) {
+                        message
+                            .encode(|packet| unread.push_back(FromLeader::decode(packet).unwrap()));
+                    }
+                }
+                PeerEvent::LeaderDisconnected { reason, .. } => {
+                    panic!("the leader disconnected: {reason}")
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Waits for the next message, and skips commits.
+    fn next_after_commits(&self) -> FromLeader {
+        loop {
+            match self.next() {
+                FromLeader::Zab(LeaderMessage::Commit { .. }) => {}
+                message => return message,
+            }
+        }
+    }
+
+    /// Waits for a message of the consensus for which `select` returns something, and skips others.
+    fn receive_zab<T>(&self, select: impl Fn(&LeaderMessage) -> Option<T>) -> T {
+        loop {
+            if let FromLeader::Zab(message) = self.next()
+                && let Some(found) = select(&message)
+            {
+                return found;
+            }
+        }
+    }
+
+    /// Waits for a proposal. Returns its zxid and cxid.
+    fn next_proposal(&self) -> (Zxid, i32) {
+        let header = self.next_transaction().header;
+        (header.zxid, header.cxid.0)
+    }
+
+    fn next_transaction(&self) -> TxnEntry<'static> {
+        self.receive_zab(|message| match message {
+            LeaderMessage::Proposals(batch) => Some(only_proposal(batch)),
+            _ => None,
+        })
+    }
+}
+
+/// The transaction of a single PROPOSAL.
+fn only_proposal(batch: &Batch) -> TxnEntry<'static> {
+    assert_eq!(batch.count(), 1);
+    TxnEntry::from_slice(batch.payloads().next().unwrap().1).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_does_not_serve_yet_sends_its_proposed_configuration_in_a_snapshot() {
+    let leader = Member::start(ME, &free_ports(7), &[("reconfigEnabled", "true")]).await;
+    let connect = |id, end| Learner::connect(&leader, ServerId(id), Role::Participant, end);
+    let (_voter, empty) = (connect(1, Some(Zxid::ZERO)), connect(2, None));
+    let snapshot = loop {
+        let event = empty.events.recv_timeout(PATIENCE).expect("a snapshot");
+        if let PeerEvent::SnapshotReceived { snapshot, .. } = event {
+            break snapshot;
+        }
+    };
+    assert_eq!(leader.service.serving(), None);
+    let config = read_config_node(&snapshot.database).unwrap();
+    assert_eq!(config.version, Epoch(1).start());
+    assert_eq!(config.membership.voters().len(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_second_of_two_reconfigurations_that_arrive_together_is_refused() {
+    let settings = [("reconfigEnabled", "true"), ("skipACL", "yes")];
+    let (leader, learners) = Member::leading_with(&settings).await;
+    let client = leader.client(&learners);
+    let remove = |id: i32| {
+        let request = ReconfigRequest {
+            joining_servers: None,
+            leaving_servers: Some(id.to_string()),
+            new_members: None,
+            current_config_id: -1,
+        };
+        (id, OpCode::RECONFIG, request.to_vec())
+    };
+    client.send(&[remove(1), remove(2)]);
+    assert_eq!(learners[0].next_transaction().header.op, OpCode::RECONFIG);
+    let err = ErrorCode::RECONFIG_IN_PROGRESS;
+    assert_eq!(learners[0].next_transaction().txn, Txn::Error { err });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_shuts_down_repeats_no_vote_on_a_new_election_connection() {
+    let ports = free_ports(7);
+    drop(Member::start(ME, &ports, &[]).await);
+    // The member's tasks still run, and still try to reach the first member.
+    let listener = std::net::TcpListener::bind(("127.0.0.1", ports[1])).unwrap();
+    let (mut stream, _) = listener.accept().unwrap();
+    let mut received = Vec::new();
+    while Hello::decode(&received).unwrap().is_none() {
+        let mut byte = [0];
+        stream.read_exact(&mut byte).unwrap();
+        received.extend(byte);
+    }
+    let silence = Duration::from_millis(200);
+    stream.set_read_timeout(Some(silence)).unwrap();
+    assert!(stream.read(&mut [0]).is_err());
+}
+
+#[test]
+fn members_are_served_while_all_client_threads_are_busy() {
+    let runtime = || {
+        let mut builder = Builder::new_multi_thread();
+        builder.worker_threads(1).enable_all().build().unwrap()
+    };
+    let (clients, peers) = (runtime(), runtime());
+    let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports(7));
+    let config = config(dir.path(), &ports, &[]);
+    let (events, _received) = mpsc::channel();
+    let prepared = clients.block_on(prepare(&config, &events, peers.handle()));
+    let _member = prepared.unwrap();
+    let (_dropped_at_end, test_end) = mpsc::channel::<()>();
+    let (started, is_busy) = mpsc::channel();
+    clients.spawn(async move {
+        started.send(()).unwrap();
+        let _test_ended = test_end.recv();
+    });
+    is_busy.recv().unwrap();
+    let mut stream = TcpStream::connect(("127.0.0.1", ports[5])).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    let hello = Hello { id: ServerId(1), addresses: format!("127.0.0.1:{}", ports[1]) };
+    stream.write_all(&hello.encode()).unwrap();
+    // A member with a larger id closes the connection and dials back.
+    assert_eq!(stream.read(&mut [0]).unwrap(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
+    let (leader, learners) = Member::leading().await;
+    let client = leader.client(&learners);
+    let session = leader.client(&learners).session();
+    client.send(&[create(1, "/before")]);
+    let [one, two] = learners;
+    let (before, _) = one.next_proposal();
+    leader.events.send(EngineEvent::HandOver).unwrap();
+    client.send(&[create(2, "/meanwhile"), sync(3)]);
+    one.forward(SessionId(77), create(4, "/elsewhere"));
+    one.forward(SessionId(77), sync(5));
+    one.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
+    // Without the second follower, no member can take over.
+    drop(two);
+    leader.wait_for("a learner to be removed", |service| service.status.read().learners.len() == 1);
+    one.ack(before);
+    let (mut numbers, mut answers) = (Vec::new(), Vec::new());
+    while numbers.len() < 2 || answers.len() < 2 {
+        match one.next() {
+            FromLeader::Zab(LeaderMessage::Proposals(batch)) => {
+                let header = only_proposal(&batch).header;
+                numbers.push(header.cxid.0);
+                one.ack(header.zxid);
+            }
+            FromLeader::Zab(_) => {}
+            answer => answers.push(answer),
+        }
+    }
+    numbers.sort_unstable();
+    assert_eq!(numbers, [2, 4]);
+    let valid = true;
+    let revalidated = FromLeader::Revalidated { session, valid };
+    assert!(answers.contains(&revalidated) && answers.contains(&FromLeader::Sync));
+    let replies = client.await_replies(3);
+    assert_eq!(replies, [1, 2, 3].map(|xid| (xid, ErrorCode::OK)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sync_is_answered_after_earlier_writes_and_before_later_ones() {
+    let (leader, learners) = Member::leading().await;
+    let client = leader.client(&learners);
+    let requests =
+        |at: &str| [create(1, &format!("/{at}-1")), sync(2), create(3, &format!("/{at}-2"))];
+    client.send(&requests("leader"));
+    let [one, two] = &learners;
+    one.next_proposal();
+    one.next_proposal();
+    for request in requests("learner") {
+        one.forward(SessionId(77), request);
+    }
+    let (third, _) = one.next_proposal();
+    let (last, _) = one.next_proposal();
+    // This commits all of them at once.
+    one.ack(last);
+    two.ack(last);
+    let replies = client.await_replies(3);
+    assert_eq!(replies, [1, 2, 3].map(|xid| (xid, ErrorCode::OK)));
+    let commit = |zxid| FromLeader::Zab(LeaderMessage::Commit { zxid });
+    // A commit may cover earlier transactions, too.
+    let mut order = vec![one.next()];
+    while order.last() != Some(&commit(last)) {
+        order.push(one.next());
+    }
+    let end = [commit(third), FromLeader::Sync, commit(last)];
+    assert!(order.ends_with(&end), "{order:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_learns_that_a_session_moved_before_the_new_connection_changes_anything() {
+    let (leader, learners) = Member::leading().await;
+    let client = leader.client(&learners);
+    let session = client.session();
+    let [one, two] = &learners;
+    let moved = FromLeader::SessionMoved { session };
+    let valid = true;
+    let revalidated = FromLeader::Revalidated { session, valid };
+    let revalidate = FromLearner::Revalidate { session, timeout_ms: 30_000 };
+    one.send(revalidate.clone());
+    assert_eq!(one.next_after_commits(), revalidated);
+    assert_eq!(client.closed(), Some(CloseReason::SessionMoved));
+    two.send(revalidate);
+    assert_eq!(two.next_after_commits(), revalidated);
+    two.forward(session, create(1, "/a"));
+    assert_eq!(one.next(), moved);
+    assert_eq!(one.next_proposal().1, 1);
+    let client = Client::connect(&leader.service, session);
+    assert_eq!(client.await_replies(1).len(), 1);
+    client.send(&[create(1, "/b")]);
+    two.next_proposal();
+    assert_eq!(two.next(), moved);
+    let (last, xid) = two.next_proposal();
+    assert_eq!(xid, 1);
+    two.ack(last);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_apaches_revalidations_wait_behind_that_of_a_closing_session() {
+    let (leader, learners) = Member::leading().await;
+    let clients = [(); 3].map(|()| leader.client(&learners));
+    let [first, second, live] = clients.each_ref().map(Client::session);
+    let apache = Learner::join(&leader, APACHE, Role::Participant);
+    let ours = &learners[0];
+    let closes = [0, 1].map(|index| {
+        clients[index].send(&[(1, OpCode::CLOSE_SESSION, Vec::new())]);
+        ours.next_proposal().0
+    });
+    let ask = |learner: &Learner| {
+        for session in [first, second, live] {
+            let timeout_ms = 30_000;
+            learner.send(FromLearner::Revalidate { session, timeout_ms });
+        }
+    };
+    let answer = |learner: &Learner| loop {
+        if let FromLeader::Revalidated { session, valid } = learner.next() {
+            return (session, valid);
+        }
+    };
+    ask(ours);
+    assert_eq!(answer(ours), (live, true));
+    ask(&apache);
+    // The proposal of this write shows that the leader has read the revalidations.
+    apache.forward(SessionId(77), create(1, "/later"));
+    // Only the answer waits. A later move could take the session from a newer connection.
+    assert_eq!(ours.next_after_commits(), FromLeader::SessionMoved { session: live });
+    let (last, _) = ours.next_proposal();
+    for (zxid, session) in closes.into_iter().zip([first, second]) {
+        ours.ack(zxid);
+        assert_eq!(answer(&apache), (session, false));
+    }
+    assert_eq!(answer(&apache), (live, true));
+    ours.ack(last);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_followers_large_write_releases_its_permit_once_a_later_sync_returns() {
+    let (follower, mut leader) = Member::following().await;
+    follower.wait_for("the service", |service| service.serving().is_some());
+    let permits = Arc::new(Semaphore::new(1));
+    let (xid, op, body) = create(1, "/large");
+    let request = WriteRequest {
+        conn: ConnId(1),
+        number: 1,
+        request: Request {
+            session: SessionId(77),
+            xid: Xid(xid),
+            op,
+            body: body.into(),
+            auth: Arc::from([]),
+        },
+        permit: Arc::clone(&permits).try_acquire_owned().ok(),
+    };
+    follower.events.send(EngineEvent::Submit(vec![request].into())).unwrap();
+    for expected in [OpCode::CREATE, OpCode::SYNC] {
+        let forwarded = leader.receive(|message| match message {
+            FromLearner::Request { op, .. } => Some(*op),
+            _ => None,
+        });
+        assert_eq!(forwarded, expected);
+    }
+    assert_eq!(permits.available_permits(), 0);
+    leader.send(FromLeader::Sync);
+    follower.wait_for("the permit", |_| permits.available_permits() == 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_notices_sessions_that_move_between_its_observers() {
+    let session = SessionId(77);
+    let creation = session_creation(session, 30_000);
+    let (follower, mut leader) = Member::following_with(Some(creation)).await;
+    let observers = [4, 5].map(|id| Learner::join(&follower, ServerId(id), Role::Observer));
+    let [one, two] = &observers;
+    one.forward(session, (0, OpCode::CREATE_SESSION, vec![0; 4]));
+    let revalidate = FromLearner::Revalidate { session, timeout_ms: 30_000 };
+    two.send(revalidate.clone());
+    leader.receive(|message| (*message == revalidate).then_some(()));
+    let valid = true;
+    let revalidated = FromLeader::Revalidated { session, valid };
+    leader.send(revalidated.clone());
+    let moved = FromLeader::SessionMoved { session };
+    assert_eq!((one.next(), two.next()), (moved.clone(), revalidated.clone()));
+    // The leader can't tell the observers apart, and would process requests sent before the move.
+    let assert_dropped = |leader: &mut Leader, former: &Learner| {
+        former.forward(session, create(1, "/late"));
+        former.forward(session, (2, OpCode::SYNC, Vec::new()));
+        let forwarded = leader.receive(|message| match message {
+            FromLearner::Request { op, .. } if *op != OpCode::CREATE_SESSION => Some(*op),
+            _ => None,
+        });
+        assert_eq!(forwarded, OpCode::SYNC);
+    };
+    assert_dropped(&mut leader, one);
+
+    // The session moves to the follower itself, and loses that connection too.
+    let client = Client::connect(&follower.service, session);
+    leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
+    leader.send(revalidated);
+    assert_eq!(two.next(), moved);
+    drop(client);
+    assert_dropped(&mut leader, two);
+}
+
+fn session_creation(session: SessionId, timeout_ms: i32) -> TxnEntry<'static> {
+    TxnEntry {
+        header: TxnHeader {
+            client_id: session,
+            cxid: Xid(0),
+            zxid: Zxid(1),
+            time: WallMs(1),
+            op: OpCode::CREATE_SESSION,
+        },
+        txn: Txn::CreateSession { timeout_ms },
+        digest: None,
+    }
+}
+
+fn large_write(zxid: Zxid) -> TxnEntry<'static> {
+    let mut entry = session_creation(SessionId(77), 0);
+    (entry.header.zxid, entry.header.op) = (zxid, OpCode::SET_DATA);
+    entry.txn = Txn::SetData { path: "/".into(), data: Some(vec![0; DATA_MAX].into()), version: 1 };
+    entry
+}
+
+/// Apache's leader does not know that the session is closing.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_asks_its_leader_to_finish_closing_a_session() {
+    let session = SessionId(77);
+    let closing = session_creation(session, ENDING_TIMEOUT_MS);
+    let (_follower, mut leader) = Member::following_with(Some(closing)).await;
+    let request = leader.receive(|message| match message {
+        FromLearner::Request { session, op, .. } => Some((*session, *op)),
+        _ => None,
+    });
+    assert_eq!(request, (session, OpCode::CLOSE_SESSION));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stopped_answering() {
+    const TIMEOUT_MS: i32 = 4_000;
+    let dir = tempfile::tempdir().unwrap();
+    let config = config(dir.path(), &free_ports(7), &[]);
+    let (events, _received) = mpsc::channel();
+    let prepared = prepare(&config, &events, &Handle::current()).await;
+    let mut engine = (prepared.unwrap().build_engine)();
+    let session = SessionId(77);
+    engine.service.apply(&[session_creation(session, TIMEOUT_MS)]);
+    let start_ms = engine.clock.now_ms();
+    engine.sessions.track_all(&engine.mode);
+    let earliest_ms = start_ms + engine.sessions.lease_length_ms() + i64::from(TIMEOUT_MS);
+    let tracker = engine.sessions.tracker_mut();
+    assert_eq!(tracker.expired(earliest_ms - 1), []);
+    let two_ticks_ms = 2 * i64::from(config.tick_time_ms);
+    assert_eq!(tracker.expired(earliest_ms + two_ticks_ms), [session]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_silent_observer_does_not_end_the_leaders_lease() {
+    check_silent_observer(Some(0), 0).await;
+    check_silent_observer(None, 1_000_000 + i64::from(i32::MIN)).await;
+}
+
+async fn check_silent_observer(earlier_ping: Option<i64>, reported_stamp: i64) {
+    let (follower, mut its_leader) = Member::following().await;
+    let observer = Learner::join(&follower, ServerId(4), Role::Observer);
+    let (leader, learners) = Member::leading().await;
+    let answer_ping = |leader: &mut Leader, stamp| {
+        leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp }));
+        leader.receive(|it| matches!(it, FromLearner::Ping { .. }).then(|| it.clone()))
+    };
+    if let Some(stamp) = earlier_ping {
+        answer_ping(&mut its_leader, stamp);
+    }
+    observer.forward(SessionId(77), (0, OpCode::CREATE_SESSION, vec![0; 4]));
+    its_leader.receive(|it| matches!(it, FromLearner::Request { .. }).then_some(()));
+    let report = answer_ping(&mut its_leader, 1_000_000);
+    assert!(matches!(report, FromLearner::Ping { stamp, .. } if stamp == reported_stamp));
+    let lease_end = leader.service.answer_deadline();
+    leader.wait_for("a longer lease", |service| {
+        learners[0].send(report.clone());
+        service.answer_deadline() > lease_end
+    });
+}
+
+/// The leader can't know how long the acknowledgement has waited.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping() {
+    let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
+    let leader = Member::start(ME, &free_ports(7), &settings).await;
+    leader.wait_for("the election", |service| service.status.read().state == MemberState::Leading);
+    thread::sleep(Duration::from_secs(2));
+    let learner = Learner::join(&leader, ServerId(1), Role::Participant);
+    let refusal = || Client::connect(&leader.service, SessionId(0)).closed();
+    assert!(leader.service.serving().is_some());
+    assert_eq!(refusal(), Some(CloseReason::NotServing));
+    learner.send(FromLearner::Ping { stamp: i64::MAX, touched: Vec::new() });
+    leader.wait_for("the lease", |_| refusal().is_none());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_sessions_of_a_follower_that_stops_acknowledging_outlast_its_lease() {
+    const TIMEOUT_MS: i32 = 60_000;
+    let settings = [("tickTime", "100"), ("syncLimit", "30"), ("initLimit", "600")];
+    let (leader, learners) = Member::leading_with(&settings).await;
+    let [stalled, healthy] = &learners;
+    let begun_ms = leader.query(|engine| engine.clock.now_ms());
+    stalled.forward(SessionId(77), (0, OpCode::CREATE_SESSION, TIMEOUT_MS.to_be_bytes().into()));
+    healthy.ack(healthy.next_proposal().0);
+    leader.wait_for("the disconnect", |_| {
+        for learner in &learners {
+            let (stamp, touched) = (i64::MAX, Vec::new());
+            learner.send(FromLearner::Ping { stamp, touched });
+        }
+        let mut events = stalled.events.try_iter();
+        events.any(|event| matches!(event, PeerEvent::LeaderDisconnected { .. }))
+    });
+    let (expires_ms, lease_ms) =
+        leader.query(|it| (it.sessions.expiries()[0].1, it.sessions.lease_length_ms()));
+    // One syncLimit until the disconnect, and one after it.
+    assert!(expires_ms > begun_ms + 2 * lease_ms + i64::from(TIMEOUT_MS));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
+    const PROPOSALS: u32 = 70;
+    let (follower, mut leader) = Member::following().await;
+    follower.wait_for("the service", |service| service.serving().is_some());
+    let (resume, resumed) = mpsc::channel::<()>();
+    let stall = move || resumed.recv().or(Ok(()));
+    follower.query(|engine| engine.storage.log.run_after_appends(stall)).unwrap();
+    let zxid = |counter| Zxid::new(Epoch(1), counter);
+    for zxid in (1..=PROPOSALS).map(zxid) {
+        let payload = large_write(zxid).to_vec().into();
+        leader.send(FromLeader::Zab(LeaderMessage::Proposals(Entry { zxid, payload }.into())));
+    }
+    let received = || follower.query(|engine| engine.mode.zab().unwrap().history().end());
+    follower.wait_for("a full read-ahead", |_| received() == zxid(63));
+    thread::sleep(Duration::from_secs(2));
+    let lease_end = follower.service.answer_deadline();
+    drop(resume);
+    let last_ack = FromLearner::Zab(LearnerMessage::Ack { zxid: zxid(PROPOSALS) });
+    leader.receive(|message| (*message == last_ack).then_some(()));
+    assert_eq!(follower.service.answer_deadline(), lease_end);
+    leader.send(FromLeader::Sync);
+    follower.wait_for("a longer lease", |it| it.answer_deadline() > lease_end);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_frees_its_tree_cancels_only_the_snapshots_in_progress() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = config(dir.path(), &free_ports(7), &[]);
+    let (events, _received) = mpsc::channel();
+    let prepared = prepare(&config, &events, &Handle::current()).await.unwrap();
+    let snapshots = prepared.snapshot_dir.clone();
+    let mut engine = (prepared.build_engine)();
+    engine.service.apply(&[large_write(Zxid(1))]);
+    let frozen = engine.service.database.read().freeze();
+    let earlier = engine.storage.snapshot_job();
+    engine.storage.drop_tree();
+    let saved = earlier.run(&snapshots, &frozen);
+    assert!(matches!(saved, Err(StorageError::SnapshotCancelled)));
+    let later = engine.storage.snapshot_job();
+    later.run(&snapshots, &frozen).unwrap();
+}

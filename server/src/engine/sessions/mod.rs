@@ -1,0 +1,228 @@
+//! Sessions, and the requests that wait for a session or a sync.
+//!
+//! [`Sessions`] answers clients and queues messages to other members. It never proposes or applies
+//! a transaction: it returns requests, which the engine proposes. Source: `Leader.java`
+//! revalidateSession and processSync, `FollowerZooKeeperServer.java`.
+
+mod closes;
+mod learners;
+mod lease;
+mod local_sessions;
+mod passwords;
+mod revalidation;
+mod syncs;
+
+#[cfg(test)]
+pub(super) use closes::IN_FLIGHT_MAX;
+pub(super) use learners::ActivityReport;
+pub(super) use local_sessions::LocalResult;
+pub(super) use revalidation::{Revalidation, RevalidationOrigin};
+pub(super) use syncs::SyncOrigin;
+
+use super::clock::Clock;
+use super::consensus::Mode;
+use super::settings::keyed_passwords_delay_ms;
+use closes::CloseQueue;
+use hashbrown::HashMap;
+use lease::Lease;
+use local_sessions::LocalSessions;
+use passwords::PasswordMode;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Instant;
+use zk_config::ServerConfig;
+use zk_frontend::Service;
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::{ServerId, SessionId, Xid, Zxid};
+use zk_protocol::jute::Reader;
+use zk_protocol::txn::{Request, SessionCheck, Txn, TxnEntry};
+use zk_tree::sessions::{ObserverSessions, SessionTracker};
+use zk_tree::sparse_tables::ShrinkIfSparse as _;
+use zk_zab::LearnerConn;
+
+/// The sessions that the engine knows, and pending requests that concern them.
+pub(super) struct Sessions {
+    me: ServerId,
+    service: Arc<Service>,
+    clock: Clock,
+    tick_ms: i32,
+    /// Expires sessions. Used only by a leader and a standalone server.
+    tracker: SessionTracker,
+    close_queue: CloseQueue,
+    /// The server ids of connected learners.
+    learners: HashMap<LearnerConn, ServerId>,
+    lease: Lease,
+    /// Sessions that only this member knows.
+    local: Option<LocalSessions>,
+    /// Revalidations of closing sessions. They are refused only after the closeSession is applied:
+    /// a leader that does not know yet that it was replaced proposes it in vain, and the session
+    /// continues at another member. Java refuses them at once.
+    held_revalidations: HashMap<SessionId, Vec<RevalidationOrigin>>,
+    /// The sessions that an Apache follower has revalidated after a held one. Such a follower drops
+    /// an answer for its observers that arrives out of order, and then all later ones
+    /// (`ObserverMaster.java` revalidateLearnerSession).
+    queued_answers: HashMap<LearnerConn, Vec<SessionId>>,
+    /// Sessions with held revalidations whose closeSession is being applied.
+    newly_closed: Vec<SessionId>,
+    /// Revalidations that the leader has not answered yet, oldest first.
+    forwarded_revalidations: HashMap<SessionId, VecDeque<RevalidationOrigin>>,
+    /// Syncs that the leader has not returned yet, oldest first.
+    forwarded_syncs: VecDeque<SyncOrigin>,
+    /// Activity of our observers' clients, to be reported to the leader.
+    observer_sessions: ObserverSessions<LearnerConn>,
+    /// The observer that each session of our observers' clients is at. For the leader, all of these
+    /// sessions are at this member. `None` if a session was last resumed at this member itself.
+    session_observers: HashMap<SessionId, Option<LearnerConn>>,
+    /// Syncs that a leader answers once the transaction with this zxid is applied.
+    held_syncs: VecDeque<(Zxid, SyncOrigin)>,
+    password_mode: PasswordMode,
+    /// When to collect the activity of this server's sessions again.
+    next_activity_report: Instant,
+}
+
+impl Sessions {
+    pub(super) fn new(
+        config: &ServerConfig,
+        me: ServerId,
+        service: Arc<Service>,
+        clock: Clock,
+    ) -> Self {
+        let tick_ms = config.tick_time_ms;
+        Sessions {
+            me,
+            service,
+            clock,
+            tick_ms,
+            tracker: SessionTracker::new(tick_ms),
+            close_queue: CloseQueue::default(),
+            learners: HashMap::new(),
+            lease: Lease::new(i64::from(tick_ms) * i64::from(config.quorum.sync_limit_ticks)),
+            local: LocalSessions::new(config),
+            held_revalidations: HashMap::new(),
+            queued_answers: HashMap::new(),
+            newly_closed: Vec::new(),
+            forwarded_revalidations: HashMap::new(),
+            forwarded_syncs: VecDeque::new(),
+            observer_sessions: ObserverSessions::default(),
+            session_observers: HashMap::new(),
+            held_syncs: VecDeque::new(),
+            password_mode: PasswordMode::new(keyed_passwords_delay_ms(config), clock.started),
+            next_activity_report: clock.started,
+        }
+    }
+
+    /// Starts to track all sessions. Each gets its full timeout from the time when the previous
+    /// leader has certainly stopped answering clients.
+    pub(super) fn track_all(&mut self, mode: &Mode) {
+        let active_ms = match mode {
+            Mode::Standalone(_) => self.clock.now_ms(),
+            Mode::Member(_) => self.clock.now_ms() + self.lease.length_ms(),
+        };
+        let mut tracker = SessionTracker::new(self.tick_ms);
+        for (session, timeout_ms) in self.service.database.read().sessions().iter() {
+            tracker.add(*session, *timeout_ms, active_ms);
+        }
+        self.tracker = tracker;
+    }
+
+    /// Checks the session of a request that is prepared next. Starts to track a new session.
+    pub(super) fn check_or_add(&mut self, request: &Request, owner: ServerId) -> SessionCheck {
+        match request.op {
+            OpCode::CREATE_SESSION => {
+                // `Preparer` refuses a malformed timeout.
+                if let Ok(timeout_ms) = Reader::new(&request.body).int() {
+                    let now_ms = self.clock.now_ms();
+                    self.tracker.add(request.session, timeout_ms, now_ms);
+                    self.tracker.set_owner(request.session, owner);
+                }
+                SessionCheck::Ok
+            }
+            // A closing session would fail the check. Containers are deleted by the server itself.
+            OpCode::CLOSE_SESSION | OpCode::DELETE_CONTAINER => SessionCheck::Ok,
+            _ => match &mut self.local {
+                Some(local) if !self.tracker.contains(request.session) => {
+                    local.check(request.session, owner, self.me)
+                }
+                _ => self.tracker.check(request.session, owner),
+            },
+        }
+    }
+
+    /// Whether clients can have local sessions.
+    pub(super) fn allows_local(&self) -> bool {
+        self.local.is_some()
+    }
+
+    /// Tracks the sessions that committed transactions create, and removes those that they close.
+    pub(super) fn note_committed(&mut self, mode: &Mode, entries: &[TxnEntry]) {
+        let now_ms = self.clock.now_ms();
+        let orders_transactions = mode.orders_transactions();
+        for entry in entries {
+            let session = entry.header.client_id;
+            self.close_queue.note_applied(entry);
+            match &entry.txn {
+                Txn::CreateSession { timeout_ms } => {
+                    if orders_transactions {
+                        self.tracker.add(session, *timeout_ms, now_ms);
+                    }
+                    if let Some(local) = &mut self.local {
+                        local.remove(session);
+                    }
+                }
+                Txn::CloseSession { .. } => {
+                    if orders_transactions && entry.header.cxid == Xid(0) {
+                        self.service.record_expired_session(session);
+                    }
+                    self.observer_sessions.remove_session(session);
+                    if self.session_observers.remove(&session).is_some() {
+                        self.session_observers.shrink_if_sparse();
+                    }
+                    self.tracker.remove(session);
+                    if self.held_revalidations.contains_key(&session) {
+                        self.newly_closed.push(session);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// When each session expires, on the engine's clock.
+    pub(super) fn expiries(&self) -> Vec<(SessionId, i64)> {
+        self.tracker.expiries().collect()
+    }
+
+    /// Discards all sessions and pending requests, because this server stops serving.
+    pub(super) fn clear(&mut self) {
+        self.tracker = SessionTracker::new(self.tick_ms);
+        if let Some(local) = &mut self.local {
+            local.clear();
+        }
+        self.update_local_session_count();
+        self.held_revalidations.clear();
+        self.queued_answers.clear();
+        self.newly_closed.clear();
+        self.forwarded_revalidations.clear();
+        self.forwarded_syncs.clear();
+        self.observer_sessions = ObserverSessions::default();
+        self.session_observers.clear();
+        self.learners.clear();
+        self.close_queue = CloseQueue::default();
+        self.held_syncs.clear();
+    }
+}
+
+#[cfg(test)]
+impl Sessions {
+    pub(super) fn tracker_mut(&mut self) -> &mut SessionTracker {
+        &mut self.tracker
+    }
+
+    pub(super) fn lease_length_ms(&self) -> i64 {
+        self.lease.length_ms()
+    }
+
+    pub(super) fn set_next_activity_report(&mut self, at: Instant) {
+        self.next_activity_report = at;
+    }
+}

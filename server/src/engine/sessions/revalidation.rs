@@ -1,0 +1,185 @@
+//! Revalidates sessions: a client may resume its session on another connection, to this member or
+//! to another one. Source: `Leader.java` revalidateSession, `Learner.java` revalidate,
+//! `ObserverMaster.java` revalidateLearnerSession.
+
+use super::Sessions;
+use crate::engine::consensus::Mode;
+use zk_protocol::ids::{ConnId, ServerId, SessionId};
+use zk_zab::LearnerConn;
+use zk_zab::wire::{FromLeader, FromLearner};
+
+/// A client's request to resume its session on a connection to this server.
+#[derive(Clone, Copy)]
+pub(crate) struct Revalidation {
+    pub(crate) conn: ConnId,
+    pub(crate) session: SessionId,
+    pub(crate) timeout_ms: i32,
+}
+
+/// Where a revalidation came from.
+#[derive(Clone, Copy)]
+pub(crate) enum RevalidationOrigin {
+    Client(ConnId),
+    Learner(LearnerConn),
+}
+
+impl Sessions {
+    pub(crate) fn revalidate(&mut self, mode: &Mode, request: Revalidation) {
+        let (conn, session, timeout_ms) = (request.conn, request.session, request.timeout_ms);
+        if !self.service.is_connected(conn) {
+            // The client may have resumed its session at another member. It must not move back.
+            return;
+        }
+        let now_ms = self.clock.now_ms();
+        let local = self.local.as_mut();
+        if local.is_some_and(|local| local.touch(session, timeout_ms, now_ms)) {
+            self.service.complete_revalidation(conn, session, true);
+        } else if mode.link().is_none() {
+            // Also during a handover, which may fail.
+            let origin = RevalidationOrigin::Client(conn);
+            self.validate_session(mode, origin, session, timeout_ms, self.me);
+        } else {
+            self.forward_revalidation(mode, RevalidationOrigin::Client(conn), session, timeout_ms);
+        }
+    }
+
+    /// Asks the leader to revalidate a session.
+    pub(super) fn forward_revalidation(
+        &mut self,
+        mode: &Mode,
+        origin: RevalidationOrigin,
+        session: SessionId,
+        timeout_ms: i32,
+    ) {
+        if let Some(link) = mode.link() {
+            link.queue(FromLearner::Revalidate { session, timeout_ms });
+            let forwarded = &mut self.forwarded_revalidations;
+            forwarded.entry(session).or_default().push_back(origin);
+        }
+    }
+
+    /// Processes the leader's answer to the oldest forwarded revalidation of the session.
+    pub(crate) fn finish_forwarded_revalidation(
+        &mut self,
+        mode: &Mode,
+        session: SessionId,
+        valid: bool,
+    ) {
+        let Some(origins) = self.forwarded_revalidations.get_mut(&session) else {
+            return;
+        };
+        let origin = origins.pop_front();
+        if origins.is_empty() {
+            self.forwarded_revalidations.remove(&session);
+        }
+        let Some(origin) = origin else {
+            return;
+        };
+        if valid {
+            // The leader does not notice a move between this member and its observers.
+            let observer = match origin {
+                RevalidationOrigin::Client(_) => None,
+                RevalidationOrigin::Learner(conn) => Some(conn),
+            };
+            if observer.is_none() || self.session_observers.get(&session) != Some(&observer) {
+                self.disconnect_moved_session(mode, session);
+            }
+            if !self.learners.is_empty() {
+                self.session_observers.insert(session, observer);
+            }
+            // Without its connection, the observer reports nothing, and the reports to the leader
+            // would stay incomplete.
+            if let Some(conn) = observer.filter(|conn| self.learners.contains_key(conn)) {
+                let database = self.service.database.read();
+                if let Some(timeout_ms) = database.sessions().get(&session) {
+                    self.observer_sessions.add_session(conn, session, *timeout_ms);
+                }
+            }
+        }
+        self.answer_revalidation(mode, origin, session, valid);
+    }
+
+    /// Closes the connection of a session that has moved, here or at one of our observers, before a
+    /// request from its new connection takes effect.
+    pub(crate) fn disconnect_moved_session(&mut self, mode: &Mode, session: SessionId) {
+        self.service.close_moved_session(session);
+        if let Some(conn) = self.session_observers.remove(&session).flatten() {
+            mode.send_to_learner(conn, FromLeader::SessionMoved { session });
+        }
+    }
+
+    /// Revalidates a session on the leader and moves it to `owner`. If the session is closing, the
+    /// answer waits until it is closed.
+    pub(crate) fn validate_session(
+        &mut self,
+        mode: &Mode,
+        origin: RevalidationOrigin,
+        session: SessionId,
+        timeout_ms: i32,
+        owner: ServerId,
+    ) {
+        let now_ms = self.clock.now_ms();
+        let former = self.tracker.owner(session);
+        let valid = self.tracker.touch(session, timeout_ms, now_ms)
+            && self.tracker.set_owner(session, owner);
+        if valid && former != Some(owner) {
+            // Java closes the old connection only when its next request or ping arrives.
+            self.service.close_moved_session(session);
+            if let Some(conn) = former.and_then(|id| mode.zab()?.synced_learner(id)) {
+                mode.send_to_learner(conn, FromLeader::SessionMoved { session });
+            }
+        }
+        self.answer_or_hold(mode, origin, session);
+    }
+
+    /// Answers whether the session is open, unless the answer must wait for a closing session.
+    fn answer_or_hold(&mut self, mode: &Mode, origin: RevalidationOrigin, session: SessionId) {
+        if let RevalidationOrigin::Learner(conn) = origin
+            && let Some(queue) = self.queued_answers.get_mut(&conn)
+        {
+            queue.push(session);
+        } else if self.tracker.is_closing(session) {
+            let held = &mut self.held_revalidations;
+            held.entry(session).or_default().push(origin);
+            if let RevalidationOrigin::Learner(conn) = origin
+                && mode.zab().is_some_and(|zab| zab.is_apache_follower(conn))
+            {
+                self.queued_answers.insert(conn, Vec::new());
+            }
+        } else {
+            self.answer_revalidation(mode, origin, session, self.tracker.contains(session));
+        }
+    }
+
+    fn answer_revalidation(
+        &self,
+        mode: &Mode,
+        origin: RevalidationOrigin,
+        session: SessionId,
+        valid: bool,
+    ) {
+        match origin {
+            RevalidationOrigin::Client(conn) => {
+                self.service.complete_revalidation(conn, session, valid)
+            }
+            RevalidationOrigin::Learner(conn) => {
+                mode.send_to_learner(conn, FromLeader::Revalidated { session, valid })
+            }
+        }
+    }
+
+    /// Refuses the held revalidations of sessions that are closed now.
+    pub(crate) fn answer_held_revalidations(&mut self, mode: &Mode) {
+        for session in std::mem::take(&mut self.newly_closed) {
+            let held = self.held_revalidations.remove(&session);
+            for origin in held.unwrap_or_default() {
+                self.answer_revalidation(mode, origin, session, false);
+                if let RevalidationOrigin::Learner(conn) = origin {
+                    for later in self.queued_answers.remove(&conn).unwrap_or_default() {
+                        self.answer_or_hold(mode, origin, later);
+                    }
+                }
+            }
+        }
+    }
+}

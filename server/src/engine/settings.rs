@@ -1,0 +1,185 @@
+//! Converts zoo.cfg's settings to those of the other modules.
+
+use super::membership;
+use zk_config::{ServerConfig, is_secret, without_prefix};
+use zk_frontend::Settings as ServiceSettings;
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::properties::{Property, parse as parse_properties};
+use zk_tree::acl::Schemes;
+use zk_tree::prepare::PrepareSettings;
+use zk_zab::{Settings as ZabSettings, SyncSettings};
+
+pub(super) fn zab_settings(config: &ServerConfig, me: ServerId) -> ZabSettings {
+    ZabSettings {
+        me,
+        config: membership::to_zab_config(&config.ensemble),
+        proposed_config: config.ensemble_next.as_ref().map(membership::to_zab_config),
+        reconfig_enabled: config.reconfig_enabled,
+        codec: membership::CODEC,
+        tick_ms: u64::try_from(config.tick_time_ms).unwrap_or(1).max(1),
+        init_limit: u64::try_from(config.quorum.init_limit_ticks).unwrap_or(1),
+        sync_limit: u64::try_from(config.quorum.sync_limit_ticks).unwrap_or(1),
+        recent_max: config.storage.commit_log_count,
+        recent_bytes_max: config.storage.commit_log_bytes_max,
+        sync: SyncSettings {
+            force_snapshot: config.quorum.force_snapshot_sync,
+            concurrent_snap_syncs_max: usize::try_from(config.quorum.concurrent_snap_syncs_max)
+                .unwrap_or(1),
+            concurrent_diff_syncs_max: usize::try_from(config.quorum.concurrent_diff_syncs_max)
+                .unwrap_or(1),
+        },
+        counter_max: Zxid::COUNTER_MAX,
+    }
+}
+
+/// Bytes that may be queued for a learner: the whole commit log, which the learner may lack, and
+/// some requests that arrive while it is sent. With a lower limit, such a learner would be
+/// disconnected at every attempt to synchronise.
+pub(super) fn learner_queue_bytes_max(config: &ServerConfig) -> usize {
+    /// Size of a proposal and its commit, without the transaction.
+    const PACKETS_BYTES: usize = 128;
+    let storage = &config.storage;
+    let packets = storage.commit_log_count.saturating_mul(PACKETS_BYTES);
+    let requests = config.client.jute_buffer_bytes_max.saturating_mul(2);
+    let commit_log = storage.commit_log_bytes_max.saturating_add(packets);
+    commit_log.saturating_add(requests.max(16 << 20))
+}
+
+/// keyedPasswordsDelayMs; `None` if this member must not use keyed passwords.
+pub(super) fn keyed_passwords_delay_ms(config: &ServerConfig) -> Option<i64> {
+    // A leader does not know the observers of followers, and these can be Apache's servers.
+    let knows_all_members = config.quorum.observer_master_port == 0;
+    let delay_ms = config.client.keyed_passwords_delay_ms;
+    (delay_ms >= 0 && knows_all_members).then_some(delay_ms)
+}
+
+pub(super) fn preparer_settings(config: &ServerConfig) -> PrepareSettings {
+    PrepareSettings {
+        skip_acl: config.auth.skip_acl,
+        enforced_quota_root: match config.client.enforce_quota {
+            true => Some("/".to_owned()),
+            false => config.client.enforce_quota_below.clone(),
+        },
+        limits: config.client.limits.clone(),
+        extended_types: config.container.extended_types_enabled,
+        digest: config.storage.digest_enabled,
+        reconfig_enabled: config.reconfig_enabled,
+        schemes: Schemes {
+            sasl: config.auth.sasl_enabled,
+            x509: config.auth.x509_enabled,
+            digest: config.auth.digest_enabled,
+        },
+    }
+}
+
+pub(super) fn service_settings(config: &ServerConfig, me: ServerId) -> ServiceSettings {
+    let (client, auth) = (config.client.clone(), config.auth.clone());
+    ServiceSettings {
+        configuration: configuration_lines(config, me),
+        initial_configuration: initial_configuration(config),
+        properties: config.properties.clone(),
+        show_namespaces: config.metrics.show_namespaces,
+        ..ServiceSettings::new(me, config.tick_time_ms, client, auth)
+    }
+}
+
+/// The settings in zoo.cfg, with passwords masked. Java shows the file unchanged.
+fn initial_configuration(config: &ServerConfig) -> String {
+    let bytes = config.file.as_ref().map(std::fs::read);
+    let bytes = bytes.and_then(Result::ok).unwrap_or_default();
+    let line = |Property { key, value, .. }| {
+        // An unknown key may be a misspelt password's.
+        let is_known = (config.properties.iter()).any(|(known, _)| known == without_prefix(&key));
+        let value = if is_secret(&key) || !is_known { "***" } else { &value };
+        format!("{key}={value}\n")
+    };
+    parse_properties(&bytes).into_iter().map(line).collect()
+}
+
+/// The reply to `conf`. Source: `ZooKeeperServer.java` dumpConf.
+fn configuration_lines(config: &ServerConfig, me: ServerId) -> Vec<(String, String)> {
+    let mut lines = Vec::new();
+    let mut line = |key: &str, value: String| lines.push((key.to_owned(), value));
+    let port = config.client.address.as_ref().map_or(-1, |address| i32::from(address.port));
+    line("clientPort", port.to_string());
+    // -1 without a secure port, as in dumpConf.
+    let secure = config.client.secure_address.as_ref();
+    let secure = secure.map_or(-1, |address| i32::from(address.port));
+    line("secureClientPort", secure.to_string());
+    line("dataDir", config.data_dir.join("version-2").display().to_string());
+    line("dataLogDir", config.data_log_dir.join("version-2").display().to_string());
+    line("tickTime", config.tick_time_ms.to_string());
+    line("maxClientCnxns", config.client.max_client_cnxns.to_string());
+    line("minSessionTimeout", config.client.min_session_timeout_ms.to_string());
+    line("maxSessionTimeout", config.client.max_session_timeout_ms.to_string());
+    line("clientPortListenBacklog", config.client.listen_backlog.to_string());
+    let connections = config.client.connection_bytes_max;
+    line("connectionMemoryMaxBytes", connections.to_string());
+    let watches = config.client.watches();
+    let commit_log = config.storage.commit_log_bytes_max;
+    line("commitLogMaxBytes", commit_log.to_string());
+    line("watchMaxBytes", watches.bytes_max.to_string());
+    line("sessionWatchMaxBytes", watches.session_bytes_max.to_string());
+    line("serverId", me.to_string());
+    if config.is_distributed() {
+        line("initLimit", config.quorum.init_limit_ticks.to_string());
+        line("syncLimit", config.quorum.sync_limit_ticks.to_string());
+        line("electionAlg", "3".into());
+        if let Some(own) = config.ensemble.members.get(&me) {
+            line("electionPort", own.address().election_port.to_string());
+            line("quorumPort", own.address().quorum_port.to_string());
+        }
+        let observer = config.role() == zk_protocol::server_list::Role::Observer;
+        line("peerType", i32::from(observer).to_string());
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zk_config::{IdNeed, read_config};
+
+    #[test]
+    fn the_whole_commit_log_and_two_requests_may_be_queued_for_a_learner() {
+        let bytes_max = |commit_log, request: usize| {
+            let mut config = ServerConfig::without_file(&[]).unwrap();
+            config.storage.commit_log_bytes_max = commit_log;
+            config.client.jute_buffer_bytes_max = request;
+            learner_queue_bytes_max(&config) >> 20
+        };
+        assert_eq!(bytes_max(64 << 20, 1 << 20), 64 + 16);
+        assert_eq!(bytes_max(512 << 20, 50 << 20), 512 + 100);
+    }
+
+    #[test]
+    fn members_whose_observers_the_leader_may_not_know_use_no_keyed_passwords() {
+        let delay_ms = |settings: &[(&str, &str)]| {
+            let settings = settings.iter().map(|(key, value)| (key.to_string(), value.to_string()));
+            let settings: Vec<_> = settings.collect();
+            keyed_passwords_delay_ms(&ServerConfig::without_file(&settings).unwrap())
+        };
+        assert_eq!(delay_ms(&[]), Some(86_400_000));
+        assert_eq!(delay_ms(&[("keyedPasswordsDelayMs", "-1")]), None);
+        assert_eq!(delay_ms(&[("observerMasterPort", "2191")]), None);
+    }
+
+    #[test]
+    fn the_initial_configuration_is_shown_without_secrets() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("zoo.cfg");
+        let text = "dataDir=/data\nclientPort=2181\nssl.keyStore.password=hush\n\
+                    DigestAuthenticationProvider.superDigest=super:x=\nsasl.user.alice=hush\n\
+                    SASLAuthenticationProvider.superPassword: hush\nssl.trustStore.pass\\\nword hush\n\
+                    sasl.users.bob=hush\n";
+        std::fs::write(&file, text).unwrap();
+        let config = read_config(&file, &[], IdNeed::Required).unwrap();
+        assert_eq!(
+            initial_configuration(&config),
+            "dataDir=/data\nclientPort=2181\nssl.keyStore.password=***\n\
+             DigestAuthenticationProvider.superDigest=***\nsasl.user.alice=***\n\
+             SASLAuthenticationProvider.superPassword=***\nssl.trustStore.password=***\n\
+             sasl.users.bob=***\n"
+        );
+    }
+}

@@ -1,0 +1,414 @@
+//! Starts a server: reads its disk, opens its ports and creates the engine.
+
+use super::clock::{Clock, wall_now};
+use super::consensus::{Member, Mode};
+use super::containers::Containers;
+use super::error::EngineError;
+use super::inbox::Inbox;
+use super::maintenance::DiskMaintenance;
+use super::measurements::{self, Measurements};
+use super::membership::start_peers;
+use super::read_only::ReadOnly;
+use super::sessions::Sessions;
+use super::standalone::Standalone;
+use super::storage::{Disk, OpenDisk, Storage, disk_monitor};
+use super::writes::Writes;
+use super::{EngineEvent, settings};
+use crate::admin::{AdminContext, AdminServer, Certificates, four_letter, serve_metrics};
+use crate::engine::run_loop::Engine;
+use crate::net::peer::{PeerSecurity, PeerSink};
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+use tracing::{info, warn};
+use zk_archive::Archiver;
+use zk_config::{AuditConfig, MetricsConfig, ServerConfig};
+use zk_frontend::audit::AuditLog;
+use zk_frontend::listen::{BACKLOG, listen_on};
+use zk_frontend::ports::{Listener, Security, WordHandler, accept_clients, resolve};
+use zk_frontend::{Consensus, Service};
+use zk_protocol::ids::ServerId;
+use zk_protocol::server_list::HostPort;
+use zk_storage::{Directories, SnapshotDir, StorageError, read_cluster_id};
+use zk_tls::TlsServer;
+use zk_tree::prepare::Preparer;
+use zk_zab::{NowMs, Zab};
+
+/// How long a server that stops waits until the last lines of the audit log are written.
+const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Runs a server until SIGTERM or SIGINT. The caller's tokio runtime needs several threads; it
+/// serves the clients. `peers` serves the connections between members.
+///
+/// # Errors
+/// [`EngineError`], which says what failed and what to do about it.
+pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError> {
+    let started = SystemTime::now();
+    for warning in &config.warnings {
+        warn!("{warning}");
+    }
+    // Before anything is written: a server with an invalid key store should leave the disk
+    // unchanged.
+    let tls = client_tls(&config)?;
+    let (events, receiver) = mpsc::channel();
+    let has_loaded = Arc::new(AtomicBool::new(false));
+    handle_signals(events.clone(), Arc::clone(&has_loaded))?;
+    let prepared = prepare(&config, &events, peers).await?;
+    has_loaded.store(true, Ordering::Relaxed);
+    let service = Arc::clone(&prepared.service);
+    service.set_consensus(Arc::clone(&prepared.inbox) as Arc<dyn Consensus>);
+    let maintenance = Arc::new(DiskMaintenance::new(
+        prepared.snapshot_dir.clone(),
+        config.container.extended_types_enabled,
+        events.clone(),
+    ));
+    let archiver = Archiver::start(&config, maintenance.clone()).map_err(|source| {
+        EngineError::System { operation: "start the archiver's threads", source }
+    })?;
+
+    let certificates =
+        Certificates { clients: tls.clone(), members: prepared.peer_security.clone() };
+    let (files, reported) = (prepared.snapshot_dir.clone(), certificates.clone());
+    let report = move || measurements::report(started, &files, &reported);
+    let context = Arc::new(AdminContext {
+        maintenance: Some(maintenance),
+        archiver: archiver.clone(),
+        engine_metrics: Box::new(report),
+        ..AdminContext::new(Arc::clone(&service))
+    });
+    let words = four_letter::handler(Arc::clone(&context));
+
+    let mut listeners = vec![
+        service.start_journal(&config.data_dir),
+        tokio::spawn(Arc::clone(&service).watch_users_file()),
+        start_client_port(&config, &prepared, Arc::clone(&words), tls.as_ref()).await?,
+    ];
+    if let Some(tls) = tls.clone() {
+        listeners.push(tokio::spawn(async move { tls.reload_changed_files().await }));
+    }
+    if let Some(tls) = prepared.peer_security.tls().cloned() {
+        listeners.push(tokio::spawn(async move { tls.reload_changed_files().await }));
+    }
+    if let (Some(address), Some(tls)) = (&config.client.secure_address, tls) {
+        let (listener, bound) = bind_client(address, config.client.listen_backlog).await?;
+        info!(address = %bound, "listening for clients with TLS");
+        let listener = listener.with_security(Security::Tls(tls));
+        listeners.push(tokio::spawn(listener.run(Arc::clone(&service), words)));
+    }
+    if config.admin.enabled {
+        listeners.extend(start_admin(&config, &context, certificates).await);
+    }
+
+    if config.metrics.prometheus {
+        listeners.extend(start_metrics(&config.metrics, &context).await);
+    }
+
+    let directories = Arc::clone(&prepared.directories);
+    let monitor =
+        disk_monitor::start(&config, directories, Arc::clone(&service), archiver, events.clone());
+    monitor
+        .map_err(|source| EngineError::System { operation: "start the disk's threads", source })?;
+    let (result_sender, result) = oneshot::channel();
+    thread::Builder::new()
+        .name("engine".into())
+        .spawn(move || {
+            let _receiver_dropped = result_sender.send(prepared.run(&receiver));
+        })
+        .map_err(|source| EngineError::System { operation: "start the engine's thread", source })?;
+    let result = result.await.unwrap_or(Err(EngineError::EngineStopped));
+    for listener in listeners {
+        listener.abort();
+    }
+    if let Some(log) = service.audit_log() {
+        log.flush(AUDIT_FLUSH_TIMEOUT);
+    }
+    result
+}
+
+fn start_audit_log(config: &AuditConfig) -> Result<Option<AuditLog>, EngineError> {
+    let log = config.enabled.then(|| AuditLog::start(config));
+    log.transpose()
+        .map_err(|source| EngineError::System { operation: "start the audit log", source })
+}
+
+/// Stops the engine after a signal, or the process while it reads its disk. The first process of a
+/// container ignores signals for which it has no handler.
+fn handle_signals(
+    events: mpsc::Sender<EngineEvent>,
+    has_loaded: Arc<AtomicBool>,
+) -> Result<(), EngineError> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let system = |source| EngineError::System { operation: "handle signals", source };
+    let mut terminate = signal(SignalKind::terminate()).map_err(system)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(system)?;
+    let mut quit = signal(SignalKind::quit()).map_err(system)?;
+    tokio::spawn(async move {
+        let signal = loop {
+            tokio::select! {
+                _ = terminate.recv() => break "SIGTERM",
+                _ = interrupt.recv() => break "SIGINT",
+                // Runbooks for Apache's server send it.
+                Some(()) = quit.recv() => info!("ignoring SIGQUIT: this server has no thread dumps"),
+            }
+        };
+        info!(signal, "stopping");
+        if !has_loaded.load(Ordering::Relaxed) {
+            zk_metrics::log_writer::flush();
+            // Reading can't be cancelled, and the disk survives an end at any moment.
+            std::process::exit(0);
+        }
+        let _engine_ended = events.send(EngineEvent::Shutdown);
+    });
+    Ok(())
+}
+
+/// Starts the AdminServer. If its port is in use, the server runs without it, as in Java: several
+/// servers on a machine have the same default port.
+async fn start_admin(
+    config: &ServerConfig,
+    service: &Arc<AdminContext>,
+    certificates: Certificates,
+) -> Option<JoinHandle<()>> {
+    let admin = config.admin.clone();
+    let address = HostPort::new(admin.address.clone(), admin.port);
+    let bound = async { AdminServer::bind(resolve(&address).await?).await };
+    let server = match bound.await {
+        Ok(server) => server,
+        Err(error) => {
+            warn!(%address, %error, "the AdminServer is off: can't listen on admin.serverPort");
+            return None;
+        }
+    };
+    info!(%address, "the AdminServer is listening");
+    let service = Arc::clone(service);
+    let snapshots_have_zxid = config.storage.serialize_last_processed_zxid;
+    Some(tokio::spawn(server.run(service, admin, certificates, snapshots_have_zxid)))
+}
+
+/// Starts the metrics endpoint. If its port is in use, the server runs without it.
+async fn start_metrics(
+    config: &MetricsConfig,
+    service: &Arc<AdminContext>,
+) -> Option<JoinHandle<()>> {
+    let address = HostPort::new(config.host.clone(), config.port);
+    let bound = async { listen_on(resolve(&address).await?, BACKLOG) };
+    let socket = match bound.await {
+        Ok(socket) => socket,
+        Err(error) => {
+            warn!(%address, %error, "no metrics endpoint: can't listen on metricsProvider.httpPort");
+            return None;
+        }
+    };
+    info!(%address, "serving metrics for Prometheus at /metrics");
+    let service = Arc::clone(service);
+    Some(tokio::spawn(serve_metrics(socket, service)))
+}
+
+/// The TLS settings of the client ports, or `None` if no port uses TLS.
+fn client_tls(config: &ServerConfig) -> Result<Option<Arc<TlsServer>>, EngineError> {
+    if config.client.secure_address.is_none() && !config.tls.client_port_unification {
+        return Ok(None);
+    }
+    let tls = TlsServer::new(config.tls.clone())?;
+    Ok(Some(Arc::new(tls)))
+}
+
+/// Listens on the client port, which a reconfiguration can move.
+async fn start_client_port(
+    config: &ServerConfig,
+    prepared: &PreparedEngine,
+    words: WordHandler,
+    tls: Option<&Arc<TlsServer>>,
+) -> Result<JoinHandle<()>, EngineError> {
+    let security = match tls {
+        Some(tls) if config.tls.client_port_unification => Security::Either(Arc::clone(tls)),
+        _ => Security::Plain,
+    };
+    let mut first = None;
+    if let Some(address) = &config.client.address {
+        let (listener, bound) = bind_client(address, config.client.listen_backlog).await?;
+        info!(address = %bound, "listening for clients");
+        first = Some(listener);
+    }
+    let service = Arc::clone(&prepared.service);
+    let address = prepared.client_address.clone();
+    Ok(tokio::spawn(accept_clients(first, service, words, security, address)))
+}
+
+async fn bind_client(
+    address: &HostPort,
+    backlog: i32,
+) -> Result<(Listener, SocketAddr), EngineError> {
+    let failed = |source| EngineError::Listen {
+        port: "the client port",
+        address: address.to_string(),
+        source,
+    };
+    let resolved = resolve(address).await.map_err(failed)?;
+    let listener = Listener::bind(resolved, backlog).map_err(failed)?;
+    let bound = listener.local_address().map_err(failed)?;
+    Ok((listener, bound))
+}
+
+/// A server that is ready to run. Its engine is created on the engine's own thread.
+pub(super) struct PreparedEngine {
+    pub(super) service: Arc<Service>,
+    peer_security: PeerSecurity,
+    pub(super) snapshot_dir: SnapshotDir,
+    directories: Arc<Directories>,
+    /// Changes when a reconfiguration moves the client port.
+    client_address: watch::Receiver<Option<HostPort>>,
+    pub(super) inbox: Arc<Inbox>,
+    pub(super) build_engine: Box<dyn FnOnce() -> Engine + Send>,
+}
+
+impl PreparedEngine {
+    fn run(self, events: &mpsc::Receiver<EngineEvent>) -> Result<(), EngineError> {
+        (self.build_engine)().run(events)
+    }
+}
+
+/// Opens the disk, which writes a few files. While the disk is full, this waits: if the process
+/// ended instead, it would only be restarted.
+async fn open_disk(config: &ServerConfig) -> Result<(Disk, OpenDisk), EngineError> {
+    const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+    let mut has_purged = false;
+    loop {
+        let opened = Disk::new(config).and_then(|disk| {
+            let open = disk.open();
+            if !has_purged && open.as_ref().is_err_and(StorageError::is_disk_full) {
+                has_purged = true;
+                if let Err(problem) = disk.purge_before_start() {
+                    warn!(%problem, "autopurge failed");
+                }
+            }
+            Ok((disk, open?))
+        });
+        match opened {
+            Err(problem) if problem.is_disk_full() => {
+                warn!(%problem, "the disk is full: waiting for free disk space before starting");
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+            opened => return Ok(opened?),
+        }
+    }
+}
+
+/// Reads the disk and opens the ports for other members.
+pub(super) async fn prepare(
+    config: &ServerConfig,
+    events: &mpsc::Sender<EngineEvent>,
+    peers_runtime: &Handle,
+) -> Result<PreparedEngine, EngineError> {
+    let audit_log = start_audit_log(&config.audit)?;
+    let security =
+        PeerSecurity::new(&config.peer_tls, &config.admin, &config.peer_auth, audit_log.as_ref())?;
+    let load_started = Instant::now();
+    let (disk, opened) = open_disk(config).await?;
+    let OpenDisk { log, database, last_logged, initialized, damage, durable } = opened;
+    let cluster_id = read_cluster_id(disk.directories().data_dir())?;
+    info!(
+        zxid = %last_logged,
+        nodes = database.tree.node_count(),
+        initialized,
+        ms = u64::try_from(load_started.elapsed().as_millis()).unwrap_or(u64::MAX),
+        "database loaded"
+    );
+
+    let me = config.server_id.unwrap_or(ServerId(0));
+    let service = Service::new(settings::service_settings(config, me), database, wall_now().0);
+    if let Some(log) = audit_log {
+        service.set_audit_log(log);
+    }
+    {
+        let mut status = service.status.write();
+        status.cluster_id = cluster_id;
+        status.config_version = config.ensemble.version;
+        status.config_text = config.ensemble.to_string();
+    }
+    let snapshot_dir = disk.snapshots();
+    let directories = disk.shared_directories();
+    let seed = me.0.unsigned_abs();
+    let storage =
+        Storage::start(config, disk, log, damage, seed, Arc::clone(&service), events.clone())?;
+    let started = Instant::now();
+    let clock = Clock { started };
+    let inbox = Arc::new(Inbox::new(events.clone()));
+    let peers = match durable {
+        Some((durable, epochs)) => {
+            let (config, snapshots) = (config.clone(), snapshot_dir.clone());
+            let (inbox, security) = (Arc::clone(&inbox), security.clone());
+            let sink: PeerSink = Arc::new(move |event| inbox.send_peer_event(event));
+            let start = start_peers(config, me, epochs, snapshots, sink, security);
+            // A socket is served by the runtime on which it was opened.
+            let peers = peers_runtime.spawn(start).await;
+            let peers = peers.map_err(|error| EngineError::System {
+                operation: "listen for members",
+                source: error.into(),
+            })??;
+            Some((peers, durable))
+        }
+        None => None,
+    };
+    let zab_settings = settings::zab_settings(config, me);
+    let preparer = Preparer::new(settings::preparer_settings(config));
+    let sessions = Sessions::new(config, me, Arc::clone(&service), clock);
+    let containers = Containers::new(&config.container, started);
+    let read_only = ReadOnly::new(config);
+    let events = events.clone();
+    let (client_address, client_address_updates) = watch::channel(config.client.address.clone());
+    let engine_service = Arc::clone(&service);
+    let engine_inbox = Arc::clone(&inbox);
+    let build_engine = move || {
+        let mut outputs = Vec::new();
+        let mode = match peers {
+            None => Mode::Standalone(Standalone::new(last_logged)),
+            Some((peers, durable)) => Mode::Member(Box::new(Member {
+                zab: Zab::new(zab_settings, durable, NowMs(0), &mut outputs),
+                peers,
+                link: None,
+                last_link: 0,
+                received_snapshot: None,
+                read_ahead: Vec::new(),
+                read_only,
+            })),
+        };
+        Engine {
+            me,
+            service: engine_service,
+            mode,
+            storage,
+            writes: Writes::new(preparer),
+            postponed: VecDeque::new(),
+            sessions,
+            containers,
+            client_address,
+            events,
+            inbox: engine_inbox,
+            clock,
+            outputs,
+            measurements: Measurements::default(),
+            serving: false,
+            is_shutting_down: false,
+            status_is_stale: true,
+            is_waiting: false,
+            wait_deadline: started,
+            failure: None,
+        }
+    };
+    Ok(PreparedEngine {
+        service,
+        peer_security: security,
+        snapshot_dir,
+        directories,
+        client_address: client_address_updates,
+        inbox,
+        build_engine: Box::new(build_engine),
+    })
+}

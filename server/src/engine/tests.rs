@@ -1,0 +1,438 @@
+//! The engine of a standalone server: how sessions end, and what happens when the disk fails.
+
+use super::sessions::IN_FLIGHT_MAX;
+use super::start::{PreparedEngine, prepare};
+use super::storage::LogThread;
+use super::{EngineError, EngineEvent};
+use crate::engine::run_loop::Engine;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, mpsc};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+use zk_config::ServerConfig;
+use zk_frontend::{Service, WriteRequest};
+use zk_protocol::client::create::CreateRequest;
+use zk_protocol::client::multi::{MultiRequest, WriteOp};
+use zk_protocol::client::{Id, OpCode};
+use zk_protocol::ids::{ConnId, SessionId, WallMs, Xid, Zxid};
+use zk_protocol::jute::{Record as _, Writer};
+use zk_protocol::txn::{Request, Txn, TxnEntry, TxnHeader};
+use zk_storage::log::faulty::{Faults, faulty_log};
+use zk_storage::{LogOptions, StorageError};
+use zk_tree::open_unsafe;
+use zk_zab::{Entry, Output};
+
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// A server whose engine runs on a thread of its own.
+struct Server {
+    dir: tempfile::TempDir,
+    config: ServerConfig,
+    service: Arc<Service>,
+    events: mpsc::Sender<EngineEvent>,
+    faults: Faults,
+    engine: JoinHandle<Result<(), EngineError>>,
+}
+
+impl Server {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().display().to_string();
+        let settings = [
+            ("dataDir".into(), data),
+            // Otherwise the first transaction would be the key.
+            ("keyedPasswordsDelayMs".into(), "-1".into()),
+        ];
+        let config = ServerConfig::without_file(&settings).unwrap();
+        let (events, received) = mpsc::channel();
+        let PreparedEngine { service, build_engine, .. } =
+            prepare(&config, &events, &Handle::current()).await.unwrap();
+        let mut engine = build_engine();
+        let options = LogOptions::of(&config.storage);
+        let (log, faults) = faulty_log(&dir.path().join("version-2"), options);
+        engine.storage.log = LogThread::start(log, events.clone(), 0).unwrap();
+        let engine = thread::spawn(move || engine.run(&received));
+        let server = Server { dir, config, service, events, faults, engine };
+        server.wait("the server to serve", || server.service.serving().is_some());
+        server
+    }
+
+    fn wait(&self, what: &str, done: impl Fn() -> bool) {
+        let deadline = Instant::now() + PATIENCE;
+        while !done() {
+            assert!(Instant::now() < deadline, "timed out waiting for {what}");
+            thread::sleep(Duration::from_millis(5));
+        }
+    }
+
+    /// Submits a createSession, which is the simplest write.
+    fn create_session(&self, session: i64) {
+        let request = create_session_request(session, 10_000);
+        self.events.send(EngineEvent::Submit(vec![request].into())).unwrap();
+    }
+
+    fn has_session(&self, session: i64) -> bool {
+        let database = self.service.database.read();
+        database.sessions().contains_key(&SessionId(session))
+    }
+}
+
+fn request(session: i64, op: OpCode, body: Vec<u8>) -> WriteRequest {
+    let auth: Arc<[Id]> = Arc::from([]);
+    WriteRequest {
+        conn: ConnId(1),
+        number: 1,
+        request: Request { session: SessionId(session), xid: Xid(0), op, body: body.into(), auth },
+        permit: None,
+    }
+}
+
+fn create_session_request(session: i64, timeout_ms: i32) -> WriteRequest {
+    let mut body = Writer::new();
+    body.int(timeout_ms);
+    request(session, OpCode::CREATE_SESSION, body.into_vec())
+}
+
+fn create_node_request(session: i64, path: &str) -> WriteRequest {
+    let create = CreateRequest { path: path.to_owned(), data: None, acl: open_unsafe(), flags: 0 };
+    request(session, OpCode::CREATE, create.to_vec())
+}
+
+/// A server whose engine the test runs step by step.
+struct SteppedServer {
+    engine: Engine,
+    received: mpsc::Receiver<EngineEvent>,
+    dir: tempfile::TempDir,
+}
+
+impl SteppedServer {
+    async fn start() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().display().to_string();
+        let config = ServerConfig::without_file(&[("dataDir".into(), data)]).unwrap();
+        let (events, received) = mpsc::channel();
+        let parts = prepare(&config, &events, &Handle::current()).await.unwrap();
+        let mut engine = (parts.build_engine)();
+        engine.start_serving().unwrap();
+        SteppedServer { engine, received, dir }
+    }
+
+    /// Processes events until `done` returns true.
+    fn apply_until(&mut self, done: impl Fn(&Service) -> bool) {
+        while !done(&self.engine.service) {
+            self.process_event();
+        }
+    }
+
+    fn process_event(&mut self) {
+        self.engine.flush().unwrap();
+        let event = self.received.recv_timeout(PATIENCE).unwrap();
+        self.engine.handle(event).unwrap();
+        self.engine.flush().unwrap();
+    }
+
+    /// Runs the engine's loop once, with one event.
+    fn run_once(&mut self) {
+        self.engine.expire_sessions().unwrap();
+        self.process_event();
+    }
+}
+
+/// The number of transactions that are prepared but not applied.
+fn uncommitted(engine: &Engine) -> usize {
+    let applied = engine.service.database.read().last_processed();
+    let proposed = engine.mode.last_uncommitted().unwrap_or(applied);
+    (proposed.0 - applied.0) as usize + engine.writes.prepared.count()
+}
+
+#[tokio::test]
+async fn prepared_transactions_are_discarded_with_the_other_requests() {
+    let mut server = SteppedServer::start().await;
+    let engine = &mut server.engine;
+    engine.submit(create_session_request(1, 60_000)).unwrap();
+    assert_eq!(engine.writes.prepared.count(), 1);
+    engine.discard_requests();
+    engine.flush().unwrap();
+    assert_eq!(uncommitted(engine), 0);
+}
+
+#[tokio::test]
+async fn other_requests_are_processed_while_thousands_of_sessions_are_closed() {
+    const SESSIONS: i64 = 3 * IN_FLIGHT_MAX as i64;
+    for are_closed_by_clients in [false, true] {
+        let mut server = SteppedServer::start().await;
+        let timeout_ms = if are_closed_by_clients { 60_000 } else { 1 };
+        let sessions = |service: &Service| service.database.read().sessions().len();
+        for session in 1..=SESSIONS {
+            let creation = create_session_request(session, timeout_ms);
+            server.engine.submit(creation).unwrap();
+        }
+        let other = SESSIONS + 1;
+        let creation = create_session_request(other, 60_000);
+        server.engine.submit(creation).unwrap();
+        server.apply_until(|service| sessions(service) == other as usize);
+        let before = server.engine.service.database.read().last_processed();
+        if are_closed_by_clients {
+            for session in 1..=SESSIONS {
+                let end = request(session, OpCode::CLOSE_SESSION, Vec::new());
+                server.engine.submit(end).unwrap();
+            }
+        } else {
+            while uncommitted(&server.engine) < IN_FLIGHT_MAX {
+                server.engine.expire_sessions().unwrap();
+            }
+        }
+        let create = create_node_request(other, "/other");
+        server.engine.submit(create).unwrap();
+        server.apply_until(|service| service.database.read().tree.get("/other").is_some());
+        {
+            let database = server.engine.service.database.read();
+            let created = database.tree.get("/other").unwrap().stat().czxid;
+            assert_eq!(created.0 - before.0, IN_FLIGHT_MAX as i64 + 1);
+        }
+        // The other sessions are closed, too.
+        while sessions(&server.engine.service) > 1 {
+            let left = sessions(&server.engine.service);
+            server.engine.expire_sessions().unwrap();
+            // On a slow machine, they may not have expired yet.
+            if uncommitted(&server.engine) > 0 {
+                server.apply_until(|service| sessions(service) < left);
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_applied_after_an_undecodable_transaction() {
+    const UNDECODABLE: Zxid = Zxid(71);
+    let mut server = SteppedServer::start().await;
+    let engine = &mut server.engine;
+    for zxid in (1..=200).map(Zxid) {
+        let header = TxnHeader {
+            client_id: SessionId(zxid.0),
+            cxid: Xid(0),
+            zxid,
+            time: WallMs(1),
+            op: OpCode::CREATE_SESSION,
+        };
+        let (txn, digest) = (Txn::CreateSession { timeout_ms: 60_000 }, None);
+        let mut payload = TxnEntry { header, txn, digest }.to_vec();
+        if zxid == UNDECODABLE {
+            payload.pop();
+        }
+        let payload = payload.into();
+        engine.deliver(Entry { zxid, payload }.into()).unwrap();
+    }
+    let flushed = engine.flush();
+    assert!(matches!(flushed, Err(EngineError::Undecodable { zxid: UNDECODABLE, .. })));
+    // The engine flushes again before it ends.
+    engine.flush().unwrap();
+    assert!(engine.service.database.read().last_processed() < UNDECODABLE);
+}
+
+#[tokio::test]
+async fn a_client_that_closes_its_session_does_not_wait_for_thousands_that_have_expired() {
+    const SESSIONS: i64 = 3 * IN_FLIGHT_MAX as i64;
+    let mut server = SteppedServer::start().await;
+    for session in 1..=SESSIONS {
+        let creation = create_session_request(session, 1);
+        server.engine.submit(creation).unwrap();
+    }
+    let closed = SessionId(SESSIONS + 1);
+    let creation = create_session_request(closed.0, 60_000);
+    server.engine.submit(creation).unwrap();
+    let has_session = |service: &Service| service.database.read().sessions().contains_key(&closed);
+    server.apply_until(has_session);
+    while uncommitted(&server.engine) < IN_FLIGHT_MAX {
+        server.engine.expire_sessions().unwrap();
+    }
+    let end = request(closed.0, OpCode::CLOSE_SESSION, Vec::new());
+    server.engine.submit(end).unwrap();
+    while has_session(&server.engine.service) {
+        server.run_once();
+    }
+    let left = server.engine.service.database.read().sessions().len();
+    assert!(left >= IN_FLIGHT_MAX, "{left}");
+}
+
+#[tokio::test]
+async fn activity_is_collected_every_half_tick_even_if_sessions_expire_more_often() {
+    let mut server = SteppedServer::start().await;
+    let engine = &mut server.engine;
+    let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+    let connection = engine.service.accept(peer).unwrap();
+    let mut registry = engine.service.registry.lock();
+    registry.bind(SessionId(1), &connection);
+    drop(registry);
+    connection.note_activity();
+    engine.sessions.set_next_activity_report(Instant::now() + PATIENCE);
+    engine.sessions.tracker_mut().add(SessionId(2), 0, 0);
+    engine.expire_sessions().unwrap();
+    assert_eq!(uncommitted(engine), 1, "the second session is closed");
+    assert!(connection.take_activity(), "its activity was already collected");
+}
+
+/// Ephemeral nodes whose deletion takes several transactions.
+const LARGE: usize = 2_000;
+
+fn ephemeral_count(server: &SteppedServer) -> usize {
+    let database = server.engine.service.database.read();
+    database.tree.ephemerals_count()
+}
+
+/// A server with a session that has [`LARGE`] nodes and that its client has just closed.
+async fn closing_large_session(session: i64) -> SteppedServer {
+    let mut server = SteppedServer::start().await;
+    let creation = create_session_request(session, 60_000);
+    server.engine.submit(creation).unwrap();
+    for part in 0..4 {
+        let creation = |node| {
+            let request = CreateRequest {
+                path: format!("/{part}-{node}"),
+                data: None,
+                acl: open_unsafe(),
+                flags: 1,
+            };
+            WriteOp::Create(OpCode::CREATE, request)
+        };
+        let ops = (0..LARGE / 4).map(creation).collect();
+        let creations = request(session, OpCode::MULTI, MultiRequest { ops }.to_vec());
+        server.engine.submit(creations).unwrap();
+    }
+    server.apply_until(|service| service.database.read().tree.ephemerals_count() == LARGE);
+    let end = request(session, OpCode::CLOSE_SESSION, Vec::new());
+    server.engine.submit(end).unwrap();
+    server
+}
+
+#[tokio::test]
+async fn other_requests_are_processed_while_a_session_with_very_many_nodes_is_closed() {
+    let mut server = closing_large_session(1).await;
+    server.engine.submit(create_session_request(2, 60_000)).unwrap();
+    server.apply_until(|service| {
+        let database = service.database.read();
+        database.sessions().contains_key(&SessionId(2))
+    });
+    assert_eq!(ephemeral_count(&server), LARGE);
+    while ephemeral_count(&server) > 0 {
+        let before = ephemeral_count(&server);
+        server.run_once();
+        assert!(before - ephemeral_count(&server) <= IN_FLIGHT_MAX);
+    }
+}
+
+#[tokio::test]
+async fn a_member_frees_its_tree_before_it_reads_its_disk_again() {
+    for truncates in [false, true] {
+        let mut server = SteppedServer::start().await;
+        let creation = create_session_request(1, 60_000);
+        server.engine.submit(creation).unwrap();
+        let sessions = |service: &Service| service.database.read().sessions().len();
+        server.apply_until(|service| sessions(service) == 1);
+        // Recovery starts by removing unfinished snapshots, and fails because this is a directory.
+        let unfinished = server.dir.path().join("version-2/tmp.snapshot.1");
+        std::fs::create_dir(unfinished).unwrap();
+        let (to, reload) = (Zxid(1), true);
+        let read = if truncates {
+            server.engine.perform(Output::Truncate { to, reload })
+        } else {
+            server.engine.reload_disk()
+        };
+        assert!(read.is_err());
+        assert_eq!(sessions(&server.engine.service), 0);
+    }
+}
+
+#[tokio::test]
+async fn the_next_leader_refuses_and_closes_a_session_whose_nodes_are_partly_deleted() {
+    let mut server = closing_large_session(1).await;
+    while ephemeral_count(&server) == LARGE {
+        server.run_once();
+    }
+    assert!(ephemeral_count(&server) > 0);
+    server.engine.stop_serving().unwrap();
+    server.engine.start_serving().unwrap();
+    let now_ms = server.engine.clock.now_ms();
+    let tracker = server.engine.sessions.tracker_mut();
+    assert!(!tracker.touch(SessionId(1), 60_000, now_ms));
+    while !server.engine.sessions.tracker_mut().is_empty() {
+        server.run_once();
+    }
+    assert_eq!(ephemeral_count(&server), 0);
+}
+
+#[tokio::test]
+async fn a_large_write_releases_its_permit_once_it_is_applied() {
+    let mut server = SteppedServer::start().await;
+    let permits = Arc::new(Semaphore::new(1));
+    let creation = create_session_request(1, 60_000);
+    server.engine.submit(creation).unwrap();
+    let mut write = create_node_request(1, "/large");
+    write.permit = Arc::clone(&permits).try_acquire_owned().ok();
+    server.engine.submit(write).unwrap();
+    assert_eq!(permits.available_permits(), 0);
+    server.apply_until(|_| permits.available_permits() == 1);
+    let database = server.engine.service.database.read();
+    assert!(database.tree.get("/large").is_some());
+}
+
+#[tokio::test]
+async fn a_sync_holds_its_permit_until_earlier_writes_are_applied_or_sessions_are_cleared() {
+    let mut server = SteppedServer::start().await;
+    let permits = Arc::new(Semaphore::new(1));
+    let write_and_sync = |server: &mut SteppedServer, write: WriteRequest| {
+        server.engine.submit(write).unwrap();
+        let mut sync = request(1, OpCode::SYNC, Vec::new());
+        sync.permit = Arc::clone(&permits).try_acquire_owned().ok();
+        server.engine.submit(sync).unwrap();
+        assert_eq!(permits.available_permits(), 0);
+    };
+    write_and_sync(&mut server, create_session_request(1, 60_000));
+    server.apply_until(|_| permits.available_permits() == 1);
+    write_and_sync(&mut server, create_node_request(1, "/a"));
+    server.engine.sessions.clear();
+    assert_eq!(permits.available_permits(), 1);
+}
+
+#[tokio::test]
+async fn after_a_failed_fsync_the_server_stops_and_acknowledges_nothing() {
+    let server = Server::start().await;
+    server.create_session(1);
+    server.wait("the first session", || server.has_session(1));
+    server.faults.fail_next("sync", io::ErrorKind::Other);
+    server.create_session(2);
+    let Server { dir, config, service, engine, .. } = server;
+    let ended = engine.join().unwrap().unwrap_err();
+    assert!(matches!(ended, EngineError::Storage(StorageError::Io { .. })), "{ended}");
+    assert!(!service.database.read().sessions().contains_key(&SessionId(2)));
+    assert_eq!(service.serving(), None);
+    drop(service);
+    // The next process recovers the acknowledged transaction and no other.
+    let (events, _received) = mpsc::channel();
+    let parts = prepare(&config, &events, &Handle::current()).await.unwrap();
+    let database = parts.service.database.read();
+    assert_eq!(database.last_processed(), Zxid(1));
+    assert!(database.sessions().contains_key(&SessionId(1)));
+    drop(dir);
+}
+
+#[tokio::test]
+async fn a_write_that_finds_the_disk_full_is_dropped_and_the_server_recovers_from_its_disk() {
+    let server = Server::start().await;
+    server.create_session(1);
+    server.wait("the first session", || server.has_session(1));
+    server.faults.fail_next("write", io::ErrorKind::StorageFull);
+    server.create_session(2);
+    // Requests are refused or dropped until the disk has free space.
+    server.wait("the third session", || {
+        server.create_session(3);
+        server.has_session(3)
+    });
+    assert!(server.has_session(1) && !server.has_session(2));
+    assert_eq!(server.service.status.read().fault, None);
+    server.events.send(EngineEvent::Shutdown).unwrap();
+    server.engine.join().unwrap().unwrap();
+}

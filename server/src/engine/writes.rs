@@ -1,0 +1,462 @@
+//! The path of a write, in reading order. A `setData` passes these steps:
+//!
+//! 1. [`Engine::submit`] takes it from a client's connection. A learner forwards it, and the leader
+//!    takes it in [`Engine::process_learner_message`].
+//! 2. [`Engine::propose`] prepares the transaction. [`Engine::propose_prepared`] passes it to the
+//!    consensus, in a batch of consecutive transactions.
+//!    [`Engine::prepare_ordinary`] shortens both steps for most writes of the leader's own clients.
+//! 3. [`Engine::flush`] sends the proposal and passes it to the log. Followers do the same, or
+//!    write it in [`Engine::append_if_idle`].
+//! 4. [`Engine::note_persisted`] lets the consensus acknowledge it. With a quorum, the consensus
+//!    commits it, and every member calls [`Engine::deliver`].
+//! 5. [`Engine::apply_committed`] changes the tree, and the service writes the reply.
+//!
+//! The rest of this file handles syncs and the server's own writes. Source:
+//! `PrepRequestProcessor.java`, `LeaderRequestProcessor.java`, `Leader.java` processSync,
+//! `FollowerZooKeeperServer.java`.
+
+use super::EngineError;
+use super::clock::wall_now;
+use super::measurements::{count_exceeded_quota, record_applied_batch};
+use super::sessions::{ActivityReport, LocalResult, RevalidationOrigin, SyncOrigin};
+use crate::engine::run_loop::Engine;
+use bytes::Bytes;
+use std::mem;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use zk_frontend::{OPERATIONS_PER_LOCK, WriteRequest};
+use zk_metrics::{METRICS, Site, ms, sample};
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::{ServerId, SessionId, WallMs, Zxid};
+use zk_protocol::jute::Reader;
+use zk_protocol::txn::{Request, TxnEntry};
+use zk_tree::Database;
+use zk_tree::prepare::Preparer;
+use zk_zab::wire::{BatchEncoder, FromLearner};
+use zk_zab::{Batch, Input, LearnerConn, Zab, ZabState};
+
+/// Writes between the client's request and the tree.
+pub(super) struct Writes {
+    pub(super) preparer: Preparer,
+    /// Transactions that the consensus does not know yet. See [`Engine::propose_prepared`].
+    pub(super) prepared: BatchEncoder,
+    /// The time of the prepared transactions. The clock is read once for each batch.
+    batch_time: WallMs,
+    /// Committed transactions that are not applied yet.
+    pub(super) deliveries: Vec<Batch>,
+}
+
+impl Writes {
+    pub(super) fn new(preparer: Preparer) -> Self {
+        Writes {
+            preparer,
+            prepared: BatchEncoder::default(),
+            batch_time: WallMs(0),
+            deliveries: Vec::new(),
+        }
+    }
+}
+
+impl Engine {
+    /// Loads the nodes of requests that this server is about to prepare into the CPU's cache.
+    pub(super) fn prefetch<'a>(&self, bodies: impl Iterator<Item = &'a Bytes> + Clone) {
+        if self.may_propose() && bodies.clone().nth(1).is_some() {
+            // The body of a write to a single node starts with the path. Others match no node.
+            let paths = bodies.filter_map(|body| Reader::new(body).buffer().ok());
+            self.service.database.read().tree.prefetch(paths);
+        }
+    }
+
+    /// Prepares the first requests under one lock, as long as they need nothing else of
+    /// [`Engine::submit`]. Returns their number.
+    pub(super) fn prepare_ordinary(
+        &mut self,
+        writes: &[WriteRequest],
+    ) -> Result<usize, EngineError> {
+        if !self.may_propose() || !self.postponed.is_empty() || self.sessions.allows_local() {
+            return Ok(0);
+        }
+        let service = Arc::clone(&self.service);
+        let db = service.database.read();
+        let mut count = 0;
+        while let Some(WriteRequest { request, permit: None, .. }) = writes.get(count)
+            && !matches!(request.op, OpCode::SYNC | OpCode::CLOSE_SESSION | OpCode::RECONFIG)
+            && !self.writes.prepared.is_full()
+            && let Some(zxid) = self.mode.next_zxid(self.writes.prepared.count())
+        {
+            self.prepare_at(zxid, &db, request, self.me);
+            count += 1;
+        }
+        // A step of the consensus can apply transactions.
+        drop(db);
+        if self.writes.prepared.is_full() {
+            self.propose_prepared()?;
+        }
+        Ok(count)
+    }
+
+    /// Processes a write or sync of one of this server's clients.
+    pub(super) fn submit(&mut self, request: WriteRequest) -> Result<(), EngineError> {
+        if !self.serving {
+            // The connection is being closed, or repeats its connect request.
+            return Ok(());
+        }
+        match self.sessions.submit_local(&self.mode, &request) {
+            LocalResult::Answered => return Ok(()),
+            LocalResult::Submit => {}
+            LocalResult::Upgrade(creation) => self.propose_or_forward(&creation)?,
+        }
+        let WriteRequest { conn, number, request, permit } = request;
+        if request.op == OpCode::SYNC {
+            let origin = SyncOrigin::Client { conn, number, _permit: permit };
+            return self.sync(&request, origin);
+        }
+        self.propose_or_forward(&request)?;
+        let Some(permit) = permit else {
+            return Ok(());
+        };
+        let sync = Request::internal(request.session, OpCode::SYNC, Bytes::new());
+        self.sync(&sync, SyncOrigin::LargeWrite(permit))
+    }
+
+    /// Proposes a request of this server or its clients, or forwards it to the leader.
+    fn propose_or_forward(&mut self, request: &Request) -> Result<(), EngineError> {
+        if self.mode.orders_transactions() {
+            return self.propose(request, self.me);
+        }
+        if let Some(link) = self.mode.link() {
+            link.forward(request);
+        }
+        Ok(())
+    }
+
+    /// Processes a learner's message that does not concern the consensus.
+    pub(super) fn process_learner_message(
+        &mut self,
+        conn: LearnerConn,
+        message: FromLearner,
+    ) -> Result<(), EngineError> {
+        let Some(owner) = self.mode.zab().and_then(|zab| zab.learner_id(conn)) else {
+            return Ok(());
+        };
+        self.sessions.add_learner(conn, owner);
+        if self.mode.link().is_some() {
+            if let Some(report) = self.sessions.relay_to_leader(&self.mode, conn, message) {
+                self.report_to_leader(report);
+            }
+            return Ok(());
+        }
+        match message {
+            FromLearner::Ping { stamp, touched } => {
+                self.storage.low_disks.note_ping(conn, &touched);
+                self.sessions.note_report(&self.mode, owner, ActivityReport { stamp, touched });
+            }
+            FromLearner::Revalidate { session, timeout_ms } => {
+                let origin = RevalidationOrigin::Learner(conn);
+                self.sessions.validate_session(&self.mode, origin, session, timeout_ms, owner);
+            }
+            FromLearner::Request { op, .. } if op == OpCode::SYNC => {
+                self.hold_sync(SyncOrigin::Learner(conn))?;
+            }
+            FromLearner::Request { session, cxid, op, body, auth } => {
+                let request = Request { session, xid: cxid, op, body, auth };
+                self.measurements.count_learner_write();
+                self.propose(&request, owner)?;
+            }
+            FromLearner::Zab(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Turns a request into a transaction of the next batch. Queues a closeSession instead.
+    fn propose(&mut self, request: &Request, owner: ServerId) -> Result<(), EngineError> {
+        if !self.mode.orders_transactions() {
+            // This member is no longer the leader, so it stops serving the request's connection.
+            return Ok(());
+        }
+        if request.op == OpCode::CLOSE_SESSION {
+            self.sessions.queue_close(request.clone(), owner);
+            return self.propose_session_closes(self.clock.now_ms());
+        }
+        if request.op == OpCode::RECONFIG
+            && let Some(member) = self.mode.member()
+            && let Some(view) = member.peers.ensemble_view(&member.zab, self.me)
+        {
+            self.writes.preparer.set_ensemble(view);
+        }
+        self.prepare(request, owner)
+    }
+
+    fn prepare(&mut self, request: &Request, owner: ServerId) -> Result<(), EngineError> {
+        let Some(zxid) = self.next_zxid()? else {
+            return Ok(());
+        };
+        let service = Arc::clone(&self.service);
+        self.prepare_at(zxid, &service.database.read(), request, owner);
+        // The next reconfiguration is checked against this one, so the consensus must know it.
+        if self.writes.prepared.is_full() || request.op == OpCode::RECONFIG {
+            self.propose_prepared()?;
+        }
+        Ok(())
+    }
+
+    fn prepare_at(&mut self, zxid: Zxid, db: &Database, request: &Request, owner: ServerId) {
+        if self.writes.prepared.count() == 0 {
+            self.writes.batch_time = wall_now();
+        }
+        let sample = sample(Site::Prepare);
+        let close_started = (request.op == OpCode::CLOSE_SESSION).then(Instant::now);
+        let check = self.sessions.check_or_add(request, owner);
+        let entry = self.writes.preparer.prepare(db, request, check, zxid, self.writes.batch_time);
+        self.sessions.note_proposed(request, owner, &entry);
+        count_exceeded_quota(request, &entry.txn);
+        if let Some(started) = close_started {
+            METRICS.close_session_prep_time.add_ms_since(started);
+        }
+        let encoding_started = sample.map(|sample| {
+            METRICS.prep_process_time.add_elapsed_ms(sample);
+            Instant::now()
+        });
+        self.writes.prepared.push(zxid, &entry);
+        if let Some((sample, started)) = sample.zip(encoding_started) {
+            let took = ms(started.elapsed());
+            METRICS.proposal_process_time.add_sample(sample, took);
+        }
+    }
+
+    /// The position of the next proposal. `None` if the epoch has none left: then this leader steps
+    /// down.
+    fn next_zxid(&mut self) -> Result<Option<Zxid>, EngineError> {
+        let zxid = self.mode.next_zxid(self.writes.prepared.count());
+        if zxid.is_none() {
+            let reason = "the epoch's counter is used up (ZOOKEEPER-1277)";
+            self.step(Input::StepDown { reason })?;
+        }
+        Ok(zxid)
+    }
+
+    /// Passes the prepared transactions to the consensus. Call this before any other step, because
+    /// a step can end the leader's role. Also call it before reading the last proposed zxid.
+    pub(super) fn propose_prepared(&mut self) -> Result<(), EngineError> {
+        match self.writes.prepared.take() {
+            Some(batch) => self.step(Input::Propose(batch)),
+            None => Ok(()),
+        }
+    }
+
+    /// Sends queued messages to other members, passes appended transactions to the log thread and
+    /// applies committed ones.
+    pub(super) fn flush(&mut self) -> Result<(), EngineError> {
+        self.propose_prepared()?;
+        self.mode.send_queued();
+        self.storage.submit_appends(self.mode.take_read_ahead())?;
+        self.apply_committed()
+    }
+
+    /// Writes a few appended transactions to the log on this thread, if the log thread is idle. A
+    /// leader always uses the log thread, because a quorum may be faster than its own disk. So does
+    /// a follower with observers: after a stall, it would renew their leases with old messages.
+    pub(super) fn append_if_idle(&mut self) -> Result<(), EngineError> {
+        /// Messages that arrived during a longer write may be old.
+        const WRITE_MAX: Duration = Duration::from_secs(1);
+        let serves_learners = |zab: &Zab| {
+            matches!(zab.state(), ZabState::Leading { .. }) || !zab.learners().is_empty()
+        };
+        self.propose_prepared()?;
+        if !self.serving
+            || !self.storage.has_few_appends()
+            || self.mode.zab().is_some_and(serves_learners)
+        {
+            return Ok(());
+        }
+        // Messages and replies must not wait for this disk.
+        self.mode.send_queued();
+        self.apply_committed()?;
+        let Some((zxid, begun)) = self.storage.write_if_idle()? else {
+            return Ok(());
+        };
+        self.measurements.note_durable(&self.service, self.me, zxid);
+        if let Some(member) = self.mode.member_mut() {
+            member.read_ahead.clear();
+        }
+        if begun.elapsed() > WRITE_MAX && self.mode.link().is_some() {
+            self.suspend_lease_renewal()?;
+        }
+        self.step(Input::Persisted { zxid })
+    }
+
+    /// The log thread has made the log durable up to `zxid`.
+    pub(super) fn note_persisted(
+        &mut self,
+        generation: u64,
+        zxid: Zxid,
+    ) -> Result<(), EngineError> {
+        if generation != self.storage.log.generation() {
+            return Ok(());
+        }
+        self.measurements.note_durable(&self.service, self.me, zxid);
+        self.step(Input::Persisted { zxid })
+    }
+
+    /// Queues committed transactions for [`Engine::apply_committed`].
+    pub(super) fn deliver(&mut self, batch: Batch) -> Result<(), EngineError> {
+        if self.serving {
+            self.measurements.note_commit(&self.mode, &self.service, &batch);
+        }
+        let last = batch.last();
+        self.writes.deliveries.push(batch);
+        if self.sessions.has_sync_after(last) {
+            // Answer the sync before later transactions are applied.
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    /// Applies the committed transactions to the tree, and answers the requests that wait for them.
+    fn apply_committed(&mut self) -> Result<(), EngineError> {
+        let Some(last) = self.writes.deliveries.last().map(Batch::last) else {
+            return Ok(());
+        };
+        // Taken, so that nothing is applied twice after an undecodable transaction, which is fatal.
+        let mut deliveries = mem::take(&mut self.writes.deliveries);
+        let count = deliveries.iter().map(Batch::count).sum();
+        self.measurements.record_commits(&self.service, count, last);
+        let sample = sample(Site::ApplyBatch);
+        // Only a few at a time, so that they are still in the CPU's cache when they are applied.
+        let mut decoded = Vec::with_capacity(OPERATIONS_PER_LOCK.min(count));
+        for (zxid, payload) in deliveries.iter().flat_map(Batch::payloads) {
+            match TxnEntry::read_borrowed(&mut Reader::new(payload)) {
+                Ok(entry) => decoded.push(entry),
+                Err(source) => return Err(EngineError::Undecodable { zxid, source }),
+            }
+            if decoded.len() == OPERATIONS_PER_LOCK || zxid == last {
+                self.sessions.note_committed(&self.mode, &decoded);
+                self.service.apply_part(&decoded, decoded.len() == count);
+                decoded.clear();
+            }
+        }
+        drop(decoded);
+        if let Some(sample) = sample {
+            record_applied_batch(sample, count);
+        }
+        deliveries.clear();
+        self.writes.deliveries = deliveries;
+        self.writes.preparer.mark_applied(last);
+        self.sessions.answer_syncs(&self.mode, last);
+        self.sessions.answer_held_revalidations(&self.mode);
+        self.mode.send_queued();
+        Ok(())
+    }
+
+    // Syncs.
+
+    pub(super) fn sync(
+        &mut self,
+        request: &Request,
+        origin: SyncOrigin,
+    ) -> Result<(), EngineError> {
+        if self.mode.orders_transactions() {
+            return self.hold_sync(origin);
+        }
+        self.propose_or_forward(request)?;
+        if self.mode.link().is_some() {
+            self.sessions.note_forwarded_sync(origin);
+        }
+        Ok(())
+    }
+
+    pub(super) fn sync_without_session(&mut self, origin: SyncOrigin) -> Result<(), EngineError> {
+        if !self.serving {
+            return Ok(());
+        }
+        let sync = Request::internal(SessionId(0), OpCode::SYNC, Bytes::new());
+        self.sync(&sync, origin)
+    }
+
+    /// Answers a sync when everything that was proposed before it is applied, and nothing later.
+    fn hold_sync(&mut self, origin: SyncOrigin) -> Result<(), EngineError> {
+        self.propose_prepared()?;
+        if let Some(proposed) = self.mode.last_uncommitted() {
+            self.sessions.hold_sync(proposed, origin);
+            self.step(Input::Sync)?;
+        } else {
+            self.flush()?;
+            self.sessions.answer_sync(&self.mode, origin);
+        }
+        Ok(())
+    }
+
+    // The server's own writes.
+
+    /// Collects the activity of sessions twice a tick, and closes expired sessions as soon as they
+    /// are due.
+    pub(super) fn expire_sessions(&mut self) -> Result<(), EngineError> {
+        let is_report_due = self.sessions.start_report_if_due(self.serving);
+        self.status_is_stale |= is_report_due;
+        if !self.may_propose() {
+            return Ok(());
+        }
+        let now_ms = self.clock.now_ms();
+        self.sessions.queue_expired(now_ms, is_report_due);
+        self.propose_session_closes(now_ms)
+    }
+
+    fn propose_session_closes(&mut self, now_ms: i64) -> Result<(), EngineError> {
+        while self.mode.orders_transactions()
+            && let Some((request, owner)) = self.sessions.next_close(now_ms)
+        {
+            self.prepare(&request, owner)?;
+        }
+        Ok(())
+    }
+
+    /// Closes the sessions that an earlier leader has begun to close in several transactions. A
+    /// learner asks its leader to do so.
+    pub(super) fn resume_session_closes(&mut self) -> Result<(), EngineError> {
+        for request in self.sessions.unfinished_closes() {
+            if self.mode.link().is_some() {
+                self.propose_or_forward(&request)?;
+            } else {
+                self.sessions.queue_close(request, self.me);
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes empty containers and expired TTL nodes, one at a time.
+    pub(super) fn delete_unused_nodes(&mut self) -> Result<(), EngineError> {
+        if !self.may_propose() {
+            self.containers.stop();
+        } else if let Some(request) = self.containers.next_deletion(&self.service) {
+            self.propose(&request, self.me)?;
+        }
+        Ok(())
+    }
+
+    /// Proposes another mode of session passwords if the members' releases require or allow it.
+    pub(super) fn update_password_mode(&mut self) -> Result<(), EngineError> {
+        if !self.may_propose() {
+            return Ok(());
+        }
+        let (peers, status_is_stale) = (self.mode.peers(), self.status_is_stale);
+        let Some(passwords) = self.sessions.next_passwords(peers, status_is_stale) else {
+            return Ok(());
+        };
+        let Some(zxid) = self.next_zxid()? else {
+            return Ok(());
+        };
+        let now = wall_now();
+        let entry = {
+            let database = self.service.database.read();
+            let preparer = &mut self.writes.preparer;
+            preparer.prepare_secret(&database, passwords.encode(), zxid, now)
+        };
+        self.sessions.note_passwords_proposed(passwords, now);
+        self.writes.prepared.push(zxid, &entry);
+        self.propose_prepared()
+    }
+
+    pub(super) fn may_propose(&self) -> bool {
+        self.serving && self.mode.orders_transactions()
+    }
+}

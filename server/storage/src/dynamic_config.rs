@@ -1,0 +1,173 @@
+//! The dynamic configuration: `dynamicConfigFile`, with a version suffix after a reconfiguration.
+//! Source: `QuorumPeerConfig.java` writeDynamicConfig, editStaticConfig; `QuorumPeer.java`
+//! setQuorumVerifier, setLastSeenQuorumVerifier.
+
+use crate::error::StorageError;
+use crate::files;
+use std::io;
+use std::path::{Path, PathBuf};
+use zk_config::DynamicConfig;
+
+/// Writes the configuration of a member's ensemble to its files.
+#[derive(Clone, Debug)]
+pub struct DynamicConfigFiles {
+    paths: DynamicConfig,
+    /// `None` for a server without a zoo.cfg.
+    zoo_cfg: Option<PathBuf>,
+}
+
+impl DynamicConfigFiles {
+    /// The files at `paths`, and the zoo.cfg that names the active one.
+    #[must_use]
+    pub fn new(paths: DynamicConfig, zoo_cfg: Option<PathBuf>) -> Self {
+        DynamicConfigFiles { paths, zoo_cfg }
+    }
+
+    /// Writes the file of the proposed configuration; `None` deletes it.
+    ///
+    /// # Errors
+    /// [`StorageError::Io`].
+    pub fn set_proposed(&self, text: Option<&str>) -> Result<(), StorageError> {
+        let Some(path) = self.paths.next() else {
+            return Ok(());
+        };
+        match text {
+            Some(text) => files::replace(&path, sorted_lines(text, true).as_bytes()),
+            None => files::remove(&path).map(|_| ()),
+        }
+    }
+
+    /// Writes the active configuration and points zoo.cfg to it. Returns false if zoo.cfg is
+    /// unwritable. `erase_client_port` removes the client address from zoo.cfg, because the server
+    /// list has it.
+    ///
+    /// # Errors
+    /// [`StorageError::Io`].
+    pub fn set_active(
+        &self,
+        version: i64,
+        text: &str,
+        erase_client_port: bool,
+    ) -> Result<bool, StorageError> {
+        let (Some(path), Some(zoo_cfg)) = (self.paths.versioned(version), &self.zoo_cfg) else {
+            return Ok(true);
+        };
+        files::replace(&path, sorted_lines(text, false).as_bytes())?;
+        let named = std::path::absolute(&path).unwrap_or(path);
+        match update_zoo_cfg(zoo_cfg, &named, erase_client_port) {
+            Err(error) if error.is_unwritable() => Ok(false),
+            updated => updated.map(|()| true),
+        }
+    }
+}
+
+/// Sorted `key=value` lines without a newline at the end.
+fn sorted_lines(text: &str, with_version: bool) -> String {
+    let mut lines = text
+        .lines()
+        .filter(|line| with_version || !line.starts_with("version"))
+        .collect::<Vec<_>>();
+    lines.sort_unstable();
+    lines.join("\n")
+}
+
+/// Removes the members from zoo.cfg and adds `dynamicConfigFile`. Unlike Java, it keeps comments
+/// and the order of the other lines.
+fn update_zoo_cfg(
+    zoo_cfg: &Path,
+    dynamic: &Path,
+    erase_client_port: bool,
+) -> Result<(), StorageError> {
+    // A failed "read" would count as damage of the history.
+    let old = std::fs::read(zoo_cfg).map_err(StorageError::io("edit", zoo_cfg))?;
+    let new = match std::str::from_utf8(&old) {
+        Ok(text) => edit_text(text, dynamic, erase_client_port).into_bytes(),
+        // Then it is Latin-1, as for `properties::parse`.
+        Err(_) => {
+            let text: String = old.iter().copied().map(char::from).collect();
+            let new = edit_text(&text, dynamic, erase_client_port);
+            let bytes: Result<_, _> = new.chars().map(u8::try_from).collect();
+            let bytes = bytes.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error));
+            bytes.map_err(StorageError::io("edit", zoo_cfg))?
+        }
+    };
+    if new == old {
+        return Ok(());
+    }
+    files::replace(zoo_cfg, &new)
+}
+
+fn edit_text(zoo_cfg: &str, dynamic: &Path, erase_client_port: bool) -> String {
+    let goes = |line: &str| {
+        let key = line.trim_start();
+        let listed = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
+        listed.iter().any(|start| key.starts_with(start))
+            || (erase_client_port
+                && key.starts_with("clientPort")
+                && !key.starts_with("clientPortListenBacklog"))
+    };
+    let mut kept = String::new();
+    let mut continues = false;
+    let mut skips = false;
+    for line in zoo_cfg.lines() {
+        let is_comment = !continues && line.trim_start().starts_with(['#', '!']);
+        if !continues {
+            skips = goes(line);
+        }
+        let backslashes = line.chars().rev().take_while(|c| *c == '\\').count();
+        continues = !is_comment && backslashes % 2 == 1;
+        if !skips {
+            kept.push_str(line);
+            kept.push('\n');
+        }
+    }
+    kept.push_str(&format!("dynamicConfigFile={}\n", dynamic.display()));
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::os::unix::fs::PermissionsExt;
+
+    #[test]
+    fn zoo_cfg_names_the_newest_file_and_keeps_its_other_lines() {
+        let cfg = "# three members\\\nserver.3=c:1:2\ntickTime=2000\nserver.1=a:1:2\nserver.2=\\\n  b:1:2\nclientPort=2181\nclientPortListenBacklog=5\n";
+        assert_eq!(
+            edit_text(cfg, Path::new("/c/zoo.cfg.dynamic.5"), false),
+            "# three members\\\ntickTime=2000\nclientPort=2181\nclientPortListenBacklog=5\ndynamicConfigFile=/c/zoo.cfg.dynamic.5\n"
+        );
+        assert_eq!(
+            edit_text("dynamicConfigFile=x\nclientPort=1\n", Path::new("/y"), true),
+            "dynamicConfigFile=/y\n"
+        );
+    }
+
+    #[test]
+    fn the_directory_of_a_bare_file_name_can_be_synced() {
+        files::sync_dir(Path::new("zoo.cfg").parent().unwrap()).unwrap();
+    }
+
+    #[test]
+    fn a_zoo_cfg_in_latin_1_keeps_its_encoding_and_permissions() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("zoo.cfg");
+        std::fs::write(&file, b"# \xe9\nserver.1=a:1:2\n").unwrap();
+        std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).unwrap();
+        std::fs::write(dir.path().join("zoo.cfg.tmp"), "").unwrap();
+        update_zoo_cfg(&file, Path::new("/\u{e9}"), false).unwrap();
+        let expected = b"# \xe9\ndynamicConfigFile=/\xe9\n";
+        assert_eq!(std::fs::read(&file).unwrap(), expected);
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn the_files_have_the_format_that_java_reads() {
+        let text = "server.2=b:1:2:participant\nserver.10=a:1:2:participant\nversion=500000001";
+        assert_eq!(
+            sorted_lines(text, false),
+            "server.10=a:1:2:participant\nserver.2=b:1:2:participant"
+        );
+        assert!(sorted_lines(text, true).ends_with("\nversion=500000001"));
+    }
+}

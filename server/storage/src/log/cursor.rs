@@ -1,0 +1,216 @@
+//! Reads the log after a position while it grows, for learners that lack more than the leader has
+//! in memory. Source: `ZKDatabase.java` getProposalsFromTxnLog.
+
+use super::read::{LogReader, read_log};
+use crate::error::StorageError;
+use crate::files;
+use crate::recover::is_next;
+use bytes::Bytes;
+use std::path::{Path, PathBuf};
+use zk_protocol::ids::Zxid;
+
+/// Reads the transactions after a position.
+#[derive(Debug)]
+pub struct LogCursor {
+    dir: PathBuf,
+    reader: LogReader,
+    epoch_ends: Vec<Zxid>,
+    start_after: Zxid,
+    /// Read ahead and not returned yet.
+    next: Option<(Zxid, Bytes)>,
+    last: Zxid,
+}
+
+impl LogCursor {
+    /// Opens the logs of a `version-2` directory to read after `position`. A durable transaction
+    /// must follow it. `log_from` is a position of this history: when the server started, the log
+    /// had every transaction after it. `epoch_ends` has the last transaction of each epoch since.
+    /// `None` if the transactions right after `position` have been purged or lost.
+    ///
+    /// # Errors
+    /// [`StorageError`] if the log can't be read.
+    pub fn open(
+        dir: &Path,
+        position: Zxid,
+        log_from: Zxid,
+        epoch_ends: &[Zxid],
+    ) -> Result<Option<Self>, StorageError> {
+        let mut reader = read_log(dir, position)?;
+        let mut next = reader.next().transpose()?;
+        let mut before = reader.last_skipped();
+        if let Some((zxid, _)) = next
+            && zxid == position
+        {
+            before = Some(zxid);
+            next = reader.next().transpose()?;
+        }
+        let Some((first, _)) = next else {
+            return Ok(None);
+        };
+        let start_after = match before.filter(|before| *before >= log_from) {
+            Some(before) if is_next(before, first, epoch_ends) => before,
+            // Not `follows`: another epoch may have been purged in between.
+            None if first == log_from.next() => log_from,
+            _ => return Ok(None),
+        };
+        Ok(Some(LogCursor {
+            dir: dir.to_owned(),
+            reader,
+            epoch_ends: epoch_ends.to_vec(),
+            start_after,
+            next,
+            last: start_after,
+        }))
+    }
+
+    /// The last transaction of this history at or before the requested position.
+    #[must_use]
+    pub fn start_after(&self) -> Zxid {
+        self.start_after
+    }
+
+    /// The next transaction up to `until`, which must be durable; `None` after that.
+    ///
+    /// # Errors
+    /// [`StorageError`], also if transactions are missing.
+    pub fn next_until(&mut self, until: Zxid) -> Result<Option<(Zxid, Bytes)>, StorageError> {
+        if self.last >= until {
+            return Ok(None);
+        }
+        let next = match self.next.take() {
+            Some(next) => Some(next),
+            None => self.reader.next().transpose()?,
+        };
+        match next {
+            Some((zxid, payload)) if is_next(self.last, zxid, &self.epoch_ends) => {
+                self.last = zxid;
+                Ok(Some((zxid, payload)))
+            }
+            next => Err(StorageError::LogGap {
+                from: self.last,
+                to: next.map_or(until, |(zxid, _)| zxid),
+                path: self.dir.clone(),
+            }),
+        }
+    }
+
+    /// Finds the transactions that were appended since the files were read.
+    ///
+    /// # Errors
+    /// [`StorageError::Io`].
+    pub fn refresh(&mut self) -> Result<(), StorageError> {
+        self.reader.refresh(&self.dir)
+    }
+}
+
+/// The most bytes of log files that a search reads. The learner receives nothing during a search,
+/// and times out after syncLimit. Sending a tree takes longer, but the learner receives data then.
+const SEARCHED_BYTES_MAX: u64 = 512 << 20;
+
+/// The size of the files that have transactions after `position`.
+fn file_bytes_after(dir: &Path, position: Zxid) -> Result<u64, StorageError> {
+    let logs = files::list_logs(dir)?;
+    let first = logs.iter().rposition(|(first, _)| *first <= position);
+    let files = logs[first.unwrap_or(0)..].iter();
+    // If a file is purged meanwhile, reading the log fails.
+    let sizes = files.filter_map(|(_, path)| path.metadata().ok());
+    Ok(sizes.map(|file| file.len()).sum())
+}
+
+/// The last transaction at or before `position`, if the log has everything from there up to `until`
+/// in at most `bytes_max`. `until` must be durable.
+/// Source: `ZKDatabase.java` calculateTxnLogSizeLimit, which counts whole files.
+///
+/// # Errors
+/// As [`LogCursor::open`].
+pub fn search_log(
+    dir: &Path,
+    position: Zxid,
+    log_from: Zxid,
+    epoch_ends: &[Zxid],
+    until: Zxid,
+    bytes_max: u64,
+) -> Result<Option<Zxid>, StorageError> {
+    if file_bytes_after(dir, position)? > SEARCHED_BYTES_MAX {
+        return Ok(None);
+    }
+    let Some(mut behind) = LogCursor::open(dir, position, log_from, epoch_ends)? else {
+        return Ok(None);
+    };
+    let mut bytes = 0;
+    while let Some((_, payload)) = behind.next_until(until)? {
+        bytes += payload.len() as u64;
+        if bytes > bytes_max {
+            return Ok(None);
+        }
+    }
+    Ok(Some(behind.start_after()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::testing::{append, open};
+    use super::*;
+    use zk_protocol::ids::Epoch;
+
+    const SECOND: i64 = 2 << 32;
+
+    fn read(behind: &mut LogCursor, until: i64) -> Vec<i64> {
+        std::iter::from_fn(|| behind.next_until(Zxid(until)).unwrap())
+            .map(|(zxid, _)| zxid.0)
+            .collect()
+    }
+
+    #[test]
+    fn a_growing_log_is_read_across_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path());
+        append(&mut log, 1..=50);
+        log.roll().unwrap();
+        append(&mut log, 51..=60);
+        let mut behind = LogCursor::open(dir.path(), Zxid(20), Zxid::ZERO, &[]).unwrap().unwrap();
+        assert_eq!(behind.start_after(), Zxid(20));
+        assert_eq!(read(&mut behind, 60), (21..=60).collect::<Vec<_>>());
+        append(&mut log, 61..=70);
+        log.roll().unwrap();
+        append(&mut log, 71..=80);
+        behind.refresh().unwrap();
+        assert_eq!(read(&mut behind, 75), (61..=75).collect::<Vec<_>>());
+        assert_eq!(read(&mut behind, 80), (76..=80).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn a_search_finds_where_histories_diverge_and_never_skips_a_gap() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path());
+        let first = Epoch(1).start().0;
+        append(&mut log, first + 4..=first + 9);
+        log.roll().unwrap();
+        append(&mut log, SECOND + 1..=SECOND + 9);
+        let search = |position: i64, log_from: i64, bytes_max| {
+            let (position, log_from) = (Zxid(position), Zxid(log_from));
+            let until = Zxid(SECOND + 9);
+            search_log(dir.path(), position, log_from, &[], until, bytes_max).unwrap()
+        };
+        let any = u64::MAX;
+        assert_eq!(search(first + 7, first + 3, any), Some(Zxid(first + 7)));
+        // The learner's later transactions are not in this history.
+        assert_eq!(search(first + 12, first + 3, any), Some(Zxid(first + 9)));
+        // The log begins after a snapshot at this position.
+        assert_eq!(search(first + 3, first + 3, any), Some(Zxid(first + 3)));
+        assert_eq!(search(first + 2, first + 2, any), None);
+        assert_eq!(search(first + 7, first + 3, 200), None);
+        // A log that takes long to read is not searched. Here a file has a large hole.
+        let older = dir.path().join(format!("log.{:x}", first + 4));
+        let file = std::fs::File::options().write(true).open(&older).unwrap();
+        let bytes = file.metadata().unwrap().len();
+        file.set_len(SEARCHED_BYTES_MAX).unwrap();
+        assert_eq!(search(first + 7, first + 3, any), None);
+        assert_eq!(search(SECOND + 1, first + 3, any), Some(Zxid(SECOND + 1)));
+        file.set_len(bytes).unwrap();
+        // With the older file purged, transactions of the first epoch may be missing.
+        std::fs::remove_file(dir.path().join(format!("log.{:x}", first + 4))).unwrap();
+        assert_eq!(search(first + 7, first + 3, any), None);
+        assert_eq!(search(SECOND + 1, first + 3, any), Some(Zxid(SECOND + 1)));
+    }
+}

@@ -1,0 +1,164 @@
+//! The format of a log file: a header of 16 bytes, then records, then zeros.
+//!
+//! A record is `long checksum`, `int length`, payload, `B`. The checksum is the Adler-32 of the
+//! payload alone, contrary to the Javadoc. Source: `FileTxnLog.java` append, `Util.java`
+//! writeTxnBytes. A length of 0 is the end, because files are filled with zeros in advance.
+//!
+//! The simulation tests of the consensus compile this file too, so it only handles bytes and zxids.
+
+use simd_adler32::Adler32;
+use std::sync::LazyLock;
+use zk_protocol::ids::Zxid;
+
+/// `ZKLG`. Source: `FileTxnLog.java` TXNLOG_MAGIC.
+const MAGIC: [u8; 4] = *b"ZKLG";
+const VERSION: i32 = 2;
+pub const FILE_HEADER_LEN: usize = 16;
+/// Bytes before the payload.
+pub(super) const RECORD_HEADER_LEN: usize = 12;
+/// Source: `Util.java` writeTxnBytes.
+const END_OF_RECORD: u8 = b'B';
+/// The length of a transaction's header, and the offset of the zxid in it.
+/// Source: `zookeeper.jute`, TxnHeader.
+const TXN_HEADER_LEN: usize = 32;
+const ZXID_OFFSET: usize = 12;
+
+/// The header of a new file; its dbid is always 0 in Java.
+pub fn file_header() -> [u8; FILE_HEADER_LEN] {
+    let mut header = [0; FILE_HEADER_LEN];
+    header[..4].copy_from_slice(&MAGIC);
+    header[4..8].copy_from_slice(&VERSION.to_be_bytes());
+    header
+}
+
+/// Checks a file's header. The error is the reason as text.
+pub fn check_file_header(header: &[u8]) -> Result<(), String> {
+    let Some(header) = header.first_chunk::<FILE_HEADER_LEN>() else {
+        return Err("it ends within its header".to_owned());
+    };
+    let (magic, rest) = header.split_at(MAGIC.len());
+    if magic != MAGIC {
+        return Err(format!("it starts with {magic:02x?}, not with ZKLG"));
+    }
+    // The dbid after the version is ignored.
+    match i32::from_be_bytes([rest[0], rest[1], rest[2], rest[3]]) {
+        VERSION => Ok(()),
+        version => Err(format!("its version is {version}, only {VERSION} is known")),
+    }
+}
+
+fn checksum_of(payload: &[u8]) -> u32 {
+    // `Adler32::new` checks the CPU's features each time.
+    static EMPTY: LazyLock<Adler32> = LazyLock::new(Adler32::new);
+    let mut sum = EMPTY.clone();
+    sum.write(payload);
+    sum.finish()
+}
+
+pub fn write_record(out: &mut Vec<u8>, payload: &[u8], len: i32) {
+    out.reserve(RECORD_HEADER_LEN + payload.len() + 1);
+    out.extend_from_slice(&u64::from(checksum_of(payload)).to_be_bytes());
+    out.extend_from_slice(&len.to_be_bytes());
+    out.extend_from_slice(payload);
+    out.push(END_OF_RECORD);
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Parsed<'a> {
+    /// An intact record; `len` includes its header and end mark.
+    Record { zxid: Zxid, checksum: u32, payload: &'a [u8], len: usize },
+    /// The end of the file, or a length of 0.
+    End,
+    /// An invalid record.
+    Bad(&'static str),
+}
+
+/// Parses the record at the start of `bytes`. Pass the whole record if the file has all of it: a
+/// record that is longer than `bytes` is invalid.
+pub fn parse_record(bytes: &[u8]) -> Parsed<'_> {
+    if bytes.is_empty() {
+        return Parsed::End;
+    }
+    if bytes.len() < RECORD_HEADER_LEN {
+        return if bytes.iter().all(|byte| *byte == 0) {
+            Parsed::End
+        } else {
+            Parsed::Bad("a record ends early")
+        };
+    }
+    let (header, rest) = bytes.split_at(RECORD_HEADER_LEN);
+    let (checksum, len) = header.split_at(8);
+    if len == [0; 4] {
+        return if checksum == [0; 8] {
+            Parsed::End
+        } else {
+            Parsed::Bad("a record has a checksum, but a length of 0")
+        };
+    }
+    let Some(len) = record_len(bytes) else {
+        return Parsed::Bad("a record has a negative length");
+    };
+    let Some(record) = rest.get(..len - RECORD_HEADER_LEN) else {
+        return Parsed::Bad("a record is longer than the rest of the file");
+    };
+    let (payload, end) = record.split_at(record.len() - 1);
+    if end != [END_OF_RECORD] {
+        return Parsed::Bad("a record has no end mark");
+    }
+    let sum = checksum_of(payload);
+    if checksum != u64::from(sum).to_be_bytes() {
+        return Parsed::Bad("a record's checksum does not match");
+    }
+    match zxid_of(payload) {
+        Some(zxid) => Parsed::Record { zxid, checksum: sum, payload, len },
+        None => Parsed::Bad("a record is too short for a transaction"),
+    }
+}
+
+fn zxid_of(payload: &[u8]) -> Option<Zxid> {
+    let zxid = payload.get(..TXN_HEADER_LEN)?[ZXID_OFFSET..].first_chunk()?;
+    Some(Zxid(i64::from_be_bytes(*zxid)))
+}
+
+/// The length of the first record with header and end mark; `None` if the header is invalid.
+pub fn record_len(bytes: &[u8]) -> Option<usize> {
+    let len = bytes.get(8..RECORD_HEADER_LEN)?.try_into().ok()?;
+    let len = usize::try_from(i32::from_be_bytes(len)).ok()?;
+    (len > 0).then_some(RECORD_HEADER_LEN + len + 1)
+}
+
+/// Whether `bytes` are one record that is intact except for the length in its header.
+pub(super) fn is_intact_except_length(bytes: &[u8]) -> bool {
+    let Some((header, record)) = bytes.split_at_checked(RECORD_HEADER_LEN) else {
+        return false;
+    };
+    let Some((end, payload)) = record.split_last() else {
+        return false;
+    };
+    *end == END_OF_RECORD && header.starts_with(&u64::from(checksum_of(payload)).to_be_bytes())
+}
+
+/// Searches every offset for an intact record with a zxid after `last`. Returns offset and zxid.
+pub(super) fn find_record(bytes: &[u8], last: Zxid) -> Option<(usize, Zxid)> {
+    // The checksum's four high bytes are always 0, and a payload is never shorter than a
+    // transaction's header. Checking that first avoids a checksum at almost every offset.
+    let positions = bytes.len().saturating_sub(RECORD_HEADER_LEN + TXN_HEADER_LEN);
+    let mut at = 0;
+    while at < positions {
+        let window = &bytes[at..];
+        if window[..4] != [0; 4] {
+            at += 1;
+            continue;
+        }
+        let len = i32::from_be_bytes([window[8], window[9], window[10], window[11]]);
+        let long_enough = usize::try_from(len).is_ok_and(|len| len >= TXN_HEADER_LEN);
+        if long_enough
+            && let Parsed::Record { zxid, .. } = parse_record(window)
+            && zxid > last
+        {
+            return Some((at, zxid));
+        }
+        at += 1;
+    }
+    None
+}

@@ -1,0 +1,305 @@
+//! Reads transactions from a position on, across files, up to the last intact one.
+
+use super::format::{self, FILE_HEADER_LEN, Parsed};
+use super::tail;
+use super::window::{Window, read_rest};
+use crate::error::StorageError;
+use crate::files;
+use bytes::Bytes;
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+use zk_protocol::ids::Zxid;
+
+/// The end of a batch that a power cut interrupted, after the last intact record. It was never
+/// acknowledged. [`tail`] distinguishes it from damage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TornTail {
+    /// The file.
+    pub path: PathBuf,
+    /// Where the intact records end.
+    pub offset: u64,
+    /// What is wrong there.
+    pub reason: &'static str,
+    /// A later transaction of the batch that is intact.
+    pub later_intact: Option<Zxid>,
+}
+
+/// The transactions of a log directory, from a position on. The iterator ends after the first
+/// error. At its regular end, [`LogReader::torn`] has the torn records.
+#[derive(Debug)]
+pub struct LogReader {
+    from: Zxid,
+    /// Files not read yet, oldest first.
+    remaining_files: VecDeque<(Zxid, PathBuf)>,
+    file: Option<OpenFile>,
+    last: Option<Zxid>,
+    /// The last transaction before `from` in the files that were read.
+    last_skipped: Option<Zxid>,
+    /// Checksums of the last records, to tell a repeated record from a different history.
+    recent: VecDeque<(Zxid, u32)>,
+    torn: Vec<TornTail>,
+    finished: bool,
+}
+
+#[derive(Debug)]
+struct OpenFile {
+    path: PathBuf,
+    window: Window,
+}
+
+/// Far more than a follower ever logs twice.
+const RECENT_MAX: usize = 4096;
+
+/// Opens the logs of a `version-2` directory for reading from `from` on.
+///
+/// # Errors
+/// [`StorageError::Io`] if the directory can't be listed.
+pub fn read_log(dir: &Path, from: Zxid) -> Result<LogReader, StorageError> {
+    let mut remaining_files = VecDeque::from(files::list_logs(dir)?);
+    // The last file that starts at or before the position can contain it.
+    while remaining_files.len() > 1 && remaining_files[1].0 <= from {
+        remaining_files.pop_front();
+    }
+    Ok(LogReader {
+        from,
+        remaining_files,
+        file: None,
+        last: None,
+        last_skipped: None,
+        recent: VecDeque::new(),
+        torn: Vec::new(),
+        finished: false,
+    })
+}
+
+/// Opens one log file for reading, for tools.
+#[must_use]
+pub fn read_log_file(path: &Path) -> LogReader {
+    LogReader {
+        from: Zxid(i64::MIN),
+        remaining_files: VecDeque::from([(Zxid::ZERO, path.to_owned())]),
+        file: None,
+        last: None,
+        last_skipped: None,
+        recent: VecDeque::new(),
+        torn: Vec::new(),
+        finished: false,
+    }
+}
+
+impl LogReader {
+    /// The torn ends found so far: the last file's, and harmless ones that Java left in others.
+    #[must_use]
+    pub fn torn(&self) -> &[TornTail] {
+        &self.torn
+    }
+
+    /// The file of the last transaction, and the offset after its record.
+    #[must_use]
+    pub fn position(&self) -> Option<(&Path, u64)> {
+        self.file.as_ref().map(|file| (file.path.as_path(), file.window.position()))
+    }
+
+    pub fn last_skipped(&self) -> Option<Zxid> {
+        self.last_skipped
+    }
+
+    /// Continues in a log that is being written: rereads what was read ahead, and finds new files.
+    pub fn refresh(&mut self, dir: &Path) -> Result<(), StorageError> {
+        let Some(file) = &mut self.file else {
+            return Ok(());
+        };
+        file.window.refresh()?;
+        let mut logs = files::list_logs(dir)?;
+        let last = self.last.unwrap_or_default();
+        let next = match logs.iter().position(|(_, path)| *path == file.path) {
+            Some(open) => Some(open + 1),
+            // The open file was purged. The caller detects further purged files only within an epoch.
+            None => {
+                logs.iter().position(|(first, _)| *first > last && first.epoch() == last.epoch())
+            }
+        };
+        self.remaining_files = logs.split_off(next.unwrap_or(logs.len())).into();
+        Ok(())
+    }
+
+    fn open_next(&mut self) -> Result<bool, StorageError> {
+        let Some((_, path)) = self.remaining_files.pop_front() else {
+            return Ok(false);
+        };
+        let mut window = Window::open(&path)?;
+        let peek_header = |window: &mut Window| {
+            let start = window.peek(FILE_HEADER_LEN);
+            start.map(|start| start[..start.len().min(FILE_HEADER_LEN)].to_vec())
+        };
+        let is_zero = |header: &[u8]| header.iter().all(|byte| *byte == 0);
+        let mut header = peek_header(&mut window)?;
+        // The process ended before the header was durable, so no record was durable either.
+        let no_header = "a file with an incomplete header";
+        if is_zero(&header) && !window.is_rest_zero()? {
+            // A running server may have written the first batch after the header was read.
+            window.refresh()?;
+            header = peek_header(&mut window)?;
+            if is_zero(&header) {
+                self.classify_tail(path, 0, no_header)?;
+                return Ok(true);
+            }
+        }
+        if is_zero(&header)
+            || (header.len() < FILE_HEADER_LEN && format::file_header().starts_with(&header))
+        {
+            self.torn.push(TornTail { path, offset: 0, reason: no_header, later_intact: None });
+            return Ok(true);
+        }
+        format::check_file_header(&header).map_err(|problem| StorageError::InvalidFile {
+            path: path.clone(),
+            expected: "transaction log",
+            problem,
+        })?;
+        window.skip(FILE_HEADER_LEN);
+        self.file = Some(OpenFile { path, window });
+        Ok(true)
+    }
+
+    /// The first transaction of the remaining files.
+    fn peek_next_file(&self) -> Result<Option<Zxid>, StorageError> {
+        for (_, path) in &self.remaining_files {
+            let mut window = Window::open(path)?;
+            if window.peek(FILE_HEADER_LEN)?.len() < FILE_HEADER_LEN {
+                continue;
+            }
+            window.skip(FILE_HEADER_LEN);
+            if let Parsed::Record { zxid, .. } = window.peek_record()? {
+                return Ok(Some(zxid));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Checks what follows the last intact record of the open file.
+    fn finish_file(&mut self, reason: Option<&'static str>) -> Result<(), StorageError> {
+        let Some(mut file) = self.file.take() else {
+            return Ok(());
+        };
+        let offset = file.window.position();
+        let reason = match reason {
+            Some(reason) => reason,
+            None if file.window.is_rest_zero()? => return Ok(()),
+            None => "data follows zeros",
+        };
+        let classified = self.classify_tail(file.path.clone(), offset, reason);
+        if let Err(StorageError::LogDamaged { .. }) = classified {
+            // A running server may have written the record after it was first read.
+            file.window.refresh()?;
+            if let Parsed::Record { .. } = file.window.peek_record()? {
+                self.file = Some(file);
+                return Ok(());
+            }
+        }
+        classified
+    }
+
+    /// Adds a torn end to `torn`; damage is an error.
+    fn classify_tail(
+        &mut self,
+        path: PathBuf,
+        offset: u64,
+        reason: &'static str,
+    ) -> Result<(), StorageError> {
+        /// More than the largest batch.
+        const TORN_BYTES_MAX: usize = 4 * tail::BATCH_BYTES;
+        let last = self.last.unwrap_or(Zxid::ZERO);
+        let found = read_rest(&path, offset, TORN_BYTES_MAX)?
+            .map(|rest| tail::classify(&rest, offset, last));
+        let behind = found.and_then(|tail| tail.later_intact);
+        let is_torn = found.is_some_and(|tail| tail.is_torn);
+        let damage = match (behind, self.peek_next_file()?) {
+            (_, None) if is_torn => None,
+            (Some((at, zxid)), _) => Some(format!(
+                "{reason}, but the later transaction {zxid} is intact at byte {}",
+                offset + at as u64
+            )),
+            (None, None) if found.is_none() => {
+                Some(format!("{reason}, and more data follows than a batch can have"))
+            }
+            (None, None) => Some(format!("{reason}, though no part of it is missing")),
+            // Java leaves a torn record in place and continues in a new file. Nothing is lost if
+            // the next transaction follows directly, or if a new epoch begins and the record was
+            // torn: had it been committed, the new leader would have sent it again.
+            (None, Some(next)) => {
+                let follows = self.last.is_some() && next == last.next();
+                let begins_epoch = next.epoch() > last.epoch() && next.counter() == 1;
+                let is_all = follows || (begins_epoch && is_torn);
+                (!is_all).then(|| format!("{reason}, and the next file has {next} after {last}"))
+            }
+        };
+        if let Some(problem) = damage {
+            return Err(StorageError::LogDamaged { path, offset, problem });
+        }
+        self.torn.push(TornTail {
+            path,
+            offset,
+            reason,
+            later_intact: behind.map(|(_, zxid)| zxid),
+        });
+        Ok(())
+    }
+
+    fn read_next(&mut self) -> Result<Option<(Zxid, Bytes)>, StorageError> {
+        loop {
+            let Some(file) = &mut self.file else {
+                if !self.open_next()? {
+                    return Ok(None);
+                }
+                continue;
+            };
+            let offset = file.window.position();
+            match file.window.peek_record()? {
+                Parsed::Record { zxid, checksum, payload, len } => {
+                    if self.last.is_some_and(|last| zxid <= last) {
+                        // A Java follower can log a transaction twice when it changes leaders.
+                        if !self.recent.contains(&(zxid, checksum)) {
+                            return Err(StorageError::LogDamaged {
+                                path: file.path.clone(),
+                                offset,
+                                problem: format!(
+                                    "transaction {zxid} after {} is out of order and no duplicate",
+                                    self.last.unwrap_or_default()
+                                ),
+                            });
+                        }
+                        file.window.skip(len);
+                        continue;
+                    }
+                    let wanted = zxid >= self.from;
+                    let payload = wanted.then(|| Bytes::copy_from_slice(payload));
+                    file.window.skip(len);
+                    self.last = Some(zxid);
+                    if self.recent.len() == RECENT_MAX {
+                        self.recent.pop_front();
+                    }
+                    self.recent.push_back((zxid, checksum));
+                    match payload {
+                        Some(payload) => return Ok(Some((zxid, payload))),
+                        None => self.last_skipped = Some(zxid),
+                    }
+                }
+                Parsed::End => self.finish_file(None)?,
+                Parsed::Bad(reason) => self.finish_file(Some(reason))?,
+            }
+        }
+    }
+}
+
+impl Iterator for LogReader {
+    type Item = Result<(Zxid, Bytes), StorageError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.finished {
+            return None;
+        }
+        let step = self.read_next().transpose();
+        self.finished = !matches!(step, Some(Ok(_)));
+        step
+    }
+}

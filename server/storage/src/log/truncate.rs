@@ -1,0 +1,107 @@
+//! Truncates the log. Source: `FileTxnLog.java` truncate, which does it in another order.
+
+use super::format::FILE_HEADER_LEN;
+use super::read::read_log_file;
+use crate::error::StorageError;
+use crate::files;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use zk_protocol::ids::Zxid;
+
+/// Truncates a file durably; deletes it if no record remains.
+pub(super) fn truncate_file(path: &Path, len: u64) -> Result<(), StorageError> {
+    if len <= FILE_HEADER_LEN as u64 {
+        files::remove(path)?;
+        return Ok(());
+    }
+    OpenOptions::new()
+        .write(true)
+        .open(path)
+        .and_then(|file| {
+            file.set_len(len)?;
+            file.sync_all()
+        })
+        .map_err(StorageError::io("truncate", path))
+}
+
+/// Truncates a log file after an intact record, durably; deletes it if no record remains.
+/// For tools: no server may use the file.
+///
+/// # Errors
+/// [`StorageError::Io`].
+pub fn truncate_log_file(path: &Path, len: u64) -> Result<(), StorageError> {
+    truncate_file(path, len)
+}
+
+/// Copies the start of a log file, up to the end of an intact record, to a new file, durably.
+///
+/// # Errors
+/// [`StorageError::Io`], also if the new file exists.
+pub fn copy_log_start(path: &Path, len: u64, target: &Path) -> Result<(), StorageError> {
+    let mut from = File::open(path).map_err(StorageError::io("read", path))?.take(len);
+    let mut to = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .open(target)
+        .map_err(StorageError::io("create", target))?;
+    let copied = io::copy(&mut from, &mut to).and_then(|_| to.sync_all());
+    if let Err(error) = copied {
+        let _ = std::fs::remove_file(target);
+        return Err(StorageError::io("write", target)(error));
+    }
+    files::sync_dir(target.parent().unwrap_or(Path::new(".")))
+}
+
+/// The steps that truncate a log to a position, newest file first.
+///
+/// Java truncates the file with the position first and then deletes the later ones: a crash in
+/// between leaves a gap (ZOOKEEPER-5094). Here, a crash leaves a history that is too long, but
+/// complete.
+pub(super) struct Truncation {
+    /// Files and how many bytes of them to keep, newest first.
+    files: Vec<(PathBuf, u64)>,
+    /// The log's last transaction afterwards; `ZERO` for none.
+    pub(super) last: Zxid,
+}
+
+impl Truncation {
+    /// Finds what to truncate, without changing anything.
+    pub(super) fn plan(dir: &Path, to: Zxid) -> Result<Self, StorageError> {
+        let mut plan = Truncation { files: Vec::new(), last: Zxid::ZERO };
+        for (first, path) in files::list_logs(dir)?.into_iter().rev() {
+            let (mut kept, mut is_whole) = (0, false);
+            if first <= to {
+                let mut reader = read_log_file(&path);
+                let mut next = reader.next().transpose()?;
+                while let Some((zxid, _)) = next
+                    && zxid <= to
+                {
+                    plan.last = zxid;
+                    kept = reader.position().map_or(kept, |(_, position)| position);
+                    next = reader.next().transpose()?;
+                }
+                is_whole = next.is_none() && reader.torn().is_empty();
+            }
+            if kept == 0 || !is_whole {
+                plan.files.push((path, kept));
+            }
+            if kept > 0 {
+                break;
+            }
+        }
+        Ok(plan)
+    }
+
+    /// Calls `may_go_on` before every change of the disk, so that a test can stop there.
+    pub(super) fn execute(
+        self,
+        may_go_on: &mut dyn FnMut() -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        for (path, kept) in self.files {
+            may_go_on()?;
+            truncate_file(&path, kept)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,59 @@
+//! Deletes old snapshots and logs. Source: `PurgeTxnLog.java`.
+
+use crate::error::StorageError;
+use crate::files;
+use crate::snapshot;
+use crate::snapshot::{SnapshotFile, list_snapshots};
+use std::path::{Path, PathBuf};
+use zk_protocol::ids::Zxid;
+
+/// The result of a purge.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Purged {
+    /// The deleted files, snapshots first.
+    pub files: Vec<PathBuf>,
+    /// The oldest remaining snapshot. The logs from its zxid on remain too.
+    pub oldest_kept: Option<Zxid>,
+}
+
+/// Deletes the snapshots older than the newest `retain` intact ones, and the logs that no remaining
+/// snapshot needs. Deletes nothing if there are fewer intact snapshots.
+///
+/// # Errors
+/// [`StorageError::Io`].
+pub fn purge(snap_dir: &Path, log_dir: &Path, retain: usize) -> Result<Purged, StorageError> {
+    let plan = plan(snap_dir, log_dir, retain)?;
+    for path in &plan.files {
+        files::remove(path)?;
+    }
+    Ok(plan)
+}
+
+fn plan(snap_dir: &Path, log_dir: &Path, retain: usize) -> Result<Purged, StorageError> {
+    let snapshots = list_snapshots(snap_dir)?;
+    // Damaged snapshots don't count. Otherwise, partial ones that a full disk caused would in time
+    // displace the intact ones.
+    let mut kept: Vec<&SnapshotFile> = Vec::new();
+    for file in &snapshots {
+        if kept.len() == retain.max(1) {
+            break;
+        }
+        match snapshot::check(file) {
+            Ok(_) => kept.push(file),
+            Err(StorageError::InvalidFile { .. }) => {}
+            Err(other) => return Err(other),
+        }
+    }
+    let Some(oldest) = kept.last().filter(|_| kept.len() == retain.max(1)) else {
+        return Ok(Purged::default());
+    };
+    let oldest = oldest.zxid;
+    let mut files: Vec<PathBuf> =
+        snapshots.iter().filter(|file| file.zxid < oldest).map(|file| file.path.clone()).collect();
+    let logs = files::list_logs(log_dir)?;
+    // The last log that starts at or before the snapshot can have later transactions.
+    let needed = logs.iter().rposition(|(first, _)| *first <= oldest);
+    let unneeded = logs.into_iter().take(needed.unwrap_or(0));
+    files.extend(unneeded.map(|(_, path)| path));
+    Ok(Purged { files, oldest_kept: Some(oldest) })
+}

@@ -1,0 +1,352 @@
+//! Creates the disk of a new ensemble from a moment of an old one's history. The disk gets one
+//! snapshot and no log, so it has either all of the data or none.
+
+use super::{HistoryError, Progress, Snapshot, Source, Transactions, bases, transactions_until};
+use crate::snapshot;
+use crate::snapshot::LoadedSnapshot;
+use crate::{Directories, EpochFiles, SnapshotOptions, SnapshotWriter, StorageError};
+use std::io::{self, Read};
+use std::path::PathBuf;
+use std::{fmt, fs};
+use zk_os::now;
+use zk_protocol::client::OpCode;
+use zk_protocol::ids::{Epoch, WallMs, Zxid};
+use zk_protocol::moment::{Moment, Position};
+use zk_protocol::paths;
+use zk_protocol::txn::Txn;
+use zk_tree::sessions::SessionPasswords;
+use zk_tree::{Database, DigestCheck, Watches};
+use zk_zab::FORGOTTEN_EPOCHS_MAX;
+
+/// The old ensemble may have had elections that the source does not know. A server refuses clients
+/// that have seen a higher zxid than its own. Each recovery of its quorum has also skipped epochs.
+const SKIPPED_EPOCHS: i64 = 20 * FORGOTTEN_EPOCHS_MAX;
+
+/// The result of a restore.
+#[derive(Debug)]
+pub struct Restored {
+    /// The last restored transaction.
+    pub position: Position,
+    /// Where the new ensemble starts.
+    pub start: Zxid,
+    /// The number of nodes on the new disk.
+    pub nodes: usize,
+    /// The sessions that were open at the moment.
+    pub closed_sessions: usize,
+}
+
+impl fmt::Display for Restored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "restored {} nodes as of {}; sessions closed: {}; the new history starts at {}",
+            self.nodes, self.position, self.closed_sessions, self.start
+        )
+    }
+}
+
+/// Why nothing was restored.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The source does not have the moment.
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    /// The new disk can't be written.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// The new disk has this file.
+    #[error("{0} exists, and a restore never overwrites data; choose an empty directory")]
+    NotEmpty(PathBuf),
+    /// Java wrote the snapshot while it applied transactions after the moment.
+    #[error(
+        "{name} has parts of transactions up to {until}, so it can't restore an earlier moment"
+    )]
+    Fuzzy {
+        /// The snapshot.
+        name: String,
+        /// Its first consistent state.
+        until: Zxid,
+    },
+    /// The zxid is above the last one of its epoch.
+    #[error("the history has no transaction {0}; the last one before it is {1}")]
+    NoTransaction(Zxid, Zxid),
+    /// The digests matched up to this transaction, and not at the moment.
+    #[error(
+        "the tree's digest differs from the leader's after {0}, so later data would be wrong; restore that zxid, or accept the data with `archive restore --ignore-digest`"
+    )]
+    WrongDigest(Zxid),
+    /// A zxid has no bits for a higher epoch.
+    #[error("the history ends at {0}, which leaves no epoch for a new ensemble")]
+    NoEpochLeft(Zxid),
+}
+
+/// Restores `moment` into empty directories. Calls `warn` for each problem that does not prevent it.
+pub fn restore(
+    source: &dyn Source,
+    moment: Moment,
+    target: &Directories,
+    ignores_digest: bool,
+    warn: &dyn Fn(String),
+) -> Result<Restored, RestoreError> {
+    let dir = target.snapshots();
+    snapshot::remove_leftovers(&dir)?;
+    for dir in [&dir, &target.logs()] {
+        let files = fs::read_dir(dir).map_err(StorageError::io("list", dir))?;
+        if let Some(file) = files.flatten().next() {
+            return Err(RestoreError::NotEmpty(file.path()));
+        }
+    }
+    let snapshots = source.snapshots()?;
+    let restore = Restore { source, snapshots, ignores_digest, warn };
+    let (mut database, position) = restore.rebuild(moment)?;
+    // The counter 0 is the start of an epoch, not a transaction.
+    if let Moment::Zxid(zxid) = moment
+        && zxid != position.zxid
+        && zxid.counter() > 0
+    {
+        return Err(RestoreError::NoTransaction(zxid, position.zxid));
+    }
+    let end = restore.raise_counters(&mut database, position)?;
+    let epoch = i32::try_from(end.epoch().0 + SKIPPED_EPOCHS)
+        .map_err(|_| RestoreError::NoEpochLeft(end))?;
+    let start = Epoch(epoch.into()).start();
+    let closed_sessions = database.sessions().len();
+    // Readers of the archive know the old key of session passwords. The first leader creates a new one.
+    database.start_new_ensemble(start, SessionPasswords::waiting().encode());
+
+    let frozen = database.freeze();
+    let progress = Progress::new("writing the snapshot", frozen.snapshot_bytes());
+    let mut file = SnapshotWriter::create(&dir, start, SnapshotOptions::default())?;
+    let written = frozen.write_snapshot(&mut progress.writer(&mut file));
+    written.map_err(|error| file.wrap_error(error))?;
+    file.complete(frozen.digest())?.publish()?;
+    // Last, because a high epoch without the data would win elections. After a crash here, a server
+    // derives the files from the snapshot's name.
+    EpochFiles::open(&dir, start)?;
+    Ok(Restored { position, start, nodes: frozen.node_count(), closed_sessions })
+}
+
+struct Restore<'a> {
+    source: &'a dyn Source,
+    snapshots: Vec<Snapshot>,
+    ignores_digest: bool,
+    warn: &'a dyn Fn(String),
+}
+
+impl Restore<'_> {
+    /// The database at `moment`, from the newest snapshot that can be used.
+    fn rebuild(&self, moment: Moment) -> Result<(Database, Position), RestoreError> {
+        let mut unusable = None;
+        for base in bases(self.source, moment)? {
+            let mut loaded = match self.load(&base) {
+                Err(error) if error.is_loss() => {
+                    (self.warn)(format!("{error}; looking for an older snapshot"));
+                    unusable = Some(error.into());
+                    continue;
+                }
+                loaded => loaded?,
+            };
+            let position = match self.replay(&mut loaded, &base, moment) {
+                // The cause is the unusable snapshot, not the gap before it.
+                Err(RestoreError::History(HistoryError::NotCovered { ranges, .. }))
+                    if unusable.is_some() && ranges.iter().any(|it| it.contains(moment)) =>
+                {
+                    break;
+                }
+                position => position?,
+            };
+            let until = loaded.info.fuzzy_until;
+            if until <= position.zxid {
+                return Ok((loaded.database, position));
+            }
+            unusable = Some(RestoreError::Fuzzy { name: base.name, until });
+        }
+        Err(unusable.unwrap_or_else(|| super::not_covered(self.source, moment).into()))
+    }
+
+    fn load(&self, base: &Snapshot) -> Result<LoadedSnapshot, HistoryError> {
+        self.read(base, |input| {
+            let input = snapshot::decompress(input).map_err(|error| error.to_string())?;
+            snapshot::read_stream(input, base.zxid, false)
+        })
+    }
+
+    /// Parses a snapshot, and distinguishes its damage from a download that fails.
+    fn read<T>(
+        &self,
+        file: &Snapshot,
+        parse: impl FnOnce(&mut dyn Read) -> Result<T, String>,
+    ) -> Result<T, HistoryError> {
+        let progress = Progress::new(format!("reading snapshot {}", file.zxid), file.bytes);
+        let mut download = Download { input: self.source.open_snapshot(file)?, failure: None };
+        let parsed = parse(&mut progress.reader(&mut download));
+        parsed.map_err(|problem| {
+            download.failure.unwrap_or_else(|| HistoryError::damaged(&file.name, problem))
+        })
+    }
+
+    fn replay(
+        &self,
+        loaded: &mut LoadedSnapshot,
+        base: &Snapshot,
+        moment: Moment,
+    ) -> Result<Position, RestoreError> {
+        let (mut last, mut matched) = (base.position(), loaded.digest_matches());
+        let mut last_match = matched.then_some(last.zxid);
+        let (mut fired, mut watches) = (Vec::new(), Watches::new());
+        let transactions = transactions_until(self.source, base, moment)?;
+        for transaction in self.show("applying transactions", last.time, moment, transactions) {
+            let transaction = transaction?;
+            let applied = loaded.database.apply(&transaction.decode()?, &mut fired, &mut watches);
+            match applied.digest {
+                DigestCheck::NotCompared => {}
+                DigestCheck::Match => (matched, last_match) = (true, Some(transaction.zxid)),
+                // Only the digest reveals transactions that are missing at the end of an epoch.
+                DigestCheck::Mismatch { .. } if matched && transaction.zxid != last.zxid.next() => {
+                    return Err(HistoryError::Gap { after: last.zxid }.into());
+                }
+                DigestCheck::Mismatch { .. } => matched = false,
+            }
+            last = transaction.position();
+        }
+        if !matched
+            && !self.ignores_digest
+            && let Some(zxid) = last_match
+        {
+            return Err(RestoreError::WrongDigest(zxid));
+        }
+        if !matched && loaded.database.digest_mismatches() > 0 {
+            (self.warn)(format!(
+                "the tree's digest at {} differs from the leader's; check the restored data",
+                last.zxid
+            ));
+        }
+        Ok(last)
+    }
+
+    /// Gives each node the highest sequence counter that its path has in the rest of the history.
+    /// Returns the end of the history.
+    fn raise_counters(
+        &self,
+        database: &mut Database,
+        mut last: Position,
+    ) -> Result<Zxid, HistoryError> {
+        let tolerate = |error: HistoryError| {
+            if !error.is_loss() {
+                return Err(error);
+            }
+            (self.warn)(format!(
+                "{error}; the restored data is complete, but sequence numbers from that later part may repeat"
+            ));
+            Ok(())
+        };
+        loop {
+            match self.raise_from_log(database, &mut last) {
+                Ok(()) => return Ok(last.zxid),
+                Err(error) => tolerate(error)?,
+            }
+            let Some(next) = self.snapshots.iter().find(|it| it.zxid > last.zxid) else {
+                return Ok(last.zxid);
+            };
+            self.raise_from_snapshot(database, next).or_else(tolerate)?;
+            last = next.position();
+        }
+    }
+
+    fn raise_from_log(
+        &self,
+        database: &mut Database,
+        last: &mut Position,
+    ) -> Result<(), HistoryError> {
+        let transactions = self.source.transactions(last.zxid)?;
+        for transaction in
+            self.show("reading sequence counters", last.time, Moment::Latest, transactions)
+        {
+            let transaction = transaction?;
+            raise_from_transaction(database, &transaction.decode()?.txn);
+            *last = transaction.position();
+        }
+        Ok(())
+    }
+
+    fn raise_from_snapshot(
+        &self,
+        database: &mut Database,
+        file: &Snapshot,
+    ) -> Result<(), HistoryError> {
+        // Collected first, because the checksum is at the end.
+        let mut higher = Vec::new();
+        self.read(file, |input| {
+            snapshot::scan(input, file.zxid, &mut |path, stat| {
+                if stat.cversion > 0
+                    && let Ok(path) = str::from_utf8(path)
+                    && let Some(node) = database.tree.get(path)
+                    && node.stat_persisted().cversion < stat.cversion
+                {
+                    higher.push((path.to_owned(), stat.cversion));
+                }
+            })
+        })?;
+        for (path, counter) in higher {
+            database.raise_sequence_counter(&path, counter);
+        }
+        Ok(())
+    }
+
+    /// Shows progress by the transactions' times, because their number is unknown.
+    fn show<'a>(
+        &self,
+        label: &str,
+        mut from: WallMs,
+        to: Moment,
+        transactions: Transactions<'a>,
+    ) -> Transactions<'a> {
+        let later = self.snapshots.iter().find(|it| !to.includes(it.position()));
+        let end = match (to, later) {
+            (Moment::Time(time), _) => time,
+            (_, Some(later)) => later.time,
+            (_, None) => self.source.complete_until().unwrap_or_else(now),
+        };
+        let progress = Progress::new(label, end.0.abs_diff(from.0));
+        Box::new(transactions.inspect(move |transaction| {
+            if let Ok(transaction) = transaction
+                && transaction.time > from
+            {
+                progress.advance(transaction.time.0.abs_diff(from.0));
+                from = transaction.time;
+            }
+        }))
+    }
+}
+
+fn raise_from_transaction(database: &mut Database, txn: &Txn) {
+    if let Some((path, cversion)) = txn.created()
+        && let Some((parent, _)) = paths::split(path)
+    {
+        database.raise_sequence_counter(parent, cversion);
+    } else if let Txn::Multi { txns } = txn
+        && txns.iter().all(|(op, _)| *op != OpCode::ERROR)
+    {
+        for (_, txn) in txns {
+            raise_from_transaction(database, txn);
+        }
+    }
+}
+
+/// Keeps the source's own error, which the snapshot's parser would turn into text.
+struct Download<'a> {
+    input: Box<dyn Read + 'a>,
+    failure: Option<HistoryError>,
+}
+
+impl Read for Download<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        self.input.read(out).map_err(|error| match error.downcast() {
+            Ok(failure) => {
+                self.failure = Some(failure);
+                io::ErrorKind::Other.into()
+            }
+            Err(error) => error,
+        })
+    }
+}

@@ -1,0 +1,141 @@
+//! Errors of stores, TLS settings and handshakes.
+
+use crate::store::StoreError;
+use std::io;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use zk_auth::digest_md5::LoginError;
+
+/// Why TLS can't be set up.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    /// A store or its password file can't be read.
+    #[error("{}: can't be read: {source}", path.display())]
+    Unreadable {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// A store is malformed, or its password is wrong.
+    #[error("{}: {source}", path.display())]
+    Store {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        source: StoreError,
+    },
+    /// No key store is configured.
+    #[error("no key store is configured (keyStore.location)")]
+    NoKeyStore,
+    /// No trust store is configured.
+    #[error("no trust store is configured (trustStore.location)")]
+    NoTrustStore,
+    /// The key store has no private key.
+    #[error("{}: there is no private key with its certificate in it", path.display())]
+    NoKey {
+        /// The file.
+        path: PathBuf,
+    },
+    /// A private key can't be used.
+    #[error("{}: the private key can't be used: {problem}", path.display())]
+    BadKey {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        problem: String,
+    },
+    /// An expired certificate would replace a valid one.
+    #[error("the new certificate of `{subject}` (fingerprint {fingerprint}) expired at {expired}")]
+    Expired {
+        /// Its subject.
+        subject: String,
+        /// Its SHA-256 hash.
+        fingerprint: String,
+        /// The end of its validity.
+        expired: jiff::Timestamp,
+    },
+    /// The trust store contains no usable certificate.
+    #[error("{}: there is no trusted certificate in it", path.display())]
+    NoTrustedCertificate {
+        /// The file.
+        path: PathBuf,
+    },
+    /// None of the configured cipher suites is supported.
+    #[error(
+        "none of the cipher suites `{0}` is supported for the enabled protocols; remove ciphersuites to use all"
+    )]
+    CipherSuites(String),
+    /// rustls refuses the combination of settings, keys and certificates.
+    #[error("TLS can't be set up: {0}")]
+    Setup(#[from] rustls::Error),
+}
+
+/// Why a handshake failed.
+#[derive(Debug, thiserror::Error)]
+pub enum HandshakeError {
+    /// The limit for concurrent handshakes is reached.
+    #[error("too many concurrent handshakes")]
+    TooMany,
+    /// The client violated the protocol, or its certificate was refused.
+    #[error("{0}")]
+    Failed(#[from] io::Error),
+    /// The certificate is not trusted, or not valid now.
+    #[error("the certificate of {certificate} is refused: {reason}")]
+    Refused {
+        /// Its subject, issuer, expiry and fingerprint.
+        certificate: String,
+        /// The problem.
+        reason: String,
+    },
+    /// The certificate is not valid for the client's address.
+    #[error("the certificate of `{subject}` is not for {host}")]
+    HostMismatch {
+        /// The certificate's subject.
+        subject: String,
+        /// The client's address.
+        host: String,
+    },
+    /// A member showed no certificate.
+    #[error("the other side has no certificate")]
+    NoCertificate,
+    /// The certificate is trusted, but not a member's.
+    #[error("the certificate of `{subject}` names neither the host of a member nor {address}")]
+    NotAMember {
+        /// The certificate's subject.
+        subject: String,
+        /// The other side's address.
+        address: IpAddr,
+    },
+    /// A member did not log in.
+    #[error("it did not log in, which quorum.auth.serverRequireSasl asks for")]
+    NoLogin,
+    /// A member's login failed.
+    #[error("its login failed: {0}")]
+    LoginFailed(#[from] LoginError),
+}
+
+impl HandshakeError {
+    /// Whether the client's certificate was missing or refused.
+    pub fn is_about_certificate(&self) -> bool {
+        match self {
+            HandshakeError::TooMany | HandshakeError::NoLogin | HandshakeError::LoginFailed(_) => {
+                false
+            }
+            HandshakeError::HostMismatch { .. }
+            | HandshakeError::Refused { .. }
+            | HandshakeError::NoCertificate
+            | HandshakeError::NotAMember { .. } => true,
+            HandshakeError::Failed(error) => {
+                let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+                matches!(
+                    cause,
+                    Some(
+                        rustls::Error::InvalidCertificate(_)
+                            | rustls::Error::NoCertificatesPresented
+                    )
+                )
+            }
+        }
+    }
+}

@@ -1,0 +1,237 @@
+//! Keys and certificates in use. They are read again when their files change.
+
+use crate::certificate::Certificate;
+use crate::error::TlsError;
+use crate::store;
+use crate::store::Identity;
+use crate::suites;
+use crate::trust::TrustStore;
+use jiff::Timestamp;
+use parking_lot::{Mutex, RwLock};
+use rustls::SupportedProtocolVersion;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::sign::CertifiedKey;
+use sha2::{Digest as _, Sha256};
+use std::fmt;
+use std::fs;
+use std::mem;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::{info, warn};
+use zk_auth::digest_md5::hash::hex;
+use zk_config::{StoreFile, TlsFiles};
+
+/// How often the files are checked for changes.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What [`TlsFiles`] contain, ready for handshakes.
+#[derive(Clone)]
+pub(crate) struct Material {
+    pub(crate) provider: Arc<CryptoProvider>,
+    pub(crate) versions: Vec<&'static SupportedProtocolVersion>,
+    pub(crate) keys: Vec<Arc<CertifiedKey>>,
+    /// `None` if no trust store is configured.
+    pub(crate) trust: Option<TrustStore>,
+}
+
+impl Material {
+    pub(crate) fn read(files: &TlsFiles) -> Result<Self, TlsError> {
+        let provider = Arc::new(suites::provider(files)?);
+        let file = files.key_store.as_ref().ok_or(TlsError::NoKeyStore)?;
+        let keys = read_keys(file, &provider)?;
+        let trust =
+            match &files.trust_store {
+                None => None,
+                Some(file) => {
+                    let trusted = store::read(file)?.trusted;
+                    let trust = TrustStore::new(trusted, &provider);
+                    Some(trust.ok_or_else(|| TlsError::NoTrustedCertificate {
+                        path: file.path.clone(),
+                    })?)
+                }
+            };
+        Ok(Material { versions: suites::versions(files, &provider), provider, keys, trust })
+    }
+
+    fn report(&self) -> CertificateReport {
+        let own = self.keys.first().and_then(|key| key.cert.first());
+        let parts = own.and_then(Certificate::parse);
+        let trusted = self.trust.iter().flat_map(TrustStore::certificates);
+        CertificateReport {
+            subject: parts.as_ref().map(Certificate::subject).unwrap_or_default(),
+            fingerprint: own.map(|own| fingerprint(own)).unwrap_or_default(),
+            starts: parts.as_ref().map_or(0, Certificate::not_before),
+            expires: parts.map_or(0, |parts| parts.not_after()),
+            trusted: trusted.map(|trusted| fingerprint(trusted)).collect(),
+            problem: None,
+        }
+    }
+}
+
+/// The certificates that a port uses, as `/member` shows them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CertificateReport {
+    /// The subject of this server's certificate.
+    pub subject: String,
+    /// The SHA-256 hash of this server's certificate, in hexadecimal.
+    pub fingerprint: String,
+    /// When this server's certificate becomes valid, in seconds since 1970.
+    pub starts: i64,
+    /// When this server's certificate expires, in seconds since 1970.
+    pub expires: i64,
+    /// The SHA-256 hashes of the trusted certificates, in hexadecimal.
+    pub trusted: Vec<String>,
+    /// Why the files can't be used as they are now. The last usable certificates stay in use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+pub(crate) fn timestamp(seconds: i64) -> Timestamp {
+    // Certificates without an expiry name the last second of the year 9999, which is out of range.
+    Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX)
+}
+
+pub(crate) fn fingerprint(certificate: &[u8]) -> String {
+    hex(&Sha256::digest(certificate))
+}
+
+/// Settings for handshakes that are made from files, and made again when the files change.
+pub(crate) struct Reloaded<T> {
+    files: TlsFiles,
+    build: Box<dyn Fn(Material) -> Result<T, TlsError> + Send + Sync>,
+    current: RwLock<(Arc<T>, CertificateReport)>,
+    /// The files that were read last.
+    seen: Mutex<FileVersions>,
+}
+
+/// Identity, size and time of each file. Kubernetes replaces the files of a Secret together.
+type FileVersions = Vec<Option<(u64, u64, i64, i64)>>;
+
+impl<T> fmt::Debug for Reloaded<T> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.report().fmt(formatter)
+    }
+}
+
+impl<T> Reloaded<T> {
+    pub(crate) fn new(
+        files: TlsFiles,
+        build: impl Fn(Material) -> Result<T, TlsError> + Send + Sync + 'static,
+    ) -> Result<Self, TlsError> {
+        let seen = Mutex::new(file_versions(&files));
+        let material = Material::read(&files)?;
+        let report = material.report();
+        let current = RwLock::new((Arc::new(build(material)?), report));
+        Ok(Reloaded { files, build: Box::new(build), current, seen })
+    }
+
+    pub(crate) fn current(&self) -> Arc<T> {
+        Arc::clone(&self.current.read().0)
+    }
+
+    pub(crate) fn report(&self) -> CertificateReport {
+        self.current.read().1.clone()
+    }
+
+    /// Reads the files again, for new connections. After an error, the previous certificates stay in
+    /// use.
+    pub(crate) fn reload(&self) -> Result<(), TlsError> {
+        let fresh = Material::read(&self.files).and_then(|material| {
+            let report = material.report();
+            let now = Timestamp::now().as_second();
+            if report.expires < now && now <= self.report().expires {
+                return Err(TlsError::Expired {
+                    subject: report.subject,
+                    fingerprint: report.fingerprint,
+                    expired: timestamp(report.expires),
+                });
+            }
+            Ok((Arc::new((self.build)(material)?), report))
+        });
+        match fresh {
+            Ok(fresh) => {
+                *self.current.write() = fresh;
+                Ok(())
+            }
+            Err(error) => {
+                self.current.write().1.problem = Some(error.to_string());
+                Err(error)
+            }
+        }
+    }
+
+    /// Reloads the files whenever they change.
+    pub(crate) async fn watch(&self, port: &'static str) {
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let versions = file_versions(&self.files);
+            if mem::replace(&mut *self.seen.lock(), versions.clone()) == versions {
+                continue;
+            }
+            let reloaded = self.reload();
+            let CertificateReport { subject, fingerprint, expires, .. } = self.report();
+            let expires = timestamp(expires);
+            match reloaded {
+                Ok(()) => {
+                    info!(port, %subject, fingerprint, %expires, "new certificates are in use");
+                }
+                Err(error) => {
+                    warn!(port, %error, %subject, fingerprint, %expires,
+                        "new certificates can't be used; the previous ones stay in use");
+                }
+            }
+        }
+    }
+}
+
+fn file_versions(files: &TlsFiles) -> FileVersions {
+    let stores = [&files.key_store, &files.trust_store];
+    let paths = stores.into_iter().flatten().flat_map(|store| {
+        let password = store.password_path.as_deref();
+        [Some(store.path.as_path()), password].into_iter().flatten()
+    });
+    let version = |path: &Path| {
+        let found = fs::metadata(path).ok()?;
+        Some((found.ino(), found.size(), found.mtime(), found.mtime_nsec()))
+    };
+    paths.map(version).collect()
+}
+
+/// All private keys of a store, each with its certificates.
+fn read_keys(
+    file: &StoreFile,
+    provider: &CryptoProvider,
+) -> Result<Vec<Arc<CertifiedKey>>, TlsError> {
+    let identities = store::read(file)?.identities;
+    if identities.is_empty() {
+        return Err(TlsError::NoKey { path: file.path.clone() });
+    }
+    identities
+        .into_iter()
+        .map(|identity| {
+            certified_key(identity, provider)
+                .map(Arc::new)
+                .map_err(|problem| TlsError::BadKey { path: file.path.clone(), problem })
+        })
+        .collect()
+}
+
+fn certified_key(identity: Identity, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
+    let Identity { key, chain } = identity;
+    let key: PrivateKeyDer<'static> = key;
+    let key = provider.key_provider.load_private_key(key).map_err(|error| error.to_string())?;
+    // rustls compares key and certificate only for version 3.
+    let certificate = chain.first().and_then(Certificate::parse);
+    let certificate = certificate.ok_or("its certificate is malformed")?;
+    if key.public_key().is_some_and(|own| own != certificate.public_key_info()) {
+        return Err(format!(
+            "it does not belong to the certificate of `{}`",
+            certificate.subject()
+        ));
+    }
+    Ok(CertifiedKey::new(chain, key))
+}

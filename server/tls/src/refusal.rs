@@ -1,0 +1,58 @@
+//! Names the refused certificate in the error of a handshake.
+//!
+//! A verifier's error selects the alert for the other side. An error of our own type would turn
+//! "expired" and "unknown CA" into "certificate unknown". So the name is passed beside the error.
+
+use crate::certificate::Certificate;
+use crate::error::HandshakeError;
+use crate::material::{fingerprint, timestamp};
+use futures::TryFutureExt as _;
+use rustls::pki_types::CertificateDer;
+use rustls::{CertificateError, Error};
+use std::cell::Cell;
+use std::io;
+
+const NAME_CHARS_MAX: usize = 200;
+
+tokio::task_local! {
+    static REFUSAL: Cell<Option<HandshakeError>>;
+}
+
+/// Runs a handshake. Its error is the one that the verifier has passed to [`note_refusal`], if any.
+pub(crate) async fn explain_refusal<T>(
+    handshake: impl Future<Output = io::Result<T>>,
+) -> Result<T, HandshakeError> {
+    let explain = |error: io::Error| REFUSAL.with(Cell::take).unwrap_or_else(|| error.into());
+    REFUSAL.scope(Cell::new(None), handshake.map_err(explain)).await
+}
+
+pub(crate) fn note_refusal(certificate: &CertificateDer<'_>, error: &Error) {
+    use CertificateError::{
+        Expired, ExpiredContext, NotValidYet, NotValidYetContext, UnknownIssuer,
+    };
+    let (Some(parts), Error::InvalidCertificate(error)) = (Certificate::parse(certificate), error)
+    else {
+        return;
+    };
+    let reason = match error {
+        Expired | ExpiredContext { .. } => "it or its issuer has expired".to_owned(),
+        NotValidYet | NotValidYetContext { .. } => "it or its issuer is not valid yet".to_owned(),
+        UnknownIssuer => "its issuer is not trusted (UnknownIssuer)".to_owned(),
+        other => printable(&other.to_string()),
+    };
+    let certificate = format!(
+        "`{}` (issuer `{}`, valid until {}, fingerprint {})",
+        printable(&parts.subject()),
+        printable(&parts.issuer()),
+        timestamp(parts.not_after()),
+        fingerprint(certificate),
+    );
+    let refusal = HandshakeError::Refused { certificate, reason };
+    let _outside_of_a_handshake = REFUSAL.try_with(|noted| noted.set(Some(refusal)));
+}
+
+/// Strangers choose the names in their certificates.
+fn printable(name: &str) -> String {
+    let letters = name.chars().filter(|letter| !letter.is_control());
+    letters.take(NAME_CHARS_MAX).collect()
+}

@@ -1,0 +1,94 @@
+//! Reads key stores and trust stores. Source: `KeyStoreFileType.java` and the loaders of each.
+
+mod jks;
+mod pem;
+mod pkcs12;
+
+#[cfg(test)]
+mod tests;
+
+use crate::error::TlsError;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+use zk_config::{StoreFile, StoreKind};
+
+/// The longest store: thousands of certificates.
+const STORE_BYTES_MAX: u64 = 16 << 20;
+const PASSWORD_BYTES_MAX: u64 = 1 << 16;
+
+/// The content of a store.
+#[derive(Debug, Default)]
+pub struct Store {
+    /// Private keys with their certificates.
+    pub identities: Vec<Identity>,
+    /// Certificates to trust.
+    pub trusted: Vec<CertificateDer<'static>>,
+}
+
+/// A private key and its certificate chain.
+#[derive(Debug)]
+pub struct Identity {
+    /// The key.
+    pub key: PrivateKeyDer<'static>,
+    /// The key's certificate, then those of its issuers.
+    pub chain: Vec<CertificateDer<'static>>,
+}
+
+/// Why a store can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreError {
+    /// The password is wrong, or the file was changed without it.
+    #[error("the password is wrong, or the file was changed")]
+    Password,
+    /// The file has another format, or is damaged.
+    #[error("it is not a {0} store, or it is damaged")]
+    Malformed(&'static str),
+    /// An entry can't be used.
+    #[error("{0}")]
+    Unusable(String),
+}
+
+/// Reads a store and its password.
+///
+/// # Errors
+/// [`TlsError`] with the file's path.
+pub fn read(file: &StoreFile) -> Result<Store, TlsError> {
+    let password = match &file.password_path {
+        None => file.password.clone(),
+        // Source: `SecretUtils.java` readSecret, which removes one newline.
+        Some(path) => {
+            let bytes = read_bounded(path, PASSWORD_BYTES_MAX)?;
+            let text = String::from_utf8_lossy(&bytes).into_owned();
+            text.strip_suffix('\n').map(str::to_owned).unwrap_or(text)
+        }
+    };
+    let bytes = read_bounded(&file.path, STORE_BYTES_MAX)?;
+    parse(&bytes, file.kind, &password)
+        .map_err(|source| TlsError::Store { path: file.path.clone(), source })
+}
+
+/// Parses a store.
+///
+/// # Errors
+/// [`StoreError`].
+pub fn parse(bytes: &[u8], kind: StoreKind, password: &str) -> Result<Store, StoreError> {
+    match kind {
+        StoreKind::Pem => pem::parse(bytes, password),
+        StoreKind::JksOrPkcs12 if bytes.starts_with(&jks::MAGIC) => jks::parse(bytes, password),
+        StoreKind::JksOrPkcs12 => pkcs12::parse(bytes, password),
+    }
+}
+
+fn read_bounded(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TlsError> {
+    let unreadable = |source| TlsError::Unreadable { path: path.to_owned(), source };
+    let mut bytes = Vec::new();
+    let file = File::open(path).map_err(unreadable)?;
+    file.take(bytes_max + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    if bytes.len() as u64 > bytes_max {
+        let problem = format!("it has more than {bytes_max} bytes");
+        return Err(unreadable(io::Error::new(io::ErrorKind::FileTooLarge, problem)));
+    }
+    Ok(bytes)
+}

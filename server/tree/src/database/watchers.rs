@@ -1,0 +1,153 @@
+//! Sets of connections: those that watch a path, and those that get an event. Usually there is one,
+//! but lookups have to be fast among a hundred thousand too.
+
+use hashbrown::{HashMap, HashSet};
+use zk_protocol::ids::ConnId;
+
+/// The most connections in a list; larger sets use a hash table.
+const FEW_MAX: usize = 16;
+
+/// The connections that watch a path, each with its modes as bits (never 0).
+#[derive(Debug)]
+pub(super) enum Watchers {
+    Few(Vec<(ConnId, u8)>),
+    Many(Box<HashMap<ConnId, u8>>),
+}
+
+impl Default for Watchers {
+    fn default() -> Self {
+        Watchers::Few(Vec::new())
+    }
+}
+
+impl Watchers {
+    pub(super) fn is_empty(&self) -> bool {
+        match self {
+            Watchers::Few(list) => list.is_empty(),
+            Watchers::Many(table) => table.is_empty(),
+        }
+    }
+
+    /// 0 where the connection does not watch.
+    pub(super) fn modes(&self, conn: ConnId) -> u8 {
+        let modes = match self {
+            Watchers::Few(list) => list.iter().find(|(one, _)| *one == conn).map(|(_, m)| m),
+            Watchers::Many(table) => table.get(&conn),
+        };
+        modes.copied().unwrap_or(0)
+    }
+
+    /// 0 removes the connection.
+    pub(super) fn set(&mut self, conn: ConnId, modes: u8) {
+        match self {
+            Watchers::Few(list) => {
+                list.retain(|(one, _)| *one != conn);
+                if modes != 0 {
+                    list.push((conn, modes));
+                }
+                if list.len() > FEW_MAX {
+                    *self = Watchers::Many(Box::new(list.drain(..).collect()));
+                }
+            }
+            Watchers::Many(table) => {
+                if modes == 0 {
+                    table.remove(&conn);
+                } else {
+                    table.insert(conn, modes);
+                }
+                self.shrink();
+            }
+        }
+    }
+
+    /// `keep` may change the modes.
+    pub(super) fn retain(&mut self, mut keep: impl FnMut(ConnId, &mut u8) -> bool) {
+        match self {
+            Watchers::Few(list) => list.retain_mut(|(conn, modes)| keep(*conn, modes)),
+            Watchers::Many(table) => {
+                table.retain(|conn, modes| keep(*conn, modes));
+                self.shrink();
+            }
+        }
+    }
+
+    /// Only at half of [`FEW_MAX`], so as not to switch back and forth.
+    fn shrink(&mut self) {
+        if let Watchers::Many(table) = self
+            && table.len() <= FEW_MAX / 2
+        {
+            *self = Watchers::Few(table.drain().collect());
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (ConnId, u8)> {
+        let (list, table) = match self {
+            Watchers::Few(list) => (Some(list), None),
+            Watchers::Many(table) => (None, Some(table)),
+        };
+        let list = list.into_iter().flatten().copied();
+        let table = table.into_iter().flat_map(|table| table.iter());
+        list.chain(table.map(|(conn, modes)| (*conn, *modes)))
+    }
+}
+
+/// The connections that get an event, each once.
+#[derive(Debug, Default)]
+pub(super) struct Recipients {
+    pub conns: Vec<ConnId>,
+    /// The same connections, for lookups once there are many.
+    known: HashSet<ConnId>,
+}
+
+impl Recipients {
+    pub(super) fn add(&mut self, conn: ConnId) {
+        let is_new = if self.conns.len() < FEW_MAX {
+            !self.conns.contains(&conn)
+        } else {
+            if self.known.is_empty() {
+                self.known.extend(&self.conns);
+            }
+            self.known.insert(conn)
+        };
+        if is_new {
+            self.conns.push(conn);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn watchers_behave_the_same_as_a_list_and_as_a_table() {
+        let mut watchers = Watchers::default();
+        for n in 0..100 {
+            watchers.set(ConnId(n), 1);
+            watchers.set(ConnId(n), 3);
+        }
+        assert!(matches!(watchers, Watchers::Many(_)));
+        assert_eq!((watchers.iter().count(), watchers.modes(ConnId(7))), (100, 3));
+        watchers.retain(|conn, modes| {
+            *modes = 2;
+            conn.0 < 5
+        });
+        assert!(matches!(watchers, Watchers::Few(_)));
+        let mut left: Vec<_> = watchers.iter().collect();
+        left.sort_unstable();
+        assert!(left.into_iter().eq((0..5).map(|n| (ConnId(n), 2))));
+        for n in 0..5 {
+            watchers.set(ConnId(n), 0);
+        }
+        assert!(watchers.is_empty());
+    }
+
+    #[test]
+    fn each_connection_is_a_recipient_once() {
+        let mut recipients = Recipients::default();
+        for n in (0..100).chain(50..150) {
+            recipients.add(ConnId(n));
+        }
+        assert!(recipients.conns.iter().copied().eq((0..150).map(ConnId)));
+    }
+}

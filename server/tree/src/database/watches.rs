@@ -1,0 +1,632 @@
+//! The watches of this server's clients. Source: `WatchManager.java`, `WatchStats.java`,
+//! `DataTree.java`.
+//!
+//! Two tables, as in Java: data watches (also for exists, persistent and recursive watches) and
+//! child watches (also for persistent ones). A connection has a set of modes per path.
+
+use super::access_list::AccessList;
+use super::path_set::PathSet;
+use super::sharded::ShardedTable;
+use super::store::Tree;
+use super::watch_memory::{PATH_BYTES, WATCHER_BYTES, WatchLimits, WatchesFull, session_cost};
+use super::watchers::{Recipients, Watchers};
+use crate::sparse_tables::ShrinkIfSparse as _;
+use hashbrown::{DefaultHashBuilder, HashMap, HashSet};
+use std::hash::BuildHasher as _;
+use std::sync::Arc;
+use zk_protocol::ids::{ConnId, Zxid};
+use zk_protocol::paths::is_same_or_below;
+
+/// What happened. Source: `Watcher.java` Event.EventType.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(i32)]
+pub enum EventKind {
+    /// The node was created.
+    NodeCreated = 1,
+    /// The node was deleted.
+    NodeDeleted = 2,
+    /// Its data was set.
+    NodeDataChanged = 3,
+    /// A child was created or deleted.
+    NodeChildrenChanged = 4,
+}
+
+/// What a client receives. On the wire: kind, state SyncConnected (3), path; the zxid goes into the
+/// reply header.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WatchEvent {
+    /// What happened.
+    pub kind: EventKind,
+    /// The node's path.
+    pub path: Arc<str>,
+    /// The transaction that caused it; -1 for events missed while disconnected (`WatchedEvent.java`
+    /// NO_ZXID).
+    pub zxid: Zxid,
+}
+
+/// An event and its recipient.
+#[derive(Clone, Debug)]
+pub struct FiredEvent {
+    /// The connection that set the watch.
+    pub conn: ConnId,
+    /// The event.
+    pub event: WatchEvent,
+    /// The event is sent only if this list lets the connection read (`NIOServerCnxn.java` process).
+    /// `None` allows every connection.
+    pub acl: Option<Arc<AccessList>>,
+}
+
+/// Receives events one by one: a transaction may fire more than fit into memory.
+pub trait EventSink {
+    /// Announces the events of one change.
+    fn begin(&mut self, _kind: EventKind, _watchers: usize) {}
+
+    /// Receives one event.
+    fn fire(&mut self, event: FiredEvent);
+}
+
+impl EventSink for Vec<FiredEvent> {
+    fn fire(&mut self, event: FiredEvent) {
+        self.push(event);
+    }
+}
+
+/// How a watch behaves. Source: `WatcherMode.java`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatchMode {
+    /// Fires once.
+    Standard,
+    /// Fires until it is removed.
+    Persistent,
+    /// Fires until it is removed, for every node below as well, but never NodeChildrenChanged.
+    PersistentRecursive,
+}
+
+impl WatchMode {
+    /// The mode of an addWatch request: 0 persistent, 1 recursive. Source: `ZooDefs.java`
+    /// AddWatchModes; Java answers others with MARSHALLING_ERROR.
+    #[must_use]
+    pub fn from_request(mode: i32) -> Option<Self> {
+        match mode {
+            0 => Some(WatchMode::Persistent),
+            1 => Some(WatchMode::PersistentRecursive),
+            _ => None,
+        }
+    }
+
+    fn bit(self) -> u8 {
+        match self {
+            WatchMode::Standard => 1,
+            WatchMode::Persistent => 2,
+            WatchMode::PersistentRecursive => 4,
+        }
+    }
+}
+
+/// The watches that a check or removal selects. Source: `Watcher.java` WatcherType.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatcherType {
+    /// One-shot child watches.
+    Children,
+    /// One-shot watches on data or existence.
+    Data,
+    /// All.
+    Any,
+    /// Persistent ones.
+    Persistent,
+    /// Recursive ones.
+    PersistentRecursive,
+}
+
+impl WatcherType {
+    /// From a request's number; Java answers others with MARSHALLING_ERROR.
+    #[must_use]
+    pub fn from_request(value: i32) -> Option<Self> {
+        Some(match value {
+            1 => WatcherType::Children,
+            2 => WatcherType::Data,
+            3 => WatcherType::Any,
+            4 => WatcherType::Persistent,
+            5 => WatcherType::PersistentRecursive,
+            _ => return None,
+        })
+    }
+}
+
+/// The data watches or the child watches.
+#[derive(Debug, Default)]
+struct Table {
+    by_path: ShardedTable<PathWatches>,
+    hasher: DefaultHashBuilder,
+    by_conn: HashMap<ConnId, ConnWatches>,
+    /// Paths with recursive watches.
+    recursive: PathSet,
+    /// See [`Watches::count_subtree`].
+    subtrees: Vec<SubtreeCounts>,
+    total: usize,
+    /// Estimated memory.
+    bytes: usize,
+}
+
+#[derive(Debug, Default)]
+struct ConnWatches {
+    paths: HashSet<Arc<str>>,
+    /// Their [`session_cost`].
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct SubtreeCounts {
+    root: String,
+    by_conn: HashMap<ConnId, u64>,
+}
+
+#[derive(Debug)]
+struct PathWatches {
+    path: Arc<str>,
+    watchers: Watchers,
+}
+
+impl Table {
+    fn hash(&self, path: &str) -> u64 {
+        self.hasher.hash_one(path)
+    }
+
+    fn watched(&self, path: &str) -> Option<&PathWatches> {
+        let is_it = |watched: &PathWatches| *watched.path == *path;
+        self.by_path.find(self.hash(path), is_it)
+    }
+
+    fn watched_mut(&mut self, path: &str) -> Option<&mut PathWatches> {
+        let is_it = |watched: &PathWatches| *watched.path == *path;
+        self.by_path.find_mut(self.hash(path), is_it)
+    }
+
+    fn add(&mut self, path: &Arc<str>, conn: ConnId, mode: WatchMode) {
+        if self.watched(path).is_none() {
+            self.bytes += path.len() + PATH_BYTES;
+            let (hash, hasher) = (self.hash(path), &self.hasher);
+            let watched = PathWatches { path: Arc::clone(path), watchers: Watchers::default() };
+            let hash_of = |watched: &PathWatches| hasher.hash_one(&*watched.path);
+            self.by_path.insert(hash, watched, hash_of);
+        }
+        let Some(watched) = self.watched_mut(path) else {
+            return;
+        };
+        let before = watched.watchers.modes(conn);
+        watched.watchers.set(conn, before | mode.bit());
+        if before == 0 {
+            let owned = self.by_conn.entry(conn).or_default();
+            owned.paths.insert(Arc::clone(path));
+            owned.bytes += session_cost(path);
+            self.update_subtrees(conn, path, 1);
+            self.total += 1;
+            self.bytes += WATCHER_BYTES;
+        }
+        if !before & mode.bit() & WatchMode::PersistentRecursive.bit() != 0 {
+            self.recursive.add(path);
+        }
+    }
+
+    fn update_subtrees(&mut self, conn: ConnId, path: &str, change: i64) {
+        let all = self.subtrees.iter_mut();
+        for subtree in all.filter(|subtree| is_same_or_below(path, &subtree.root)) {
+            let count = subtree.by_conn.entry(conn).or_default();
+            *count = count.saturating_add_signed(change);
+            if *count == 0 {
+                subtree.by_conn.remove(&conn);
+            }
+        }
+    }
+
+    fn modes(&self, path: &str, conn: ConnId) -> u8 {
+        let watched = self.watched(path);
+        watched.map_or(0, |watched| watched.watchers.modes(conn))
+    }
+
+    /// Removes the modes `bits`; returns whether the connection had any of them.
+    fn remove(&mut self, path: &str, conn: ConnId, bits: u8) -> bool {
+        let before = self.modes(path, conn);
+        let after = before & !bits;
+        if before == after {
+            return false;
+        }
+        self.reduce_modes(path, conn, before, after);
+        if after == 0 {
+            self.remove_from_conn(conn, path);
+        }
+        true
+    }
+
+    /// `after` has fewer modes than `before`.
+    fn reduce_modes(&mut self, path: &str, conn: ConnId, before: u8, after: u8) {
+        if let Some(watched) = self.watched_mut(path) {
+            watched.watchers.set(conn, after);
+            if watched.watchers.is_empty() {
+                self.drop_path(path);
+            }
+        }
+        if before & !after & WatchMode::PersistentRecursive.bit() != 0 {
+            self.recursive.remove(path);
+        }
+    }
+
+    fn drop_path(&mut self, path: &str) {
+        let (hash, hasher) = (self.hash(path), &self.hasher);
+        let is_it = |watched: &PathWatches| *watched.path == *path;
+        let hash_of = |watched: &PathWatches| hasher.hash_one(&*watched.path);
+        if self.by_path.remove(hash, is_it, hash_of).is_some() {
+            self.bytes -= path.len() + PATH_BYTES;
+        }
+    }
+
+    fn remove_from_conn(&mut self, conn: ConnId, path: &str) {
+        self.update_subtrees(conn, path, -1);
+        self.total -= 1;
+        self.bytes -= WATCHER_BYTES;
+        if let Some(owned) = self.by_conn.get_mut(&conn) {
+            owned.paths.remove(path);
+            owned.bytes -= session_cost(path);
+            if owned.paths.is_empty() {
+                self.by_conn.remove(&conn);
+                self.by_conn.shrink_if_sparse();
+            }
+        }
+    }
+
+    /// Removes up to `count` paths of a connection; returns whether it has more.
+    fn remove_some(&mut self, conn: ConnId, count: usize) -> bool {
+        let Some(owned) = self.by_conn.get(&conn) else {
+            return false;
+        };
+        let paths: Vec<_> = owned.paths.iter().take(count).cloned().collect();
+        for path in &paths {
+            self.remove(path, conn, u8::MAX);
+        }
+        self.by_conn.contains_key(&conn)
+    }
+
+    /// Adds the recipients of an event at `path`: its watchers, then the recursive watchers of its
+    /// ancestors. Removes one-shot watches.
+    fn trigger(&mut self, path: &str, recipients: &mut Recipients) {
+        let mut done = Vec::new();
+        if let Some(watched) = self.watched_mut(path) {
+            watched.watchers.retain(|conn, modes| {
+                recipients.add(conn);
+                *modes &= !WatchMode::Standard.bit();
+                if *modes == 0 {
+                    done.push(conn);
+                }
+                *modes != 0
+            });
+            if watched.watchers.is_empty() {
+                self.drop_path(path);
+            }
+        }
+        for conn in done {
+            self.remove_from_conn(conn, path);
+        }
+        for parent in self.recursive.prefixes_of(path) {
+            // Watches name the root "/".
+            let parent = if parent.is_empty() { "/" } else { parent };
+            let watched = self.watched(parent).into_iter();
+            for (conn, modes) in watched.flat_map(|watched| watched.watchers.iter()) {
+                if modes & WatchMode::PersistentRecursive.bit() != 0 {
+                    recipients.add(conn);
+                }
+            }
+        }
+    }
+}
+
+/// All watches of a server's connections.
+#[derive(Debug, Default)]
+pub struct Watches {
+    data: Table,
+    child: Table,
+    limits: WatchLimits,
+}
+
+/// The paths that a client watched before it reconnected. Source: `zookeeper.jute` SetWatches2;
+/// SetWatches lacks the last two.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PreviousWatches<'a> {
+    /// Watches of getData.
+    pub data: &'a [String],
+    /// Watches of exists on missing nodes.
+    pub exist: &'a [String],
+    /// Watches of getChildren.
+    pub child: &'a [String],
+    /// Persistent ones.
+    pub persistent: &'a [String],
+    /// Recursive ones.
+    pub persistent_recursive: &'a [String],
+}
+
+impl Watches {
+    /// No watches, without limits.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// No watches, with these limits.
+    #[must_use]
+    pub fn with_limits(limits: WatchLimits) -> Self {
+        Watches { limits, ..Self::default() }
+    }
+
+    /// Enables [`Watches::len_in_subtree`] for `root`. Call it before any watch is added.
+    pub fn count_subtree(&mut self, root: &str) {
+        for table in [&mut self.data, &mut self.child] {
+            table.subtrees.push(SubtreeCounts { root: root.to_owned(), by_conn: HashMap::new() });
+        }
+    }
+
+    /// Like [`Watches::len`], for one connection and subtree.
+    pub fn len_in_subtree(&self, conn: ConnId, root: &str) -> u64 {
+        let count = |table: &Table| {
+            let subtree = table.subtrees.iter().find(|subtree| subtree.root == root)?;
+            subtree.by_conn.get(&conn).copied()
+        };
+        count(&self.data).unwrap_or(0) + count(&self.child).unwrap_or(0)
+    }
+
+    /// Adds a one-shot watch of getData, or of exists (where the node may be missing).
+    ///
+    /// # Errors
+    /// [`WatchesFull`], and nothing has changed.
+    pub fn add_data(&mut self, path: &str, conn: ConnId) -> Result<(), WatchesFull> {
+        self.check_limits(path, conn, &[&self.data])?;
+        let path = self.shared_path(path);
+        self.data.add(&path, conn, WatchMode::Standard);
+        Ok(())
+    }
+
+    /// Adds a one-shot watch of getChildren.
+    ///
+    /// # Errors
+    /// [`WatchesFull`], and nothing has changed.
+    pub fn add_child(&mut self, path: &str, conn: ConnId) -> Result<(), WatchesFull> {
+        self.check_limits(path, conn, &[&self.child])?;
+        let path = self.shared_path(path);
+        self.child.add(&path, conn, WatchMode::Standard);
+        Ok(())
+    }
+
+    /// Adds a persistent or recursive watch, for addWatch. Source: `DataTree.java` addWatch.
+    ///
+    /// # Errors
+    /// [`WatchesFull`], and nothing has changed.
+    pub fn add(&mut self, path: &str, conn: ConnId, mode: WatchMode) -> Result<(), WatchesFull> {
+        let is_recursive = mode == WatchMode::PersistentRecursive;
+        let tables = [&self.data, &self.child];
+        self.check_limits(path, conn, &tables[..if is_recursive { 1 } else { 2 }])?;
+        let path = self.shared_path(path);
+        self.data.add(&path, conn, mode);
+        if !is_recursive {
+            self.child.add(&path, conn, mode);
+        }
+        Ok(())
+    }
+
+    /// Checks whether a watch may be added to `tables`. If the connection already watches the path
+    /// there, the watch takes no more memory and is always allowed.
+    fn check_limits(&self, path: &str, conn: ConnId, tables: &[&Table]) -> Result<(), WatchesFull> {
+        let new = tables.iter().filter(|table| table.modes(path, conn) == 0);
+        let cost = new.count() * session_cost(path);
+        let owned = [&self.data, &self.child]
+            .map(|table| table.by_conn.get(&conn).map_or(0, |owned| owned.bytes));
+        let WatchLimits { bytes_max, session_bytes_max } = self.limits;
+        let fits =
+            owned[0] + owned[1] + cost <= session_bytes_max && self.bytes() + cost <= bytes_max;
+        if fits || cost == 0 { Ok(()) } else { Err(WatchesFull) }
+    }
+
+    /// The tables' copy of the path, or a new one.
+    fn shared_path(&self, path: &str) -> Arc<str> {
+        let known = self.data.watched(path).or_else(|| self.child.watched(path));
+        known.map_or_else(|| path.into(), |watched| Arc::clone(&watched.path))
+    }
+
+    /// Estimated memory of all watches. A path in both tables counts twice.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.data.bytes + self.child.bytes
+    }
+
+    /// Whether the connection has such a watch. Source: `DataTree.java` containsWatcher.
+    #[must_use]
+    pub fn contains(&self, path: &str, conn: ConnId, kind: WatcherType) -> bool {
+        let (data, child) = (self.data.modes(path, conn), self.child.modes(path, conn));
+        match kind {
+            WatcherType::Children => child & WatchMode::Standard.bit() != 0,
+            WatcherType::Data => data & WatchMode::Standard.bit() != 0,
+            WatcherType::Persistent => data & WatchMode::Persistent.bit() != 0,
+            WatcherType::PersistentRecursive => data & WatchMode::PersistentRecursive.bit() != 0,
+            WatcherType::Any => data | child != 0,
+        }
+    }
+
+    /// Removes watches; false (NO_WATCHER) where there was none.
+    /// Source: `DataTree.java` removeWatch.
+    pub fn remove(&mut self, path: &str, conn: ConnId, kind: WatcherType) -> bool {
+        let (data, child) = (&mut self.data, &mut self.child);
+        match kind {
+            WatcherType::Children => child.remove(path, conn, WatchMode::Standard.bit()),
+            WatcherType::Data => data.remove(path, conn, WatchMode::Standard.bit()),
+            WatcherType::Persistent => {
+                let bit = WatchMode::Persistent.bit();
+                // Both have to run: `|` does not short-circuit.
+                child.remove(path, conn, bit) | data.remove(path, conn, bit)
+            }
+            WatcherType::PersistentRecursive => {
+                data.remove(path, conn, WatchMode::PersistentRecursive.bit())
+            }
+            WatcherType::Any => {
+                child.remove(path, conn, u8::MAX) | data.remove(path, conn, u8::MAX)
+            }
+        }
+    }
+
+    /// Removes a closed connection's watches on up to `count` paths of each table; returns whether
+    /// it has more.
+    pub fn remove_some(&mut self, conn: ConnId, count: usize) -> bool {
+        // Both have to run: `|` does not short-circuit.
+        self.data.remove_some(conn, count) | self.child.remove_some(conn, count)
+    }
+
+    /// The number of watches; a persistent one counts in both tables. Source: `DataTree.java`
+    /// getWatchCount.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.data.total + self.child.total
+    }
+
+    /// Whether the connection has a watch.
+    #[must_use]
+    pub fn has_any(&self, conn: ConnId) -> bool {
+        self.data.by_conn.contains_key(&conn) || self.child.by_conn.contains_key(&conn)
+    }
+
+    /// Whether there are no watches.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The connections, paths and total of the data watches, for `wchs`.
+    #[must_use]
+    pub fn data_summary(&self) -> (usize, usize, usize) {
+        (self.data.by_conn.len(), self.data.by_path.len(), self.data.total)
+    }
+
+    /// The number of shards of [`Watches::data_by_path`].
+    #[must_use]
+    pub fn data_shard_count(&self) -> usize {
+        self.data.by_path.shard_count()
+    }
+
+    /// A shard of the data watches by path, for listings: callers release the lock between shards.
+    pub fn data_by_path(
+        &self,
+        part: usize,
+    ) -> impl Iterator<Item = (&str, impl Iterator<Item = ConnId>)> {
+        let part = self.data.by_path.iter_shard(part);
+        part.map(|watched| {
+            let conns = watched.watchers.iter().map(|(conn, _)| conn);
+            (&*watched.path, conns)
+        })
+    }
+
+    /// Restores the watches of a reconnected client. Returns the events that it missed since
+    /// `relative_zxid`; their watches are not set again. As in Java, the events have no zxid and
+    /// are not filtered by access lists. Source: `DataTree.java` setWatches.
+    ///
+    /// # Errors
+    /// [`WatchesFull`], with only some watches restored.
+    pub fn restore(
+        &mut self,
+        tree: &Tree,
+        conn: ConnId,
+        relative_zxid: Zxid,
+        lost: PreviousWatches<'_>,
+    ) -> Result<Vec<WatchEvent>, WatchesFull> {
+        let mut missed = Vec::new();
+        let mut tell = |kind, path: &str| {
+            missed.push(WatchEvent { kind, path: path.into(), zxid: Zxid(-1) });
+        };
+        for path in lost.data {
+            match tree.get(path).map(|node| node.stat_persisted().mzxid) {
+                None => tell(EventKind::NodeDeleted, path),
+                Some(mzxid) if mzxid > relative_zxid => tell(EventKind::NodeDataChanged, path),
+                Some(_) => self.add_data(path, conn)?,
+            }
+        }
+        for path in lost.exist {
+            match tree.get(path) {
+                Some(_) => tell(EventKind::NodeCreated, path),
+                None => self.add_data(path, conn)?,
+            }
+        }
+        for path in lost.child {
+            match tree.get(path).map(|node| node.stat_persisted().pzxid) {
+                None => tell(EventKind::NodeDeleted, path),
+                Some(pzxid) if pzxid > relative_zxid => tell(EventKind::NodeChildrenChanged, path),
+                Some(_) => self.add_child(path, conn)?,
+            }
+        }
+        for path in lost.persistent {
+            self.add(path, conn, WatchMode::Persistent)?;
+        }
+        for path in lost.persistent_recursive {
+            self.add(path, conn, WatchMode::PersistentRecursive)?;
+        }
+        Ok(missed)
+    }
+
+    pub(super) fn trigger_created(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
+        let mut recipients = Recipients::default();
+        self.data.trigger(at.path, &mut recipients);
+        at.fire(EventKind::NodeCreated, at.path, &recipients, at.acl, fired);
+        self.trigger_children_changed(at, fired);
+    }
+
+    /// A connection that watches both the data and the children gets one event.
+    pub(super) fn trigger_deleted(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
+        let mut recipients = Recipients::default();
+        self.data.trigger(at.path, &mut recipients);
+        self.child.trigger(at.path, &mut recipients);
+        at.fire(EventKind::NodeDeleted, at.path, &recipients, at.acl, fired);
+        self.trigger_children_changed(at, fired);
+    }
+
+    pub(super) fn trigger_data_changed(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
+        let mut recipients = Recipients::default();
+        self.data.trigger(at.path, &mut recipients);
+        at.fire(EventKind::NodeDataChanged, at.path, &recipients, at.acl, fired);
+    }
+
+    fn trigger_children_changed(&mut self, at: &Change<'_>, fired: &mut dyn EventSink) {
+        let parent = match at.path.rsplit_once('/') {
+            Some(("", _)) | None => "/",
+            Some((parent, _)) => parent,
+        };
+        let mut recipients = Recipients::default();
+        self.child.trigger(parent, &mut recipients);
+        let kind = EventKind::NodeChildrenChanged;
+        at.fire(kind, parent, &recipients, at.parent_acl, fired);
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Change<'a> {
+    pub path: &'a str,
+    pub zxid: Zxid,
+    pub acl: &'a Arc<AccessList>,
+    pub parent_acl: &'a Arc<AccessList>,
+}
+
+impl Change<'_> {
+    fn fire(
+        &self,
+        kind: EventKind,
+        path: &str,
+        told: &Recipients,
+        acl: &Arc<AccessList>,
+        fired: &mut dyn EventSink,
+    ) {
+        if told.conns.is_empty() {
+            return;
+        }
+        let path: Arc<str> = path.into();
+        fired.begin(kind, told.conns.len());
+        for conn in &told.conns {
+            fired.fire(FiredEvent {
+                conn: *conn,
+                event: WatchEvent { kind, path: Arc::clone(&path), zxid: self.zxid },
+                acl: Some(Arc::clone(acl)),
+            });
+        }
+    }
+}

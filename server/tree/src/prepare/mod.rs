@@ -1,0 +1,369 @@
+//! Turns requests into transactions, on the leader. Source: `PrepRequestProcessor.java`.
+//!
+//! Pure. Requests are checked against the tree as it will be once all earlier proposals are
+//! applied, so they need not wait for those. A refused request becomes a transaction too: it has a
+//! zxid, so that every member replies in order.
+
+mod change;
+mod changes;
+mod create;
+mod multi;
+mod reconfig;
+mod refusal;
+mod session;
+#[cfg(test)]
+mod tests;
+
+pub use reconfig::EnsembleView;
+pub use session::ENDING_TIMEOUT_MS;
+
+use crate::database::acl;
+use crate::database::acl::{AuthExpansionLimit, Schemes};
+use crate::database::quota;
+use crate::database::quota::StatsTrack;
+use crate::database::{DIGEST_VERSION, Database, SECRET_NODE, secret_access_list};
+use crate::limit::Limit;
+use changes::{Changes, NodeState};
+use refusal::Refusal;
+use std::borrow::Cow;
+use zk_protocol::client::restore::RestoreOptions;
+use zk_protocol::client::{Acl, AclBytes, ErrorCode, OpCode, Perms};
+use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
+use zk_protocol::jute::JuteError;
+use zk_protocol::paths;
+use zk_protocol::txn::{Request, SessionCheck, Txn, TxnDigest, TxnEntry, TxnHeader};
+
+/// The settings in `zoo.cfg` that affect the preparation of requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PrepareSettings {
+    /// Permissions are not checked (`skipACL`, off by default).
+    pub skip_acl: bool,
+    /// Hard quota limits of this node and of those below it are enforced (`enforceQuota`,
+    /// `enforceQuotaBelow`). `None`: no limits are.
+    pub enforced_quota_root: Option<String>,
+    /// Of these, only the limits on children concern transactions.
+    pub limits: Vec<Limit>,
+    /// TTL nodes may be created (`extendedTypesEnabled`, off by default).
+    pub extended_types: bool,
+    /// The ensemble may be changed (`reconfigEnabled`, off by default).
+    pub reconfig_enabled: bool,
+    /// Transactions carry the tree's digest (`digest.enabled`, on by default).
+    pub digest: bool,
+    /// Schemes that access lists may name.
+    pub schemes: Schemes,
+}
+
+impl Default for PrepareSettings {
+    fn default() -> Self {
+        PrepareSettings {
+            skip_acl: false,
+            enforced_quota_root: None,
+            limits: Vec::new(),
+            extended_types: false,
+            reconfig_enabled: false,
+            digest: true,
+            schemes: Schemes::default(),
+        }
+    }
+}
+
+/// Prepares requests, and keeps the changes that are proposed but not applied.
+#[derive(Debug)]
+pub struct Preparer {
+    settings: PrepareSettings,
+    ensemble: Option<EnsembleView>,
+    changes: Changes,
+    refusal: Option<Refusal>,
+}
+
+impl Preparer {
+    /// A preparer without proposed changes.
+    #[must_use]
+    pub fn new(settings: PrepareSettings) -> Self {
+        Preparer { settings, ensemble: None, changes: Changes::default(), refusal: None }
+    }
+
+    /// Turns a request into the transaction at `zxid`; a refused request into an error transaction.
+    /// `db` must have applied everything that [`Preparer::mark_applied`] was called with.
+    pub fn prepare<'r>(
+        &mut self,
+        db: &Database,
+        request: &'r Request,
+        session: SessionCheck,
+        zxid: Zxid,
+        now: WallMs,
+    ) -> TxnEntry<'r> {
+        self.changes.remove_applied(db.last_processed());
+        let mut context = PrepareContext {
+            settings: &self.settings,
+            ensemble: self.ensemble.as_ref(),
+            changes: &mut self.changes,
+            refusal: &mut self.refusal,
+            db,
+            request,
+            session,
+            zxid,
+            now,
+            auth_expansion_limit: AuthExpansionLimit::for_request(request.body.len()),
+        };
+        let prepared = match request.op {
+            // Checked first: this error shows the member that now has the session that the
+            // transaction does not answer a request of its own client.
+            _ if session == SessionCheck::Moved && needs_session(request.op) => {
+                Err(ErrorCode::SESSION_MOVED)
+            }
+            // Valid only inside a multi: Java cannot read it from a log otherwise.
+            // Source: `Request.java` isValid.
+            OpCode::CHECK => Err(ErrorCode::UNIMPLEMENTED),
+            OpCode::MULTI => context.prepare_multi(),
+            op => context.prepare_single(op),
+        };
+        let mut header = TxnHeader {
+            client_id: request.session,
+            cxid: request.xid,
+            zxid,
+            time: now,
+            op: request.op,
+        };
+        match prepared {
+            Ok(txn) => {
+                session::set_step_header(&mut header, &txn);
+                TxnEntry { header, txn, digest: self.digest(db) }
+            }
+            Err(err) => {
+                header.op = OpCode::ERROR;
+                TxnEntry {
+                    header,
+                    txn: Txn::Error { err },
+                    // As in Java, which adds the digest after the checks.
+                    digest: None,
+                }
+            }
+        }
+    }
+
+    /// The transaction at `zxid` that stores `data` as the ensemble's secret. See [`SECRET_NODE`].
+    pub fn prepare_secret(
+        &mut self,
+        db: &Database,
+        data: Vec<u8>,
+        zxid: Zxid,
+        now: WallMs,
+    ) -> TxnEntry<'static> {
+        self.changes.remove_applied(db.last_processed());
+        let (path, data) = (SECRET_NODE.into(), Some(data.into()));
+        let (op, txn) = match db.tree.secret_version() {
+            None => {
+                let txn = Txn::Create {
+                    path,
+                    data,
+                    acl: secret_access_list().into(),
+                    ephemeral: false,
+                    // Not above the stored one, so the parent stays as it is, at Apache's servers too.
+                    parent_cversion: 0,
+                };
+                (OpCode::CREATE, txn)
+            }
+            Some(version) => {
+                let version = version.wrapping_add(1);
+                let txn = Txn::SetData { path, data, version };
+                (OpCode::SET_DATA, txn)
+            }
+        };
+        let header = TxnHeader { client_id: SessionId(0), cxid: Xid(0), zxid, time: now, op };
+        TxnEntry { header, txn, digest: self.digest(db) }
+    }
+
+    /// The tree's digest after all proposed changes.
+    fn digest(&self, db: &Database) -> Option<TxnDigest> {
+        self.settings.digest.then(|| TxnDigest {
+            version: DIGEST_VERSION,
+            tree_digest: self.changes.digest(&db.tree),
+        })
+    }
+
+    /// Sets the ensemble that reconfigs are checked against. Must be called before each reconfig is
+    /// prepared, except on a standalone server, which has no ensemble.
+    pub fn set_ensemble(&mut self, view: EnsembleView) {
+        self.ensemble = Some(view);
+    }
+
+    /// Sets whether writes that add data are refused.
+    pub fn set_refuses_data(&mut self, refuses: bool) {
+        self.refusal = refuses.then(|| self.refusal.take().unwrap_or_default());
+    }
+
+    /// Removes the changes up to `zxid`, which the database has applied.
+    pub fn mark_applied(&mut self, zxid: Zxid) {
+        self.changes.remove_applied(zxid);
+    }
+
+    /// How many changes of nodes were added and removed so far.
+    #[must_use]
+    pub fn change_counts(&self) -> (u64, u64) {
+        let removed = self.changes.removed();
+        (removed + self.changes.len() as u64, removed)
+    }
+
+    /// Removes all changes, which may never be applied, when the leadership ends.
+    pub fn reset(&mut self) {
+        self.changes.clear();
+    }
+
+    /// The number of node changes that are proposed but not applied.
+    #[must_use]
+    pub fn outstanding(&self) -> usize {
+        self.changes.len()
+    }
+}
+
+type Prepared<'r> = Result<Txn<'r>, ErrorCode>;
+
+/// The transaction borrows from the request, which lives for `'r`.
+struct PrepareContext<'a, 'r> {
+    settings: &'a PrepareSettings,
+    ensemble: Option<&'a EnsembleView>,
+    changes: &'a mut Changes,
+    refusal: &'a mut Option<Refusal>,
+    db: &'a Database,
+    request: &'r Request,
+    session: SessionCheck,
+    zxid: Zxid,
+    now: WallMs,
+    auth_expansion_limit: AuthExpansionLimit,
+}
+
+/// Whether a request is refused if its session has moved. All are, except those that begin or end a
+/// session and the ensemble's own. Source: `PrepRequestProcessor.java` pRequest.
+fn needs_session(op: OpCode) -> bool {
+    !matches!(op, OpCode::CREATE_SESSION | OpCode::CLOSE_SESSION | OpCode::DELETE_CONTAINER)
+}
+
+fn marshalling_error(_: JuteError) -> ErrorCode {
+    ErrorCode::MARSHALLING_ERROR
+}
+
+impl<'r> PrepareContext<'_, 'r> {
+    fn prepare_single(&mut self, op: OpCode) -> Prepared<'r> {
+        match op {
+            OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER | OpCode::CREATE_TTL => {
+                self.create_request(op)
+            }
+            OpCode::DELETE => self.delete_request(),
+            OpCode::DELETE_CONTAINER => self.delete_container(),
+            OpCode::SET_DATA => self.set_data_request(),
+            OpCode::SET_ACL => self.set_acl(),
+            OpCode::RECONFIG => self.reconfig(),
+            OpCode::CREATE_SESSION => self.create_session(),
+            OpCode::CLOSE_SESSION => self.close_session(),
+            _ => Err(ErrorCode::UNIMPLEMENTED),
+        }
+    }
+
+    /// Source: `SessionTrackerImpl.java` checkSession.
+    fn check_session(&self) -> Result<(), ErrorCode> {
+        match self.session {
+            SessionCheck::Ok | SessionCheck::Local => Ok(()),
+            SessionCheck::Expired => Err(ErrorCode::SESSION_EXPIRED),
+            SessionCheck::Moved => Err(ErrorCode::SESSION_MOVED),
+        }
+    }
+
+    /// Source: `ZooKeeperServer.java` checkACL.
+    fn check_acl(&self, state: &NodeState, wanted: Perms) -> Result<(), ErrorCode> {
+        let acl = state.acl.as_ref().filter(|_| !self.settings.skip_acl);
+        if acl.is_none_or(|acl| acl.allows(wanted, &self.request.auth)) {
+            Ok(())
+        } else {
+            Err(ErrorCode::NO_AUTH)
+        }
+    }
+
+    /// The options in the bytes after the request's record, if the superuser sent it.
+    fn restore_options(&self, rest: &[u8]) -> Result<Vec<RestoreOptions>, ErrorCode> {
+        if rest.is_empty() || !self.request.auth.iter().any(acl::is_super) {
+            return Ok(Vec::new());
+        }
+        RestoreOptions::parse(rest).map_err(marshalling_error)
+    }
+
+    fn check_expected(
+        &self,
+        path: &str,
+        options: Option<&RestoreOptions>,
+    ) -> Result<(), ErrorCode> {
+        if let Some(expected) = options.and_then(|options| options.expected) {
+            let stat = *self.state(path)?.stat();
+            if (stat.czxid, stat.version, stat.aversion)
+                != (expected.czxid, expected.version, expected.aversion)
+                || stat.cversion > expected.counter_max
+            {
+                return Err(ErrorCode::BAD_VERSION);
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses an invalid list. As in Java, this comes before the permission check.
+    fn check_list<S: AsRef<str>>(
+        &self,
+        list: impl IntoIterator<Item = (S, S)>,
+    ) -> Result<(), ErrorCode> {
+        if acl::is_valid(list, &self.request.auth, self.settings.schemes) {
+            Ok(())
+        } else {
+            Err(ErrorCode::INVALID_ACL)
+        }
+    }
+
+    /// To be called after the permission check. Source: fixupACL.
+    fn fix_up(&mut self, list: &AclBytes<'_>) -> Result<Cow<'r, [Acl]>, ErrorCode> {
+        let (ids, schemes) = (&self.request.auth, self.settings.schemes);
+        acl::fix_up(list.decode(), ids, schemes, &mut self.auth_expansion_limit)
+            .ok_or(ErrorCode::INVALID_ACL)
+    }
+
+    /// The node after all proposed changes. Source: getRecordForPath.
+    #[inline(always)]
+    fn state(&self, path: &str) -> Result<NodeState, ErrorCode> {
+        let state = self.changes.state(&self.db.tree, path);
+        state.ok_or(ErrorCode::NO_NODE)
+    }
+
+    #[inline(always)]
+    fn push(&mut self, path: &str, node: NodeState) {
+        self.changes.push(&self.db.tree, self.zxid, path, node);
+    }
+
+    /// Checks only applied counts, as in Java. Source: `ZooKeeperServer.java` checkQuota.
+    fn check_quota(&self, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
+        let Some(root) = &self.settings.enforced_quota_root else {
+            return Ok(());
+        };
+        let tree = &self.db.tree;
+        let is_enforced = |subject: &&str| paths::is_same_or_below(subject, root);
+        let Some(subject) = tree.quota_prefix(path).filter(is_enforced) else {
+            return Ok(());
+        };
+        // Java throws here if the node's data cannot be parsed.
+        let stats = |path: String| {
+            let node = tree.get(&path)?;
+            let stats = node.data().and_then(StatsTrack::parse);
+            Some(stats.ok_or(ErrorCode::MARSHALLING_ERROR))
+        };
+        let Some(limits) = stats(quota::limit_path(subject)).transpose()? else {
+            return Ok(());
+        };
+        if !limits.applies_to(count, bytes) {
+            return Ok(());
+        }
+        match stats(quota::stat_path(subject)).transpose()? {
+            Some(used) if limits.is_exceeded(&used, count, bytes) => Err(ErrorCode::QUOTA_EXCEEDED),
+            _ => Ok(()),
+        }
+    }
+}
+
+fn to_i64(length: usize) -> i64 {
+    i64::try_from(length).unwrap_or(i64::MAX)
+}

@@ -1,0 +1,78 @@
+//! Prepares multis. Source: `PrepRequestProcessor.java` pRequestHelper, case multi.
+
+use super::refusal::{Refusal, SMALL_BYTES_MAX};
+use super::{PrepareContext, Prepared, marshalling_error};
+use zk_protocol::client::borrowed::Operation;
+use zk_protocol::client::restore::RestoreOptions;
+use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::jute::Reader;
+use zk_protocol::txn::Txn;
+
+impl<'r> PrepareContext<'_, 'r> {
+    /// Each operation sees the changes of those before it. If one fails, all changes are rolled
+    /// back, and it and all later ones become errors. Those before it stay in the transaction, but
+    /// members do not apply them.
+    pub(super) fn prepare_multi(&mut self) -> Prepared<'r> {
+        let mut input = Reader::new(&self.request.body);
+        let parts = Operation::read_all(&mut input).map_err(marshalling_error)?;
+        let options = self.restore_options(input.rest())?;
+        let paths = parts.iter().map(|part| part.path().as_bytes());
+        self.db.tree.prefetch(paths);
+        let mut txns = Vec::with_capacity(parts.len());
+        let mut failed = false;
+        let refusal_before = self.refusal.unwrap_or_default();
+        for part in parts {
+            let op = part.op();
+            let error = |err| (OpCode::ERROR, Txn::Error { err });
+            if failed {
+                txns.push(error(ErrorCode::RUNTIME_INCONSISTENCY));
+                continue;
+            }
+            match self.prepare_part(part, options.get(txns.len())) {
+                Ok(txn) => txns.push((op, txn)),
+                // Java throws here, which refuses the whole multi.
+                Err(ErrorCode::MARSHALLING_ERROR) => {
+                    self.roll_back(refusal_before);
+                    return Err(ErrorCode::MARSHALLING_ERROR);
+                }
+                Err(err) => {
+                    failed = true;
+                    // With the scheme `auth`, the parts can be larger than the request.
+                    let bytes = self.roll_back(refusal_before).max(self.request.body.len());
+                    // Logging the parts would use up the disks' reserve.
+                    if self.refusal.is_some() && bytes > SMALL_BYTES_MAX {
+                        return Err(err);
+                    }
+                    txns.push(error(err));
+                }
+            }
+        }
+        Ok(Txn::Multi { txns })
+    }
+
+    /// Undoes the parts so far. Returns the bytes that they had spent of a refusal's budget.
+    fn roll_back(&mut self, refusal_before: Refusal) -> usize {
+        self.changes.roll_back(self.zxid);
+        self.refusal.as_mut().map_or(0, |it| it.refund(refusal_before))
+    }
+
+    fn prepare_part(
+        &mut self,
+        part: Operation<'r>,
+        options: Option<&RestoreOptions>,
+    ) -> Prepared<'r> {
+        let counter_min = options.map_or(0, |options| options.parent_counter);
+        match part {
+            Operation::Create(op, request) => self.create(op, request, counter_min),
+            Operation::Delete(path, version) => {
+                self.check_expected(&path, options)?;
+                self.delete(path, version)
+            }
+            Operation::SetData(request) => {
+                self.check_expected(&request.path, options)?;
+                self.set_data(request)
+            }
+            Operation::Check(path, version) => self.check(path, version),
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! The ensemble's active configuration, and a newer one that is proposed but not committed.
+//! Sources: `QuorumPeer.java` quorumVerifier and lastSeenQuorumVerifier, `Leader.java`
+//! getDesignatedLeader.
+
+use super::batch::Batch;
+use super::{Core, Output};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::server_list::{Membership, Role};
+
+/// The ensemble's members, as set by one reconfiguration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Config {
+    /// The zxid of the reconfiguration. An initial configuration has 0 until a leader gives it the
+    /// first zxid of its epoch. The highest version is the newest.
+    pub version: Zxid,
+    /// Voters and observers.
+    pub membership: Membership,
+    /// The text form, as sent in notifications and NEWLEADER. Source: `QuorumMaj.java` toString.
+    pub text: String,
+    /// Each member's quorum address, opaque. A leader whose address changes hands over.
+    pub leader_addresses: BTreeMap<ServerId, String>,
+}
+
+impl Config {
+    /// A configuration that never changes, without version and addresses.
+    #[must_use]
+    pub fn fixed(membership: Membership) -> Self {
+        Config {
+            version: Zxid::ZERO,
+            membership,
+            text: String::new(),
+            leader_addresses: BTreeMap::new(),
+        }
+    }
+
+    fn with_version(&self, version: Zxid) -> Self {
+        // The version is the text's last line.
+        let members = self.text.rsplit_once("version=").map_or("", |(m, _)| m);
+        Config { version, text: format!("{members}version={:x}", version.0), ..self.clone() }
+    }
+
+    /// Whether `id` votes in `next` and keeps its address. A member that `next` adds has no old
+    /// address.
+    fn keeps_leader(&self, id: ServerId, next: &Config) -> bool {
+        let is_new = !self.membership.is_member(id);
+        next.membership.is_voter(id)
+            && (is_new || self.leader_addresses.get(&id) == next.leader_addresses.get(&id))
+    }
+}
+
+/// Parses configurations; transactions and texts are opaque to this module.
+#[derive(Clone, Copy, Debug)]
+pub struct Codec {
+    /// Parses a text; `None` if it is invalid.
+    pub parse_text: fn(&str) -> Option<Config>,
+    /// The configuration that a transaction proposes, if any. Called for every proposal, so it must
+    /// be fast.
+    pub parse_proposal: fn(&[u8]) -> Option<Config>,
+}
+
+impl Codec {
+    /// For an ensemble that never changes.
+    pub const NONE: Codec = Codec { parse_text: |_| None, parse_proposal: |_| None };
+}
+
+/// The configurations that a member knows. Most decisions need a quorum of the active and a quorum
+/// of the proposed one: see [`Configs::is_quorum_of`].
+pub(super) struct Configs {
+    active: Arc<Config>,
+    /// Newer than `active`, and not known to be committed.
+    proposed: Option<Arc<Config>>,
+    /// Newer than both, and known only from a voter's notification. That voter may need our vote to
+    /// elect a member that votes only in this configuration. The configuration has no other effect.
+    reported: Option<Arc<Config>>,
+}
+
+impl Configs {
+    pub(super) fn new(active: Config, seen: Option<Config>) -> Self {
+        let seen = seen.filter(|seen| seen.version > active.version);
+        Configs { active: Arc::new(active), proposed: seen.map(Arc::new), reported: None }
+    }
+
+    pub(super) fn active(&self) -> &Arc<Config> {
+        &self.active
+    }
+
+    pub(super) fn proposed(&self) -> Option<&Arc<Config>> {
+        self.proposed.as_ref()
+    }
+
+    /// The proposed configuration, otherwise the active one. An elected leader activates it before
+    /// it serves.
+    pub(super) fn newest(&self) -> &Arc<Config> {
+        self.proposed.as_ref().unwrap_or(&self.active)
+    }
+
+    /// Whether the servers selected by `counts` are a quorum of the active and of the proposed
+    /// configuration. Java requires both for votes, NEWLEADER and proposals. We do for epochs too:
+    /// otherwise two leaders could establish the same epoch with disjoint quorums.
+    pub(super) fn is_quorum_of(&self, counts: impl Fn(ServerId) -> bool) -> bool {
+        let of = |config: &Arc<Config>| config.membership.is_quorum_of(&counts);
+        of(&self.active) && self.proposed.iter().all(of)
+    }
+
+    /// Voters of either configuration. Source: `QuorumPeer.java` getCurrentAndNextConfigVoters.
+    pub(super) fn voters(&self) -> BTreeSet<ServerId> {
+        let mut voters = self.active.membership.voters().clone();
+        if let Some(seen) = &self.proposed {
+            voters.extend(seen.membership.voters());
+        }
+        voters
+    }
+
+    pub(super) fn is_voter(&self, id: ServerId) -> bool {
+        self.active.membership.is_voter(id)
+            || self.proposed.as_ref().is_some_and(|seen| seen.membership.is_voter(id))
+    }
+
+    pub(super) fn is_member(&self, id: ServerId) -> bool {
+        self.active.membership.is_member(id)
+            || self.proposed.as_ref().is_some_and(|seen| seen.membership.is_member(id))
+    }
+
+    /// Whether `id` may be elected. The active configuration decides if `id` is a voter in it,
+    /// otherwise the proposed one.
+    pub(super) fn may_lead(&self, id: ServerId) -> bool {
+        if self.active.membership.is_voter(id) {
+            return self.active.membership.may_lead(id);
+        }
+        let proposed = self.proposed.as_ref();
+        proposed.is_some_and(|proposed| proposed.membership.may_lead(id))
+    }
+
+    /// Whether only the reported configuration lets `id` lead.
+    pub(super) fn may_lead_as_reported(&self, id: ServerId) -> bool {
+        let heard = self.reported.as_ref();
+        !self.is_voter(id) && heard.is_some_and(|heard| heard.membership.may_lead(id))
+    }
+
+    /// Voters of all known configurations, since an election may need any of them.
+    pub(super) fn election_peers(&self) -> BTreeSet<ServerId> {
+        let mut electors = self.voters();
+        if let Some(heard) = &self.reported {
+            electors.extend(heard.membership.voters());
+        }
+        electors
+    }
+
+    /// The role in which `id` learns. A server in no configuration, such as one that is about to be
+    /// added, is a participant without a vote. Source: `QuorumPeer.java` updateLearnerType.
+    pub(super) fn role(&self, id: ServerId) -> Role {
+        if self.active.membership.is_observer(id) { Role::Observer } else { Role::Participant }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Activated {
+    pub role_changed: bool,
+}
+
+impl Core {
+    /// The configuration that a proposal contains, if reconfiguration is enabled.
+    pub(super) fn config_of_proposal(&self, payload: &[u8]) -> Option<Config> {
+        if self.settings.reconfig_enabled {
+            (self.settings.codec.parse_proposal)(payload)
+        } else {
+            None
+        }
+    }
+
+    /// The configurations that a batch proposes, oldest first.
+    pub(super) fn configs_of_batch(&self, batch: &Batch) -> Vec<Config> {
+        let payloads = batch.payloads();
+        let configs = payloads.filter_map(|(_, payload)| self.config_of_proposal(payload));
+        configs.collect()
+    }
+
+    /// Parses the configuration of a leader or peer. `None` unless reconfiguration is enabled and
+    /// it is newer than the active one.
+    pub(super) fn newer_config_of(&self, text: &str) -> Option<Config> {
+        let is_other = self.settings.reconfig_enabled && text != self.configs.active.text;
+        let told = is_other.then(|| (self.settings.codec.parse_text)(text))?;
+        told.filter(|told| told.version > self.configs.active.version)
+    }
+
+    /// Ignores a configuration that is not newer than the active one: a lagging member may activate
+    /// a configuration before it receives the proposal.
+    pub(super) fn set_proposed_config(&mut self, config: Config, out: &mut Vec<Output>) {
+        if config.version <= self.configs.active.version {
+            return;
+        }
+        self.clear_reported_config_up_to(config.version, out);
+        let config = Arc::new(config);
+        self.configs.proposed = Some(Arc::clone(&config));
+        out.push(Output::ConfigProposed(Some(config)));
+    }
+
+    /// Makes `config` the proposed configuration. If the active one is as new, none is proposed.
+    pub(super) fn replace_proposed_config(&mut self, config: &Config, out: &mut Vec<Output>) {
+        if config.version <= self.configs.active.version {
+            self.clear_proposed_config(out);
+        } else if config.version != self.configs.newest().version {
+            self.set_proposed_config(config.clone(), out);
+        }
+    }
+
+    /// Stores a configuration that an active voter reports as proposed. It only decides who may be
+    /// elected, and at which address: a leader still needs quorums of the configurations in its own
+    /// log.
+    pub(super) fn set_reported_config(
+        &mut self,
+        from: ServerId,
+        text: &str,
+        out: &mut Vec<Output>,
+    ) {
+        let configs = &self.configs;
+        let known = configs.reported.iter().chain(&configs.proposed);
+        if text.is_empty()
+            || !self.settings.reconfig_enabled
+            || !configs.active.membership.is_voter(from)
+            || known.into_iter().any(|known| known.text == text)
+        {
+            return;
+        }
+        let newest = configs.reported.as_ref().unwrap_or(configs.newest()).version;
+        if let Some(told) = (self.settings.codec.parse_text)(text)
+            && told.version > newest
+        {
+            let told = Arc::new(told);
+            self.configs.reported = Some(Arc::clone(&told));
+            out.push(Output::ConfigReported(Some(told)));
+        }
+    }
+
+    /// The reported configuration is obsolete once this member has it, a newer one or a leader.
+    pub(super) fn clear_reported_config(&mut self, out: &mut Vec<Output>) {
+        if self.configs.reported.take().is_some() {
+            out.push(Output::ConfigReported(None));
+        }
+    }
+
+    fn clear_reported_config_up_to(&mut self, version: Zxid, out: &mut Vec<Output>) {
+        let heard = self.configs.reported.as_ref();
+        if heard.is_some_and(|heard| heard.version <= version) {
+            self.clear_reported_config(out);
+        }
+    }
+
+    /// Makes the stored proposed configuration match the log. The log may have a newer one, or may
+    /// have lost the transaction of the stored one. That transaction was never acknowledged, so a
+    /// quorum of its configuration is not needed.
+    pub(super) fn restore_proposed_config(&mut self, out: &mut Vec<Output>) {
+        let seen = self.configs.proposed().map(|seen| seen.version);
+        if seen.is_some_and(|seen| seen.counter() > 0 && seen > self.history.end()) {
+            self.clear_proposed_config(out);
+        }
+        let logged = self.history.recent().iter().flat_map(Batch::payloads);
+        let newest = logged.rev().find_map(|(_, payload)| self.config_of_proposal(payload));
+        if let Some(newest) = newest
+            && newest.version > self.configs.newest().version
+        {
+            self.set_proposed_config(newest, out);
+        }
+    }
+
+    pub(super) fn clear_proposed_config(&mut self, out: &mut Vec<Output>) {
+        if self.configs.proposed.take().is_some() {
+            out.push(Output::ConfigProposed(None));
+        }
+    }
+
+    pub(super) fn clear_proposed_config_after(&mut self, to: Zxid, out: &mut Vec<Output>) {
+        if self.configs.proposed.as_ref().is_some_and(|seen| seen.version > to) {
+            self.clear_proposed_config(out);
+        }
+    }
+
+    /// Gives a configuration without a version the first zxid of the epoch, so that it is newer
+    /// than those of joining members (ZOOKEEPER-1783).
+    pub(super) fn set_initial_config_version(&mut self, version: Zxid, out: &mut Vec<Output>) {
+        if self.settings.reconfig_enabled && self.configs.newest().version == Zxid::ZERO {
+            let established = self.configs.active.with_version(version);
+            self.set_proposed_config(established, out);
+        }
+    }
+
+    pub(super) fn activate(&mut self, config: Arc<Config>, out: &mut Vec<Output>) -> Activated {
+        let me = self.settings.me;
+        let role = self.configs.role(me);
+        if let Some(seen) = &self.configs.proposed
+            && seen.version <= config.version
+        {
+            self.configs.proposed = None;
+        }
+        self.clear_reported_config_up_to(config.version, out);
+        self.configs.active = Arc::clone(&config);
+        out.push(Output::ConfigActivated(config));
+        Activated { role_changed: self.configs.role(me) != role }
+    }
+
+    /// The leader once `next` is active: this member if it keeps its vote and address, otherwise
+    /// the learner in `acked` with the highest acknowledged zxid.
+    pub(super) fn designated_leader(
+        &self,
+        next: &Config,
+        acked: impl IntoIterator<Item = (ServerId, Zxid)>,
+    ) -> ServerId {
+        let me = self.settings.me;
+        if self.configs.active.keeps_leader(me, next) {
+            return me;
+        }
+        acked
+            .into_iter()
+            .filter(|(id, _)| *id != me && next.membership.may_lead(*id))
+            .max_by_key(|(id, zxid)| (*zxid, *id))
+            .map_or(me, |(id, _)| id)
+    }
+}

@@ -1,0 +1,495 @@
+//! Fast leader election. Source: `FastLeaderElection.java` lookForLeader.
+//!
+//! In each round, every voter proposes the best vote that it has received. A vote wins once a
+//! quorum shares it and no better one arrives for a short time. A late member learns the leader
+//! from the members that already have one.
+
+use super::{Core, NowMs, Output};
+use std::collections::{BTreeMap, BTreeSet};
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
+
+/// How long a vote shared by a quorum waits for a better one, in milliseconds.
+/// Source: `FastLeaderElection.java` finalizeWait.
+const FINALIZE_WAIT_MS: u64 = 200;
+/// The first interval for resending notifications. It doubles each time. Source:
+/// `FastLeaderElection.java` minNotificationInterval.
+const RESEND_MIN_MS: u64 = 200;
+/// The longest interval. Java's is 60 s, but resending is cheap, and one lost message must not cost
+/// a minute.
+const RESEND_MAX_MS: u64 = 2_000;
+/// How long we support another candidate before we vote for ourselves again. It may have crashed,
+/// or the voters that it needs may not know that it may lead.
+const SUPPORT_OTHER_MS: u64 = 2_000;
+/// The leader in the vote of a server that does not vote. Source: `FastLeaderElection.java`
+/// getInitId.
+const NOBODY: ServerId = ServerId(i64::MIN);
+/// The zxid in the vote of a disk that was never initialised; such votes are ignored.
+const UNINITIALIZED: Zxid = Zxid(-1);
+
+/// A peer's state. Source: `QuorumPeer.java` ServerState.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PeerState {
+    /// 0: without a leader.
+    Looking,
+    /// 1: a participant with a leader.
+    Following,
+    /// 2: the leader.
+    Leading,
+    /// 3: an observer with a leader.
+    Observing,
+}
+
+/// A vote for a leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Vote {
+    /// The proposed leader.
+    pub leader: ServerId,
+    /// The end of the proposed leader's log.
+    pub zxid: Zxid,
+    /// The proposed leader's current epoch.
+    pub peer_epoch: Epoch,
+    /// The round of the vote.
+    pub round: i64,
+}
+
+impl Vote {
+    /// Order of votes: epoch, then log, then server id. Source: totalOrderPredicate.
+    fn rank(&self) -> (Epoch, Zxid, ServerId) {
+        (self.peer_epoch, self.zxid, self.leader)
+    }
+}
+
+/// An election message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Notification {
+    /// The sender's state.
+    pub state: PeerState,
+    /// Its vote, or its leader if it has one.
+    pub vote: Vote,
+    /// Its active configuration; empty in old versions of the message.
+    pub config_text: String,
+    /// Its proposed configuration; empty if there is none or if the sender is Apache's server.
+    pub proposed_text: String,
+}
+
+/// Lives as long as the process, since each election must have a later round than the last one.
+pub(super) struct Election {
+    /// Java's logicalclock.
+    round: i64,
+    /// The best vote received, which we support.
+    proposal: Vote,
+    /// Votes of this round, including ours. Empty if a reconfiguration has named the leader.
+    received: BTreeMap<ServerId, (Vote, PeerState)>,
+    /// Votes of members that have a leader, from any round.
+    out_of_election: BTreeMap<ServerId, (Vote, PeerState)>,
+    resend_at: NowMs,
+    resend_ms: u64,
+    /// When the proposal wins, if a quorum shares it.
+    finalize_at: Option<NowMs>,
+    winner: Option<ServerId>,
+    /// We don't wait for this leader's vote until it sends a message again.
+    lost_leader: Option<ServerId>,
+    supports_other_until: Option<NowMs>,
+    /// Voters that sent a better vote, or one of a later round, since we won.
+    lost_supporters: BTreeSet<ServerId>,
+    /// The last notifications of members that lost the leader before we did. They won't resend them
+    /// soon.
+    early_notifications: BTreeMap<ServerId, (NowMs, Notification)>,
+}
+
+/// How a round starts.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum RoundStart {
+    /// With our own vote.
+    OwnVote,
+    /// With our own vote, after this leader was lost.
+    LeaderLost(ServerId),
+    /// With a vote for this candidate, because we hand over to it or could not lead.
+    Supporting(Candidate),
+}
+
+/// A possible leader. Votes are compared in the order of the fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Candidate {
+    /// See [`Core::history_epoch`].
+    pub(super) epoch: Epoch,
+    /// The end of its log.
+    pub(super) zxid: Zxid,
+    pub(super) id: ServerId,
+}
+
+impl Election {
+    pub(super) fn new() -> Self {
+        Election {
+            round: 0,
+            proposal: Vote { leader: NOBODY, zxid: UNINITIALIZED, peer_epoch: Epoch(-1), round: 0 },
+            received: BTreeMap::new(),
+            out_of_election: BTreeMap::new(),
+            resend_at: NowMs(0),
+            resend_ms: RESEND_MIN_MS,
+            finalize_at: None,
+            winner: None,
+            lost_leader: None,
+            supports_other_until: None,
+            lost_supporters: BTreeSet::new(),
+            early_notifications: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn start(
+        &mut self,
+        core: &Core,
+        now: NowMs,
+        begin: RoundStart,
+        out: &mut Vec<Output>,
+    ) {
+        self.lost_leader = match begin {
+            RoundStart::LeaderLost(departed) => Some(departed),
+            RoundStart::OwnVote | RoundStart::Supporting(..) => None,
+        };
+        self.lost_supporters.clear();
+        self.round = self.round.saturating_add(1);
+        self.winner = None;
+        self.out_of_election.clear();
+        self.resend_ms = RESEND_MIN_MS;
+        let mut vote = initial_vote(core, self.round);
+        self.supports_other_until = None;
+        if let RoundStart::Supporting(Candidate { epoch, zxid, id }) = begin {
+            (vote.leader, vote.zxid, vote.peer_epoch) = (id, zxid, epoch);
+            self.supports_other_until = Some(now.plus(SUPPORT_OTHER_MS));
+        }
+        self.begin_round(core, now, vote, out);
+        for (from, (at, notification)) in std::mem::take(&mut self.early_notifications) {
+            // A sender that is still looking has resent older votes by now.
+            if now <= at.plus(RESEND_MIN_MS) && notification.vote.round >= self.round {
+                self.receive(core, now, from, notification, out);
+            }
+        }
+    }
+
+    fn begin_round(&mut self, core: &Core, now: NowMs, vote: Vote, out: &mut Vec<Output>) {
+        self.received.clear();
+        self.support(core, now, vote, out);
+    }
+
+    /// Adopts `vote` and sends it to all voters.
+    fn support(&mut self, core: &Core, now: NowMs, vote: Vote, out: &mut Vec<Output>) {
+        self.proposal = vote;
+        self.finalize_at = None;
+        self.received.insert(core.settings.me, (vote, PeerState::Looking));
+        self.notify_all(core, now, out);
+        self.count_votes(core, now);
+    }
+
+    fn notify_all(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) {
+        self.resend_at = now.plus(self.resend_ms);
+        for to in core.configs.election_peers() {
+            if to != core.settings.me {
+                out.push(Output::Notify {
+                    to,
+                    notification: Box::new(self.own_notification(core, PeerState::Looking)),
+                });
+            }
+        }
+    }
+
+    fn own_notification(&self, core: &Core, state: PeerState) -> Notification {
+        Notification {
+            state,
+            vote: self.proposal,
+            config_text: core.configs.active().text.clone(),
+            proposed_text: core
+                .configs
+                .proposed()
+                .map_or_else(String::new, |seen| seen.text.clone()),
+        }
+    }
+
+    /// Sets our vote to the leader that a reconfiguration names, for answers to looking members.
+    /// Source: `QuorumPeer.java` updateVote.
+    pub(super) fn set_leader(&mut self, core: &Core, leader: ServerId) {
+        self.lost_supporters.clear();
+        self.received.clear();
+        self.lost_leader = None;
+        self.proposal = Vote {
+            leader,
+            zxid: core.history.end(),
+            peer_epoch: core.current_epoch,
+            round: self.round,
+        };
+        self.winner = Some(leader);
+    }
+
+    /// Processes a notification while this member is looking.
+    pub(super) fn receive(
+        &mut self,
+        core: &Core,
+        now: NowMs,
+        from: ServerId,
+        notification: Notification,
+        out: &mut Vec<Output>,
+    ) {
+        let configs = &core.configs;
+        if self.lost_leader == Some(from) {
+            self.lost_leader = None;
+        }
+        if !configs.is_voter(from) {
+            // A looking observer gets our vote. Unlike Java, we don't answer one that has a leader:
+            // it would answer in turn, endlessly. So would a looking one, if neither of us has a
+            // vote or a newer configuration.
+            let tells = self.proposal.leader != NOBODY || has_older_config(core, &notification);
+            if notification.state == PeerState::Looking && tells {
+                out.push(Output::Notify {
+                    to: from,
+                    notification: Box::new(self.own_notification(core, PeerState::Looking)),
+                });
+            }
+            return;
+        }
+        let vote = notification.vote;
+        match notification.state {
+            PeerState::Looking => {
+                // A member without a vote adopts any round, even an earlier one. The proposed
+                // configuration may give it a vote that is needed, and voters in an earlier round
+                // would not adopt ours.
+                let goes_along = self.proposal.leader == NOBODY;
+                let lags = vote.round < self.round && !goes_along;
+                if lags {
+                    out.push(Output::Notify {
+                        to: from,
+                        notification: Box::new(self.own_notification(core, PeerState::Looking)),
+                    });
+                }
+                // A member on an uninitialised disk neither votes nor can be elected.
+                let may_lead = configs.may_lead(vote.leader)
+                    || configs.may_lead_as_reported(vote.leader)
+                    || trusts_vote(core, from, vote.leader);
+                if lags || !may_lead || vote.zxid == UNINITIALIZED || is_uninitialized_voter(core) {
+                    return;
+                }
+                if vote.round > self.round || (goes_along && vote.round != self.round) {
+                    self.round = vote.round;
+                    let own = initial_vote(core, self.round);
+                    let best = if vote.rank() > own.rank() { vote } else { own };
+                    self.begin_round(core, now, best, out);
+                } else if vote.rank() > self.proposal.rank() {
+                    self.support(core, now, vote, out);
+                }
+                self.received.insert(from, (vote, PeerState::Looking));
+                self.count_votes(core, now);
+            }
+            PeerState::Following | PeerState::Leading => {
+                if !configs.is_voter(vote.leader) {
+                    return;
+                }
+                let state = notification.state;
+                if vote.round == self.round {
+                    self.received.insert(from, (vote, state));
+                    if self.is_leader_confirmed(core, &self.received, &vote) {
+                        self.accept_leader(vote);
+                        return;
+                    }
+                    // A follower of that leader voted for it in this round. Count that vote: the
+                    // leader may need ours before it can lead.
+                    self.count_votes(core, now);
+                }
+                self.out_of_election.insert(from, (vote, state));
+                if self.is_leader_confirmed(core, &self.out_of_election, &vote) {
+                    self.round = vote.round;
+                    self.accept_leader(vote);
+                }
+            }
+            PeerState::Observing => {}
+        }
+    }
+
+    /// Whether a quorum follows the leader of `vote` and that leader reports that it leads. Without
+    /// the second condition, peers could keep electing a crashed leader. Source: checkLeader.
+    fn is_leader_confirmed(
+        &self,
+        core: &Core,
+        votes: &BTreeMap<ServerId, (Vote, PeerState)>,
+        vote: &Vote,
+    ) -> bool {
+        let follows = |id| {
+            votes.get(&id).is_some_and(|(other, state)| {
+                // Votes of members with a leader match by leader and epoch alone (ZOOKEEPER-1805),
+                // votes of looking members only if they are equal.
+                if *state == PeerState::Looking {
+                    other == vote
+                } else {
+                    other.leader == vote.leader && other.peer_epoch == vote.peer_epoch
+                }
+            })
+        };
+        let leads = if vote.leader == core.settings.me {
+            // Our followers may still follow a log that this disk has lost.
+            vote.round == self.round && !is_uninitialized_voter(core)
+        } else {
+            votes.get(&vote.leader).is_some_and(|(_, state)| *state == PeerState::Leading)
+        };
+        // Only the active configuration counts. A proposed one may be in a tail of our log that
+        // this leader does not have, and then its quorum never follows.
+        leads && core.configs.active().membership.is_quorum_of(follows)
+    }
+
+    fn accept_leader(&mut self, vote: Vote) {
+        self.proposal = vote;
+        self.winner = Some(vote.leader);
+    }
+
+    fn count_votes(&mut self, core: &Core, now: NowMs) {
+        let configs = &core.configs;
+        let supports = |id| {
+            let vote = self.received.get(&id);
+            vote.is_some_and(|(vote, _)| *vote == self.proposal)
+        };
+        if self.proposal.leader == NOBODY || self.proposal.zxid == UNINITIALIZED {
+            return;
+        }
+        let quorum = configs.is_quorum_of(supports);
+        let is_settled = |id: &ServerId| supports(*id) || self.lost_leader == Some(*id);
+        if quorum && configs.voters().iter().all(is_settled) {
+            // All voters agree, except for the leader that we lost: no better vote can come.
+            self.finalize_at = Some(now);
+        } else if quorum {
+            self.finalize_at.get_or_insert(now.plus(FINALIZE_WAIT_MS));
+        } else {
+            self.finalize_at = None;
+        }
+    }
+
+    pub(super) fn tick(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) {
+        let undecided = self.finalize_at.is_none() && self.winner.is_none();
+        if undecided && self.supports_other_until.is_some_and(|until| now >= until) {
+            self.start(core, now, RoundStart::OwnVote, out);
+        }
+        if now >= self.resend_at && self.finalize_at.is_none() {
+            self.resend_ms = (self.resend_ms * 2).min(RESEND_MAX_MS);
+            self.notify_all(core, now, out);
+        }
+    }
+
+    pub(super) fn next_deadline(&self) -> NowMs {
+        let resend_at =
+            self.supports_other_until.map_or(self.resend_at, |until| until.min(self.resend_at));
+        self.finalize_at.unwrap_or(resend_at)
+    }
+
+    pub(super) fn elected_leader(&mut self, now: NowMs) -> Option<ServerId> {
+        if self.winner.is_none() && self.finalize_at.is_some_and(|at| now >= at) {
+            self.winner = Some(self.proposal.leader);
+        }
+        self.winner
+    }
+
+    /// Whether, after we won, so many voters support another leader that we can't get a quorum.
+    /// Java waits for initLimit instead. A voter that has neither voted nor connected is probably
+    /// down, so it can't replace them.
+    pub(super) fn has_lost_quorum(
+        &mut self,
+        core: &Core,
+        from: ServerId,
+        notification: &Notification,
+        is_connected: impl Fn(ServerId) -> bool,
+    ) -> bool {
+        let configs = &core.configs;
+        if !configs.is_voter(from) {
+            return false;
+        }
+        let vote = &notification.vote;
+        // Within a round, voters only change to better votes.
+        let looks_beyond_us = notification.state == PeerState::Looking
+            && vote.round == self.round
+            && vote.rank() > self.proposal.rank();
+        if !looks_beyond_us && !self.looks_in_later_round(notification) {
+            self.lost_supporters.remove(&from);
+            return false;
+        }
+        self.lost_supporters.insert(from);
+        let is_up =
+            |id| self.received.is_empty() || self.received.contains_key(&id) || is_connected(id);
+        !configs.is_quorum_of(|id| is_up(id) && !self.lost_supporters.contains(&id))
+    }
+
+    pub(super) fn looks_in_later_round(&self, notification: &Notification) -> bool {
+        notification.state == PeerState::Looking && notification.vote.round > self.round
+    }
+
+    pub(super) fn keep_for_next_round(
+        &mut self,
+        now: NowMs,
+        from: ServerId,
+        notification: Notification,
+    ) {
+        self.early_notifications.insert(from, (now, notification));
+    }
+
+    /// Processes a notification while this member has a leader: a looking sender gets our vote.
+    #[allow(clippy::too_many_arguments)]
+    pub(super) fn answer(
+        &mut self,
+        core: &Core,
+        now: NowMs,
+        state: PeerState,
+        from: ServerId,
+        notification: &Notification,
+        out: &mut Vec<Output>,
+    ) {
+        if notification.state == PeerState::Looking && core.configs.is_voter(from) {
+            self.early_notifications.insert(from, (now, notification.clone()));
+        } else {
+            self.early_notifications.remove(&from);
+        }
+        if notification.state == PeerState::Looking {
+            out.push(Output::Notify {
+                to: from,
+                notification: Box::new(self.own_notification(core, state)),
+            });
+        }
+    }
+
+    /// Sets the new leader's epoch in our vote: all members must report the same vote to late
+    /// members (ZOOKEEPER-1732). Source: `QuorumPeer.java` updateElectionVote.
+    pub(super) fn set_vote_epoch(&mut self, epoch: Epoch) {
+        self.proposal.peer_epoch = epoch;
+    }
+}
+
+/// Only the active configuration counts: a member that is being added has no vote yet. Source:
+/// `FastLeaderElection.java` getInitId.
+fn is_active_voter(core: &Core) -> bool {
+    let membership = &core.configs.active().membership;
+    membership.is_voter(core.settings.me)
+}
+
+/// Whether we accept a voter's candidate that may not lead by any configuration we know. As a
+/// member without a vote, we may have missed the configuration that gives the candidate and us one.
+/// Never true if we are the candidate.
+fn trusts_vote(core: &Core, from: ServerId, choice: ServerId) -> bool {
+    let me = core.settings.me;
+    let is_voter = |id| core.configs.active().membership.is_voter(id);
+    is_voter(from) && !core.configs.is_voter(me) && choice != me
+}
+
+fn has_older_config(core: &Core, notification: &Notification) -> bool {
+    (core.settings.codec.parse_text)(&notification.config_text)
+        .is_some_and(|theirs| theirs.version < core.configs.active().version)
+}
+
+fn is_uninitialized_voter(core: &Core) -> bool {
+    is_active_voter(core) && core.history.last_logged().is_none()
+}
+
+fn initial_vote(core: &Core, round: i64) -> Vote {
+    if is_active_voter(core) {
+        Vote {
+            leader: core.settings.me,
+            zxid: core.history.last_logged().unwrap_or(UNINITIALIZED),
+            peer_epoch: core.history_epoch(),
+            round,
+        }
+    } else {
+        Vote { leader: NOBODY, zxid: Zxid(i64::MIN), peer_epoch: Epoch(i64::MIN), round }
+    }
+}

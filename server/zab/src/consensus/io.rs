@@ -1,0 +1,267 @@
+//! Inputs and outputs of the state machine.
+
+use super::batch::Batch;
+use super::config::Config;
+use super::message::{LeaderMessage, LearnerMessage};
+use super::{LearnerConn, Notification};
+use std::sync::Arc;
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
+use zk_protocol::server_list::Role;
+
+/// An event.
+#[derive(Debug)]
+pub enum Input {
+    /// Time has passed; see [`Zab::next_deadline`](super::Zab::next_deadline).
+    Tick,
+    /// A peer's election notification.
+    Notification {
+        /// The sender.
+        from: ServerId,
+        /// The message.
+        notification: Notification,
+    },
+    /// A learner's message to this leader, or an observer's to this follower. The first one of a
+    /// connection is [`LearnerMessage::Info`].
+    FromLearner {
+        /// Its connection.
+        conn: LearnerConn,
+        /// The message.
+        message: LearnerMessage,
+    },
+    /// A learner is alive: it sent a message that does not concern consensus, or part of a message,
+    /// or received more of a transfer ([`Output::SnapshotToLearner`], [`Output::LogToLearner`]).
+    LearnerActive {
+        /// Its connection.
+        conn: LearnerConn,
+    },
+    /// A learner's connection ended.
+    LearnerDisconnected {
+        /// Its connection.
+        conn: LearnerConn,
+    },
+    /// [`Output::SnapshotToLearner`] or [`Output::LogToLearner`] is complete.
+    TransferSent {
+        /// Its connection.
+        conn: LearnerConn,
+        /// The last position sent.
+        zxid: Zxid,
+    },
+    /// The result of [`Output::SearchLog`].
+    LogSearched {
+        /// Its connection.
+        conn: LearnerConn,
+        /// Our last transaction up to `end`; `None` if the log does not go back that far, or if the
+        /// rest is too large compared with a snapshot.
+        found: Option<Zxid>,
+    },
+    /// [`Output::ConnectToLeader`] succeeded.
+    LeaderConnected,
+    /// A message from the leader, other than SNAP.
+    FromLeader {
+        /// The message.
+        message: LeaderMessage,
+    },
+    /// [`LeaderMessage::Snap`] and the whole snapshot have arrived.
+    Snapshot {
+        /// Its position.
+        zxid: Zxid,
+        /// The configuration in its `/zookeeper/config`. Boxed to keep all inputs small.
+        config: Option<Box<Config>>,
+    },
+    /// The leader is alive: it sent a message that does not concern consensus, or more of its
+    /// snapshot.
+    LeaderActive,
+    /// The connection to the leader ended, or could not be made.
+    LeaderDisconnected,
+    /// The log is durable up to here.
+    Persisted {
+        /// The last durable transaction.
+        zxid: Zxid,
+    },
+    /// Transactions to broadcast, at the positions that [`Zab::next_zxid`](super::Zab::next_zxid)
+    /// has returned since the last step.
+    Propose(Batch),
+    /// A sync waits for the last proposal. That proposal gets its own COMMIT, because the sync's
+    /// answer must follow this COMMIT and precede the next.
+    Sync,
+    /// Hand over leadership: commit what is proposed, then vote for the follower that has most of
+    /// it. Ignored if the other members could not continue.
+    HandOver,
+    /// [`Output::Truncate`] succeeded. Until then, the log may need the proposed configuration.
+    Truncated {
+        /// The end of the log.
+        to: Zxid,
+    },
+    /// [`Output::Truncate`] is impossible: treat the disk as empty and request a snapshot from the
+    /// leader.
+    HistoryUnusable,
+    /// Give up the current role and start an election.
+    StepDown {
+        /// Why, for the log.
+        reason: &'static str,
+    },
+}
+
+/// An action. Execute all of them in order.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Output {
+    /// Send an election notification. It replaces an older one that is not sent yet.
+    Notify {
+        /// The receiver.
+        to: ServerId,
+        /// The message. Boxed, because every output takes as much memory as the largest one.
+        notification: Box<Notification>,
+    },
+    /// The current role ends: stop serving, close all connections to learners and the leader. An
+    /// election starts, or a reconfiguration names the next leader.
+    Looking {
+        /// Why the last role ended.
+        reason: String,
+    },
+    /// This member leads: accept learners.
+    Lead,
+    /// Close the existing connection to a leader, connect to this one and report
+    /// [`Input::LeaderConnected`] or [`Input::LeaderDisconnected`]. Retry for a while before the
+    /// latter: the leader may learn of its election later than we do. Source: `Learner.java`
+    /// connectToLeader.
+    ConnectToLeader {
+        /// The leader.
+        leader: ServerId,
+    },
+    /// Send to the leader.
+    ToLeader(LearnerMessage),
+    /// Send to a learner.
+    ToLearner {
+        /// Its connection.
+        conn: LearnerConn,
+        /// The message.
+        message: LeaderMessage,
+    },
+    /// Send SNAP and the tree with exactly the transactions delivered so far. A leader that does
+    /// not serve yet first writes its proposed, or else its active configuration to the tree.
+    /// Report progress as [`Input::LearnerActive`] and the end as [`Input::TransferSent`].
+    SnapshotToLearner {
+        /// Its connection.
+        conn: LearnerConn,
+        /// The tree's position.
+        zxid: Zxid,
+    },
+    /// Find the last transaction up to `end` in the log on disk, and whether the rest is small
+    /// enough to send. Report [`Input::LogSearched`].
+    SearchLog {
+        /// Its connection.
+        conn: LearnerConn,
+        /// The end of the learner's log.
+        end: Zxid,
+        /// The log is known to be complete after this position.
+        log_from: Zxid,
+    },
+    /// Send the committed and durable transactions after `after` from the log on disk: PROPOSAL and
+    /// COMMIT, or INFORM to an observer. Report progress as [`Input::LearnerActive`] and the last
+    /// position sent as [`Input::TransferSent`]. Close the connection if the log does not continue
+    /// there.
+    LogToLearner {
+        /// Its connection.
+        conn: LearnerConn,
+        /// Its role.
+        role: Role,
+        /// The last position that it was sent.
+        after: Zxid,
+        /// As in [`Output::SearchLog`].
+        log_from: Zxid,
+    },
+    /// Close a learner's connection.
+    CloseLearner {
+        /// Its connection.
+        conn: LearnerConn,
+        /// Why.
+        reason: DisconnectReason,
+    },
+    /// Make `acceptedEpoch` durable before sending any later message.
+    WriteAcceptedEpoch(Epoch),
+    /// Make `currentEpoch` durable before sending any later message.
+    WriteCurrentEpoch(Epoch),
+    /// Append to the log and report [`Input::Persisted`] once durable.
+    Append(Batch),
+    /// Truncate the log, make the rest durable and report [`Input::Truncated`] before any later
+    /// output. Report no more [`Input::Persisted`] for earlier appends: the same positions may be
+    /// appended again and would count as durable.
+    Truncate {
+        /// The last position to keep.
+        to: Zxid,
+        /// Delivered transactions are removed: reload the tree from disk.
+        reload: bool,
+    },
+    /// Replace tree and log by the snapshot that came with SNAP, and make it durable before sending
+    /// any later message. Report no more [`Input::Persisted`] for earlier appends.
+    InstallSnapshot {
+        /// Its position.
+        zxid: Zxid,
+    },
+    /// Apply committed transactions to the tree. A proposal that was followed by [`Input::Sync`] is
+    /// the last of its batch.
+    Deliver(Batch),
+    /// The proposed configuration, or `None` if there is none any more. Store it before later
+    /// appends and writes, and keep it until it is active.
+    ConfigProposed(Option<Arc<Config>>),
+    /// A configuration that a peer reports as proposed, or `None` if it is obsolete. Connect to its
+    /// members too, but do not store it.
+    ConfigReported(Option<Arc<Config>>),
+    /// The new active configuration. Store it in place of the last one before later appends and
+    /// writes, and connect to its members.
+    ConfigActivated(Arc<Config>),
+    /// Serve clients from now on.
+    Serve,
+    /// Answer the leader's ping with the active sessions.
+    AnswerPing {
+        /// The ping's number, to be returned.
+        stamp: i64,
+    },
+}
+
+/// Why a learner's connection is closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DisconnectReason {
+    /// This member neither leads nor serves this learner as an observer master.
+    #[error("this member does not lead")]
+    NotLeading,
+    /// The learner has a newer connection.
+    #[error("the member has reconnected")]
+    Reconnected,
+    /// The learner would have won the election.
+    #[error("its history is ahead of ours")]
+    NewerHistory,
+    /// The learner knows a later reconfiguration.
+    #[error("its configuration is newer than ours")]
+    NewerConfig,
+    /// The learner knows a later leader.
+    #[error("it accepted a later epoch than ours")]
+    NewerEpoch,
+    /// The follower still answers pings, so it may still answer clients.
+    #[error("it acknowledged no proposal for syncLimit: its disk may be slow")]
+    Lagging,
+    /// A synchronised learner has timed out.
+    #[error("it sent nothing for syncLimit")]
+    Silent,
+    /// A learner has timed out before it was synchronised.
+    #[error("it sent nothing for initLimit while it was synchronising")]
+    SilentDuringSync,
+    /// The learner reconnects and tries again. Source: `LearnerSyncThrottler.java` beginSync.
+    #[error("too many learners are being synchronised")]
+    TooManySyncs,
+    /// The learner must start its synchronisation again.
+    #[error("a reconfiguration came while it was synchronised")]
+    Reconfigured,
+    /// A second FOLLOWERINFO or OBSERVERINFO.
+    #[error("it registered twice")]
+    RegisteredTwice,
+    /// An ACKEPOCH that answers no LEADERINFO.
+    #[error("it sent an unexpected ACKEPOCH")]
+    UnexpectedEpochAck,
+    /// An ACK that does not fit the learner's stage.
+    #[error("it sent an unexpected ACK")]
+    UnexpectedAck,
+    /// An ACK beyond the last proposal.
+    #[error("it acknowledged a zxid that it was not sent")]
+    AckOfUnsent,
+}

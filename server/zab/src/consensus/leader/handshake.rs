@@ -1,0 +1,126 @@
+//! A learner's handshake: epoch, synchronisation, NEWLEADER. Source: `LearnerHandler.java` run,
+//! `Leader.java` getEpochToPropose and waitForEpochAck.
+
+use super::{Leader, Progress};
+use crate::consensus::election::Candidate;
+use crate::consensus::learners::{LearnerState, Stage};
+use crate::consensus::message::LeaderMessage;
+use crate::consensus::sync::{SyncEvent, SyncParams};
+use crate::consensus::{
+    Core, DisconnectReason, FORGOTTEN_EPOCHS_MAX, LearnerConn, Next, NowMs, Output,
+};
+use std::sync::Arc;
+use zk_protocol::ids::{Epoch, Zxid};
+
+impl Leader {
+    pub(super) fn register(
+        &mut self,
+        core: &mut Core,
+        now: NowMs,
+        conn: LearnerConn,
+        learner: LearnerState,
+        accepted_epoch: Epoch,
+        out: &mut Vec<Output>,
+    ) -> Next {
+        if self.learners.contains(conn) {
+            return self.disconnect(conn, DisconnectReason::RegisteredTwice, out);
+        }
+        let id = learner.id;
+        self.learners.admit(conn, learner, out);
+        if self.progress == Progress::Discovery {
+            if accepted_epoch >= self.epoch {
+                self.epoch = accepted_epoch.next();
+            }
+            if core.configs.is_voter(id) {
+                self.connecting.insert(id);
+                if accepted_epoch == Epoch(0) && core.history_epoch() > Epoch(0) {
+                    let forgotten = core.accepted_epoch.0.saturating_add(FORGOTTEN_EPOCHS_MAX);
+                    self.epoch = self.epoch.max(Epoch(forgotten).next());
+                }
+            }
+        } else if accepted_epoch > self.epoch && core.configs.is_member(id) {
+            // It can't follow us, since it accepted a later epoch than ours. A new election leads
+            // to an epoch above both.
+            return Next::Look(format!(
+                "member {id} accepted epoch {accepted_epoch}, which is later than our epoch {}",
+                self.epoch
+            ));
+        } else {
+            self.propose_epoch(conn, out);
+        }
+        self.advance(core, now, out)
+    }
+
+    pub(super) fn propose_epoch(&mut self, conn: LearnerConn, out: &mut Vec<Output>) {
+        if let Some(learner) = self.learners.get_mut(conn) {
+            learner.stage = Stage::AwaitingEpochAck;
+            out.push(Output::ToLearner {
+                conn,
+                message: LeaderMessage::Info { epoch: self.epoch, is_cumulative: true },
+            });
+        }
+    }
+
+    pub(super) fn epoch_acked(
+        &mut self,
+        core: &mut Core,
+        now: NowMs,
+        conn: LearnerConn,
+        last_logged: Option<Zxid>,
+        current_epoch: Option<Epoch>,
+        out: &mut Vec<Output>,
+    ) -> Next {
+        let Some(learner) = self.learners.get_mut(conn) else {
+            return Next::Stay;
+        };
+        if learner.stage != Stage::AwaitingEpochAck {
+            return self.disconnect(conn, DisconnectReason::UnexpectedEpochAck, out);
+        }
+        learner.stage = Stage::EpochAcked { last_logged };
+        if self.progress == Progress::EpochProposed
+            && let Some(epoch) = current_epoch
+        {
+            let ours = (core.history_epoch(), core.history.end());
+            let (id, zxid) = (learner.id, last_logged.unwrap_or(Zxid::ZERO));
+            if (epoch, zxid) > ours {
+                if core.configs.may_lead(id) && !core.configs.active().membership.is_voter(id) {
+                    self.ahead = self.ahead.max(Some(Candidate { epoch, zxid, id }));
+                }
+                return self.disconnect(conn, DisconnectReason::NewerHistory, out);
+            }
+            if last_logged.is_some() && core.configs.is_voter(learner.id) {
+                self.electing.insert(learner.id);
+            }
+        }
+        if matches!(self.progress, Progress::Synchronization | Progress::Broadcast) {
+            self.synchronise(core, now, conn, SyncEvent::Start(last_logged), out);
+        }
+        self.advance(core, now, out)
+    }
+
+    /// Continues a learner's synchronisation.
+    pub(in crate::consensus) fn synchronise(
+        &mut self,
+        core: &Core,
+        now: NowMs,
+        conn: LearnerConn,
+        step: SyncEvent,
+        out: &mut Vec<Output>,
+    ) {
+        // A learner activates the configuration of NEWLEADER with UPTODATE. So a leader that serves
+        // must not send one that is only proposed. Java does, and the learner then uses an
+        // uncommitted configuration.
+        let config = if self.progress == Progress::Broadcast {
+            core.configs.active()
+        } else {
+            core.configs.newest()
+        };
+        let terms = SyncParams {
+            epoch: self.epoch,
+            config: Arc::clone(config),
+            leader: core.settings.me,
+            is_serving: self.is_broadcasting(),
+        };
+        self.learners.synchronise(core, now, conn, &terms, step, out);
+    }
+}

@@ -1,0 +1,292 @@
+//! A leader establishes an epoch with a quorum, synchronises learners, then broadcasts. Source:
+//! `Leader.java` lead, `LearnerHandler.java` run.
+
+mod broadcast;
+mod hand_over;
+mod handshake;
+
+use super::election::Candidate;
+use super::learners::{LearnerState, Learners, Stage};
+use super::message::{LeaderMessage, LearnerMessage};
+use super::sync::SyncEvent;
+use super::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
+use std::collections::{BTreeSet, VecDeque};
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
+use zk_protocol::server_list::Role;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Progress {
+    /// Collecting accepted epochs from a quorum.
+    Discovery,
+    /// Collecting ACKEPOCH from a quorum.
+    EpochProposed,
+    /// Synchronising a quorum.
+    Synchronization,
+    Broadcast,
+}
+
+pub(super) struct Leader {
+    progress: Progress,
+    /// Final after discovery. Until then, one above the highest epoch that this member or a learner
+    /// may have accepted.
+    epoch: Epoch,
+    /// Voters that registered.
+    connecting: BTreeSet<ServerId>,
+    /// Voters that acknowledged our epoch.
+    electing: BTreeSet<ServerId>,
+    /// Voters that acknowledged NEWLEADER.
+    following: BTreeSet<ServerId>,
+    learners: Learners,
+    /// Among voters of only the proposed configuration, the one whose history is furthest ahead of
+    /// ours. It could not propose itself in the election, and we may need it for a quorum.
+    ahead: Option<Candidate>,
+    last_proposed: Zxid,
+    /// Pending proposals that syncs wait for, oldest first.
+    sync_points: VecDeque<Zxid>,
+    counter_max: i64,
+    /// When the current phase times out.
+    deadline: NowMs,
+    next_ping: NowMs,
+    next_check: NowMs,
+    /// Set during a handover: nothing new is proposed, and pending proposals may commit until then.
+    hand_over_deadline: Option<NowMs>,
+}
+
+impl Leader {
+    pub(super) fn new(core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> (Self, Next) {
+        let mut leader = Leader {
+            progress: Progress::Discovery,
+            epoch: core.accepted_epoch.next(),
+            connecting: BTreeSet::from([core.settings.me]),
+            electing: BTreeSet::new(),
+            following: BTreeSet::new(),
+            learners: Learners::default(),
+            ahead: None,
+            last_proposed: core.history.end(),
+            sync_points: VecDeque::new(),
+            counter_max: core.settings.counter_max,
+            deadline: now.plus(core.settings.init_limit_ms()),
+            next_ping: now,
+            next_check: now,
+            hand_over_deadline: None,
+        };
+        let next = leader.advance(core, now, out);
+        (leader, next)
+    }
+
+    /// Whether it accepts proposals.
+    pub(super) fn is_serving(&self) -> bool {
+        self.is_broadcasting() && self.hand_over_deadline.is_none()
+    }
+
+    /// The member that should lead if we can't. Java's ensembles stay without a leader here.
+    pub(super) fn better_candidate(&self) -> Option<Candidate> {
+        self.ahead.filter(|_| self.progress == Progress::EpochProposed)
+    }
+
+    fn is_broadcasting(&self) -> bool {
+        self.progress == Progress::Broadcast
+    }
+
+    pub(super) fn next_zxid(&self, prepared: usize) -> Option<Zxid> {
+        let left = self.counter_max - self.last_proposed.counter();
+        (self.is_serving() && (prepared as i64) < left)
+            .then(|| self.last_proposed.plus(prepared + 1))
+    }
+
+    #[cfg(test)]
+    pub(super) fn set_last_proposed(&mut self, zxid: Zxid) {
+        self.last_proposed = zxid;
+    }
+
+    pub(super) fn next_deadline(&self) -> NowMs {
+        if self.is_broadcasting() {
+            let next = self.next_ping.min(self.next_check);
+            self.hand_over_deadline.map_or(next, |at| next.min(at))
+        } else {
+            self.deadline.min(self.next_ping)
+        }
+    }
+
+    pub(super) fn learners(&self) -> &Learners {
+        &self.learners
+    }
+
+    pub(super) fn learners_mut(&mut self) -> &mut Learners {
+        &mut self.learners
+    }
+
+    pub(super) fn receive(
+        &mut self,
+        core: &mut Core,
+        now: NowMs,
+        conn: LearnerConn,
+        message: LearnerMessage,
+        out: &mut Vec<Output>,
+    ) -> Next {
+        self.learners.note_activity(now, conn);
+        match message {
+            LearnerMessage::Info { id, role, accepted_epoch, config_version, is_cumulative } => {
+                // It must not return to an older configuration. Source: `LearnerHandler.java` run.
+                if config_version > core.configs.active().version.0 {
+                    if !self.is_broadcasting() && core.configs.is_member(id) {
+                        return Next::Look(format!("member {id} has a newer configuration"));
+                    }
+                    return self.disconnect(conn, DisconnectReason::NewerConfig, out);
+                }
+                let mut learner = LearnerState::new(id, role, Stage::Registered, now);
+                learner.is_ours = is_cumulative;
+                self.register(core, now, conn, learner, accepted_epoch, out)
+            }
+            LearnerMessage::AckEpoch { last_logged, current_epoch } => {
+                self.epoch_acked(core, now, conn, last_logged, current_epoch, out)
+            }
+            LearnerMessage::Ack { zxid } => self.acked(core, now, conn, zxid, out),
+        }
+    }
+
+    /// Enters each following phase whose quorum is complete.
+    fn advance(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> Next {
+        let me = core.settings.me;
+        if self.progress == Progress::Discovery
+            && core.configs.is_quorum_of(|id| self.connecting.contains(&id))
+        {
+            self.progress = Progress::EpochProposed;
+            self.deadline = now.plus(core.settings.init_limit_ms());
+            core.accept_epoch(self.epoch, out);
+            self.electing.insert(me);
+            let registered = self.learners.conns_in(|stage| stage == Stage::Registered);
+            for conn in registered {
+                self.propose_epoch(conn, out);
+            }
+        }
+        if self.progress == Progress::EpochProposed
+            && core.configs.is_quorum_of(|id| self.electing.contains(&id))
+        {
+            self.progress = Progress::Synchronization;
+            self.deadline = now.plus(core.settings.init_limit_ms());
+            // The elected leader's whole history counts as committed from here on. Source:
+            // `Leader.java` lead, loadData.
+            core.deliver_pending(out);
+            self.last_proposed = self.epoch.start();
+            // Our log must be durable before any learner synchronises with it.
+            if core.history.is_durable() {
+                self.enter_synchronization(core, now, out);
+            }
+        }
+        if self.progress == Progress::Synchronization
+            && self.following.contains(&me)
+            && core.configs.is_quorum_of(|id| self.following.contains(&id))
+        {
+            return self.start_broadcast(core, now, out);
+        }
+        Next::Stay
+    }
+
+    /// A quorum has our history, so all of it is committed, including a proposed configuration.
+    /// Source: `Leader.java` startZkServer.
+    fn start_broadcast(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> Next {
+        self.progress = Progress::Broadcast;
+        self.next_ping = now;
+        self.next_check = now.plus(core.settings.tick_ms);
+        let mut leader = core.settings.me;
+        if let Some(config) = core.configs.proposed().cloned() {
+            // Former observers may be the only voters from here on.
+            let synced = self.learners.values();
+            let synced = synced.filter(|learner| learner.stage == Stage::Synced);
+            leader = core.designated_leader(&config, synced.map(|one| (one.id, one.acked)));
+            core.activate(config, out);
+        }
+        out.push(Output::Serve);
+        for conn in self.learners.conns_in(|stage| stage == Stage::Synced) {
+            out.push(Output::ToLearner { conn, message: LeaderMessage::UpToDate });
+        }
+        if leader != core.settings.me {
+            return Next::Follow(leader, "the completed reconfiguration names a different leader");
+        }
+        Next::Stay
+    }
+
+    fn enter_synchronization(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) {
+        self.following.insert(core.settings.me);
+        core.enter_epoch(self.epoch, out);
+        core.set_initial_config_version(self.epoch.start(), out);
+        let waiting = self
+            .learners
+            .iter()
+            .filter_map(|(conn, learner)| match learner.stage {
+                Stage::EpochAcked { last_logged } => Some((conn, last_logged)),
+                _ => None,
+            })
+            .collect::<Vec<_>>();
+        for (conn, last_logged) in waiting {
+            self.synchronise(core, now, conn, SyncEvent::Start(last_logged), out);
+        }
+    }
+
+    /// Synchronised participants and the last position that each has acknowledged.
+    fn synced_followers(&self) -> impl Iterator<Item = (ServerId, Zxid)> {
+        self.learners
+            .values()
+            .filter(|learner| learner.role == Role::Participant && learner.stage == Stage::Synced)
+            .map(|learner| (learner.id, learner.acked))
+    }
+
+    pub(super) fn tick(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) -> Next {
+        if now >= self.deadline && self.is_synchronising_voters(core) {
+            // Each of these learners has its own timeout, which restarts whenever it receives more
+            // of a large snapshot.
+            self.deadline = now.plus(core.settings.tick_ms);
+        }
+        if !self.is_broadcasting() && now >= self.deadline {
+            return Next::Look(format!(
+                "no quorum within {} ms: {} in discovery, {} acknowledged the epoch, {} synchronised",
+                core.settings.init_limit_ms(),
+                self.connecting.len(),
+                self.electing.len(),
+                self.following.len()
+            ));
+        }
+        if now >= self.next_ping {
+            // Twice a tick. Source: `Leader.java` lead.
+            self.next_ping = now.plus(core.settings.tick_ms / 2);
+            self.learners.disconnect_unresponsive(core, now, out);
+            self.learners.ping(now.0.cast_signed(), out);
+        }
+        // A quorum could commit without our disk until our memory is full.
+        if self.is_serving()
+            && core.history.disk_lags()
+            && let next @ Next::Resign(..) = self.hand_over(core, now)
+        {
+            return next;
+        }
+        if self.hand_over_deadline.is_some_and(|at| now >= at) {
+            return self.resign(core);
+        }
+        if self.is_broadcasting() && now >= self.next_check {
+            self.next_check = now.plus(core.settings.tick_ms);
+            let me = core.settings.me;
+            let is_synced = |id| self.synced_followers().any(|(synced, _)| synced == id);
+            if !core.configs.is_quorum_of(|id| id == me || is_synced(id)) {
+                return Next::Look("too few followers are left for a quorum".into());
+            }
+        }
+        Next::Stay
+    }
+
+    fn is_synchronising_voters(&self, core: &Core) -> bool {
+        let mut learners = self.learners.values();
+        self.progress == Progress::Synchronization
+            && learners.any(|one| one.stage.is_synchronising() && core.configs.is_voter(one.id))
+    }
+
+    fn disconnect(
+        &mut self,
+        conn: LearnerConn,
+        reason: DisconnectReason,
+        out: &mut Vec<Output>,
+    ) -> Next {
+        self.learners.disconnect(conn, reason, out);
+        Next::Stay
+    }
+}

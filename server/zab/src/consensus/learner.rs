@@ -1,0 +1,524 @@
+//! A learner accepts the leader's epoch, synchronises its history, then follows. Source:
+//! `Learner.java` registerWithLeader and syncWithLeader, `Follower.java`, `Observer.java`.
+
+use super::batch::{Batch, Entry};
+use super::config::Config;
+use super::message::{LeaderMessage, LearnerMessage};
+use super::observer_master::ObserverMaster;
+use super::{Core, DisconnectReason, LearnerConn, Next, NowMs, Output};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
+use zk_protocol::server_list::Role;
+
+const ROLE_CHANGED: &str = "the reconfiguration changes this member's role";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Connecting,
+    /// FOLLOWERINFO or OBSERVERINFO was sent.
+    AwaitingEpoch,
+    /// ACKEPOCH was sent.
+    AwaitingSync,
+    /// DIFF, TRUNC or SNAP has arrived; transactions follow.
+    Syncing,
+    /// NEWLEADER has arrived, but the log up to `end` is not durable yet. Later proposals have
+    /// their own acknowledgements: under steady writes, waiting for them too would never end.
+    Persisting {
+        end: Zxid,
+    },
+    /// NEWLEADER has been acknowledged.
+    AwaitingUpToDate,
+    Serving,
+}
+
+pub(super) struct Learner {
+    leader: ServerId,
+    role: Role,
+    stage: Stage,
+    epoch: Epoch,
+    /// Whether the leader needs only the last of consecutive ACKs. A Java leader needs all.
+    is_leader_cumulative: bool,
+    /// Proposals to acknowledge, oldest first. Committed ones are acknowledged too: the leader
+    /// disconnects a member that owes acknowledgements for too long.
+    unacked: VecDeque<Zxid>,
+    /// The position of the leader's snapshot. A Java leader queues proposals before it takes the
+    /// snapshot, so the first ones may be in it.
+    snapshot_end: Option<Zxid>,
+    /// The configuration that NEWLEADER contained. UPTODATE activates it.
+    new_leader_config: Option<Arc<Config>>,
+    /// The last configuration from this leader: in its snapshot, NEWLEADER or a transaction.
+    last_config: Option<Arc<Config>>,
+    observer_master: ObserverMaster,
+    last_activity: NowMs,
+}
+
+impl Learner {
+    pub(super) fn new(core: &Core, leader: ServerId, now: NowMs) -> Self {
+        Learner {
+            leader,
+            role: core.configs.role(core.settings.me),
+            stage: Stage::Connecting,
+            epoch: core.accepted_epoch,
+            is_leader_cumulative: false,
+            unacked: VecDeque::new(),
+            snapshot_end: None,
+            new_leader_config: None,
+            last_config: None,
+            observer_master: ObserverMaster::new(leader),
+            last_activity: now,
+        }
+    }
+
+    pub(super) fn leader(&self) -> ServerId {
+        self.leader
+    }
+
+    pub(super) fn is_connecting(&self) -> bool {
+        self.stage == Stage::Connecting
+    }
+
+    pub(super) fn is_serving(&self) -> bool {
+        self.stage == Stage::Serving
+    }
+
+    pub(super) fn note_activity(&mut self, now: NowMs) {
+        self.last_activity = now;
+    }
+
+    pub(super) fn observer_master(&self) -> &ObserverMaster {
+        &self.observer_master
+    }
+
+    pub(super) fn observer_master_mut(&mut self) -> &mut ObserverMaster {
+        &mut self.observer_master
+    }
+
+    pub(super) fn receive_from_observer(
+        &mut self,
+        core: &Core,
+        now: NowMs,
+        conn: LearnerConn,
+        message: LearnerMessage,
+        out: &mut Vec<Output>,
+    ) {
+        if self.is_serving() && self.role == Role::Participant {
+            self.observer_master.receive(core, now, conn, message, out);
+        } else {
+            out.push(Output::CloseLearner { conn, reason: DisconnectReason::NotLeading });
+        }
+    }
+
+    fn timeout_ms(&self, core: &Core) -> u64 {
+        match self.stage {
+            Stage::Serving | Stage::AwaitingUpToDate => core.settings.sync_limit_ms(),
+            _ => core.settings.init_limit_ms(),
+        }
+    }
+
+    pub(super) fn next_deadline(&self, core: &Core) -> NowMs {
+        let own = self.last_activity.plus(self.timeout_ms(core) + 1);
+        self.observer_master.next_deadline().map_or(own, |ping| ping.min(own))
+    }
+
+    pub(super) fn tick(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) -> Next {
+        self.observer_master.tick(core, now, out);
+        let limit_ms = self.timeout_ms(core);
+        if now > self.last_activity.plus(limit_ms) {
+            Next::Look(format!(
+                "leader {} sent nothing for {limit_ms} ms ({:?})",
+                self.leader, self.stage
+            ))
+        } else {
+            Next::Stay
+        }
+    }
+
+    pub(super) fn connected(&mut self, core: &Core, now: NowMs, out: &mut Vec<Output>) -> Next {
+        if self.stage != Stage::Connecting {
+            return Next::Stay;
+        }
+        self.last_activity = now;
+        self.stage = Stage::AwaitingEpoch;
+        out.push(Output::ToLeader(LearnerMessage::Info {
+            id: core.settings.me,
+            role: self.role,
+            accepted_epoch: core.accepted_epoch,
+            config_version: core.configs.active().version.0,
+            is_cumulative: true,
+        }));
+        Next::Stay
+    }
+
+    pub(super) fn receive(
+        &mut self,
+        core: &mut Core,
+        now: NowMs,
+        message: LeaderMessage,
+        out: &mut Vec<Output>,
+    ) -> Next {
+        self.last_activity = now;
+        match (self.stage, message) {
+            (Stage::AwaitingEpoch, LeaderMessage::Info { epoch, is_cumulative }) => {
+                self.is_leader_cumulative = is_cumulative;
+                self.acknowledge_epoch(core, epoch, out)
+            }
+            (Stage::AwaitingSync, LeaderMessage::Diff { .. }) => {
+                // The leader has found the end of our log in its own history, so all of our log is
+                // committed.
+                core.deliver_pending(out);
+                self.stage = Stage::Syncing;
+                Next::Stay
+            }
+            (Stage::AwaitingSync, LeaderMessage::Trunc { zxid })
+                if zxid < core.history.log_from() =>
+            {
+                self.request_snapshot(core, out);
+                Next::Stay
+            }
+            (Stage::AwaitingSync, LeaderMessage::Trunc { zxid }) => {
+                let reload = core.history.truncate(zxid);
+                out.push(Output::Truncate { to: zxid, reload });
+                self.stage = Stage::Syncing;
+                Next::Stay
+            }
+            (
+                Stage::Syncing
+                | Stage::Persisting { .. }
+                | Stage::AwaitingUpToDate
+                | Stage::Serving,
+                message,
+            ) => self.follow(core, message, out),
+            // Without the payload, which may be a megabyte of a client's data.
+            (
+                stage,
+                LeaderMessage::Inform { zxid, payload }
+                | LeaderMessage::InformAndActivate { zxid, payload, .. },
+            ) => Next::Look(format!(
+                "leader {} sent transaction {zxid} of {} bytes while {stage:?}",
+                self.leader,
+                payload.len()
+            )),
+            (stage, message) => {
+                Next::Look(format!("leader {} sent {message:?} while {stage:?}", self.leader))
+            }
+        }
+    }
+
+    /// Replaces the history by the leader's snapshot, and the proposed configuration by the
+    /// snapshot's. Otherwise a member that loses its leader before NEWLEADER could lead that
+    /// history with the quorums of another one.
+    pub(super) fn install_snapshot(
+        &mut self,
+        core: &mut Core,
+        now: NowMs,
+        zxid: Zxid,
+        config: Option<Config>,
+        out: &mut Vec<Output>,
+    ) -> Next {
+        if self.stage != Stage::AwaitingSync {
+            let (leader, stage) = (self.leader, self.stage);
+            return Next::Look(format!("leader {leader} sent a snapshot while {stage:?}"));
+        }
+        self.last_activity = now;
+        // The data may be a copy of another ensemble's. A Java leader replaces the configuration
+        // in it only when it starts to serve, and only with reconfigEnabled. The election gave us
+        // such a leader's configuration, which has a version.
+        let is_java = !self.is_leader_cumulative;
+        let is_versioned = core.configs.active().version > Zxid::ZERO;
+        let is_leaders_own = !is_java || (is_versioned && zxid > self.epoch.start());
+        let config = config.filter(|_| is_leaders_own && core.settings.reconfig_enabled);
+        // A reconfiguration after the snapshot can still be committed, so its file is kept as long
+        // as its transaction. An earlier one that the snapshot lacks can never be committed.
+        let newest = core.configs.newest().version;
+        if let Some(config) = &config
+            && (newest <= zxid || newest < config.version)
+        {
+            core.replace_proposed_config(config, out);
+        }
+        core.history.reset(zxid);
+        core.wants_snapshot = false;
+        out.push(Output::InstallSnapshot { zxid });
+        match &config {
+            Some(config) => core.replace_proposed_config(config, out),
+            None => core.clear_proposed_config_after(zxid, out),
+        }
+        self.last_config = config.map(Arc::new);
+        self.snapshot_end = Some(zxid);
+        self.stage = Stage::Syncing;
+        Next::Stay
+    }
+
+    /// Reconnects to the same leader to receive a snapshot. An election instead would discard our
+    /// first ACKEPOCH, which the leader may need for its quorum.
+    pub(super) fn request_snapshot(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+        core.wants_snapshot = true;
+        self.stage = Stage::Connecting;
+        out.push(Output::ConnectToLeader { leader: self.leader });
+    }
+
+    fn acknowledge_epoch(&mut self, core: &mut Core, epoch: Epoch, out: &mut Vec<Output>) -> Next {
+        if epoch < core.accepted_epoch {
+            return Next::Look(format!(
+                "leader {} proposes epoch {epoch}, but this member accepted epoch {}",
+                self.leader, core.accepted_epoch
+            ));
+        }
+        // A second answer for an accepted epoch must not count as a second vote.
+        let current_epoch = (epoch > core.accepted_epoch).then_some(core.history_epoch());
+        if epoch > core.accepted_epoch {
+            core.accept_epoch(epoch, out);
+        }
+        self.epoch = epoch;
+        self.stage = Stage::AwaitingSync;
+        // A learner without a log gets a snapshot. Pretend to have none only after the leader has
+        // counted our true answer.
+        let pretends = core.wants_snapshot && current_epoch.is_none();
+        let last_logged = core.history.last_logged().filter(|_| !pretends);
+        out.push(Output::ToLeader(LearnerMessage::AckEpoch { last_logged, current_epoch }));
+        Next::Stay
+    }
+
+    fn follow(&mut self, core: &mut Core, message: LeaderMessage, out: &mut Vec<Output>) -> Next {
+        match message {
+            LeaderMessage::Proposals(batch) => self.append(core, batch, out),
+            LeaderMessage::Inform { zxid, payload } => {
+                let next = self.append(core, Entry { zxid, payload }.into(), out);
+                if matches!(next, Next::Stay) {
+                    core.deliver_pending(out);
+                }
+                next
+            }
+            LeaderMessage::Commit { zxid } => match self.commit(core, zxid, out) {
+                Ok(Some(entry)) => {
+                    self.observer_master.send_committed(
+                        core,
+                        self.last_activity,
+                        &entry,
+                        None,
+                        out,
+                    );
+                    Next::Stay
+                }
+                Ok(None) => Next::Stay,
+                Err(next) => next,
+            },
+            LeaderMessage::CommitAndActivate { zxid, leader } => {
+                self.commit_and_activate(core, zxid, leader, out)
+            }
+            LeaderMessage::InformAndActivate { zxid, payload, leader } => {
+                match self.append(core, Entry { zxid, payload }.into(), out) {
+                    Next::Stay => self.commit_and_activate(core, zxid, leader, out),
+                    next => next,
+                }
+            }
+            LeaderMessage::NewLeader { zxid, config_text } if self.stage == Stage::Syncing => {
+                if zxid.epoch() != self.epoch {
+                    return Next::Look(format!(
+                        "leader {} proposed epoch {}, but sent NEWLEADER for epoch {}",
+                        self.leader,
+                        self.epoch,
+                        zxid.epoch()
+                    ));
+                }
+                self.apply_new_leader_config(core, &config_text, out);
+                // The acknowledgement of NEWLEADER covers what is committed by now; the rest is
+                // acknowledged after UPTODATE.
+                let committed = core.history.committed();
+                self.unacked.retain(|zxid| *zxid > committed);
+                let end = core.history.end();
+                self.stage = Stage::Persisting { end };
+                self.persisted(core, out);
+                Next::Stay
+            }
+            LeaderMessage::UpToDate if self.stage == Stage::AwaitingUpToDate => {
+                if let Some(config) = self.new_leader_config.take()
+                    && config.version > core.configs.active().version
+                    && core.activate(config, out).role_changed
+                {
+                    return Next::Follow(self.leader, ROLE_CHANGED);
+                }
+                self.stage = Stage::Serving;
+                out.push(Output::ToLeader(LearnerMessage::Ack { zxid: self.epoch.start() }));
+                out.push(Output::Serve);
+                self.persisted(core, out);
+                Next::Stay
+            }
+            LeaderMessage::Ping { stamp } => {
+                // A Java leader also pings earlier, but closes the connection if it gets anything
+                // except the acknowledgement of NEWLEADER. Source: `LearnerHandler.java` run.
+                if matches!(self.stage, Stage::AwaitingUpToDate | Stage::Serving) {
+                    out.push(Output::AnswerPing { stamp });
+                    self.observer_master.ping(stamp, out);
+                }
+                Next::Stay
+            }
+            other => {
+                Next::Look(format!("leader {} sent {other:?} while {:?}", self.leader, self.stage))
+            }
+        }
+    }
+
+    /// Applies the configuration of NEWLEADER: it is committed, or will be with our
+    /// acknowledgement. Drops a proposed configuration that is not in the leader's log: it came
+    /// from an earlier leader and is lost.
+    fn apply_new_leader_config(&mut self, core: &mut Core, text: &str, out: &mut Vec<Output>) {
+        let pending = |version| core.history.is_pending(version);
+        let seen = core.configs.proposed();
+        let is_proposed = seen.is_some_and(|seen| pending(seen.version));
+        // Its transaction has not arrived yet: an observer receives it once it is committed.
+        let end = core.history.end();
+        let to_come = |version: Zxid| version.counter() > 0 && version > end;
+        let told = core.newer_config_of(text).filter(|config| !to_come(config.version));
+        match told {
+            // A Java leader also sends one that is only proposed. COMMITANDACTIVATE will activate
+            // it.
+            Some(config) if pending(config.version) => {}
+            Some(config) => {
+                let config = Arc::new(config);
+                if !is_proposed && seen != Some(&config) {
+                    core.set_proposed_config(Config::clone(&config), out);
+                }
+                self.last_config = Some(Arc::clone(&config));
+                self.new_leader_config = Some(config);
+            }
+            None if is_proposed => {}
+            None => core.clear_proposed_config(out),
+        }
+    }
+
+    /// Makes the configurations in a batch the proposed ones. Each proves that the leader has
+    /// committed the one before, so that becomes active first: otherwise a crash that loses the new
+    /// transaction would leave neither on disk.
+    fn propose_configs(&mut self, core: &mut Core, batch: &Batch, out: &mut Vec<Output>) -> Next {
+        for config in core.configs_of_batch(batch) {
+            if let Some(previous) = self.last_config.replace(Arc::new(config.clone()))
+                && previous.version < config.version
+                && previous.version > core.configs.active().version
+                && core.activate(previous, out).role_changed
+            {
+                return Next::Follow(self.leader, ROLE_CHANGED);
+            }
+            core.set_proposed_config(config, out);
+        }
+        Next::Stay
+    }
+
+    /// Appends proposals that directly follow the log, or begin a later epoch. A gap would be lost
+    /// committed data (ZOOKEEPER-4925).
+    fn append(&mut self, core: &mut Core, batch: Batch, out: &mut Vec<Output>) -> Next {
+        let after_snapshot = match self.snapshot_end {
+            Some(end) => batch.split_after(end).1,
+            None => Some(batch),
+        };
+        let Some(batch) = after_snapshot else {
+            return Next::Stay;
+        };
+        let (first, end) = (batch.first(), core.history.end());
+        let begins_epoch = first.epoch() > end.epoch() && first.counter() == 1;
+        if first != end.next() && !begins_epoch {
+            return Next::Look(format!(
+                "leader {} sent proposal {first}, but our log ends at {end}",
+                self.leader
+            ));
+        }
+        if let next @ Next::Follow(..) = self.propose_configs(core, &batch, out) {
+            return next;
+        }
+        let zxids = (0..batch.count()).map(|at| first.plus(at));
+        self.unacked.extend(zxids);
+        core.history.append(batch.clone());
+        out.push(Output::Append(batch));
+        Next::Stay
+    }
+
+    fn is_in_snapshot(&self, zxid: Zxid) -> bool {
+        self.snapshot_end.is_some_and(|end| zxid <= end)
+    }
+
+    /// Commits the proposals up to `zxid`. Returns the last one, which is to be sent to the observers,
+    /// or `None` if the leader's snapshot contains it.
+    fn commit(
+        &mut self,
+        core: &mut Core,
+        zxid: Zxid,
+        out: &mut Vec<Output>,
+    ) -> Result<Option<Entry>, Next> {
+        if self.is_in_snapshot(zxid) {
+            return Ok(None);
+        }
+        if !core.history.is_pending(zxid) {
+            let next = core.history.pending().front().map(Batch::first);
+            return Err(Next::Look(format!(
+                "leader {} committed {zxid}, which we lack: our next proposal is {next:?}",
+                self.leader
+            )));
+        }
+        // An observer that is ahead is synchronised exactly when its last transaction is committed,
+        // so observers need one transaction at a time.
+        let has_observers = !self.observer_master.observers().is_empty();
+        while let Some(next) = core.history.pending().front().map(Batch::first)
+            && let Some(batch) = (core.history).commit_next(if has_observers { next } else { zxid })
+        {
+            let last = batch.entries().next_back();
+            out.push(Output::Deliver(batch));
+            match last {
+                Some(entry) if entry.zxid != zxid => {
+                    let now = self.last_activity;
+                    self.observer_master.send_committed(core, now, &entry, None, out);
+                }
+                last => return Ok(last),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Commits and activates a reconfiguration. Switches to another leader if it names one. Source:
+    /// `Follower.java` processPacket, COMMITANDACTIVATE.
+    fn commit_and_activate(
+        &mut self,
+        core: &mut Core,
+        zxid: Zxid,
+        leader: ServerId,
+        out: &mut Vec<Output>,
+    ) -> Next {
+        let entry = match self.commit(core, zxid, out) {
+            Ok(Some(entry)) => entry,
+            Ok(None) => return Next::Stay,
+            Err(next) => return next,
+        };
+        let config = core.config_of_proposal(&entry.payload);
+        let activated = config.map(|config| core.activate(Arc::new(config), out));
+        self.observer_master.send_committed(core, self.last_activity, &entry, Some(leader), out);
+        match activated {
+            Some(_) if leader != self.leader => {
+                Next::Follow(leader, "the reconfiguration names another leader")
+            }
+            Some(activated) if activated.role_changed => Next::Follow(leader, ROLE_CHANGED),
+            _ => Next::Stay,
+        }
+    }
+
+    /// Acknowledges NEWLEADER or proposals that are durable now. A learner acknowledges them
+    /// nowhere else (ZOOKEEPER-3911, 4643, 4646, 4785).
+    pub(super) fn persisted(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+        if let Stage::Persisting { end } = self.stage
+            && core.history.durable() >= end
+        {
+            core.enter_epoch(self.epoch, out);
+            out.push(Output::ToLeader(LearnerMessage::Ack { zxid: self.epoch.start() }));
+            self.stage = Stage::AwaitingUpToDate;
+        }
+        if self.stage == Stage::Serving {
+            let durable = core.history.durable();
+            let count = self.unacked.partition_point(|zxid| *zxid <= durable);
+            let skipped = match self.role {
+                Role::Observer => count,
+                Role::Participant if self.is_leader_cumulative => count.saturating_sub(1),
+                Role::Participant => 0,
+            };
+            let acks = self.unacked.drain(..count).skip(skipped);
+            out.extend(acks.map(|zxid| Output::ToLeader(LearnerMessage::Ack { zxid })));
+        }
+    }
+}

@@ -1,0 +1,480 @@
+//! ZAB, ZooKeeper's atomic broadcast, as a pure state machine: election, discovery,
+//! synchronisation and broadcast.
+//!
+//! ```text
+//!            Input                          Output (in order)
+//!  network ─────────┐                  ┌──> notifications, packets
+//!  disk    ─────────┤──> Zab::step ────┤──> append, truncate, epoch files, snapshot
+//!  time    ─────────┤                  ├──> deliver (committed, to the tree)
+//!  clients ─────────┘                  └──> role and serving changes
+//! ```
+//!
+//! The module uses no socket, file, clock or random number; transactions are opaque bytes. The
+//! engine in `node` executes outputs strictly in order: an epoch file is durable before the next
+//! packet is sent.
+//!
+//! Invariants, after every step:
+//! - `committed <= last_logged` and `persisted <= last_logged`. `committed` may pass `persisted`:
+//!   a quorum can be faster than our disk.
+//! - `current_epoch <= accepted_epoch`.
+//! - A follower acknowledges a proposal, or NEWLEADER, only once its log up to there is durable
+//!   (ZOOKEEPER-3911, 4643, 4646, 4785).
+
+mod batch;
+mod config;
+mod election;
+mod history;
+mod io;
+mod leader;
+mod learner;
+mod learners;
+mod message;
+mod observer_master;
+mod settings;
+mod sync;
+#[cfg(test)]
+mod tests;
+mod view;
+
+pub use batch::{Batch, Entry};
+pub use config::{Codec, Config};
+pub use election::{Notification, PeerState, Vote};
+pub use history::History;
+pub use io::{DisconnectReason, Input, Output};
+pub use learners::LearnerView;
+pub use message::{LeaderMessage, LearnerMessage};
+pub use settings::{DurableState, Settings, SyncSettings};
+
+use config::Configs;
+use election::{Candidate, Election, RoundStart};
+use leader::Leader;
+use learner::Learner;
+use learners::Learners;
+use std::sync::Arc;
+use sync::SyncEvent;
+use zk_protocol::ids::{Epoch, ServerId};
+use zk_protocol::server_list::Role;
+
+/// A voter with a new disk has forgotten the epochs that it accepted, so absent members may have used
+/// later ones than its quorum knows. The leader skips this many, so that their history does not win
+/// when they return.
+pub const FORGOTTEN_EPOCHS_MAX: i64 = 500;
+
+/// Milliseconds on a monotonic clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NowMs(pub u64);
+
+impl NowMs {
+    /// `ms` milliseconds later.
+    #[must_use]
+    pub fn plus(self, ms: u64) -> NowMs {
+        NowMs(self.0.saturating_add(ms))
+    }
+}
+
+/// A learner's connection to this leader, or an observer's to this follower. The process never
+/// reuses a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct LearnerConn(pub u64);
+
+/// A member's role and progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ZabState {
+    /// No leader yet.
+    Looking,
+    /// Following or observing this leader.
+    Learning {
+        /// The leader.
+        leader: ServerId,
+        /// Whether this member is synchronised and serves.
+        serving: bool,
+    },
+    /// Leading.
+    Leading {
+        /// Whether a quorum has synchronised; false again during a handover.
+        serving: bool,
+    },
+}
+
+enum Phase {
+    Looking,
+    Learning(Learner),
+    Leading(Leader),
+}
+
+/// State shared by all phases.
+struct Core {
+    settings: Settings,
+    configs: Configs,
+    history: History,
+    accepted_epoch: Epoch,
+    current_epoch: Epoch,
+    /// The log can't be truncated as the leader asked: request a snapshot instead.
+    wants_snapshot: bool,
+}
+
+impl Core {
+    /// The epoch of the history, for votes. A log with a transaction of an epoch has the whole
+    /// initial history of that epoch's leader, even before this member acknowledges NEWLEADER. By
+    /// the epoch file alone, a member that has just received the history on a new disk would vote
+    /// with epoch 0 and could help to elect a member without that history.
+    fn history_epoch(&self) -> Epoch {
+        self.current_epoch.max(self.history.end().epoch())
+    }
+
+    /// Commits and delivers the whole log.
+    fn deliver_pending(&mut self, out: &mut Vec<Output>) {
+        while let Some(batch) = self.history.commit_next(self.history.end()) {
+            out.push(Output::Deliver(batch));
+        }
+    }
+
+    fn accept_epoch(&mut self, epoch: Epoch, out: &mut Vec<Output>) {
+        self.accepted_epoch = epoch;
+        out.push(Output::WriteAcceptedEpoch(epoch));
+    }
+
+    fn enter_epoch(&mut self, epoch: Epoch, out: &mut Vec<Output>) {
+        self.current_epoch = epoch;
+        out.push(Output::WriteCurrentEpoch(epoch));
+    }
+}
+
+/// The phase after a step.
+enum Next {
+    Stay,
+    /// Start an election.
+    Look(String),
+    /// Follow this leader without an election: a reconfiguration changed the leader or this
+    /// member's role.
+    Follow(ServerId, &'static str),
+    /// Start an election with a vote for this candidate.
+    Resign(Candidate),
+}
+
+/// One member's consensus state machine.
+pub struct Zab {
+    core: Core,
+    election: Election,
+    phase: Phase,
+}
+
+impl Zab {
+    /// Starts from the disk and looks for a leader.
+    pub fn new(
+        settings: Settings,
+        durable: DurableState,
+        now: NowMs,
+        out: &mut Vec<Output>,
+    ) -> Self {
+        let mut core = Core {
+            configs: Configs::new(settings.config.clone(), settings.proposed_config.clone()),
+            accepted_epoch: durable.accepted_epoch,
+            current_epoch: durable.current_epoch,
+            history: History::new(durable, settings.recent_max, settings.recent_bytes_max),
+            settings,
+            wants_snapshot: false,
+        };
+        core.restore_proposed_config(out);
+        // After a crash, the epoch files may be behind the log. Java refuses to start from such a
+        // disk.
+        let epoch = core.history_epoch();
+        if epoch > core.accepted_epoch {
+            core.accept_epoch(epoch, out);
+        }
+        if epoch > core.current_epoch {
+            core.enter_epoch(epoch, out);
+        }
+        let mut zab = Zab { election: Election::new(), core, phase: Phase::Looking };
+        zab.election.start(&zab.core, now, RoundStart::OwnVote, out);
+        zab.check_election(now, out);
+        zab
+    }
+
+    /// Processes one input and appends the resulting outputs to `out`.
+    pub fn step(&mut self, now: NowMs, input: Input, out: &mut Vec<Output>) {
+        let next = match input {
+            Input::Tick => self.tick(now, out),
+            Input::Notification { from, notification } => {
+                self.receive_notification(now, from, notification, out);
+                Next::Stay
+            }
+            Input::FromLearner { conn, message } => match &mut self.phase {
+                Phase::Leading(leader) => leader.receive(&mut self.core, now, conn, message, out),
+                Phase::Learning(learner) => {
+                    learner.receive_from_observer(&self.core, now, conn, message, out);
+                    Next::Stay
+                }
+                Phase::Looking => {
+                    out.push(Output::CloseLearner { conn, reason: DisconnectReason::NotLeading });
+                    Next::Stay
+                }
+            },
+            Input::LearnerActive { conn } => {
+                if let Some(learners) = self.learners_mut() {
+                    learners.note_activity(now, conn);
+                }
+                Next::Stay
+            }
+            Input::LearnerDisconnected { conn } => {
+                if let Some(learners) = self.learners_mut() {
+                    learners.remove(conn);
+                }
+                Next::Stay
+            }
+            Input::TransferSent { conn, zxid } => {
+                self.synchronise(now, conn, SyncEvent::TransferSent(zxid), out);
+                Next::Stay
+            }
+            Input::LogSearched { conn, found } => {
+                self.synchronise(now, conn, SyncEvent::LogSearched(found), out);
+                Next::Stay
+            }
+            Input::LeaderConnected => match &mut self.phase {
+                Phase::Learning(learner) => learner.connected(&self.core, now, out),
+                Phase::Looking | Phase::Leading(_) => Next::Stay,
+            },
+            Input::FromLeader { message } => match &mut self.phase {
+                Phase::Learning(learner) => learner.receive(&mut self.core, now, message, out),
+                Phase::Looking | Phase::Leading(_) => Next::Stay,
+            },
+            Input::Snapshot { zxid, config } => match &mut self.phase {
+                Phase::Learning(learner) => {
+                    let config = config.map(|config| *config);
+                    learner.install_snapshot(&mut self.core, now, zxid, config, out)
+                }
+                Phase::Looking | Phase::Leading(_) => Next::Stay,
+            },
+            Input::LeaderActive => {
+                if let Phase::Learning(learner) = &mut self.phase {
+                    learner.note_activity(now);
+                }
+                Next::Stay
+            }
+            Input::LeaderDisconnected => match &self.phase {
+                Phase::Learning(_) => Next::Look("the connection to the leader ended".into()),
+                Phase::Looking | Phase::Leading(_) => Next::Stay,
+            },
+            Input::Persisted { zxid } => {
+                self.core.history.persisted(zxid);
+                match &mut self.phase {
+                    Phase::Leading(leader) => leader.persisted(&mut self.core, now, out),
+                    Phase::Learning(learner) => {
+                        // The leader may have been silent because it was waiting for our disk.
+                        learner.note_activity(now);
+                        learner.persisted(&mut self.core, out);
+                        Next::Stay
+                    }
+                    Phase::Looking => Next::Stay,
+                }
+            }
+            Input::Propose(batch) => match &mut self.phase {
+                Phase::Leading(leader) => leader.propose(&mut self.core, now, batch, out),
+                Phase::Looking | Phase::Learning(_) => Next::Stay,
+            },
+            Input::Sync => {
+                if let Phase::Leading(leader) = &mut self.phase {
+                    leader.note_sync(&self.core);
+                }
+                Next::Stay
+            }
+            Input::HandOver => match &mut self.phase {
+                Phase::Leading(leader) => leader.hand_over(&self.core, now),
+                Phase::Looking | Phase::Learning(_) => Next::Stay,
+            },
+            Input::Truncated { to } => {
+                self.core.clear_proposed_config_after(to, out);
+                // The leader has the rest of the log in its own history.
+                self.core.deliver_pending(out);
+                Next::Stay
+            }
+            Input::HistoryUnusable => {
+                self.core.history.mark_uninitialized();
+                match &mut self.phase {
+                    Phase::Learning(learner) => {
+                        learner.request_snapshot(&mut self.core, out);
+                        Next::Stay
+                    }
+                    Phase::Looking | Phase::Leading(_) => {
+                        Next::Look("our history can't be reconciled with the leader's".into())
+                    }
+                }
+            }
+            Input::StepDown { reason } => match &self.phase {
+                Phase::Looking => Next::Stay,
+                Phase::Learning(_) | Phase::Leading(_) => Next::Look(reason.into()),
+            },
+        };
+        self.transition(now, next, out);
+        let serving = match &self.phase {
+            Phase::Looking => false,
+            Phase::Learning(learner) => learner.is_serving(),
+            Phase::Leading(leader) => leader.is_serving(),
+        };
+        if serving {
+            self.election.set_vote_epoch(self.core.current_epoch);
+            self.core.clear_reported_config(out);
+        }
+        debug_assert!(self.invariants().is_ok(), "{:?}", self.invariants());
+    }
+
+    /// The latest time for the next [`Input::Tick`].
+    #[must_use]
+    pub fn next_deadline(&self) -> NowMs {
+        match &self.phase {
+            Phase::Looking => self.election.next_deadline(),
+            Phase::Learning(learner) => learner.next_deadline(&self.core),
+            Phase::Leading(leader) => leader.next_deadline(),
+        }
+    }
+
+    fn synchronise(
+        &mut self,
+        now: NowMs,
+        conn: LearnerConn,
+        step: SyncEvent,
+        out: &mut Vec<Output>,
+    ) {
+        let core = &self.core;
+        match &mut self.phase {
+            Phase::Leading(leader) => leader.synchronise(core, now, conn, step, out),
+            Phase::Learning(learner) => {
+                let hosting = learner.observer_master_mut();
+                hosting.synchronise(core, now, conn, step, out);
+            }
+            Phase::Looking => {}
+        }
+    }
+
+    fn learners_mut(&mut self) -> Option<&mut Learners> {
+        match &mut self.phase {
+            Phase::Leading(leader) => Some(leader.learners_mut()),
+            Phase::Learning(learner) => Some(learner.observer_master_mut().observers_mut()),
+            Phase::Looking => None,
+        }
+    }
+
+    fn tick(&mut self, now: NowMs, out: &mut Vec<Output>) -> Next {
+        match &mut self.phase {
+            Phase::Looking => {
+                self.election.tick(&self.core, now, out);
+                self.check_election(now, out);
+                Next::Stay
+            }
+            Phase::Learning(learner) => learner.tick(&self.core, now, out),
+            Phase::Leading(leader) => leader.tick(&mut self.core, now, out),
+        }
+    }
+
+    fn receive_notification(
+        &mut self,
+        now: NowMs,
+        from: ServerId,
+        notification: Notification,
+        out: &mut Vec<Output>,
+    ) {
+        if matches!(self.phase, Phase::Looking)
+            && let Some(config) = self.core.newer_config_of(&notification.config_text)
+        {
+            // Source: `FastLeaderElection.java` WorkerReceiver.
+            let same_members = config.membership == self.core.configs.active().membership;
+            self.core.activate(Arc::new(config), out);
+            if !same_members {
+                self.election.start(&self.core, now, RoundStart::OwnVote, out);
+            }
+        }
+        if matches!(self.phase, Phase::Looking) {
+            self.core.set_reported_config(from, &notification.proposed_text, out);
+        }
+        let state = match &self.phase {
+            Phase::Looking => PeerState::Looking,
+            Phase::Leading(_) => PeerState::Leading,
+            Phase::Learning(_) => match self.core.configs.role(self.core.settings.me) {
+                Role::Participant => PeerState::Following,
+                Role::Observer => PeerState::Observing,
+            },
+        };
+        // Don't wait for initLimit if the other members elect another leader.
+        let in_vain = match &self.phase {
+            Phase::Leading(leader) if !leader.is_serving() => {
+                let is_connected = |id| leader.learners().values().any(|learner| learner.id == id);
+                self.election.has_lost_quorum(&self.core, from, &notification, is_connected)
+            }
+            Phase::Learning(learner) if learner.is_connecting() => {
+                from == learner.leader() && self.election.looks_in_later_round(&notification)
+            }
+            _ => false,
+        };
+        if in_vain {
+            // Count this vote before the new round can have a result. Counted later, it would
+            // change the vote that a new leader reports to late members.
+            self.election.keep_for_next_round(now, from, notification);
+            self.start_election(now, "the others elect another leader".into(), out);
+        } else if state == PeerState::Looking {
+            self.election.receive(&self.core, now, from, notification, out);
+            self.check_election(now, out);
+        } else {
+            self.election.answer(&self.core, now, state, from, &notification, out);
+        }
+    }
+
+    /// Ends the election if it has a winner.
+    fn check_election(&mut self, now: NowMs, out: &mut Vec<Output>) {
+        let Phase::Looking = self.phase else { return };
+        let Some(leader) = self.election.elected_leader(now) else {
+            return;
+        };
+        self.start_role(now, leader, out);
+    }
+
+    fn start_role(&mut self, now: NowMs, leader: ServerId, out: &mut Vec<Output>) {
+        if leader == self.core.settings.me {
+            out.push(Output::Lead);
+            let (leader, next) = Leader::new(&mut self.core, now, out);
+            self.phase = Phase::Leading(leader);
+            self.transition(now, next, out);
+        } else {
+            out.push(Output::ConnectToLeader { leader });
+            self.phase = Phase::Learning(Learner::new(&self.core, leader, now));
+        }
+    }
+
+    fn transition(&mut self, now: NowMs, next: Next, out: &mut Vec<Output>) {
+        match next {
+            Next::Stay => {}
+            Next::Look(reason) => self.start_election(now, reason, out),
+            Next::Follow(leader, reason) => {
+                let reason = reason.to_owned();
+                out.push(Output::Looking { reason });
+                self.phase = Phase::Looking;
+                self.election.set_leader(&self.core, leader);
+                self.start_role(now, leader, out);
+            }
+            Next::Resign(successor) => {
+                let mut reason = format!("handing over leadership to member {}", successor.id);
+                if self.core.history.disk_lags() {
+                    reason += ": this member's disk is much slower than those of a quorum";
+                }
+                out.push(Output::Looking { reason });
+                self.phase = Phase::Looking;
+                let begin = RoundStart::Supporting(successor);
+                self.election.start(&self.core, now, begin, out);
+                self.check_election(now, out);
+            }
+        }
+    }
+
+    fn start_election(&mut self, now: NowMs, reason: String, out: &mut Vec<Output>) {
+        out.push(Output::Looking { reason });
+        let begin = match &self.phase {
+            Phase::Learning(learner) => RoundStart::LeaderLost(learner.leader()),
+            Phase::Leading(leader) => {
+                leader.better_candidate().map_or(RoundStart::OwnVote, RoundStart::Supporting)
+            }
+            Phase::Looking => RoundStart::OwnVote,
+        };
+        self.phase = Phase::Looking;
+        self.election.start(&self.core, now, begin, out);
+        self.check_election(now, out);
+    }
+}

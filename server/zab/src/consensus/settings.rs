@@ -1,0 +1,83 @@
+//! What a member starts with: its settings and the state of its disk.
+
+use super::{Codec, Config, Entry};
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
+
+/// A member's settings.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// This member.
+    pub me: ServerId,
+    /// The last active configuration on its disk.
+    pub config: Config,
+    /// A newer one that was proposed but not activated.
+    pub proposed_config: Option<Config>,
+    /// `reconfigEnabled`. If false, configurations from other members are ignored, as in Java.
+    pub reconfig_enabled: bool,
+    /// Parses configurations.
+    pub codec: Codec,
+    /// The unit of the limits below, in milliseconds.
+    pub tick_ms: u64,
+    /// Ticks that connecting to a leader and synchronising may take.
+    pub init_limit: u64,
+    /// Ticks of silence after which a peer is considered dead.
+    pub sync_limit: u64,
+    /// Committed transactions kept in memory to synchronise learners.
+    pub recent_max: usize,
+    /// Their maximum size in bytes. Older ones are read from the disk.
+    pub recent_bytes_max: usize,
+    /// How learners are synchronised.
+    pub sync: SyncSettings,
+    /// The last counter of an epoch: [`Zxid::COUNTER_MAX`], or less in tests.
+    pub counter_max: i64,
+}
+
+/// How learners are synchronised, and how many at a time.
+#[derive(Clone, Copy, Debug)]
+pub struct SyncSettings {
+    /// `forceSnapshotSync`: always send a snapshot.
+    pub force_snapshot: bool,
+    /// `leader.maxConcurrentSnapSyncs`: learners that are sent a snapshot at a time. Followers
+    /// count, but only observers are refused above the limit.
+    pub concurrent_snap_syncs_max: usize,
+    /// `leader.maxConcurrentDiffSyncs`: the same for learners that are sent transactions.
+    pub concurrent_diff_syncs_max: usize,
+}
+
+impl Default for SyncSettings {
+    fn default() -> Self {
+        SyncSettings {
+            force_snapshot: false,
+            concurrent_snap_syncs_max: 10,
+            concurrent_diff_syncs_max: 100,
+        }
+    }
+}
+
+impl Settings {
+    pub(super) fn init_limit_ms(&self) -> u64 {
+        self.tick_ms * self.init_limit
+    }
+
+    pub(super) fn sync_limit_ms(&self) -> u64 {
+        self.tick_ms * self.sync_limit
+    }
+}
+
+/// What the disk holds when a member starts.
+#[derive(Clone, Debug)]
+pub struct DurableState {
+    /// The newest epoch that this member accepted.
+    pub accepted_epoch: Epoch,
+    /// The epoch of the last leader that it synchronised with.
+    pub current_epoch: Epoch,
+    /// The end of its log, all of it applied to its tree; `None` for an empty disk that was never
+    /// initialised, which does not vote. In Java, its zxid is -1.
+    pub last_logged: Option<Zxid>,
+    /// The newest transactions of the log, oldest first.
+    pub recent: Vec<Entry>,
+    /// The log is known to be complete after this position.
+    pub log_from: Zxid,
+    /// Where the history ended before each change of epochs since `log_from`.
+    pub epoch_ends: Vec<Zxid>,
+}

@@ -1,0 +1,152 @@
+//! Read access to the state machine, and its invariants.
+
+use super::learners::Learners;
+use super::{Config, History, LearnerConn, LearnerView, Phase, Settings, Zab, ZabState};
+use std::sync::Arc;
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
+use zk_protocol::server_list::Role;
+
+impl Zab {
+    /// This member's role and progress.
+    #[must_use]
+    pub fn state(&self) -> ZabState {
+        match &self.phase {
+            Phase::Looking => ZabState::Looking,
+            Phase::Learning(learner) => {
+                ZabState::Learning { leader: learner.leader(), serving: learner.is_serving() }
+            }
+            Phase::Leading(leader) => ZabState::Leading { serving: leader.is_serving() },
+        }
+    }
+
+    /// The position for a transaction that follows `prepared` others in the next batch, while
+    /// leading and serving. Also `None` once the epoch's counter is used up: the leader steps down.
+    #[must_use]
+    pub fn next_zxid(&self, prepared: usize) -> Option<Zxid> {
+        match &self.phase {
+            Phase::Leading(leader) => leader.next_zxid(prepared),
+            Phase::Looking | Phase::Learning(_) => None,
+        }
+    }
+
+    /// The learners of a leader, or the observers of a follower.
+    #[must_use]
+    pub fn learners(&self) -> Vec<LearnerView> {
+        self.known_learners().map_or_else(Vec::new, Learners::views)
+    }
+
+    /// The server at the other end of a learner's connection.
+    #[must_use]
+    pub fn learner_id(&self, conn: LearnerConn) -> Option<ServerId> {
+        self.known_learners()?.id(conn)
+    }
+
+    /// Whether a learner is one of Apache's followers, which do not offer cumulative commits.
+    pub fn is_apache_follower(&self, conn: LearnerConn) -> bool {
+        let mut learners = self.known_learners().into_iter().flat_map(Learners::iter);
+        learners.any(|(at, it)| at == conn && it.role == Role::Participant && !it.is_ours)
+    }
+
+    /// The connection of a synchronised learner.
+    #[must_use]
+    pub fn synced_learner(&self, id: ServerId) -> Option<LearnerConn> {
+        self.known_learners()?.synced_conn(id)
+    }
+
+    /// The oldest position from which a learner may still be sent the log on disk.
+    pub fn syncing_from(&self) -> Option<Zxid> {
+        self.known_learners()?.syncing_from()
+    }
+
+    pub fn transfer_counts(&self) -> super::learners::TransferCounts {
+        self.known_learners().map(Learners::transfer_counts).unwrap_or_default()
+    }
+
+    fn known_learners(&self) -> Option<&Learners> {
+        match &self.phase {
+            Phase::Leading(leader) => Some(leader.learners()),
+            Phase::Learning(learner) => Some(learner.observer_master().observers()),
+            Phase::Looking => None,
+        }
+    }
+
+    /// The log and what of it is committed and durable.
+    #[must_use]
+    pub fn history(&self) -> &History {
+        &self.core.history
+    }
+
+    /// The newest accepted epoch.
+    #[must_use]
+    pub fn accepted_epoch(&self) -> Epoch {
+        self.core.accepted_epoch
+    }
+
+    /// The epoch of the last leader synchronised with.
+    #[must_use]
+    pub fn current_epoch(&self) -> Epoch {
+        self.core.current_epoch
+    }
+
+    /// The settings for a restart, with the current configurations.
+    #[must_use]
+    pub fn settings(&self) -> Settings {
+        Settings {
+            config: Config::clone(self.core.configs.active()),
+            proposed_config: self.core.configs.proposed().map(|seen| Config::clone(seen)),
+            ..self.core.settings.clone()
+        }
+    }
+
+    /// The active configuration.
+    #[must_use]
+    pub fn config(&self) -> &Arc<Config> {
+        self.core.configs.active()
+    }
+
+    /// A newer configuration that is proposed and not known to be committed.
+    #[must_use]
+    pub fn proposed_config(&self) -> Option<&Arc<Config>> {
+        self.core.configs.proposed()
+    }
+
+    /// This member's role in the active configuration.
+    #[must_use]
+    pub fn role(&self) -> Role {
+        self.core.configs.role(self.core.settings.me)
+    }
+
+    /// The next leader if this leader handed over now; `None` if there would be none, or if this
+    /// member does not lead.
+    #[must_use]
+    pub fn successor(&self) -> Option<ServerId> {
+        match &self.phase {
+            Phase::Leading(leader) => leader.successor(&self.core).map(|(id, _)| id),
+            Phase::Looking | Phase::Learning(_) => None,
+        }
+    }
+
+    /// Checks what must hold after every step.
+    ///
+    /// # Errors
+    /// Describes the violated invariant.
+    pub fn invariants(&self) -> Result<(), String> {
+        self.core.history.invariants()?;
+        if let Some(seen) = self.core.configs.proposed()
+            && seen.version <= self.core.configs.active().version
+        {
+            return Err(format!(
+                "configuration {} is proposed, but {} is active",
+                seen.version,
+                self.core.configs.active().version
+            ));
+        }
+        if self.core.current_epoch > self.core.accepted_epoch {
+            return Err(format!(
+                "current epoch {} is past the accepted epoch {}",
+                self.core.current_epoch, self.core.accepted_epoch
+            ));
+        }
+        Ok(())
+    }
+}
