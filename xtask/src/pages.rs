@@ -34,7 +34,7 @@ pub(crate) const COMPOSE: &[&str] = &["start/compose.md"];
 pub(crate) const DEBIAN: &[&str] = &["start/debian.md", "move/apache.md"];
 /// Pages about the programs in `examples`.
 pub(crate) const EXAMPLES: &[&str] =
-    &["use/README.md", "use/naming.md", "use/configuration.md", "use/election.md", "use/lock.md"];
+    &["use/examples.md", "use/naming.md", "use/configuration.md", "use/election.md", "use/lock.md"];
 
 /// Where the pages' commands build. In the common directory, they would replace the programs of other stages.
 pub(crate) fn build_directory(project: &Project) -> PathBuf {
