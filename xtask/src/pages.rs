@@ -22,7 +22,10 @@ const KUBERNETES: &[&str] = &[
     "operate/recover.md",
     "operate/operator.md",
     "operate/disks.md",
-    "operate/security.md",
+    "operate/tls.md",
+    "operate/users.md",
+    "operate/hardening.md",
+    "operate/security-machines.md",
     "operate/changes.md",
 ];
 /// What every page about Kubernetes expects, and the first one deletes at its end.

@@ -1,5 +1,5 @@
-//! An ensemble of a release without TLS is upgraded to this one, and downgraded again by the steps in
-//! `docs/operate/security.md`. One session lives through all of it.
+//! An ensemble of a release without TLS is upgraded to this one, and downgraded again.
+//! One session lives through all of it.
 
 use super::encryption::is_write_readable;
 use crate::Outcome;
