@@ -46,7 +46,7 @@ runs:
       with:
         cache-directories: ~/.cache/zookeeper-ensemble
         # These files name the versions of the tools. A cache is saved only under a new key.
-        key: ${{ hashFiles('deploy/local/**', 'xtask/**', 'tests/**/go.sum') }}
+        key: ${{ hashFiles('tests/local-cluster/**', 'xtask/**', 'tests/**/go.sum') }}
         save-if: ${{ github.ref_name == github.event.repository.default_branch }}
 
     - name: cargo xtask ${{ inputs.task }}

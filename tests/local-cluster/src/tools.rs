@@ -1,4 +1,4 @@
-//! The programs of the local cluster: prebuilt from conda-forge, or built from the Go module in `deploy/local/tools`.
+//! The programs of the local cluster: prebuilt from conda-forge, or built from the Go module in `tests/local-cluster/tools`.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,7 @@ const PACKAGES: [&str; 5] = [
 ];
 
 /// The module whose `tool` directives name the programs.
-const MODULE: &str = "deploy/local/tools";
+const MODULE: &str = "tests/local-cluster/tools";
 
 /// The files that determine the result of the build.
 const SOURCES: [&str; 2] = ["go.mod", "go.sum"];
