@@ -1,26 +1,13 @@
 //! The operator understands what a real server reports about its archive and its disk. Needs this
 //! project's server in `ZOOKEEPER_SERVER`.
 
+use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{Ensemble, Programs, wait_for};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 use zookeeper_operator::plan::observed::MemberReport;
 use zookeeper_operator::plan::reports::BackupState;
 
 const LIMIT: Duration = Duration::from_secs(120);
-
-/// Sends a request as the superuser, and returns the body of the response.
-fn send(port: u16, request: &str) -> String {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("the AdminServer");
-    let request = format!("{request} HTTP/1.0\r\nAuthorization: digest super:test\r\n\r\n");
-    stream.write_all(request.as_bytes()).expect("a request");
-    let mut response = String::new();
-    stream.read_to_string(&mut response).expect("a response");
-    let (head, body) = response.split_once("\r\n\r\n").expect("a body");
-    assert!(head.contains(" 200 "), "{response}");
-    body.to_owned()
-}
 
 #[test]
 #[ignore = "needs the server's program: cargo xtask test"]
@@ -29,23 +16,24 @@ fn the_reports_of_a_standby_a_failing_archiver_and_a_completed_backup_are_unders
     let (archive, secret) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (key, new_key) = (secret.path().join("key"), secret.path().join("new"));
     let config = format!(
-        "DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=\n\
-         archive.url=file://{}\narchive.encryptionKeyFile={}\n\
+        "{SUPER_DIGEST}archive.url=file://{}\narchive.encryptionKeyFile={}\n\
          archive.standby=true\narchive.intervalMs=100\n",
         archive.path().display(),
         key.display()
     );
     let ensemble = Ensemble::start(&Programs::ours(server), "S", &config).unwrap();
-    let port = ensemble.members[0].admin_port;
-    let report = || serde_json::from_str::<MemberReport>(&send(port, "GET /member")).unwrap();
+    let member = &ensemble.members[0];
+    let send =
+        |method, path| member.admin_request(method, path).authorization(SUPERUSER).fetch().unwrap();
+    let report = || serde_json::from_str::<MemberReport>(&send("GET", "/member")).unwrap();
     assert!(!wait_for("a standby", LIMIT, || report().archive).unwrap().active);
 
-    send(port, "POST /commands/archive?active=true");
+    send("POST", "/commands/archive?active=true");
     wait_for("an error without the key", LIMIT, || report().archive?.error).unwrap();
     std::fs::write(&new_key, "k".repeat(32)).unwrap();
     std::fs::rename(new_key, key).unwrap();
 
-    send(port, "POST /commands/backup?name=now");
+    send("POST", "/commands/backup?name=now");
     let backup = wait_for("a backup in a working archive", LIMIT, || {
         let archive = report().archive.filter(|it| it.active && it.can_continue)?;
         let backup = archive.backup("now")?.clone();

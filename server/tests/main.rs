@@ -12,7 +12,6 @@ mod client_service;
 mod digest_md5;
 mod ensemble;
 mod golden_client;
-mod http;
 mod java_disk;
 mod java_reads_ours;
 mod java_swaps_disks;

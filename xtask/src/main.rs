@@ -32,9 +32,7 @@ use local_cluster::tools::Tools;
 use local_cluster::{Cluster, NODES, parse_instance_name};
 
 use kubectl::Target;
-
-/// The default name of the local cluster. `cargo xtask test` uses another one.
-pub(crate) const DEFAULT_INSTANCE: &str = "main";
+use names::DEFAULT_INSTANCE;
 
 #[derive(Debug, Parser)]
 #[command(bin_name = "cargo xtask", about = "Build, run and test the project")]

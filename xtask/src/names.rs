@@ -1,4 +1,4 @@
-//! Names and versions of the images, the chart and the operator.
+//! Names and versions of the images, the chart, the operator and the local cluster.
 
 /// The server's image, without a tag.
 pub(crate) const SERVER_IMAGE: &str = "ensemble.dev/zookeeper";
@@ -20,3 +20,6 @@ pub(crate) const OPERATOR_NAMESPACE: &str = "zookeeper-operator-system";
 
 /// The time in seconds that builds use instead of the current time, so that they are reproducible.
 pub(crate) const SOURCE_DATE_EPOCH: &str = "1577836800";
+
+/// The default name of the local cluster. `cargo xtask test` uses another one.
+pub(crate) const DEFAULT_INSTANCE: &str = "main";

@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use crate::image::{self, Images};
 use crate::kubectl::Target;
-use crate::names::{CHART, OPERATOR, OPERATOR_NAMESPACE};
+use crate::names::{CHART, DEFAULT_INSTANCE, OPERATOR, OPERATOR_NAMESPACE};
 
 /// The example that `up` applies.
 pub(crate) const EXAMPLE: &str = "deploy/examples/small.yaml";
@@ -336,7 +336,7 @@ fn print_usage(target: &Target, instance: &str) -> Result<()> {
         "--namespace=default",
     ]))?;
     let option = match instance {
-        crate::DEFAULT_INSTANCE => String::new(),
+        DEFAULT_INSTANCE => String::new(),
         other => format!(" --instance {other}"),
     };
     println!(

@@ -1,6 +1,6 @@
 //! The archive has no gap, or one that the status names, whatever fails.
 
-use crate::http::{self, SUPER_DIGEST, SUPERUSER};
+use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::wire::{code, op};
 use harness::{Client, Connect, Ensemble, PATIENCE, Programs, S3, Server, wait_for, wait_until};
 use serde_json::{Value, json};
@@ -59,7 +59,7 @@ fn files(s3: &S3, dir: &str) -> Vec<PathBuf> {
 
 fn post(member: &Server, command: &str) -> u16 {
     let path = format!("/commands/{command}");
-    http::request(member, "POST", &path, SUPERUSER, b"").unwrap().status
+    member.admin_request("POST", &path).authorization(SUPERUSER).send().unwrap().status
 }
 
 /// Creates a node in a session of its own, and returns the session's last zxid.
@@ -78,7 +78,7 @@ fn zxid_of(position: &Value) -> Option<Zxid> {
 fn wait_for_status(member: &Server, holds: impl Fn(&Value) -> bool) -> Value {
     let mut status = Value::Null;
     let found = wait_for("the status", PATIENCE, || {
-        status = http::get(member, "/member")?.json()["archive"].take();
+        status = member.admin_page("/member")?.json()["archive"].take();
         holds(&status).then_some(())
     });
     assert!(found.is_ok(), "{status:#}\n{}", member.log_tail(20));
@@ -240,7 +240,8 @@ fn logs_that_were_purged_before_their_upload_are_a_gap_in_the_status() {
     let before = create_archived(member, "/before");
     s3.kill();
     let lost = create(member, "/lost");
-    let snapshot = http::request(member, "GET", "/commands/snapshot", SUPERUSER, b"");
+    let snapshot =
+        member.admin_request("GET", "/commands/snapshot").authorization(SUPERUSER).send();
     assert_eq!(snapshot.unwrap().status, 200);
     member.stop().unwrap();
     fs::remove_file(member.dir.join("data/version-2/log.1")).unwrap();
@@ -377,7 +378,7 @@ fn a_backup_is_taken_once_for_each_name_and_lets_older_objects_expire() {
     let ensemble =
         start(&s3, "S", &format!("{STANDBY}archive.retainDays=0\narchive.retainCount=1\n"));
     let member = &ensemble.members[0];
-    let anonymous = http::request(member, "POST", "/commands/archive?active=true", "", b"");
+    let anonymous = member.admin_request("POST", "/commands/archive?active=true").send();
     assert_eq!(anonymous.unwrap().status, 401);
     assert_eq!(post(member, "archive?active=yes"), 400);
     assert_eq!(post(member, "backup?name=a/b"), 400);

@@ -4,6 +4,4 @@
 mod archiver;
 mod data_dirs;
 mod model;
-#[path = "../simulation/random.rs"]
-mod random;
 mod restore;

@@ -1,6 +1,6 @@
 //! A client that makes random changes, and computes what the tree must be after each of them.
 
-use crate::backup::random::Random;
+use harness::random::{Rng, RngExt as _};
 use harness::wire::{ALL, code, op};
 use harness::{Client, Connect, Decoder, Encoder, PATIENCE, Server, wait_for};
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ pub(crate) struct State {
 
 pub(crate) struct Workload {
     pub(crate) client: Client,
-    pub(crate) random: Random,
+    pub(crate) random: Rng,
     pub(crate) states: Vec<State>,
     tree: Tree,
 }
@@ -51,7 +51,7 @@ impl Workload {
         let seed = std::env::var("ZOOKEEPER_RESTORE_SEED").map_or(1, |seed| seed.parse().unwrap());
         Workload {
             client: connect(server, Connect::default()),
-            random: Random::new(seed),
+            random: Rng::with_seed(seed),
             states: Vec::new(),
             tree: Tree::new(),
         }
@@ -87,8 +87,8 @@ impl Workload {
 
     /// Changes the model, and returns the request that does the same.
     fn change(&mut self, is_in_multi: bool) -> Request {
-        let data = self.random.next().to_string();
-        let reader = format!("10.0.0.{}", self.random.below(5));
+        let data = self.random.u64(..).to_string();
+        let reader = format!("10.0.0.{}", self.random.usize(..5));
         let acl = [(ALL, "world", "anyone"), (1, "ip", &reader.clone())];
         let mut body = Encoder::default();
         let mut new = Node { data, reader, ..Node::default() };
@@ -98,10 +98,10 @@ impl Workload {
             return (op::CREATE, body);
         }
         let paths: Vec<_> = self.tree.keys().cloned().collect();
-        let path = &paths[self.random.below(paths.len())];
+        let path = &paths[self.random.usize(..paths.len())];
         let is_leaf = !paths.iter().any(|it| it.starts_with(&format!("{path}/")));
         let node = self.tree.get_mut(path).unwrap();
-        let op = match self.random.below(10) {
+        let op = match self.random.usize(..10) {
             0..4 if !node.is_ephemeral => {
                 let mut child = format!("{path}/{}", self.random.pick(&["a", "b"]));
                 let is_sequential = paths.contains(&child) || self.random.chance(30);

@@ -1,7 +1,7 @@
 //! Restores of what real servers have archived, compared with a model.
 
 use crate::backup::model::{ROOT, Tree, Workload, connect, read_tree};
-use crate::http::{SUPER_DIGEST, SUPERUSER, request};
+use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::wire::{code, op};
 use harness::{Connect, Decoder, Encoder, Ensemble, PATIENCE, Programs, S3, Server, wait_until};
 use std::fs;
@@ -113,7 +113,15 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
     for round in 0..2 {
         workload.run(40);
         let backup = format!("/commands/backup?name={round}");
-        assert_eq!(request(&old.members[0], "POST", &backup, SUPERUSER, b"").unwrap().status, 200);
+        assert_eq!(
+            old.members[0]
+                .admin_request("POST", &backup)
+                .authorization(SUPERUSER)
+                .send()
+                .unwrap()
+                .status,
+            200
+        );
         let newest = || Some(Archive::open(&archive).ok()?.snapshots().ok()?.last()?.zxid.0);
         wait_until("the backup", PATIENCE, || newest() >= Some(workload.last_zxid())).unwrap();
         let leader = old.leader().unwrap();
@@ -124,7 +132,7 @@ fn an_ensemble_and_a_subtree_are_restored_to_twenty_random_moments() {
         indexes.push(workload.states.len() - 1);
         workload.delete_everything();
     }
-    indexes.resize_with(20, || workload.random.below(workload.states.len()));
+    indexes.resize_with(20, || workload.random.usize(..workload.states.len()));
     let moment = |index: usize| match index % 2 {
         0 => format!("{:#x}", workload.states[index].zxid),
         _ => workload.states[index].time.clone(),

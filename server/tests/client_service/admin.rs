@@ -2,7 +2,7 @@
 
 use super::*;
 use harness::four_letter_word;
-use std::io::Read as _;
+use harness::http::Request;
 use std::sync::Arc;
 use zk_config::AdminConfig;
 use zookeeper_server::admin::{AdminContext, AdminServer, Certificates};
@@ -47,14 +47,8 @@ fn four_letter_words_are_answered_as_by_java() {
 
 /// Returns the status code and the body.
 fn http_get(address: SocketAddr, path: &str) -> (u16, String) {
-    let mut stream = connect_tcp(address).unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut text = String::new();
-    stream.read_to_string(&mut text).unwrap();
-    let (head, body) = text.split_once("\r\n\r\n").unwrap();
-    let code = head.split(' ').nth(1).unwrap().parse().unwrap();
-    (code, body.to_owned())
+    let response = Request::new(address, "GET", path).send().unwrap();
+    (response.status, response.text())
 }
 
 #[test]

@@ -2,19 +2,28 @@
 
 use crate::ensemble::clients::{PERSISTENT, connect, create};
 use crate::ensemble::{ENSEMBLE_OF_ONE, configure, start};
-use crate::http::{Response, SUPER_DIGEST, SUPERUSER, request};
+use harness::http::{Response, SUPER_DIGEST, SUPERUSER};
 use harness::{Ensemble, PATIENCE, Server, wait_for};
 use std::fs;
 use zk_protocol::ids::Zxid;
 use zk_storage::{SnapshotFile, open_snapshot};
 use zookeeper_client::Error;
 
-fn take_snapshot(member: &Server, headers: &str) -> Response {
-    request(member, "GET", "/commands/snapshot", headers, b"").unwrap()
+fn take_snapshot(member: &Server, credentials: Option<&str>) -> Response {
+    member.admin_request("GET", "/commands/snapshot").authorization(credentials).send().unwrap()
 }
 
-fn restore(member: &Server, headers: &str, snapshot: &[u8]) -> (u16, serde_json::Value) {
-    let response = request(member, "POST", "/commands/restore", headers, snapshot).unwrap();
+fn restore(
+    member: &Server,
+    credentials: Option<&str>,
+    snapshot: &[u8],
+) -> (u16, serde_json::Value) {
+    let response = member
+        .admin_request("POST", "/commands/restore")
+        .authorization(credentials)
+        .body(snapshot)
+        .send()
+        .unwrap();
     (response.status, response.json())
 }
 
@@ -29,14 +38,13 @@ async fn a_snapshot_fetched_over_http_can_be_restored_and_survives_a_restart() {
     let member = &ensemble.members[0];
     let client = connect(member.client).await;
     create(&client, "/kept", b"old").await;
-    let response = take_snapshot(member, SUPERUSER);
-    let (head, snapshot) = (response.head, response.body);
-    assert_eq!(response.status, 200, "{head}");
-    let size = format!("snapshot_size: {}", snapshot.len());
-    assert!(head.contains(&size), "{head}");
-    let zxid = head.lines().find_map(|line| line.strip_prefix("last_zxid: 0x")).unwrap();
+    let response = take_snapshot(member, Some(SUPERUSER));
+    assert_eq!(response.status, 200, "{}", response.text());
+    let snapshot = &response.body;
+    assert_eq!(response.header("snapshot_size"), Some(snapshot.len().to_string().as_str()));
+    let zxid = response.header("last_zxid").unwrap().strip_prefix("0x").unwrap();
     let file = member.dir.join(format!("snapshot.{zxid}"));
-    fs::write(&file, &snapshot).unwrap();
+    fs::write(&file, snapshot).unwrap();
     let (database, info) = open_snapshot(&SnapshotFile::at(&file).unwrap()).unwrap();
     let data = database.tree.get("/kept").and_then(|node| node.data());
     assert_eq!(data, Some(&b"old"[..]));
@@ -44,7 +52,7 @@ async fn a_snapshot_fetched_over_http_can_be_restored_and_survives_a_restart() {
     client.set_data("/kept", b"new", None).await.unwrap();
     let (later, _) = client.create("/later", b"", &PERSISTENT).await.unwrap();
     drop(client);
-    let (status, page) = restore(member, SUPERUSER, &snapshot);
+    let (status, page) = restore(member, Some(SUPERUSER), snapshot);
     assert_eq!(status, 200, "{page}");
     let restored = Zxid(page["last_zxid"].as_i64().unwrap());
     assert!(restored > info.zxid && restored.0 > later.czxid, "the server reuses a zxid");
@@ -74,12 +82,12 @@ async fn an_invalid_snapshot_changes_nothing() {
     let member = &ensemble.members[0];
     let client = connect(member.client).await;
     create(&client, "/kept", b"").await;
-    let snapshot = take_snapshot(member, SUPERUSER).body;
+    let snapshot = take_snapshot(member, Some(SUPERUSER)).body;
     let truncated = &snapshot[..snapshot.len() - 1];
     let mut damaged = snapshot.clone();
     damaged[100] ^= 1;
     for invalid in [&b""[..], b"nonsense", truncated, &damaged] {
-        let (status, page) = restore(member, SUPERUSER, invalid);
+        let (status, page) = restore(member, Some(SUPERUSER), invalid);
         assert_eq!(status, 500, "{page}");
         let error = page["error"].as_str().unwrap();
         let expected = "the request's body is not a valid snapshot: ";
@@ -92,7 +100,7 @@ async fn an_invalid_snapshot_changes_nothing() {
 fn only_the_superuser_takes_or_restores_snapshots_whatever_the_acl_of_the_root_node() {
     let ensemble = start_standalone();
     let member = &ensemble.members[0];
-    let response = take_snapshot(member, "");
+    let response = take_snapshot(member, None);
     assert_eq!(response.status, 401);
     let text = response.text();
     assert!(text.contains("Auth info is missing for the command"));
@@ -107,11 +115,10 @@ fn only_the_superuser_takes_or_restores_snapshots_whatever_the_acl_of_the_root_n
         ("digest super:wrong", 403),
         ("digest super:test", 200),
     ] {
-        let headers = format!("Authorization: {credentials}\r\n");
-        let status = take_snapshot(member, &headers).status;
+        let status = take_snapshot(member, Some(credentials)).status;
         assert_eq!(status, expected, "{credentials}");
         if expected != 200 {
-            let (status, _) = restore(member, &headers, b"");
+            let (status, _) = restore(member, Some(credentials), b"");
             assert_eq!(status, expected, "{credentials}");
         }
     }
@@ -121,10 +128,10 @@ fn only_the_superuser_takes_or_restores_snapshots_whatever_the_acl_of_the_root_n
 fn a_member_of_an_ensemble_serves_snapshots_restores_none_and_limits_their_rate() {
     let ensemble = start("S", &format!("{ENSEMBLE_OF_ONE}{SUPER_DIGEST}"));
     let member = &ensemble.members[0];
-    let response = take_snapshot(member, SUPERUSER);
+    let response = take_snapshot(member, Some(SUPERUSER));
     assert_eq!(response.status, 200);
     for expected in [409, 429] {
-        let (status, page) = restore(member, SUPERUSER, &response.body);
+        let (status, page) = restore(member, Some(SUPERUSER), &response.body);
         assert_eq!(status, expected, "{page}");
     }
 }
@@ -135,7 +142,7 @@ fn a_member_that_does_not_serve_answers_a_backup_with_an_error_status() {
     ensemble.members[0].start().unwrap();
     let member = &ensemble.members[0];
     let response = wait_for("the AdminServer", PATIENCE, || {
-        request(member, "GET", "/commands/snapshot", SUPERUSER, b"")
+        member.admin_request("GET", "/commands/snapshot").authorization(SUPERUSER).send().ok()
     });
     assert_eq!(response.unwrap().status, 503);
 }

@@ -1,14 +1,14 @@
 //! Commands and four-letter words whose values come from the disk, the engine or other members.
 
 use crate::ensemble::{configure, start};
-use crate::http::{self, SUPER_DIGEST, SUPERUSER};
+use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::pki::Authority;
 use harness::{Client, Connect, PATIENCE, Server, connect_tcp, free_ports, wait_for, wait_until};
 use serde_json::{Value, json};
 
 /// Waits for a page without an error: the engine of a stalled machine may not answer in time.
 fn page(member: &Server, command: &str) -> Value {
-    let ask = || Some(http::get(member, &format!("/commands/{command}"))?.json());
+    let ask = || Some(member.admin_page(&format!("/commands/{command}"))?.json());
     wait_for(command, PATIENCE, || ask().filter(|page| page["error"].is_null())).unwrap()
 }
 
@@ -111,19 +111,19 @@ fn only_the_superuser_changes_the_log_level() {
     ensemble.members[0].options = vec!["--log-level=error".into()];
     ensemble.start_all().unwrap();
     let server = &ensemble.members[0];
-    let change = |method, level, header| {
+    let change = |method, level, credentials: Option<&str>| {
         let path = format!("/commands/log_level?level={level}");
-        http::request(server, method, &path, header, b"").unwrap().status
+        server.admin_request(method, &path).authorization(credentials).send().unwrap().status
     };
-    assert_eq!(change("POST", "warn", ""), 401);
-    assert_eq!(change("GET", "warn", SUPERUSER), 405);
-    assert_eq!(change("POST", "wran", SUPERUSER), 400);
-    assert_eq!(change("POST", "", SUPERUSER), 400);
+    assert_eq!(change("POST", "warn", None), 401);
+    assert_eq!(change("GET", "warn", Some(SUPERUSER)), 405);
+    assert_eq!(change("POST", "wran", Some(SUPERUSER)), 400);
+    assert_eq!(change("POST", "", Some(SUPERUSER)), 400);
     assert_eq!(page(server, "log_level")["level"], "error");
     assert!(!server.log().contains("was refused"));
 
-    assert_eq!(change("POST", "warn", SUPERUSER), 200);
-    assert_eq!(change("POST", "off", "Authorization: digest a:b\r\n"), 403);
+    assert_eq!(change("POST", "warn", Some(SUPERUSER)), 200);
+    assert_eq!(change("POST", "off", Some("digest a:b")), 403);
     assert_eq!(page(server, "log_level")["level"], "warn");
     assert!(server.log().contains("was refused"));
 }
@@ -134,11 +134,13 @@ fn a_member_reports_the_time_since_a_backup_was_downloaded() {
     let server = &ensemble.members[0];
     let age_ms = || u128::from(page(server, "diagnostics")["without_backup_ms"].as_u64().unwrap());
     let metric = || page(server, "monitor")["last_backup_age_seconds"].as_u64();
-    let without_body = http::request(server, "HEAD", "/commands/snapshot", SUPERUSER, b"");
+    let without_body =
+        server.admin_request("HEAD", "/commands/snapshot").authorization(SUPERUSER).send();
     assert_eq!((without_body.unwrap().status, metric()), (200, None));
     wait_until("a second without a backup", PATIENCE, || age_ms() > 1000).unwrap();
     let before = std::time::Instant::now();
-    let response = http::request(server, "GET", "/commands/snapshot", SUPERUSER, b"");
+    let response =
+        server.admin_request("GET", "/commands/snapshot").authorization(SUPERUSER).send();
     assert_eq!(response.unwrap().status, 200);
     assert!(metric().unwrap() <= before.elapsed().as_secs());
     assert!(age_ms() <= before.elapsed().as_millis());

@@ -2,7 +2,6 @@
 
 use crate::ensemble::clients::{connect, create_with_retries, has_node};
 use crate::ensemble::{configure, delete_data, start, wait_until_logged};
-use crate::http;
 use harness::{PATIENCE, Server, wait_for};
 use std::fs;
 use std::process::Command;
@@ -23,7 +22,7 @@ fn flip_a_bit(member: &Server, path: &str) {
 /// Waits until `/ready` reports that the member's log is damaged, and returns the report.
 fn wait_for_damage_report(member: &Server) -> String {
     let report = wait_for("a report of the damage", PATIENCE, || {
-        let response = http::get(member, "/ready")?;
+        let response = member.admin_page("/ready")?;
         let text = response.text();
         (response.status == 503 && text.contains("accept-loss")).then_some(text)
     });

@@ -3,7 +3,6 @@
 use crate::ensemble::clients::{PARENT, PERSISTENT, assert_has_writes, connect, create};
 use crate::ensemble::configure;
 use crate::ensemble::old_files::{doctor, wait_for_disk};
-use crate::http;
 use harness::{Ensemble, PATIENCE, Server, wait_until};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -102,11 +101,11 @@ fn start_on_small_disks(layout: &str, config: &str) -> (Ensemble, Vec<SmallDisk>
 }
 
 fn is_live(member: &Server) -> bool {
-    http::get(member, "/live").is_some_and(|response| response.status == 200)
+    member.admin_page("/live").is_some_and(|response| response.status == 200)
 }
 
 fn reports_a_full_disk(member: &Server) -> bool {
-    http::get(member, "/ready").is_some_and(|response| {
+    member.admin_page("/ready").is_some_and(|response| {
         response.status == 503 && response.text().starts_with("the disk is full: ")
     })
 }

@@ -2,7 +2,6 @@
 
 use crate::ensemble::configure;
 use crate::ensemble::tls::{STORES, write_stores};
-use crate::http::get;
 use harness::pki::Authority;
 use harness::wire::{ALL, create_mode::PERSISTENT, op};
 use harness::{Client, Connect, Encoder, Ensemble, MetricsPort, PATIENCE, Server, wait_until};
@@ -91,14 +90,16 @@ fn all_formats_report_the_files_and_the_steps_of_a_write() {
         wait_for_value(port, name, bytes as f64..=bytes as f64);
         let is_in_mntr = || server.metric(&format!("zk_{name}")) == Ok(bytes as i64);
         wait_until(&format!("{name} in mntr"), PATIENCE, is_in_mntr).unwrap();
-        assert_eq!(get(server, "/commands/monitor").unwrap().json()[name], bytes);
+        assert_eq!(server.admin_page("/commands/monitor").unwrap().json()[name], bytes);
     }
     let size = port.scrape().unwrap().values["disk_size_bytes{dir=\"log\"}"];
     wait_for_value(port, "disk_free_bytes{dir=\"log\"}", 1.0..size);
     wait_for_value(port, "last_snapshot_age_seconds", 1.0..3_600.0);
     wait_for_value(port, "connection_request_count", 1.0..=1.0);
-    let page = port.get("application/openmetrics-text").unwrap();
-    assert!(page.contains("content-type: application/openmetrics-text;"), "{page}");
+    let response = port.request("application/openmetrics-text").send().unwrap();
+    let content_type = response.header("content-type").unwrap();
+    assert!(content_type.starts_with("application/openmetrics-text;"), "{content_type}");
+    let page = response.text();
     assert!(page.contains("connection_request_count counter\nconnection_request_count_total 1\n"));
     assert!(page.contains("process_cpu_seconds counter\nprocess_cpu_seconds_total "));
     assert!(page.ends_with("\n# EOF\n"));
@@ -129,7 +130,7 @@ fn names_of_nodes_appear_only_if_everybody_may_list_the_root_or_a_setting_says_s
     ] {
         let ensemble = crate::ensemble::start("S", &format!("{PATIENT}{config}"));
         let server = &ensemble.members[0];
-        let is_shown = || get(server, "/commands/monitor").unwrap().text().contains("tenant");
+        let is_shown = || server.admin_page("/commands/monitor").unwrap().text().contains("tenant");
         let mut client = connect(server);
         client.create("/tenant", b"", PERSISTENT).unwrap();
         // The reply to a later write proves that the first one is measured.

@@ -2,7 +2,7 @@
 
 use crate::ensemble::clients::{connect, create_with_retries, has_node};
 use crate::ensemble::start;
-use crate::http;
+use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{PATIENCE, Server, wait_for, wait_until};
 use serde_json::Value;
 use std::fs::{self, File};
@@ -16,7 +16,7 @@ const CHECKS: &str = "preAllocSize=64\ndiskCheckIntervalSeconds=1\n";
 /// Waits until `disk` of the page `/member` meets a condition.
 #[track_caller]
 pub(crate) fn wait_for_disk(member: &Server, holds: impl Fn(&Value) -> bool) -> Value {
-    let disk = || Some(http::get(member, "/member")?.json()["disk"].take());
+    let disk = || Some(member.admin_page("/member")?.json()["disk"].take());
     let found = wait_for("the disk's state", PATIENCE, || disk().filter(&holds));
     assert!(found.is_ok(), "{:?}\n{}", disk(), member.log_tail(30));
     found.unwrap()
@@ -50,11 +50,12 @@ fn restart(member: &mut Server) {
 /// Starts a server and takes `count` snapshots. Returns all of them, oldest first.
 async fn start_with_snapshots(config: &str, count: usize) -> (harness::Ensemble, Vec<PathBuf>) {
     let ensemble =
-        start("S", &format!("{config}admin.rateLimiterIntervalInMS=0\n{}", http::SUPER_DIGEST));
+        start("S", &format!("{config}admin.rateLimiterIntervalInMS=0\n{}", SUPER_DIGEST));
     let server = &ensemble.members[0];
     for number in 0..count {
         write(server, &format!("/node{number}")).await;
-        let taken = http::request(server, "GET", "/commands/snapshot", http::SUPERUSER, b"");
+        let taken =
+            server.admin_request("GET", "/commands/snapshot").authorization(SUPERUSER).send();
         assert_eq!(taken.unwrap().status, 200);
     }
     let files = zk_storage::list_snapshots(&server.dir.join("data/version-2"));

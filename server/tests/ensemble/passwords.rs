@@ -7,7 +7,7 @@ use harness::{Client, Connect, Ensemble, PATIENCE, Server, Session, wait_for, wa
 
 /// Long enough for all restarts of a test.
 const LONG_SESSIONS: &str = "maxSessionTimeout=120000\n";
-/// The passwords of Apache's servers and of earlier releases.
+/// The passwords of Apache's servers.
 const APACHES_PASSWORDS: &str = "keyedPasswordsDelayMs=-1\n";
 const KEYED_PASSWORDS: &str = "keyedPasswordsDelayMs=0\n";
 

@@ -2,7 +2,7 @@
 
 use crate::ensemble::clients::{Writer, assert_has_writes, connect, create, has_node};
 use crate::ensemble::{configure, start};
-use crate::http::{SUPER_DIGEST, SUPERUSER, request};
+use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{Ensemble, Outcome, PATIENCE, Server, free_ports, wait_for, wait_until};
 use std::fs;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -260,23 +260,26 @@ async fn a_leader_that_receives_sigterm_hands_over_leadership() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_hands_over_leadership_on_request_and_follows_its_successor() {
-    const OTHER_USER: &str = "Authorization: digest somebody:secret\r\n";
     let ensemble = start("SSS", SUPER_DIGEST);
     let writer = Writer::start(&ensemble).await;
     let leader = ensemble.leader().unwrap();
-    let hand_over = |headers| {
+    let hand_over = |credentials: Option<&str>| {
         let member = &ensemble.members[leader];
-        request(member, "POST", "/commands/hand_over", headers, b"").unwrap()
+        member
+            .admin_request("POST", "/commands/hand_over")
+            .authorization(credentials)
+            .send()
+            .unwrap()
     };
-    assert_eq!(hand_over("").status, 401);
-    assert_eq!(hand_over(OTHER_USER).status, 403);
-    let response = hand_over(SUPERUSER);
+    assert_eq!(hand_over(None).status, 401);
+    assert_eq!(hand_over(Some("digest somebody:secret")).status, 403);
+    let response = hand_over(Some(SUPERUSER));
     assert_eq!(response.status, 200, "{}", response.text());
     let successor = response.json()["leader"].as_u64().unwrap();
     let successor = usize::try_from(successor).unwrap() - 1;
     assert_ne!(successor, leader);
     assert_eq!(ensemble.leader().unwrap(), successor);
-    assert_eq!(hand_over(SUPERUSER).status, 409, "it does not lead");
+    assert_eq!(hand_over(Some(SUPERUSER)).status, 409, "it does not lead");
     writer.stop_and_check(&ensemble).await;
 }
 

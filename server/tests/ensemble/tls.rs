@@ -2,7 +2,6 @@
 
 use crate::ensemble::clients::{Writer, has_node};
 use crate::ensemble::{configure, start};
-use crate::http::get;
 use harness::pki::Authority;
 use harness::wire::{code, create_mode};
 use harness::{Client, Connect, Ensemble, PATIENCE, Server, wait_until};
@@ -70,7 +69,7 @@ async fn a_member_with_a_certificate_of_another_authority_is_refused_by_name() {
 }
 
 fn certificate_of(member: &Server) -> Value {
-    let page = get(member, "/member").unwrap();
+    let page = member.admin_page("/member").unwrap();
     page.json()["certificates"]["members"].clone()
 }
 

@@ -29,7 +29,7 @@ enum Phase {
     Idle,
     /// All set watches.
     Watch,
-    /// Every other session stops sending; see [`Role`].
+    /// Every other session stops sending; see [`DisconnectBehavior`].
     Disconnect,
     /// The surviving sessions close.
     Close,
@@ -37,7 +37,7 @@ enum Phase {
 
 /// What a session does in [`Phase::Disconnect`].
 #[derive(Clone, Copy)]
-enum Role {
+enum DisconnectBehavior {
     /// Continues to ping.
     Survivor,
     /// Closes its connection.
@@ -46,19 +46,19 @@ enum Role {
     Silent,
 }
 
-impl Role {
-    fn of(number: usize) -> Role {
+impl DisconnectBehavior {
+    fn of(number: usize) -> DisconnectBehavior {
         match number % 4 {
-            0 | 2 => Role::Survivor,
-            1 => Role::Disconnecting,
-            _ => Role::Silent,
+            0 | 2 => DisconnectBehavior::Survivor,
+            1 => DisconnectBehavior::Disconnecting,
+            _ => DisconnectBehavior::Silent,
         }
     }
 
     fn timeout(self) -> Duration {
         match self {
-            Role::Survivor => SURVIVING_TIMEOUT,
-            Role::Disconnecting | Role::Silent => EXPIRING_TIMEOUT,
+            DisconnectBehavior::Survivor => SURVIVING_TIMEOUT,
+            DisconnectBehavior::Disconnecting | DisconnectBehavior::Silent => EXPIRING_TIMEOUT,
         }
     }
 }
@@ -200,7 +200,7 @@ impl Connection {
         let mut stream = socket.connect(member).await?;
         stream.set_nodelay(true)?;
         let request = Connect {
-            timeout_ms: Role::of(number).timeout().as_millis() as i32,
+            timeout_ms: DisconnectBehavior::of(number).timeout().as_millis() as i32,
             ..Connect::default()
         };
         stream.write_all(&request.frame()).await?;
@@ -297,7 +297,7 @@ impl Session<'_> {
     /// Follows the phases, pings, and handles events until the session ends.
     async fn run(mut self) -> io::Result<()> {
         let mut phase = self.shared.phase.subscribe();
-        let role = Role::of(self.number);
+        let role = DisconnectBehavior::of(self.number);
         // Clients ping after a third of the timeout.
         let mut pings = tokio::time::interval(role.timeout() / 3);
         loop {
@@ -307,14 +307,14 @@ impl Session<'_> {
                     match (now, role) {
                         (Phase::Idle, _) => {}
                         (Phase::Watch, _) => self.watch().await?,
-                        (Phase::Disconnect, Role::Disconnecting) => return Ok(()),
-                        (Phase::Disconnect, Role::Silent) => {
+                        (Phase::Disconnect, DisconnectBehavior::Disconnecting) => return Ok(()),
+                        (Phase::Disconnect, DisconnectBehavior::Silent) => {
                             // Events can arrive before the server closes the connection.
                             while self.connection.receive().await.is_ok() {}
                             self.shared.increment(Counter::ClosedByServer);
                             return Ok(());
                         }
-                        (Phase::Disconnect, Role::Survivor) => {
+                        (Phase::Disconnect, DisconnectBehavior::Survivor) => {
                             self.ping_us.clear();
                             // More pings find more delays.
                             pings = tokio::time::interval(EXPIRING_TIMEOUT / 3);

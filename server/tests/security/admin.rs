@@ -1,7 +1,6 @@
 //! The AdminServer with TLS.
 
 use crate::security::server::{java, start_with_files};
-use crate::security::tls_client;
 use harness::connect_tcp;
 use harness::pki::{Authority, Holder};
 use std::io::{Read, Write};
@@ -29,7 +28,7 @@ impl AdminServer {
     }
 
     fn get(&self, path: &str, holder: Option<&Holder>) -> String {
-        let stream = tls_client::connect(&self.authority, self.address, holder).unwrap();
+        let stream = self.authority.connect(self.address, holder).unwrap();
         request(stream, path)
     }
 
@@ -145,7 +144,7 @@ fn the_audit_log_has_the_requests_of_the_superuser_and_refused_ones() {
         (Some(&root), "POST /commands/hand_over", "", superuser, "409 Conflict"),
         (Some(&root), "POST /commands/restore", "", superuser, "failure"),
     ] {
-        let mut stream = tls_client::connect(&admin.authority, admin.address, holder).unwrap();
+        let mut stream = admin.authority.connect(admin.address, holder).unwrap();
         write!(stream, "{request} HTTP/1.1\r\nHost: here\r\n{header}\r\n").unwrap();
         stream.flush().unwrap();
         member.wait_for_line(&["adminRequest", request, user, result]).unwrap();

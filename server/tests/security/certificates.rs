@@ -1,7 +1,6 @@
 //! What a server reports about certificates that it refuses.
 
 use crate::security::server::{java, start_with_files};
-use crate::security::tls_client;
 use harness::pki::Authority;
 use harness::{Ensemble, PATIENCE, free_ports, wait_until};
 use std::fs;
@@ -41,7 +40,7 @@ fn each_port_names_an_expired_or_foreign_certificate_and_the_reason() {
             (theirs.issue(&name), "theirs", "not trusted", "UnknownCA"),
         ] {
             let address = ([127, 0, 0, 1], port).into();
-            let mut stream = tls_client::connect(&ours, address, Some(&holder)).unwrap();
+            let mut stream = ours.connect(address, Some(&holder)).unwrap();
             let error = stream.read_exact(&mut [0]).unwrap_err().to_string();
             assert!(error.contains(alert), "{message}: {error}");
             let names = format!("`CN={name}` (issuer `CN={issuer}`");

@@ -12,4 +12,3 @@ mod sasl;
 mod schemes;
 mod server;
 mod tls;
-mod tls_client;

@@ -2,8 +2,7 @@
 
 use crate::security::access::{Access, OPEN};
 use crate::security::server::{connect, refusal, start_with_files};
-use crate::security::tls_client::{self, Tls};
-use harness::pki::{Authority, Holder};
+use harness::pki::{Authority, Holder, TlsStream};
 use harness::wire::{ALL, code, op};
 use harness::{
     Client, Connect, Encoder, Ensemble, PATIENCE, connect_tcp, four_letter_word, free_ports,
@@ -35,8 +34,8 @@ pub(crate) fn open(
     authority: &Authority,
     address: SocketAddr,
     holder: Option<&Holder>,
-) -> io::Result<Client<Tls>> {
-    Client::open(tls_client::connect(authority, address, holder)?, &Connect::default())
+) -> io::Result<Client<TlsStream>> {
+    Client::open(authority.connect(address, holder)?, &Connect::default())
 }
 
 #[test]

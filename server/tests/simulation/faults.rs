@@ -266,25 +266,8 @@ impl Simulation {
                 self.members[id].paused_until = self.now + ms;
             }
             "isolation" => self.isolate(id),
-            "partition" => {
-                let side = self.random.next();
-                for from in 0..members {
-                    for to in 0..members {
-                        if (side >> from) & 1 != (side >> to) & 1 {
-                            self.network.block(from, to);
-                        }
-                    }
-                }
-            }
-            "one-way partition" => {
-                let from_all = self.random.chance(50);
-                let one = self.random.below(members);
-                let is_outgoing = self.random.chance(50);
-                for other in (0..members).filter(|other| from_all || *other == one) {
-                    let (from, to) = if is_outgoing { (id, other) } else { (other, id) };
-                    self.network.block(from, to);
-                }
-            }
+            "partition" => self.partition_randomly(),
+            "one-way partition" => self.block_one_way(id),
             "heal" => self.network.heal(),
             "broken connection" => {
                 let connections = self.network.connections.keys().copied();
@@ -345,6 +328,31 @@ impl Simulation {
             other => panic!("unknown fault: {other}"),
         }
         true
+    }
+
+    /// Splits the members into two sides.
+    fn partition_randomly(&mut self) {
+        let members = self.members.len();
+        let side = self.random.next();
+        for from in 0..members {
+            for to in 0..members {
+                if (side >> from) & 1 != (side >> to) & 1 {
+                    self.network.block(from, to);
+                }
+            }
+        }
+    }
+
+    /// Blocks one direction between a member and one or all of the others.
+    fn block_one_way(&mut self, id: usize) {
+        let members = self.members.len();
+        let from_all = self.random.chance(50);
+        let one = self.random.below(members);
+        let is_outgoing = self.random.chance(50);
+        for other in (0..members).filter(|other| from_all || *other == one) {
+            let (from, to) = if is_outgoing { (id, other) } else { (other, id) };
+            self.network.block(from, to);
+        }
     }
 
     fn crash_and_restart(&mut self, id: usize, is_silent: bool, within_ms: u64) {

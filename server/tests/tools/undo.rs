@@ -3,13 +3,12 @@
 use crate::tools::shell::assert_fails;
 use crate::tools::terminal::Terminal;
 use crate::tools::{SUPERUSER_CONFIG, run, start, tool};
+use harness::http::Response;
 use harness::wire::{code, create_mode, op};
-use harness::{
-    Client, Connect, Encoder, Ensemble, PATIENCE, Server, connect_tcp, wait_for, wait_until,
-};
+use harness::{Client, Connect, Encoder, Ensemble, PATIENCE, Server, wait_for, wait_until};
 use serde_json::{Value, json};
 use std::fs;
-use std::io::{Read, Seek, Write};
+use std::io::{Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::process::Command;
@@ -104,19 +103,16 @@ fn confirm_after(ensemble: &Ensemble, restore: Command, meanwhile: &str) -> Opti
     terminal.wait_for_exit().code()
 }
 
-fn get(member: &Server, page: &str, password: &str) -> String {
-    let mut stream = connect_tcp(([127, 0, 0, 1], member.admin_port).into()).unwrap();
-    let request = format!("GET {page} HTTP/1.0\r\nAuthorization: digest super:{password}\r\n\r\n");
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut response = Vec::new();
-    stream.read_to_end(&mut response).unwrap();
-    String::from_utf8_lossy(&response).into_owned()
+fn get(member: &Server, page: &str, password: &str) -> Response {
+    let credentials = format!("digest super:{password}");
+    member.admin_request("GET", page).authorization(credentials.as_str()).send().unwrap()
 }
 
 fn take_snapshot(member: &Server) -> PathBuf {
     let response = get(member, "/commands/snapshot?streaming=false", "change-me");
-    let zxid = response.lines().find_map(|line| line.strip_prefix("last_zxid: 0x"));
-    member.dir.join(format!("data/version-2/snapshot.{}", zxid.expect(&response)))
+    assert_eq!(response.status, 200, "{}", response.text());
+    let zxid = response.header("last_zxid").and_then(|zxid| zxid.strip_prefix("0x"));
+    member.dir.join(format!("data/version-2/snapshot.{}", zxid.unwrap()))
 }
 
 /// Leaves only a snapshot of the present.
@@ -304,7 +300,7 @@ fn the_archive_has_the_changes_and_clients_that_the_disk_lacks() {
     let (member, location) = (&ensemble.members[0], Location { url, ..Location::default() });
     let mut client = connect(member);
     let has_begun = || {
-        let page = get(member, "/member", "");
+        let page = member.admin_page("/member").unwrap().text();
         page.contains(r#""restorable":{"#) && page.contains(r#""canContinue":true"#)
     };
     wait_until("the first snapshot", PATIENCE, has_begun).unwrap();
@@ -354,7 +350,7 @@ fn only_the_superuser_reads_the_history_or_raises_a_counter() {
     member.wait_for_line(&["GET /commands/history", "success"]).unwrap();
     assert_fails(run(tool("history", &ensemble).arg("/")), "--user super");
     for page in ["/commands/session_journal", "/commands/has_session"] {
-        assert_has(&get(member, page, "guess"), "403 Forbidden");
+        assert_eq!(get(member, page, "guess").status, 403, "{page}");
     }
     let mut multi = Encoder::default();
     multi.multi_header(op::CREATE).string("/a").null().open_acl().int(0).multi_end();

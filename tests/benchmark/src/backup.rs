@@ -1,10 +1,11 @@
 //! What archiving to an S3 server costs, how far the archive lags, and how long a restore takes.
 
 use crate::ensemble::{self, Servers};
-use crate::load::{Load, Requests};
-use crate::report::{count, line, number};
-use crate::results::{Figure, Figures, medians};
-use crate::{Options, WARM_UP, no_match, tree};
+use crate::figures::{Figure, Figures, count, line, medians, number};
+use crate::load::{Load, Requests, WARM_UP};
+use crate::options::{Options, no_match};
+use crate::tree;
+use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{Context, Outcome, Programs, S3, Server, wait_until};
 use serde_json::Value;
 use std::process::{Command, Stdio};
@@ -52,11 +53,11 @@ pub(crate) fn run(programs: &Programs, options: &Options) -> Outcome {
 }
 
 fn config(s3: &S3) -> String {
-    format!("{}{}\narchive.standby=true", tree::CONFIG, s3.config("demo"))
+    format!("{SUPER_DIGEST}{}{}\narchive.standby=true", tree::CONFIG, s3.config("demo"))
 }
 
 fn status(member: &Server) -> Outcome<Value> {
-    let body = tree::admin_request(member.admin_port, "GET /member")?;
+    let body = member.admin_request("GET", "/member").fetch()?;
     let mut report: Value = serde_json::from_str(&body).context("/member")?;
     Ok(report["archive"].take())
 }
@@ -69,7 +70,10 @@ fn restorable_until(member: &Server) -> Outcome<jiff::Timestamp> {
 }
 
 fn start_archiving(member: &Server) -> Outcome {
-    tree::admin_request(member.admin_port, "POST /commands/archive?active=true")?;
+    member
+        .admin_request("POST", "/commands/archive?active=true")
+        .authorization(SUPERUSER)
+        .fetch()?;
     wait_until("a backup", tree::LIMIT, || restorable_until(member).is_ok())
 }
 
@@ -109,7 +113,7 @@ fn measure_restore(programs: &Programs, nodes: usize) -> Outcome<String> {
     tree::fill(member, nodes)?;
     let nodes = member.metric("zk_znode_count")?;
     let backup = tree::time(|| {
-        tree::take_snapshot(member.admin_port)?;
+        tree::take_snapshot(member)?;
         start_archiving(member)
     })?;
     let megabytes = status(member)?["sizeBytes"].as_f64().ok_or("the archive has no size")? / 1e6;

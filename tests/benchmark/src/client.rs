@@ -1,8 +1,7 @@
 //! A client that reconnects.
 
 use harness::wire::{Encoder, code, create_mode, op};
-use harness::{Client, Outcome, Reply};
-use histories::client::{connect, new_session};
+use harness::{Client, Connect, Outcome, Reply};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,7 +15,7 @@ const NODES_PER_MULTI: usize = 1_000;
 
 /// Opens a session with this timeout.
 pub(crate) fn open_session(server: SocketAddr, timeout: Duration) -> io::Result<Client> {
-    connect(server, &new_session(timeout), RESPONSE_LIMIT)
+    Client::connect_timeout(server, &Connect::new_session(timeout), RESPONSE_LIMIT)
 }
 
 /// A client that sends one request at a time and opens a new session if it has lost its connection.

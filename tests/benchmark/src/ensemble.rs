@@ -1,12 +1,14 @@
 //! The servers that are measured. They run on the loopback interface and on a real disk.
 
 use crate::floor::ReferenceServer;
-use crate::report::REPLICATES;
-use crate::tls::{self, Authority};
+use crate::load::Target;
 use crate::topics::{Setup, TlsFor};
 use crate::tree;
-use harness::{Ensemble, Outcome, Programs, free_ports};
+use harness::http::SUPER_DIGEST;
+use harness::pki::Authority;
+use harness::{Context, Ensemble, Outcome, Programs, free_ports};
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use tempfile::TempDir;
 
 /// Members of most ensembles.
@@ -26,8 +28,10 @@ const CONFIG: [&str; 8] = [
     // The default would throttle some of these loads.
     "globalOutstandingLimit=10000",
 ];
-/// Options of Apache's JVM, chosen by measurements: `docs/inside/performance.md` lists them. The harness
-/// chooses options for a quick start, which the first ones revoke.
+const MEMBER_TLS_CONFIG: &str = "sslQuorum=true\n\
+    ssl.quorum.keyStore.location=DIR/key.pem\nssl.quorum.trustStore.location=DIR/trust.pem\n";
+/// Options of Apache's JVM, chosen by measurements. The harness chooses options for a quick start,
+/// which the first ones revoke.
 const JVM_OPTIONS: [&str; 6] = [
     "-XX:-UseSerialGC",
     "-XX:TieredStopAtLevel=4",
@@ -54,13 +58,8 @@ impl Candidate {
     pub(crate) fn start(&self, setup: &Setup) -> Outcome<Servers> {
         let mut servers = Servers::default();
         let Some(programs) = &self.programs else {
-            let members = setup.layout.len();
-            servers.references = if self.name == REPLICATES {
-                ReferenceServer::start_replicating(members)?
-            } else {
-                let servers = (0..members).map(|_| ReferenceServer::start(None));
-                servers.collect::<Outcome<_>>()?
-            };
+            let references = setup.layout.chars().map(|_| ReferenceServer::start());
+            servers.references = references.collect::<Outcome<_>>()?;
             return Ok(servers);
         };
         let (voter, observer) = if self.is_apache { ("J", "j") } else { ("S", "s") };
@@ -68,15 +67,19 @@ impl Candidate {
         let secure_port = free_ports(1)[0];
         let mut config = match setup.tls {
             None => String::new(),
-            Some(TlsFor::Clients) => tls::clients_config(secure_port, self.is_apache),
-            Some(TlsFor::Members) => tls::MEMBERS_CONFIG.into(),
+            Some(TlsFor::Clients) => client_tls_config(secure_port, self.is_apache),
+            Some(TlsFor::Members) => MEMBER_TLS_CONFIG.into(),
         };
         if setup.layout.contains('o') {
             config += tree::CONFIG;
+            config += SUPER_DIGEST;
         }
         let mut ensemble = configure(programs, &layout, &config)?;
         if let Some(tls) = setup.tls {
-            let authority = Authority::new(&ensemble.members)?;
+            let authority = Arc::new(Authority::new("benchmark"));
+            for member in &ensemble.members {
+                authority.write_stores(&member.dir).context("write the certificates")?;
+            }
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, secure_port));
             servers.secure = (tls == TlsFor::Clients).then_some((address, authority));
         }
@@ -92,6 +95,18 @@ impl Candidate {
         servers.ensemble = Some(ensemble);
         Ok(servers)
     }
+}
+
+/// A configuration with a port for clients with TLS.
+fn client_tls_config(port: u16, is_apache: bool) -> String {
+    // Apache's default can't do TLS.
+    let netty = "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\n";
+    let factory = if is_apache { netty } else { "" };
+    format!(
+        "{factory}secureClientPort={port}\nsecureClientPortAddress=127.0.0.1\n\
+         ssl.keyStore.location=DIR/key.pem\nssl.trustStore.location=DIR/trust.pem\n\
+         ssl.clientAuth=none\n"
+    )
 }
 
 /// Starts an ensemble of this project's servers.
@@ -124,7 +139,7 @@ pub(crate) struct Servers {
     references: Vec<ReferenceServer>,
     ensemble: Option<Ensemble>,
     /// Where clients connect with TLS.
-    secure: Option<(SocketAddr, Authority)>,
+    secure: Option<(SocketAddr, Arc<Authority>)>,
 }
 
 impl Servers {
@@ -171,15 +186,6 @@ impl Drop for Servers {
             member.kill();
         }
     }
-}
-
-/// A server under load.
-#[derive(Clone, Debug)]
-pub(crate) struct Target {
-    pub(crate) client: SocketAddr,
-    pub(crate) pid: u32,
-    /// Clients use TLS if this is set.
-    pub(crate) authority: Option<Authority>,
 }
 
 /// Where clients connect to all members but one.

@@ -1,7 +1,7 @@
 //! How long clients can't write when a leader ends.
 
 use crate::ensemble::clients_except;
-use crate::results::{Figure, Figures};
+use crate::figures::{Figure, Figures};
 use crate::writers::Writers;
 use harness::{Ensemble, Outcome};
 use nix::sys::signal::Signal;

@@ -1,12 +1,9 @@
-//! What the machine allows: a disk that only syncs, a server that does nothing, and the process of
-//! the server that only replicates.
+//! What the machine allows: a disk that only syncs, and a server that does nothing.
 
+use crate::figures::{Figure, Figures};
 use crate::load::{DATA_BYTES, latency_figures};
-use crate::replication::{Member, Role};
-use crate::results::{Figure, Figures};
 use harness::wire::{Decoder, Encoder, op};
 use harness::{Context, Outcome};
-use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::mem;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -14,34 +11,24 @@ use std::os::unix::fs::FileExt as _;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Set in the process of a [`ReferenceServer`], to its role as JSON.
+/// Set in the process of a [`ReferenceServer`].
 pub(crate) const REFERENCE_SERVER: &str = "BENCHMARK_REFERENCE_SERVER";
 /// About the length of a write in the log.
 pub(crate) const RECORD_BYTES: usize = 250;
 /// Bytes of a node's stat.
 const STAT_BYTES: usize = 68;
 
-/// The process of a server that does nothing, or of a member that only replicates.
+/// The process of a server that does nothing.
 pub(crate) struct ReferenceServer {
     pub(crate) process: Child,
     pub(crate) client: SocketAddr,
 }
 
 impl ReferenceServer {
-    /// Starts members that only replicate. The leader is the last one.
-    pub(crate) fn start_replicating(members: usize) -> Outcome<Vec<Self>> {
-        let followers = members - 1;
-        let first = Self::start(Some(Role::Leader { followers }))?;
-        let leader = first.client;
-        let others = (0..followers).map(|_| Self::start(Some(Role::Follower { leader })));
-        others.chain([Ok(first)]).collect()
-    }
-
-    /// Without a role, the server does nothing.
-    pub(crate) fn start(role: Option<Role>) -> Outcome<Self> {
+    pub(crate) fn start() -> Outcome<Self> {
         const DOING: &str = "start a reference server";
         let mut process = Command::new(std::env::current_exe().context(DOING)?)
-            .env(REFERENCE_SERVER, serde_json::to_string(&role).context(DOING)?)
+            .env(REFERENCE_SERVER, "1")
             .stdout(Stdio::piped())
             .spawn()
             .context(DOING)?;
@@ -63,16 +50,10 @@ impl Drop for ReferenceServer {
     }
 }
 
-/// Runs a reference server until the process is killed. `role` is the value of [`REFERENCE_SERVER`].
-pub(crate) fn serve(role: &str) -> Outcome {
-    let role: Option<Role> = serde_json::from_str(role).context(REFERENCE_SERVER)?;
-    let member = role.map(Member::new).transpose();
-    let member = member.context("start a member")?;
+/// Runs a reference server until the process is killed.
+pub(crate) fn serve() -> Outcome {
     let listener = TcpListener::bind("127.0.0.1:0").context("listen")?;
     println!("{}", listener.local_addr().context("listen")?);
-    if let Some(member) = member {
-        return member.serve(&listener).context("replicate");
-    }
     for client in listener.incoming().flatten() {
         // A client that disconnects ends its thread.
         std::thread::spawn(move || answer(client));
@@ -91,7 +72,7 @@ fn answer(mut client: TcpStream) -> io::Result<()> {
             read => read,
         };
         output.clear();
-        let (consumed, _) = replies.write(&input[..filled], &mut output)?;
+        let consumed = replies.write(&input[..filled], &mut output)?;
         input.copy_within(consumed..filled, 0);
         filled -= consumed;
         client.write_all(&output)?;
@@ -100,15 +81,15 @@ fn answer(mut client: TcpStream) -> io::Result<()> {
 
 /// Writes a connection's replies, which have the usual lengths.
 #[derive(Default)]
-pub(crate) struct Replies {
+struct Replies {
     has_session: bool,
     reply: Encoder,
 }
 
 impl Replies {
-    /// Appends the replies to the complete requests in `input`. Returns their length and number.
-    pub(crate) fn write(&mut self, input: &[u8], output: &mut Vec<u8>) -> io::Result<(usize, u64)> {
-        let (mut rest, mut count) = (input, 0);
+    /// Appends the replies to the complete requests in `input`. Returns their length.
+    fn write(&mut self, input: &[u8], output: &mut Vec<u8>) -> io::Result<usize> {
+        let mut rest = input;
         while let Some((length, content)) = rest.split_first_chunk()
             && let Some((request, after)) =
                 content.split_at_checked(u32::from_be_bytes(*length) as usize)
@@ -116,9 +97,9 @@ impl Replies {
             self.encode_reply(Decoder(request))?;
             output.extend_from_slice(&(self.reply.0.len() as u32).to_be_bytes());
             output.extend_from_slice(&self.reply.0);
-            (rest, count) = (after, count + 1);
+            rest = after;
         }
-        Ok((input.len() - rest.len(), count))
+        Ok(input.len() - rest.len())
     }
 
     fn encode_reply(&mut self, mut request: Decoder<'_>) -> io::Result<()> {
@@ -140,38 +121,19 @@ impl Replies {
     }
 }
 
-/// A temporary file that is written like a transaction log. It overwrites the same blocks again and
+/// Measures writes with fdatasync, one after the other. They overwrite the same blocks again and
 /// again, which is the fastest way: a real log also has to allocate them, or to fill them with zeros.
-pub(crate) struct BareLog {
-    file: File,
-    position: u64,
-}
-
-impl BareLog {
-    const BYTES: u64 = 16 << 20;
-
-    pub(crate) fn new() -> io::Result<Self> {
-        let mut file = tempfile::tempfile()?;
-        io::copy(&mut io::repeat(0).take(Self::BYTES), &mut file)?;
-        file.sync_all()?;
-        Ok(BareLog { file, position: 0 })
-    }
-
-    /// Writes and syncs.
-    pub(crate) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, self.position)?;
-        self.position = (self.position + bytes.len() as u64) % Self::BYTES;
-        self.file.sync_data()
-    }
-}
-
-/// Measures writes with fdatasync, one after the other.
-pub(crate) fn measure_disk(length: Duration) -> Outcome<Figures> {
-    let mut log = BareLog::new().context("create a file")?;
+pub(crate) fn measure_disk(length: Duration) -> io::Result<Figures> {
+    const FILE_BYTES: u64 = 16 << 20;
+    let mut file = tempfile::tempfile()?;
+    io::copy(&mut io::repeat(0).take(FILE_BYTES), &mut file)?;
+    file.sync_all()?;
     let (mut latencies_us, begun) = (Vec::new(), Instant::now());
     while begun.elapsed() < length {
         let sent = Instant::now();
-        log.append(&[1; RECORD_BYTES]).context("write to a file")?;
+        let position = (latencies_us.len() * RECORD_BYTES) as u64 % FILE_BYTES;
+        file.write_all_at(&[1; RECORD_BYTES], position)?;
+        file.sync_data()?;
         latencies_us.push(u32::try_from(sent.elapsed().as_micros()).unwrap_or(u32::MAX));
     }
     let mut figures = latency_figures(&mut latencies_us);

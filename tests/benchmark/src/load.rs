@@ -1,18 +1,23 @@
 //! Clients that each keep a number of requests in progress.
 
-use crate::ensemble::Target;
-use crate::results::{Figure, Figures};
-use crate::tree;
+use crate::figures::{Figure, Figures};
+use harness::pki::Authority;
+use harness::random::Rng;
 use harness::wire::{Decoder, Encoder, create_mode, op};
 use harness::{Client, Connect, Context, Outcome, connect_tcp, request};
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
+use std::net::SocketAddr;
 use std::ops::Range;
-use std::sync::{Barrier, OnceLock};
+use std::sync::{Arc, Barrier, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The usual length of a node's data.
 pub(crate) const DATA_BYTES: usize = 100;
+/// Children of each parent in a large tree.
+pub(crate) const TREE_CHILDREN: usize = 10_000;
+/// How long a load runs before it is measured.
+pub(crate) const WARM_UP: Duration = Duration::from_millis(1_500);
 /// Writes in a multi.
 const MULTI_OPERATIONS: usize = 10;
 /// One request in this many is a write in a mix.
@@ -25,12 +30,21 @@ const COMPILING_PERIOD: Duration = Duration::from_secs(3);
 /// The benchmark fails if a JVM is not warm after this time.
 const WARM_UP_MAX: Duration = Duration::from_secs(300);
 
+/// A server under load.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    pub(crate) client: SocketAddr,
+    pub(crate) pid: u32,
+    /// Clients use TLS if this is set.
+    pub(crate) authority: Option<Arc<Authority>>,
+}
+
 /// What clients request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Requests {
     /// setData
     Writes,
-    /// setData all over a tree that [`tree::fill`] has created.
+    /// setData all over a tree with [`TREE_CHILDREN`] numbered nodes below each numbered parent.
     ScatteredWrites {
         nodes: usize,
     },
@@ -232,7 +246,7 @@ impl Load {
     fn connect(self, number: usize, server: &Target) -> io::Result<Requester> {
         let stream: Box<dyn Stream> = match &server.authority {
             None => Box::new(connect_tcp(server.client)?),
-            Some(authority) => Box::new(authority.connect(server.client)?),
+            Some(authority) => Box::new(authority.connect(server.client, None)?),
         };
         let session = Connect { timeout_ms: 40_000, ..Connect::default() };
         let mut client = Client::open(stream, &session)?;
@@ -317,7 +331,9 @@ impl Requester {
                 op::SET_DATA
             }
             Requests::ScatteredWrites { nodes } => {
-                body.string(&tree::random_path(nodes, number)).buffer(&self.data).int(-1);
+                let node = Rng::with_seed(number as u64).usize(..nodes);
+                let path = format!("/{}/{}", node / TREE_CHILDREN, node % TREE_CHILDREN);
+                body.string(&path).buffer(&self.data).int(-1);
                 op::SET_DATA
             }
             Requests::Creates => {

@@ -8,25 +8,27 @@ mod backup;
 mod client;
 mod ensemble;
 mod failover;
+mod figures;
 mod floor;
 mod hostile;
 mod load;
+mod options;
 mod plan;
 mod plot;
-mod replication;
 mod report;
 mod results;
 mod sessions;
-mod tls;
 mod topics;
 mod tree;
 mod writers;
 
 use clap::Parser;
-use ensemble::{Candidate, Servers};
+use ensemble::Servers;
+use figures::Figures;
 use harness::{Context, Outcome, Programs};
-use plan::{Run, plan};
-use results::{Figures, Sample};
+use options::{Options, no_match};
+use plan::{Run, candidates, plan};
+use results::Sample;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -34,48 +36,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 use topics::{Step, Topic, Work};
 
-/// How long a load runs before it is measured.
-const WARM_UP: Duration = Duration::from_millis(1_500);
-const NETTY: &str = "Apache, Netty";
-const NETTY_OPTION: &str =
-    "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory";
-/// On two cores, Apache's default network layer is faster without worker threads. Netty is not.
-const NO_WORKERS: [&str; 2] =
-    ["-Dzookeeper.nio.numWorkerThreads=0", "-Dzookeeper.commitProcessor.numWorkerThreads=0"];
-
-/// Measure the server beside Apache ZooKeeper, and write the results to the documentation
-#[derive(Debug, Parser)]
-#[command(bin_name = "cargo xtask bench")]
-struct Options {
-    /// What to measure [default: throughput failover]
-    topics: Vec<Topic>,
-    /// Measure only what has this in its name, such as `reads` or `one client`,
-    /// or `1,000,000 nodes`
-    #[arg(long, value_name = "TEXT")]
-    only: Option<String>,
-    /// Compare with this build of the server instead of Apache's; the results are only printed
-    #[arg(long, value_name = "FILE")]
-    baseline: Option<PathBuf>,
-    /// Seconds for which each load is measured; `backup` takes at least 10
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
-    seconds: u64,
-    /// How often each is repeated; the tables have the medians
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
-    rounds: u32,
-    /// A further option of Apache's JVM; the results are only printed
-    #[arg(long, value_name = "OPTION", allow_hyphen_values = true, conflicts_with = "baseline")]
-    jvm: Vec<String>,
-    /// Measure nothing, and generate the tables and plots from the last results
-    #[arg(long)]
-    report: bool,
-    /// The page for the tables; plots and results.json are in the directory of the same name
-    #[arg(long, value_name = "FILE", default_value = "docs/inside/performance.md")]
-    page: PathBuf,
-}
-
 fn main() -> ExitCode {
-    let outcome = if let Ok(role) = std::env::var(floor::REFERENCE_SERVER) {
-        floor::serve(&role)
+    let outcome = if std::env::var_os(floor::REFERENCE_SERVER).is_some() {
+        floor::serve()
     } else {
         run(&Options::parse())
     };
@@ -89,7 +52,7 @@ fn main() -> ExitCode {
 }
 
 fn run(options: &Options) -> Outcome {
-    let results = options.page.with_extension("").join("results.json");
+    let results = options.page.with_file_name(report::DIRECTORY).join("results.json");
     if options.report {
         return report::write(&options.page, &results::read(&results)?);
     }
@@ -140,49 +103,6 @@ fn run(options: &Options) -> Outcome {
     Ok(())
 }
 
-/// The error for an `--only` that selects nothing.
-fn no_match(labels: &[String]) -> String {
-    let labels = labels.join("\n  ");
-    format!("--only matches none of these measurements:\n  {labels}")
-}
-
-/// This project's server is the last one.
-fn candidates(options: &Options, server: String) -> Vec<Candidate> {
-    let candidate =
-        |name, programs| Candidate { name, programs, is_apache: false, jvm_options: Vec::new() };
-    // The last option wins, so `--jvm` can override the others.
-    let jvm_options = |own: &[&str]| {
-        let own = own.iter().map(ToString::to_string);
-        own.chain(options.jvm.clone()).collect()
-    };
-    let other = match &options.baseline {
-        Some(baseline) => candidate("baseline", Some(Programs::ours(baseline))),
-        None => Candidate {
-            is_apache: true,
-            jvm_options: jvm_options(&NO_WORKERS),
-            ..candidate(
-                "Apache",
-                Some(Programs {
-                    server: server.clone().into(),
-                    classpath: std::env::var("BENCHMARK_JAVA_CLASSPATH").ok(),
-                }),
-            )
-        },
-    };
-    let mut candidates =
-        vec![candidate(report::NOTHING, None), candidate(report::REPLICATES, None), other.clone()];
-    if other.is_apache {
-        // Each of Apache's two network layers is the faster one under some loads.
-        candidates.push(Candidate {
-            name: NETTY,
-            jvm_options: jvm_options(&[NETTY_OPTION]),
-            ..other
-        });
-    }
-    candidates.push(candidate(report::THIS, Some(Programs::ours(server))));
-    candidates
-}
-
 /// Calls `save` with all samples so far whenever a comparison is complete, so that an aborted
 /// benchmark keeps them.
 fn measure(
@@ -229,7 +149,7 @@ fn measure(
                 Entry::Vacant(entry) => entry.insert(turn.candidate.start(&run.setup)?),
             };
             let figures = turn.step.work.run(servers, turn.warm_up, length)?;
-            eprintln!("  {}", report::line(&figures));
+            eprintln!("  {}", figures::line(&figures));
             samples.push(sample(run.topic, &turn.step, name, figures));
             past += turn.expected_length(length);
         }
@@ -247,7 +167,7 @@ impl Work {
             Work::SecureLoad(load) => load.run(&servers.secure_targets()?, warm_up, length),
             Work::FailOver(signal) => failover::measure(servers.ensemble()?, signal),
             Work::Tree { nodes } => tree::measure(servers.ensemble()?, nodes, warm_up, length),
-            Work::Disk => floor::measure_disk(length),
+            Work::Disk => floor::measure_disk(length).context("write to a file"),
             Work::Watches { watches } => sessions::measure_watches(&servers.targets()?, watches),
             Work::Sessions { clients } => {
                 let targets = servers.targets()?;

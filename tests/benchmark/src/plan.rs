@@ -4,10 +4,55 @@
 //! its code. So all servers of a comparison start once, and take turns under each load.
 
 use crate::ensemble::Candidate;
-use crate::load::Requests;
+use crate::load::{Requests, WARM_UP};
+use crate::options::Options;
+use crate::results::{NOTHING, THIS};
 use crate::topics::{Setup, Step, TlsFor, Topic, Work};
-use crate::{NETTY, Options, WARM_UP, report};
+use harness::Programs;
 use std::time::Duration;
+
+const NETTY: &str = "Apache, Netty";
+const NETTY_OPTION: &str =
+    "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory";
+/// On two cores, Apache's default network layer is faster without worker threads. Netty is not.
+const NO_WORKERS: [&str; 2] =
+    ["-Dzookeeper.nio.numWorkerThreads=0", "-Dzookeeper.commitProcessor.numWorkerThreads=0"];
+
+/// The servers that are compared. This project's is the last one.
+pub(crate) fn candidates(options: &Options, server: String) -> Vec<Candidate> {
+    let candidate =
+        |name, programs| Candidate { name, programs, is_apache: false, jvm_options: Vec::new() };
+    // The last option wins, so `--jvm` can override the others.
+    let jvm_options = |own: &[&str]| {
+        let own = own.iter().map(ToString::to_string);
+        own.chain(options.jvm.clone()).collect()
+    };
+    let other = match &options.baseline {
+        Some(baseline) => candidate("baseline", Some(Programs::ours(baseline))),
+        None => Candidate {
+            is_apache: true,
+            jvm_options: jvm_options(&NO_WORKERS),
+            ..candidate(
+                "Apache",
+                Some(Programs {
+                    server: server.clone().into(),
+                    classpath: std::env::var("BENCHMARK_JAVA_CLASSPATH").ok(),
+                }),
+            )
+        },
+    };
+    let mut candidates = vec![candidate(NOTHING, None), other.clone()];
+    if other.is_apache {
+        // Each of Apache's two network layers is the faster one under some loads.
+        candidates.push(Candidate {
+            name: NETTY,
+            jvm_options: jvm_options(&[NETTY_OPTION]),
+            ..other
+        });
+    }
+    candidates.push(candidate(THIS, Some(Programs::ours(server))));
+    candidates
+}
 
 /// Measurements whose ensembles run at the same time, one ensemble for each server.
 pub(crate) struct Run<'a> {
@@ -96,13 +141,12 @@ impl<'a> Run<'a> {
 }
 
 fn is_measured(candidate: &Candidate, topic: Topic, setup: &Setup, work: Work) -> bool {
-    let is_throughput_of = |requests| {
-        topic == Topic::Throughput && matches!(work, Work::Load(load) if load.requests == requests)
-    };
     match (candidate.name, work) {
-        (name, Work::Disk) => name == report::NOTHING,
-        (report::NOTHING, _) => is_throughput_of(Requests::Reads),
-        (report::REPLICATES, _) => is_throughput_of(Requests::Writes),
+        (name, Work::Disk) => name == NOTHING,
+        (NOTHING, _) => {
+            topic == Topic::Throughput
+                && matches!(work, Work::Load(load) if load.requests == Requests::Reads)
+        }
         // Most of a fail-over's time is the election, and TLS for clients always uses Netty.
         (NETTY, _) => topic != Topic::Failover && setup.tls != Some(TlsFor::Clients),
         _ => true,
@@ -136,7 +180,7 @@ mod tests {
     /// The turns of each run: the server, the first word of the step, and the warm-up in seconds.
     fn turns(topic: Topic, only: &str) -> Vec<String> {
         let options = Options::parse_from(["bench", "--rounds=2", "--only", only]);
-        let mut candidates = crate::candidates(&options, "server".into());
+        let mut candidates = candidates(&options, "server".into());
         candidates.retain(|candidate| candidate.name != NETTY);
         let describe = |turn: &Turn<'_>| {
             let word = turn.step.name.split([',', ' ']).next().unwrap();
@@ -149,8 +193,7 @@ mod tests {
 
     #[test]
     fn servers_take_turns_and_java_warms_up_for_each_new_load() {
-        let expected = "only replicates writes 0.5, Apache writes 30, this writes 1.5, \
-            only replicates writes 0.5, Apache writes 3, this writes 1.5, \
+        let expected = "Apache writes 30, this writes 1.5, Apache writes 3, this writes 1.5, \
             does nothing reads 0.5, Apache reads 6, this reads 1.5, \
             does nothing reads 0.5, Apache reads 3, this reads 1.5";
         assert_eq!(turns(Topic::Throughput, "99 clients"), [expected]);

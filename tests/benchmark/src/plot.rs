@@ -1,7 +1,8 @@
 //! Plots as SVG. The colors follow the reader's preference for light or dark pages, which crates for plots
 //! don't support.
 
-use crate::report::{THIS, number};
+use crate::figures::number;
+use crate::results::THIS;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 

@@ -1,7 +1,8 @@
-//! Tables and plots for the documentation.
+//! The page of the book with all tables and plots.
 
+use crate::figures::{Figure, Figures, count, medians, number};
 use crate::plot::{self, Panel};
-use crate::results::{Figure, Figures, Sample, medians};
+use crate::results::{NOTHING, Sample, THIS};
 use crate::topics::Topic;
 use harness::{Context, Outcome};
 use std::collections::BTreeSet;
@@ -9,15 +10,24 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-/// The lines around the part of the page that [`write`] replaces.
-const BEGIN: &str = "<!-- `cargo xtask bench --report` writes the following part. -->\n";
-const END: &str = "<!-- The end of that part. -->\n";
-/// The server to which the others are compared.
-pub(crate) const THIS: &str = "this";
-/// The server that answers without doing anything.
-pub(crate) const NOTHING: &str = "does nothing";
-/// The server that answers once a quorum has synced the request.
-pub(crate) const REPLICATES: &str = "only replicates";
+/// The directory beside the page that has the plots and `results.json`.
+pub(crate) const DIRECTORY: &str = "performance";
+
+const INTRODUCTION: &str = "\
+<!-- `cargo xtask bench --report` generates this page from performance/results.json. -->
+
+# All measurements
+
+These are the results of `cargo xtask bench`. [Performance](performance.md) describes the method, and how to repeat them.
+
+| in the tables | meaning |
+| --- | --- |
+| this | this project's server |
+| Apache | Apache ZooKeeper with its default network layer, or with Netty if clients can use TLS |
+| Apache, Netty | Apache ZooKeeper with Netty |
+| does nothing | a server that answers each read at once, which shows what the machine allows |
+| (2.0 ×) | this server's figure is twice as good as the better one of Apache's |
+";
 
 /// The figures of one measurement, by server.
 struct Row<'a> {
@@ -47,37 +57,6 @@ fn rows(samples: &[Sample], topic: Topic) -> Vec<Row<'_>> {
     rows
 }
 
-/// A whole number with separators.
-pub(crate) fn count(value: u64) -> String {
-    let digits = value.to_string();
-    let mut grouped = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            grouped.push(',');
-        }
-        grouped.push(digit);
-    }
-    grouped
-}
-
-/// A measured value with at least three digits.
-pub(crate) fn number(value: f64) -> String {
-    match value {
-        100.0.. => count(value.round() as u64),
-        10.0.. => format!("{value:.1}"),
-        _ => format!("{value:.2}"),
-    }
-}
-
-/// The figures of a measurement for a progress line.
-pub(crate) fn line(figures: &Figures) -> String {
-    let figures = figures.iter().map(|(figure, value)| {
-        let (heading, unit) = (figure.heading(), figure.unit());
-        format!("{heading} {}{unit}", number(*value))
-    });
-    figures.collect::<Vec<_>>().join(", ")
-}
-
 fn topics(samples: &[Sample]) -> BTreeSet<Topic> {
     samples.iter().map(|sample| sample.topic).collect()
 }
@@ -104,8 +83,7 @@ fn table(samples: &[Sample], topic: Topic) -> String {
     let mut text = format!("| {} |\n", headings.join(" | "));
     text += &format!("|{}\n", " --- |".repeat(headings.len()));
     for row in rows {
-        let others =
-            row.servers.iter().filter(|(server, _)| ![THIS, NOTHING, REPLICATES].contains(server));
+        let others = row.servers.iter().filter(|(server, _)| ![THIS, NOTHING].contains(server));
         for (server, values) in &row.servers {
             let mut cells = vec![row.name.to_owned()];
             cells.extend(row.size.map(count));
@@ -120,7 +98,7 @@ fn table(samples: &[Sample], topic: Topic) -> String {
                 let compared = others.clone().filter_map(|(_, values)| values.get(figure));
                 let ratio =
                     compared.map(|other| figure.ratio(*value, *other)).min_by(f64::total_cmp);
-                if let Some(ratio) = ratio.filter(|_| [THIS, REPLICATES].contains(server)) {
+                if let Some(ratio) = ratio.filter(|_| *server == THIS) {
                     let _ = write!(cell, " ({ratio:.1} ×)");
                 }
                 cells.push(cell);
@@ -156,34 +134,23 @@ fn conditions(samples: &[Sample], topic: Topic) -> String {
     )
 }
 
-/// Writes the tables to the page, and the plots to the directory with the same name.
+/// Writes the page, and its plots to [`DIRECTORY`].
 pub(crate) fn write(page: &Path, samples: &[Sample]) -> Outcome {
-    let dir = page.with_extension("");
+    let dir = page.with_file_name(DIRECTORY);
     fs::create_dir_all(&dir).context(dir.display())?;
-    let dir_name = dir.file_name().unwrap_or_default().to_string_lossy();
-    let mut text = String::new();
+    let mut text = INTRODUCTION.to_owned();
     for topic in topics(samples) {
         let title = topic.title();
         let file = format!("{}.svg", title.to_lowercase().replace(' ', "-"));
         fs::write(dir.join(&file), plot(samples, topic)).context(&file)?;
         let _ = write!(
             text,
-            "\n## {title}\n\n![{title}, plotted]({dir_name}/{file})\n\n{}\n\n{}",
+            "\n## {title}\n\n![{title}, plotted]({DIRECTORY}/{file})\n\n{}\n\n{}",
             conditions(samples, topic),
             table(samples, topic)
         );
     }
-    text.push('\n');
-    let old = fs::read_to_string(page).unwrap_or_else(|_| format!("{BEGIN}{END}"));
-    let parts = old.split_once(BEGIN).and_then(|(before, rest)| {
-        let (_, after) = rest.split_once(END)?;
-        Some((before, after))
-    });
-    let (before, after) = parts.ok_or_else(|| {
-        format!("{} lacks the lines around the tables: {BEGIN}{END}", page.display())
-    })?;
-    let new = format!("{before}{BEGIN}{text}{END}{after}");
-    fs::write(page, new).context(page.display())
+    fs::write(page, text).context(page.display())
 }
 
 /// Curves over the size, or bars if the topic has no sizes.
@@ -261,27 +228,27 @@ mod tests {
             sample("this", 50_000.0),
             sample("Apache, Netty", 500.0),
             sample(NOTHING, 90_000.0),
-            sample(REPLICATES, 80_000.0),
         ];
         let table = table(&samples, Topic::Values);
         let lines = table.lines().collect::<Vec<_>>();
         assert_eq!(lines[2], "| writes | 1,000 | Apache | 2,000 | 0.50 ms |");
         assert_eq!(lines[3], "| writes | 1,000 | this | 26,000 (13.0 ×) | 0.50 ms (1.0 ×) |");
-        assert!(lines[6].contains("only replicates | 80,000 (40.0 ×)"));
-        assert_eq!(lines.len(), 7);
+        assert_eq!(lines[5], "| writes | 1,000 | does nothing | 90,000 | 0.50 ms |");
+        assert_eq!(lines.len(), 6);
     }
 
     #[test]
-    fn a_report_replaces_only_its_own_part_of_the_page() {
+    fn the_page_and_the_plots_in_the_book_are_those_of_the_results() {
+        let book = Path::new("../../docs/inside");
+        let samples = crate::results::read(&book.join(DIRECTORY).join("results.json"));
         let dir = tempfile::TempDir::new().expect("a directory");
-        let page = dir.path().join("page.md");
-        fs::write(&page, format!("before\n{BEGIN}old\n{END}after\n")).expect("a page");
-        let samples = [sample("Apache", 1.0), sample("this", 2.0)];
-        write(&page, &samples).expect("a report");
-        write(&page, &samples).expect("a second report");
-        let text = fs::read_to_string(&page).expect("the page");
-        assert!(text.starts_with("before\n") && text.ends_with("after\n"));
-        assert!(!text.contains("old") && text.matches("## Length of values").count() == 1);
-        assert!(dir.path().join("page/length-of-values.svg").exists());
+        write(&dir.path().join("measurements.md"), &samples.expect("results")).expect("a report");
+        let plots = fs::read_dir(dir.path().join(DIRECTORY)).expect("plots").flatten();
+        let plots = plots.map(|plot| Path::new(DIRECTORY).join(plot.file_name()));
+        for file in plots.chain(["measurements.md".into()]) {
+            let is_current =
+                fs::read(dir.path().join(&file)).ok() == fs::read(book.join(&file)).ok();
+            assert!(is_current, "{} is stale: run `cargo xtask bench --report`", file.display());
+        }
     }
 }

@@ -1,9 +1,8 @@
 //! What many sessions cost, idle ones and those that watch the same node.
 
 use crate::client::{LONG_TIMEOUT, ReconnectingClient, open_session};
-use crate::ensemble::Target;
-use crate::load::cpu_time;
-use crate::results::{Figure, Figures};
+use crate::figures::{Figure, Figures};
+use crate::load::{Target, cpu_time};
 use harness::wire::{Encoder, op, xid};
 use harness::{Client, Context, Ensemble, Memory, Outcome};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};

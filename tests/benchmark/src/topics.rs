@@ -1,8 +1,9 @@
-//! What can be measured. Each topic is a section of `docs/inside/performance.md`.
+//! What can be measured. Each topic is a section of `docs/inside/measurements.md`.
 
+use crate::figures::count;
 use crate::floor::RECORD_BYTES;
-use crate::load::{Load, Requests};
-use crate::report::count;
+use crate::load::Load;
+use crate::load::Requests::{Creates, Deletes, Mix, Multis, Reads, Writes};
 use clap::ValueEnum;
 use nix::sys::signal::Signal;
 use serde::{Deserialize, Serialize};
@@ -162,36 +163,8 @@ impl Topic {
     }
 
     pub(crate) fn setups(self) -> Vec<Setup> {
-        use Requests::{Creates, Deletes, Mix, Multis, Reads, Writes};
-        let both = |clients, outstanding| {
-            [Writes, Reads].map(|requests| Load::new(requests, clients, outstanding))
-        };
         match self {
-            Topic::Throughput => vec![
-                Setup::new(
-                    "x",
-                    vec![Step {
-                        name: format!("writes to a file with fdatasync, {RECORD_BYTES} bytes each"),
-                        size: None,
-                        work: Work::Disk,
-                    }],
-                ),
-                loads("x", &[Load::new(Writes, 32, 32)]),
-                loads(
-                    "xxx",
-                    &[
-                        Load::new(Writes, 30, 32),
-                        Load::new(Writes, 99, 1),
-                        Load::new(Writes, 1, 1),
-                        Load::new(Reads, 30, 64),
-                        Load::new(Reads, 99, 1),
-                        Load::new(Mix, 30, 30),
-                        Load::new(Multis, 30, 32),
-                        Load::new(Creates, 30, 32),
-                        Load::new(Deletes, 30, 32),
-                    ],
-                ),
-            ],
+            Topic::Throughput => throughput_setups(),
             Topic::Failover => {
                 let step = |signal| Step {
                     name: format!("{signal} of the leader"),
@@ -205,7 +178,7 @@ impl Topic {
             Topic::Values => {
                 let sizes = [100, 1_000, 10_000, 100_000].into_iter();
                 let steps = sizes.flat_map(|data_bytes| {
-                    both(30, 1).map(|load| {
+                    writes_and_reads(30, 1).map(|load| {
                         let load = Load { data_bytes, ..load };
                         (load.to_string(), data_bytes, Work::Load(load))
                     })
@@ -221,30 +194,11 @@ impl Topic {
                 };
                 layouts.map(setup).collect()
             }
-            Topic::Tls => {
-                let step = |name, work| Step { name, size: None, work };
-                let steps = both(30, 32).into_iter().flat_map(|load| {
-                    [
-                        step(load.to_string(), Work::Load(load)),
-                        step(format!("{load}, TLS"), Work::SecureLoad(load)),
-                    ]
-                });
-                let between_members = [(30, 32), (1, 1)].map(|(clients, outstanding)| {
-                    let load = Load::new(Writes, clients, outstanding);
-                    step(format!("{load}, TLS between three members"), Work::Load(load))
-                });
-                vec![
-                    Setup { tls: Some(TlsFor::Clients), ..Setup::new("x", steps.collect()) },
-                    Setup {
-                        tls: Some(TlsFor::Members),
-                        ..Setup::new("xxx", between_members.into())
-                    },
-                ]
-            }
+            Topic::Tls => tls_setups(),
             Topic::Connections => {
                 let counts = [10, 100, 1_000].into_iter();
                 let steps = counts.flat_map(|clients| {
-                    both(clients, 1).map(|load| {
+                    writes_and_reads(clients, 1).map(|load| {
                         let name = if load.requests == Writes { "writes" } else { "reads" };
                         let name = format!("{name}, one request on each connection");
                         (name, clients, Work::Load(load))
@@ -283,4 +237,54 @@ impl Topic {
             Topic::Hostile | Topic::Backup => Vec::new(),
         }
     }
+}
+
+fn writes_and_reads(clients: usize, outstanding: usize) -> [Load; 2] {
+    [Writes, Reads].map(|requests| Load::new(requests, clients, outstanding))
+}
+
+fn throughput_setups() -> Vec<Setup> {
+    vec![
+        Setup::new(
+            "x",
+            vec![Step {
+                name: format!("writes to a file with fdatasync, {RECORD_BYTES} bytes each"),
+                size: None,
+                work: Work::Disk,
+            }],
+        ),
+        loads("x", &[Load::new(Writes, 32, 32)]),
+        loads(
+            "xxx",
+            &[
+                Load::new(Writes, 30, 32),
+                Load::new(Writes, 99, 1),
+                Load::new(Writes, 1, 1),
+                Load::new(Reads, 30, 64),
+                Load::new(Reads, 99, 1),
+                Load::new(Mix, 30, 30),
+                Load::new(Multis, 30, 32),
+                Load::new(Creates, 30, 32),
+                Load::new(Deletes, 30, 32),
+            ],
+        ),
+    ]
+}
+
+fn tls_setups() -> Vec<Setup> {
+    let step = |name, work| Step { name, size: None, work };
+    let steps = writes_and_reads(30, 32).into_iter().flat_map(|load| {
+        [
+            step(load.to_string(), Work::Load(load)),
+            step(format!("{load}, TLS"), Work::SecureLoad(load)),
+        ]
+    });
+    let between_members = [(30, 32), (1, 1)].map(|(clients, outstanding)| {
+        let load = Load::new(Writes, clients, outstanding);
+        step(format!("{load}, TLS between three members"), Work::Load(load))
+    });
+    vec![
+        Setup { tls: Some(TlsFor::Clients), ..Setup::new("x", steps.collect()) },
+        Setup { tls: Some(TlsFor::Members), ..Setup::new("xxx", between_members.into()) },
+    ]
 }

@@ -1,29 +1,23 @@
 //! What a large tree costs: memory, snapshots, and the time until a member serves again.
 
 use crate::client::ReconnectingClient;
-use crate::ensemble::Target;
-use crate::load::{Load, Requests};
-use crate::results::{Figure, Figures};
+use crate::figures::{Figure, Figures};
+use crate::load::{Load, Requests, TREE_CHILDREN, Target};
 use crate::writers::Writers;
+use harness::http::{Request, SUPERUSER};
 use harness::wire::create_mode;
 use harness::{Context, Ensemble, Memory, Outcome, Server, wait_for};
 use std::fs;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// One voter and one observer, which catches up like a follower: three of Apache's servers with ten
-/// million nodes would need too much memory. The digest is that of `super:test`. Log files are
-/// small, because a restart reads the last one from its start.
+/// million nodes would need too much memory. Log files are small, because a restart
+/// reads the last one from its start.
 pub(crate) const CONFIG: &str = "standaloneEnabled=false\ninitLimit=300\nadmin.enableServer=true\n\
-    admin.rateLimiterIntervalInMS=0\ntxnLogSizeLimitInKb=16384\n\
-    DigestAuthenticationProvider.superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=\n";
+    admin.rateLimiterIntervalInMS=0\ntxnLogSizeLimitInKb=16384\n";
 /// Memory for ten million nodes, and the garbage collector that returns free memory to the system.
 pub(crate) const JVM_OPTIONS: [&str; 3] = ["-Xmx9g", "-XX:-UseParallelGC", "-XX:+UseG1GC"];
-/// Children of each parent.
-const CHILDREN: usize = 10_000;
 /// How long a member may take to serve.
 pub(crate) const LIMIT: Duration = Duration::from_secs(15 * 60);
 /// How long a writer writes before its pauses count.
@@ -56,14 +50,14 @@ pub(crate) fn measure(
         Load { data_bytes: 0, ..Load::new(Requests::ScatteredWrites { nodes }, 30, 32) };
     figures.insert(Figure::ScatteredPerSecond, per_second(scattered, warm_up, length)?);
     figures.insert(Figure::PerSecond, per_second(LOAD, warm_up / 5, length)?);
-    let port = leader.admin_port;
-    let alone = time(|| take_snapshot(port))?;
+    let alone = time(|| take_snapshot(leader))?;
     figures.insert(Figure::SnapshotS, alone.as_secs_f64());
     // The snapshot takes longer beside the writes, so they are measured only while it is written.
-    let snapshot = std::thread::spawn(move || time(|| take_snapshot(port)));
+    let request = snapshot_request(leader);
+    let snapshot = std::thread::spawn(|| request.fetch());
     figures.insert(Figure::PerSecondDuringSnapshot, per_second(LOAD, Duration::ZERO, alone)?);
     snapshot.join().map_err(|_| "taking a snapshot panicked")??;
-    let (_, gap_ms) = time_beside_writer(leader, || take_snapshot(port))?;
+    let (_, gap_ms) = time_beside_writer(leader, || take_snapshot(leader))?;
     figures.insert(Figure::GapDuringSnapshotMs, gap_ms);
 
     leader.kill();
@@ -90,19 +84,13 @@ fn time_beside_writer(leader: &Server, work: impl FnOnce() -> Outcome) -> Outcom
 /// Creates nodes without data.
 pub(crate) fn fill(leader: &Server, nodes: usize) -> Outcome {
     let mut client = ReconnectingClient::new(leader.client);
-    for parent in 0..nodes.div_ceil(CHILDREN) {
+    for parent in 0..nodes.div_ceil(TREE_CHILDREN) {
         let path = format!("/{parent}");
         client.create(&path, b"")?;
-        let children = CHILDREN.min(nodes - parent * CHILDREN);
+        let children = TREE_CHILDREN.min(nodes - parent * TREE_CHILDREN);
         client.create_children(&path, children, create_mode::PERSISTENT)?;
     }
     Ok(())
-}
-
-/// One of the nodes that [`fill`] has created.
-pub(crate) fn random_path(nodes: usize, seed: usize) -> String {
-    let node = BuildHasherDefault::<DefaultHasher>::new().hash_one(seed) as usize % nodes;
-    format!("/{}/{}", node / CHILDREN, node % CHILDREN)
 }
 
 pub(crate) fn time(work: impl FnOnce() -> Outcome) -> Outcome<Duration> {
@@ -131,21 +119,11 @@ fn collect_garbage(member: &Server) -> Outcome {
 }
 
 /// Makes a server write a snapshot, and waits until it is complete.
-pub(crate) fn take_snapshot(admin_port: u16) -> Outcome {
-    admin_request(admin_port, "GET /commands/snapshot?streaming=false").map(drop)
+pub(crate) fn take_snapshot(member: &Server) -> Outcome {
+    snapshot_request(member).fetch().map(drop)
 }
 
-/// Sends a request such as `GET /member` as the superuser, and returns the body of the response.
-pub(crate) fn admin_request(admin_port: u16, request: &str) -> Outcome<String> {
-    let mut stream = TcpStream::connect(("127.0.0.1", admin_port)).context("the AdminServer")?;
-    let head = format!(
-        "{request} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nAuthorization: digest super:test\r\n\r\n"
-    );
-    stream.write_all(head.as_bytes()).context(request)?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response).context(request)?;
-    match response.split_once("\r\n\r\n") {
-        Some((head, body)) if head.starts_with("HTTP/1.1 200") => Ok(body.to_owned()),
-        _ => Err(format!("{request} failed: {response}")),
-    }
+fn snapshot_request(member: &Server) -> Request {
+    let request = member.admin_request("GET", "/commands/snapshot?streaming=false");
+    request.authorization(SUPERUSER).timeout(LIMIT)
 }

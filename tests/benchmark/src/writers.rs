@@ -1,8 +1,7 @@
 //! Clients that write at a steady rate and record when each write was acknowledged.
 
 use harness::wire::{Encoder, code, op};
-use harness::{Outcome, PATIENCE, wait_for};
-use histories::client::{connect, new_session};
+use harness::{Client, Connect, Outcome, PATIENCE, wait_for};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
@@ -147,7 +146,8 @@ impl Record {
 
 /// Writes on one connection until the writers stop or the connection is lost.
 fn write(shared: &Shared, writer: usize, server: SocketAddr) -> io::Result<()> {
-    let mut client = connect(server, &new_session(SESSION_TIMEOUT), RESPONSE_LIMIT)?;
+    let mut client =
+        Client::connect_timeout(server, &Connect::new_session(SESSION_TIMEOUT), RESPONSE_LIMIT)?;
     let mut body = Encoder::default();
     body.string("/").buffer(b"0123456789").int(-1);
     while !shared.stop.load(Ordering::Relaxed) {

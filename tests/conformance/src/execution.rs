@@ -1,12 +1,11 @@
 //! Executes a sequence at one server and records what the server sends.
 
-use crate::normalize::header;
 use crate::request::{Connect, Password, Request, RequestedSession, Step, is_known, is_write};
 use harness::wire::{code, op, password, xid};
 use harness::{Context, Decoder, Encoder, Outcome, frame, read_frame, request};
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::collections::HashMap;
-use std::io::{ErrorKind, Write};
+use std::io::{self, ErrorKind, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
@@ -406,4 +405,9 @@ fn closes_connection(op: i32, error: i32) -> bool {
         code::AUTH_FAILED => op == op::AUTH,
         _ => false,
     }
+}
+
+/// The xid, zxid and error code of a reply or an event.
+pub(crate) fn header(input: &mut Decoder<'_>) -> io::Result<(i32, i64, i32)> {
+    Ok((input.int()?, input.long()?, input.int()?))
 }

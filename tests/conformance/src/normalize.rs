@@ -5,7 +5,7 @@
 //! are verified. These lists have the order of hash tables in Java and are sorted: children,
 //! ephemeral nodes, a connection's identities, and access lists, which `auth` fills with them.
 
-use crate::execution::{Entry, Received, SLOTS, write_zxid};
+use crate::execution::{Entry, Received, SLOTS, header, write_zxid};
 use crate::request::quote;
 use harness::Decoder;
 use harness::wire::op;
@@ -240,11 +240,6 @@ impl Normalizer {
             }
         }
     }
-}
-
-/// The xid, zxid and error code of a reply or an event.
-pub(crate) fn header(input: &mut Decoder<'_>) -> io::Result<(i32, i64, i32)> {
-    Ok((input.int()?, input.long()?, input.int()?))
 }
 
 /// Reads a string or a buffer.

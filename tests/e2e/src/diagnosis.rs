@@ -1,7 +1,7 @@
 //! Prints what helps to explain the failure of a case.
 
-use crate::kube::Kube;
-use crate::operator::{NAMESPACE, RELEASE};
+use crate::kube::{Kube, OPERATOR_NAMESPACE};
+use crate::operator::RELEASE;
 
 /// Prints resources, pods, Events and the ends of the logs.
 pub(crate) fn print(kube: &Kube) {
@@ -14,8 +14,8 @@ pub(crate) fn print(kube: &Kube) {
     show("get zk --output=yaml");
     show("get pods,statefulset,pvc --output=wide");
     show("get events --sort-by=.metadata.creationTimestamp");
-    show(&format!("get pods --namespace {NAMESPACE} --output=wide"));
-    show(&format!("logs --namespace {NAMESPACE} deployment/{RELEASE} --tail=50"));
+    show(&format!("get pods --namespace {OPERATOR_NAMESPACE} --output=wide"));
+    show(&format!("logs --namespace {OPERATOR_NAMESPACE} deployment/{RELEASE} --tail=50"));
     let pods = kube.run(&["get", "pods", "--output=name"]);
     for pod in pods.unwrap_or_default().lines() {
         show(&format!("logs {pod} --all-containers --tail=50"));

@@ -1,9 +1,9 @@
 //! The state of an ensemble, as Kubernetes and the members report it.
 
-use crate::Outcome;
 use crate::kube::{Kube, condition, is_true};
 use crate::network::get_admin_page;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A member's pod and its volume.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Member {
+pub(crate) struct MemberPod {
     pub(crate) pod: String,
     pub(crate) uid: String,
     pub(crate) address: String,
@@ -31,7 +31,7 @@ pub(crate) struct Member {
 #[derive(Clone, Debug)]
 pub(crate) struct Ensemble {
     /// In order of their ordinals.
-    pub(crate) members: Vec<Member>,
+    pub(crate) members: Vec<MemberPod>,
     /// The leader's pod, from the status.
     pub(crate) leader: String,
     /// The client Service, as host:port.
@@ -50,7 +50,7 @@ impl Ensemble {
         wait_until("every member serves", READY_TIMEOUT, || Self::read(kube, cluster))
     }
 
-    pub(crate) fn member(&self, pod: &str) -> Outcome<&Member> {
+    pub(crate) fn member(&self, pod: &str) -> Outcome<&MemberPod> {
         self.members
             .iter()
             .find(|member| member.pod == pod)
@@ -135,7 +135,7 @@ impl<'a> Snapshot<'a> {
         })
     }
 
-    fn member(&self, name: &str) -> Outcome<Member> {
+    fn member(&self, name: &str) -> Outcome<MemberPod> {
         let pod = self.object("Pod", name)?;
         if !pod["metadata"]["deletionTimestamp"].is_null() {
             return Err(format!("{name} is being deleted"));
@@ -150,7 +150,7 @@ impl<'a> Snapshot<'a> {
         if !is_true(pod, "Ready") || report["serving"] != true {
             return Err(format!("{name} does not serve yet: {}", report["state"]));
         }
-        Ok(Member {
+        Ok(MemberPod {
             uid,
             node: text(&pod["spec"]["nodeName"], "node")?,
             id: report["serverId"]

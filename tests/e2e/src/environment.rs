@@ -1,6 +1,6 @@
 //! The cluster and the programs under test, from environment variables that `cargo xtask test` sets.
 
-use crate::Outcome;
+use harness::Outcome;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;

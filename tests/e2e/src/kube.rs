@@ -1,13 +1,16 @@
 //! Runs kubectl and Helm, as a user does.
 
-use crate::Outcome;
 use crate::environment::Environment;
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use tempfile::NamedTempFile;
+
+/// Where the operator is installed.
+pub(crate) const OPERATOR_NAMESPACE: &str = "zookeeper-operator-system";
 
 /// kubectl and Helm for one namespace of the cluster.
 #[derive(Clone, Debug)]
@@ -64,7 +67,7 @@ impl Kube {
         command
             .arg("--kubeconfig")
             .arg(&self.environment.kubeconfig)
-            .args(["--namespace", crate::operator::NAMESPACE])
+            .args(["--namespace", OPERATOR_NAMESPACE])
             .args(arguments);
         run_command(&mut command)
     }

@@ -25,13 +25,11 @@ mod wait;
 mod writer;
 
 use environment::Environment;
+use harness::Outcome;
 use libtest_mimic::Arguments;
 use std::process::ExitCode;
 use std::thread;
 use suite::Suite;
-
-/// The result of a step. The error is a message for people.
-pub(crate) type Outcome<T = ()> = Result<T, String>;
 
 fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();

@@ -1,8 +1,9 @@
 //! Connections from within the networks of the cluster.
 
-use crate::Outcome;
 use crate::environment::Environment;
 use crate::processes::server_pid;
+use harness::Outcome;
+use harness::http::Request;
 use serde_json::Value;
 use std::fs::File;
 use std::io::{Read, Write};
@@ -67,10 +68,13 @@ fn enter_network(_: &File) -> std::io::Result<()> {
     Err(std::io::ErrorKind::Unsupported.into())
 }
 
+fn parse_address(address: &str) -> Outcome<SocketAddr> {
+    address.parse().map_err(|error| format!("{address} is not an address: {error}"))
+}
+
 /// Connects from the network of the current thread.
 pub(crate) fn connect(address: &str) -> Outcome<TcpStream> {
-    let address: SocketAddr =
-        address.parse().map_err(|error| format!("{address} is not an address: {error}"))?;
+    let address = parse_address(address)?;
     let stream = TcpStream::connect_timeout(&address, TIMEOUT)
         .map_err(|error| format!("connect to {address}: {error}"))?;
     stream
@@ -115,17 +119,7 @@ pub(crate) fn get(environment: &Environment, address: &str, path: &str) -> Outco
 }
 
 fn get_from_here(address: &str, path: &str) -> Outcome<String> {
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n");
-    let response = exchange_from_here(address, request.as_bytes())?;
-    let (head, body) = response
-        .split_once("\r\n\r\n")
-        .ok_or_else(|| format!("{address}{path} did not answer with HTTP: {response}"))?;
-    let status = head.lines().next().unwrap_or_default();
-    if status.split(' ').nth(1) == Some("200") {
-        Ok(body.to_owned())
-    } else {
-        Err(format!("GET {address}{path}: {status}: {body}"))
-    }
+    Request::new(parse_address(address)?, "GET", path).timeout(TIMEOUT).fetch()
 }
 
 /// A page of the AdminServer of the member in a pod. Only the pod itself gets it without a

@@ -1,7 +1,7 @@
 //! Compares the objects of an ensemble at two times.
 
-use crate::Outcome;
 use crate::kube::Kube;
+use harness::Outcome;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

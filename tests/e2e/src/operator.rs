@@ -1,13 +1,12 @@
 //! Installs, inspects and uninstalls the operator by its chart.
 
-use crate::Outcome;
 use crate::environment::Environment;
-use crate::kube::{Kube, is_true};
+use crate::kube::{Kube, OPERATOR_NAMESPACE, is_true};
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-pub(crate) const NAMESPACE: &str = "zookeeper-operator-system";
 /// The name of the release, its Deployment and its service account.
 pub(crate) const RELEASE: &str = "zookeeper-operator";
 
@@ -24,7 +23,7 @@ pub(crate) fn install(kube: &Kube, environment: &Environment) -> Outcome {
 /// Installs an operator that watches only these namespaces, or all if there are none.
 pub(crate) fn install_for(kube: &Kube, environment: &Environment, namespaces: &[&str]) -> Outcome {
     let namespaces = format!("watchNamespaces={}", json!(namespaces));
-    install_with(kube, environment, NAMESPACE, &[&namespaces])
+    install_with(kube, environment, OPERATOR_NAMESPACE, &[&namespaces])
 }
 
 /// Installs an operator into `namespace`. Each of `values` is `key=JSON`.
@@ -70,7 +69,7 @@ pub(crate) fn uninstall(kube: &Kube) -> Outcome {
 pub(crate) fn scale(kube: &Kube, replicas: usize) -> Outcome {
     let deployment = format!("deployment/{RELEASE}");
     let count = format!("--replicas={replicas}");
-    kube.run(&["scale", &deployment, &count, "--namespace", NAMESPACE])?;
+    kube.run(&["scale", &deployment, &count, "--namespace", OPERATOR_NAMESPACE])?;
     wait_until("the operator's Deployment is scaled", Duration::from_secs(60), || {
         let pods = pods(kube)?;
         let ready = pods.iter().filter(|pod| is_true(pod, "Ready")).count();
@@ -82,7 +81,7 @@ pub(crate) fn scale(kube: &Kube, replicas: usize) -> Outcome {
 
 /// The operator's pods.
 pub(crate) fn pods(kube: &Kube) -> Outcome<Vec<Value>> {
-    kube.list(&["pods", "--namespace", NAMESPACE])
+    kube.list(&["pods", "--namespace", OPERATOR_NAMESPACE])
 }
 
 /// The operator's only pod.
@@ -102,7 +101,7 @@ pub(crate) fn pod_names(kube: &Kube) -> Outcome<Vec<String>> {
 /// Deletes the operator's pods, with more options for `kubectl delete`.
 pub(crate) fn delete_pods(kube: &Kube, pods: &[String], options: &[&str]) -> Outcome {
     for pod in pods {
-        let delete = ["delete", "pod", pod, "--namespace", NAMESPACE];
+        let delete = ["delete", "pod", pod, "--namespace", OPERATOR_NAMESPACE];
         kube.run(&[delete.as_slice(), &["--ignore-not-found"], options].concat())?;
     }
     Ok(())

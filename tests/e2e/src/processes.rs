@@ -1,7 +1,7 @@
 //! The processes of pods. The cluster's nodes are namespaces of this machine, so it can signal them.
 
-use crate::Outcome;
 use crate::kube::run_command;
+use harness::Outcome;
 use std::fs;
 use std::process::Command;
 

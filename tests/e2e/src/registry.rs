@@ -1,8 +1,8 @@
 //! An image registry without images, on every node. It answers at once that an image does not exist.
 
-use crate::Outcome;
 use crate::environment::{Environment, NODES};
 use crate::network::in_node_network;
+use harness::Outcome;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;

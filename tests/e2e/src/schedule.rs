@@ -1,13 +1,27 @@
 //! Decides when each case runs: alone, or at the same time as a case of the other ensemble.
 
-use crate::cases::{Case, Run};
 use crate::suite::Suite;
-use crate::{Outcome, diagnosis, notes};
+use crate::{diagnosis, notes};
+use harness::Outcome;
 use libtest_mimic::{Arguments, Failed, Trial};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Instant;
+
+/// A case that uses one ensemble.
+type Run = fn(&mut Suite) -> Outcome;
+
+/// A case and when it may run. It creates what it needs, and leaves Ready ensembles of three members.
+#[derive(Clone, Copy)]
+pub(crate) enum Case {
+    /// Uses the first ensemble, while no other case runs.
+    Alone(Run),
+    /// Uses one ensemble, while cases of the other lane may run.
+    InLane(Lane, Run),
+    /// Uses both ensembles. The second one may end with more members.
+    WithBoth(fn(&mut Suite, &mut Suite) -> Outcome),
+}
 
 /// One of the two ensembles.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -17,7 +31,7 @@ pub(crate) enum Lane {
 }
 
 /// The result of a case, with its output.
-struct Report {
+struct CaseReport {
     notes: String,
     outcome: Outcome,
 }
@@ -26,7 +40,7 @@ struct Report {
 struct Planned {
     name: &'static str,
     case: Case,
-    report: Sender<Report>,
+    report: Sender<CaseReport>,
 }
 
 /// The selected cases, in order.
@@ -50,7 +64,7 @@ pub(crate) fn schedule(
 }
 
 /// A trial that waits for the report of its case.
-fn trial(name: &'static str, reports: Receiver<Report>) -> Trial {
+fn trial(name: &'static str, reports: Receiver<CaseReport>) -> Trial {
     Trial::test(name, move || {
         let report = reports.recv().map_err(|_| Failed::from("the case did not run"))?;
         print!("\n{}", report.notes);
@@ -83,7 +97,7 @@ impl Planned {
         let succeeded = outcome.is_ok();
         let notes = notes::take();
         // The trial does not exist if libtest-mimic selected other cases.
-        let _ = self.report.send(Report { notes, outcome });
+        let _ = self.report.send(CaseReport { notes, outcome });
         succeeded
     }
 

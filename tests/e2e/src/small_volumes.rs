@@ -1,9 +1,9 @@
 //! Volumes that can become full: small file systems in memory, spread over the nodes.
 
-use crate::Outcome;
-use crate::ensemble::Member;
+use crate::ensemble::MemberPod;
 use crate::environment::{Environment, NODES};
 use crate::kube::{Kube, run_command};
+use harness::Outcome;
 use serde_json::json;
 use std::fs;
 use std::io::{ErrorKind, Write};
@@ -73,7 +73,7 @@ impl SmallVolumes {
     }
 
     /// Fills the volume of a member until a write fails.
-    pub(crate) fn fill(&self, member: &Member) -> Outcome<Filler> {
+    pub(crate) fn fill(&self, member: &MemberPod) -> Outcome<Filler> {
         let number = (1..=self.count)
             .find(|number| self.name(*number) == member.volume.1)
             .ok_or_else(|| format!("{} has the volume {}", member.pod, member.volume.1))?;

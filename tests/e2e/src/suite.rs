@@ -1,14 +1,13 @@
 //! What the cases of one ensemble share: the cluster, a namespace and files.
 
-use crate::Outcome;
-use crate::cases::ChangedPassword;
-use crate::ensemble::{Ensemble, NAME};
+use crate::ensemble::{Ensemble, MemberPod, NAME};
 use crate::environment::Environment;
 use crate::kube::{Kube, run_command};
 use crate::objects::{self, Objects};
 use crate::operator;
 use crate::wait::{ensure, wait_until};
 use crate::writer::{Verified, Writer};
+use harness::Outcome;
 use std::env;
 use std::path::Path;
 use std::process::{self, Command};
@@ -26,6 +25,14 @@ pub(crate) struct IdlePeriod {
     pub(crate) objects: Objects,
     /// The operator's successful reconciliations until then.
     pub(crate) reconciles: u64,
+}
+
+/// The ensemble whose user got a new password.
+#[derive(Clone, Debug)]
+pub(crate) struct ChangedPassword {
+    pub(crate) since: Instant,
+    pub(crate) member: MemberPod,
+    pub(crate) service: String,
 }
 
 #[derive(Debug)]

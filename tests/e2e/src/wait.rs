@@ -1,6 +1,6 @@
 //! Waiting for a state, instead of for time to pass.
 
-use crate::Outcome;
+use harness::Outcome;
 use std::thread;
 use std::time::{Duration, Instant};
 

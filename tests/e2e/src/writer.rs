@@ -1,11 +1,11 @@
 //! A client of the ensemble that records every acknowledged write: `writer.py`.
 
-use crate::Outcome;
-use crate::ensemble::{Ensemble, Member};
+use crate::ensemble::{Ensemble, MemberPod};
 use crate::environment::Environment;
 use crate::kube::run_command;
 use crate::processes;
 use crate::wait::{adjust_for_load, ensure, wait_until};
+use harness::Outcome;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -144,7 +144,7 @@ impl Writer {
     }
 
     /// Verifies on every member that all acknowledged writes exist; see [`verify`].
-    pub(crate) fn verify(&self, members: &[Member], tail: Option<u32>) -> Outcome<Verified> {
+    pub(crate) fn verify(&self, members: &[MemberPod], tail: Option<u32>) -> Outcome<Verified> {
         verify(&self.environment, &self.journal, members, tail)
     }
 
@@ -174,7 +174,7 @@ impl Drop for Writer {
 pub(crate) fn verify(
     environment: &Environment,
     journal: &Path,
-    members: &[Member],
+    members: &[MemberPod],
     tail: Option<u32>,
 ) -> Outcome<Verified> {
     let mut command = environment.script("writer.py");

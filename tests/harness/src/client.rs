@@ -5,6 +5,7 @@ use crate::PATIENCE;
 use crate::wire::{Decoder, Encoder, op, xid};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::time::Duration;
 
 /// The bytes of a request's frame in front of its body: the length, the xid and the type.
 pub const REQUEST_HEADER_BYTES: usize = 12;
@@ -60,6 +61,13 @@ impl Default for Connect {
 }
 
 impl Connect {
+    /// Asks for a new session with a timeout.
+    #[must_use]
+    pub fn new_session(timeout: Duration) -> Self {
+        let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
+        Connect { timeout_ms, ..Connect::default() }
+    }
+
     /// Asks to continue a session.
     #[must_use]
     pub fn resume(session: &Session) -> Self {
@@ -115,6 +123,22 @@ impl Client {
     /// The server can't be reached, or closes the connection.
     pub fn connect(server: SocketAddr, request: &Connect) -> io::Result<Self> {
         Client::open(connect_tcp(server)?, request)
+    }
+
+    /// The same with a time limit for connecting, and for each later read and write.
+    ///
+    /// # Errors
+    /// The server can't be reached in time, or closes the connection.
+    pub fn connect_timeout(
+        server: SocketAddr,
+        request: &Connect,
+        limit: Duration,
+    ) -> io::Result<Self> {
+        let stream = TcpStream::connect_timeout(&server, limit)?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(limit))?;
+        stream.set_write_timeout(Some(limit))?;
+        Client::open(stream, request)
     }
 }
 

@@ -2,14 +2,17 @@
 //! the client protocol with a codec of its own.
 //!
 //! Reading order: [`Ensemble`] and [`Server`] run processes; [`Client`] sends requests that
-//! [`Encoder`] writes; [`free_ports`], [`scratch`] and [`wait_for`] serve everything else.
+//! [`Encoder`] writes; [`http`] reads pages; [`free_ports`], [`scratch`] and [`wait_for`] serve
+//! everything else.
 
 mod client;
 mod ensemble;
 mod four_letter_words;
+pub mod http;
 mod metrics;
 pub mod pki;
 mod ports;
+pub mod random;
 mod s3;
 mod server;
 pub mod suite;

@@ -1,8 +1,8 @@
 //! Reads a server's metrics port.
 
-use crate::{Context as _, Outcome, Server, connect_tcp, free_ports};
+use crate::http::Request;
+use crate::{Context as _, Outcome, Server, free_ports};
 use std::collections::BTreeMap;
-use std::io::{Read as _, Write as _};
 
 /// A server's metrics port.
 #[derive(Clone, Copy, Debug)]
@@ -32,22 +32,16 @@ impl MetricsPort {
         Ok(MetricsPort(port))
     }
 
-    /// The response, with its head, to a client that accepts these media types.
-    pub fn get(self, accept: &str) -> Outcome<String> {
-        let request = format!("GET /metrics HTTP/1.0\r\nAccept: {accept}\r\n\r\n");
-        let mut response = String::new();
-        let read = connect_tcp(([127, 0, 0, 1], self.0).into()).and_then(|mut stream| {
-            stream.write_all(request.as_bytes())?;
-            stream.read_to_string(&mut response)
-        });
-        read.context("can't read the metrics").map(|_| response)
+    /// The request of a client that accepts these media types.
+    pub fn request(self, accept: &str) -> Request {
+        Request::new(([127, 0, 0, 1], self.0).into(), "GET", "/metrics").accept(accept)
     }
 
     /// Reads the page as Prometheus does.
     pub fn scrape(self) -> Outcome<Scrape> {
-        let response = self.get("application/openmetrics-text;q=0.5,text/plain;q=0.3")?;
+        let page = self.request("application/openmetrics-text;q=0.5,text/plain;q=0.3").fetch()?;
         let mut scrape = Scrape::default();
-        for line in response.lines().skip_while(|line| !line.is_empty()).skip(1) {
+        for line in page.lines() {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["#", "TYPE", name, kind] => drop(scrape.types.insert(name.into(), kind.into())),
                 ["#", ..] => {}

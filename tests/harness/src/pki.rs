@@ -1,9 +1,18 @@
-//! Certificates for tests.
+//! Certificates for tests, and connections with TLS.
 
+use crate::connect_tcp;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, SanType};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use std::error::Error;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
+use std::sync::Arc;
+
+/// A connection with TLS.
+pub type TlsStream = StreamOwned<ClientConnection, TcpStream>;
 
 /// A certificate authority.
 #[derive(Debug)]
@@ -74,6 +83,31 @@ impl Authority {
     pub fn write_stores(&self, dir: &Path) -> io::Result<()> {
         self.issue("server").write(&dir.join("key.pem"))?;
         std::fs::write(dir.join("trust.pem"), &self.certificate)
+    }
+
+    /// Connects as a client that trusts this authority and has the certificate of `holder`.
+    ///
+    /// # Errors
+    /// The server can't be reached. The handshake follows with the first read or write.
+    pub fn connect(&self, server: SocketAddr, holder: Option<&Holder>) -> io::Result<TlsStream> {
+        let config = Arc::new(self.client_config(holder).expect("valid keys and certificates"));
+        let connection = ClientConnection::new(config, ServerName::from(server.ip()));
+        Ok(StreamOwned::new(connection.map_err(io::Error::other)?, connect_tcp(server)?))
+    }
+
+    fn client_config(&self, holder: Option<&Holder>) -> Result<ClientConfig, Box<dyn Error>> {
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_slice(self.certificate.as_bytes())?)?;
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots);
+        let Some(holder) = holder else {
+            return Ok(builder.with_no_client_auth());
+        };
+        let certificate = CertificateDer::from_pem_slice(holder.certificate.as_bytes())?;
+        let key = PrivateKeyDer::from_pem_slice(holder.key.as_bytes())?;
+        Ok(builder.with_client_auth_cert(vec![certificate], key)?)
     }
 }
 

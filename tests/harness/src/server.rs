@@ -1,5 +1,6 @@
 //! Server processes.
 
+use crate::http::{Request, Response};
 use crate::{Outcome, PATIENCE, four_letter_word, mode, wait_for, wait_until};
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
@@ -301,6 +302,17 @@ impl Server {
     pub fn mode(&self) -> Option<String> {
         self.child.as_ref()?;
         mode(self.client, RESPONSE_LIMIT)
+    }
+
+    /// A request to its AdminServer.
+    pub fn admin_request(&self, method: &str, path: &str) -> Request {
+        Request::new(SocketAddr::new(self.client.ip(), self.admin_port), method, path)
+    }
+
+    /// A page of its AdminServer, if it answers.
+    #[must_use]
+    pub fn admin_page(&self, path: &str) -> Option<Response> {
+        self.admin_request("GET", path).send().ok()
     }
 
     /// A value of `mntr`, without its fraction. `name` begins with `zk_`.

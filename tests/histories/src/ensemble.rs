@@ -3,7 +3,6 @@
 use crate::environment::Environment;
 use crate::network::{Host, Network, Partition};
 use harness::{Outcome, PATIENCE, Server, scratch, wait_for};
-use nix::libc::SIGTERM;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
@@ -173,19 +172,6 @@ impl Ensemble {
     pub fn pause(&mut self, member: usize) -> Outcome {
         self.paused.insert(member);
         self.members[member].pause()
-    }
-
-    /// Sends SIGTERM to a member. Fails unless it exits as it should.
-    pub fn terminate(&mut self, member: usize) -> Outcome {
-        let member = &mut self.members[member];
-        let status = member.terminate()?;
-        // A JVM exits with this status after SIGTERM.
-        let is_expected = member.is_java() && status.code() == Some(128 + SIGTERM);
-        if status.success() || is_expected {
-            Ok(())
-        } else {
-            Err(format!("{member} ended with {status} after SIGTERM"))
-        }
     }
 
     /// The indexes of the members that run and are not paused.

@@ -6,13 +6,11 @@
 //! the guarantees that are checked.
 
 pub mod checks;
-pub mod client;
 pub mod codec;
 pub mod ensemble;
 pub mod environment;
 pub mod history;
 pub mod nemesis;
 pub mod network;
-pub mod random;
 pub mod reconfigurer;
 pub mod workload;

@@ -3,9 +3,9 @@
 
 use crate::ensemble::Ensemble;
 use crate::network::{CLIENTS, Partition};
-use crate::random::Random;
 use crate::reconfigurer::{ReconfigCounts, Reconfigurer};
 use crate::workload::Workload;
+use harness::random::{self, Rng, RngExt as _};
 use harness::{Outcome, Server};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -92,7 +92,7 @@ pub struct Summary {
 /// Injects faults into an ensemble.
 #[derive(Debug)]
 pub struct Nemesis {
-    random: Random,
+    random: Rng,
     /// The next faults, the last one first.
     queue: Vec<Fault>,
     partition: Partition,
@@ -105,7 +105,7 @@ impl Nemesis {
     /// A nemesis that `seed` determines. With `reconfigs` it changes the membership, too.
     pub fn new(seed: u64, reconfigs: bool) -> Self {
         Nemesis {
-            random: Random::new(seed, 1),
+            random: random::for_part(seed, 1),
             // Every run, however short, has a damaged log and a slow disk.
             queue: vec![Fault::SlowDisk, Fault::DamageLog],
             partition: Partition::new(),
@@ -174,9 +174,7 @@ impl Nemesis {
     fn next_fault(&mut self, ensemble: &Ensemble) -> Fault {
         if self.queue.is_empty() {
             self.queue = ALL.to_vec();
-            for index in (1..self.queue.len()).rev() {
-                self.queue.swap(index, self.random.below(index + 1));
-            }
+            self.random.shuffle(&mut self.queue);
         }
         let fault = self.queue.pop().unwrap_or(Fault::KillMember);
         // A damaged log can lose committed transactions, so all other members must have them.
@@ -191,7 +189,7 @@ impl Nemesis {
     }
 
     fn sleep(&mut self, min_ms: u64, max_ms: u64) {
-        std::thread::sleep(Duration::from_millis(self.random.between(min_ms, max_ms)));
+        std::thread::sleep(Duration::from_millis(self.random.u64(min_ms..=max_ms)));
     }
 
     fn inject(&mut self, fault: Fault, ensemble: &mut Ensemble) -> Outcome {
@@ -224,12 +222,12 @@ impl Nemesis {
             Fault::DamageLog => {
                 let member = &mut ensemble.members[member];
                 member.kill();
-                flip_bit(&member.dir, self.random.below(usize::MAX))
+                flip_bit(&member.dir, self.random.usize(..))
                     .map_err(|error| format!("can't damage the log of {member}: {error}"))?;
             }
             // Without a leader, the member may be starting, and have no signal handler yet.
             Fault::TerminateLeader if leader.is_none() => ensemble.members[member].kill(),
-            Fault::TerminateLeader => ensemble.terminate(member)?,
+            Fault::TerminateLeader => ensemble.members[member].stop()?,
             Fault::PauseLeader | Fault::PauseMember => ensemble.pause(member)?,
             Fault::PauseMajority => {
                 for member in self.pick_majority(ensemble) {
@@ -259,7 +257,7 @@ impl Nemesis {
             Fault::BlockToLeader | Fault::BlockToMember => ensemble.partition(|_, to| to == member),
             Fault::IsolateAll => ensemble.partition(|_, _| true),
             Fault::SplitInHalves => {
-                let rotation = self.random.below(count);
+                let rotation = self.random.usize(..count);
                 let is_first_half = |index: usize| (index + rotation) % count < count / 2;
                 ensemble.partition(|from, to| is_first_half(from) != is_first_half(to))
             }
@@ -281,7 +279,7 @@ impl Nemesis {
     fn pick_majority(&mut self, ensemble: &Ensemble) -> Vec<usize> {
         let mut running = ensemble.running();
         while running.len() > ensemble.members.len().div_ceil(2) {
-            running.swap_remove(self.random.below(running.len()));
+            running.swap_remove(self.random.usize(..running.len()));
         }
         running
     }

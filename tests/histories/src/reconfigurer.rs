@@ -3,9 +3,8 @@
 //! A reconfig is sent before a fault and its reply read after it, so that faults hit every phase of
 //! a reconfig.
 
-use crate::client::connect;
 use crate::ensemble::{Ensemble, server_line};
-use crate::random::Random;
+use harness::random::{self, Rng, RngExt as _};
 use harness::wire::{Decoder, Encoder, code, op};
 use harness::{Client, Connect, Outcome, PATIENCE, wait_for};
 use std::collections::BTreeMap;
@@ -19,7 +18,7 @@ const VOTERS_MIN: usize = 2;
 
 /// A member's role in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Role {
+enum ConfiguredRole {
     Participant,
     Observer,
     /// The server runs, but the configuration does not contain it.
@@ -27,18 +26,18 @@ enum Role {
 }
 
 /// The roles of the members that the configuration contains, by id.
-type Roles = BTreeMap<usize, Role>;
+type Roles = BTreeMap<usize, ConfiguredRole>;
 
 #[derive(Clone, Debug, Default)]
 struct Reconfig {
-    joining: Vec<(usize, Role)>,
+    joining: Vec<(usize, ConfiguredRole)>,
     leaving: Vec<usize>,
 }
 
 impl Reconfig {
     fn body(&self) -> Vec<u8> {
         let joining = self.joining.iter().map(|(id, role)| match role {
-            Role::Observer => server_line(*id, "observer"),
+            ConfiguredRole::Observer => server_line(*id, "observer"),
             _ => server_line(*id, "participant"),
         });
         let leaving = self.leaving.iter().map(ToString::to_string);
@@ -70,7 +69,7 @@ pub struct ReconfigCounts {
 /// Sends random reconfigs.
 #[derive(Debug)]
 pub struct Reconfigurer {
-    random: Random,
+    random: Rng,
     /// The connection on which a reconfig was sent whose reply has not been read.
     pending: Option<Client>,
     counts: ReconfigCounts,
@@ -80,7 +79,7 @@ impl Reconfigurer {
     /// A source of reconfigs that `seed` determines.
     pub fn new(seed: u64) -> Self {
         Reconfigurer {
-            random: Random::new(seed, 2),
+            random: random::for_part(seed, 2),
             pending: None,
             counts: ReconfigCounts::default(),
         }
@@ -114,10 +113,11 @@ impl Reconfigurer {
         wait_for("all members to be voters", PATIENCE, || {
             let (mut client, roles) = self.read_roles(ensemble)?;
             let mut members = 1..=ensemble.members.len();
-            let Some(id) = members.find(|id| roles.get(id) != Some(&Role::Participant)) else {
+            let Some(id) = members.find(|id| roles.get(id) != Some(&ConfiguredRole::Participant))
+            else {
                 return Some(());
             };
-            let joining = vec![(id, Role::Participant)];
+            let joining = vec![(id, ConfiguredRole::Participant)];
             let leaving = Vec::new();
             let body = Reconfig { joining, leaving }.body();
             self.pending = client.send(op::RECONFIG, &body).is_ok().then_some(client);
@@ -131,7 +131,7 @@ impl Reconfigurer {
     fn read_roles(&mut self, ensemble: &Ensemble) -> Option<(Client, Roles)> {
         let mut running = ensemble.running();
         while !running.is_empty() {
-            let member = running.swap_remove(self.random.below(running.len()));
+            let member = running.swap_remove(self.random.usize(..running.len()));
             if let Ok(read) = read_roles(ensemble, member) {
                 return Some(read);
             }
@@ -141,19 +141,26 @@ impl Reconfigurer {
 
     /// Generates a reconfig that leaves at least [`VOTERS_MIN`] voters.
     fn generate(&mut self, ensemble: &Ensemble, roles: &Roles) -> Reconfig {
-        let with_role = |wanted: Role| {
+        let with_role = |wanted: ConfiguredRole| {
             (1..=ensemble.members.len())
-                .filter(move |id| roles.get(id).copied().unwrap_or(Role::Removed) == wanted)
+                .filter(move |id| {
+                    roles.get(id).copied().unwrap_or(ConfiguredRole::Removed) == wanted
+                })
                 .collect::<Vec<_>>()
         };
-        let voters = with_role(Role::Participant);
-        let others = [with_role(Role::Removed), with_role(Role::Observer)].concat();
+        let voters = with_role(ConfiguredRole::Participant);
+        let others =
+            [with_role(ConfiguredRole::Removed), with_role(ConfiguredRole::Observer)].concat();
         let mut reconfig = Reconfig::default();
         let grows = voters.len() <= VOTERS_MIN || self.random.chance(45);
         let shrinks = voters.len() > VOTERS_MIN && (!grows || self.random.chance(30));
         if (grows || !shrinks) && !others.is_empty() {
             let id = self.random.pick(&others);
-            let role = if self.random.chance(75) { Role::Participant } else { Role::Observer };
+            let role = if self.random.chance(75) {
+                ConfiguredRole::Participant
+            } else {
+                ConfiguredRole::Observer
+            };
             reconfig.joining.push((id, role));
         }
         if shrinks {
@@ -163,13 +170,13 @@ impl Reconfigurer {
             if self.random.chance(70) {
                 reconfig.leaving.push(id);
             } else {
-                reconfig.joining.push((id, Role::Observer));
+                reconfig.joining.push((id, ConfiguredRole::Observer));
             }
         }
         if reconfig.joining.is_empty() && reconfig.leaving.is_empty() {
             // All members are voters.
             let id = self.random.pick(&voters);
-            reconfig.joining.push((id, Role::Observer));
+            reconfig.joining.push((id, ConfiguredRole::Observer));
         }
         reconfig
     }
@@ -177,7 +184,7 @@ impl Reconfigurer {
 
 fn read_roles(ensemble: &Ensemble, member: usize) -> io::Result<(Client, Roles)> {
     let address = ensemble.members[member].client;
-    let mut client = connect(address, &Connect::default(), RESPONSE_LIMIT)?;
+    let mut client = Client::connect_timeout(address, &Connect::default(), RESPONSE_LIMIT)?;
     let mut path = Encoder::default();
     path.string("/zookeeper/config");
     let synced = client.ask(op::SYNC, &path.0)?;
@@ -194,8 +201,11 @@ fn parse_roles(text: &str) -> Roles {
     text.lines()
         .filter_map(|line| {
             let (id, server) = line.strip_prefix("server.")?.split_once('=')?;
-            let role =
-                if server.contains(":observer") { Role::Observer } else { Role::Participant };
+            let role = if server.contains(":observer") {
+                ConfiguredRole::Observer
+            } else {
+                ConfiguredRole::Participant
+            };
             Some((id.parse().ok()?, role))
         })
         .collect()

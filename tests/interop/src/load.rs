@@ -15,12 +15,12 @@ use zookeeper_client::{Client, CreateMode};
 /// Tasks that create nodes until they are stopped.
 pub(crate) struct Writers {
     stop: Arc<AtomicBool>,
-    tasks: Vec<JoinHandle<Outcome<Report>>>,
+    tasks: Vec<JoinHandle<Outcome<WriteResults>>>,
 }
 
 /// The results of writers.
 #[derive(Default)]
-pub(crate) struct Report {
+pub(crate) struct WriteResults {
     /// Names of the acknowledged nodes, by their parent.
     nodes: BTreeMap<String, BTreeSet<String>>,
     /// Requests that failed; the servers may have executed them.
@@ -43,9 +43,9 @@ impl Writers {
     }
 
     /// Stops the writers and merges their reports.
-    pub(crate) async fn stop(self) -> Outcome<Report> {
+    pub(crate) async fn stop(self) -> Outcome<WriteResults> {
         self.stop.store(true, Ordering::Relaxed);
-        let mut total = Report::default();
+        let mut total = WriteResults::default();
         for task in self.tasks {
             let report = task.await.context("a writer")??;
             total.nodes.extend(report.nodes);
@@ -61,11 +61,11 @@ async fn write(
     parent: String,
     pause: Duration,
     stop: Arc<AtomicBool>,
-) -> Outcome<Report> {
+) -> Outcome<WriteResults> {
     let mut client = connect(&cluster).await?;
     ensure(&client, &parent).await?;
     let mut names = BTreeSet::new();
-    let mut report = Report::default();
+    let mut report = WriteResults::default();
     let mut last = Instant::now();
     for number in 1_u64.. {
         if stop.load(Ordering::Relaxed) {
@@ -94,7 +94,7 @@ async fn write(
     Ok(report)
 }
 
-impl Report {
+impl WriteResults {
     /// Fails if a running server lacks an acknowledged node.
     pub(crate) async fn assert_complete(&self, ensemble: &Ensemble) -> Outcome {
         for server in ensemble.members.iter().filter(|server| server.is_running()) {
@@ -118,7 +118,7 @@ impl Report {
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for WriteResults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

@@ -13,7 +13,7 @@ mod tree;
 mod workload;
 
 use cases::Case;
-use harness::{Context, Ensemble, Outcome, Programs, Server, suite};
+use harness::{Context, Ensemble, Outcome, Programs, suite};
 use libtest_mimic::{Arguments, Trial};
 use std::env;
 use std::path::Path;
@@ -70,11 +70,4 @@ fn run_case(case: &Case) -> Outcome {
         }
     }
     result.map(drop)
-}
-
-/// Makes a stopped server continue with the other program on the same files.
-fn swap_program(server: &mut Server) -> Outcome {
-    let letter = if server.is_java() { 'S' } else { 'J' };
-    server.program = Programs::from_env()?.by_letter(letter)?;
-    Ok(())
 }

@@ -45,7 +45,7 @@ impl Entry {
 
 /// The configuration of an image.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Settings<'a> {
+pub(crate) struct ImageConfig<'a> {
     /// The program.
     pub entrypoint: &'a str,
     /// The default arguments.
@@ -71,7 +71,7 @@ impl Archive {
     /// Creates an image that contains the entries. Directories become volumes.
     pub(crate) fn new(
         entries: &[Entry],
-        settings: &Settings,
+        settings: &ImageConfig,
         architecture: &'static str,
     ) -> Result<Archive> {
         let layer = layer(entries)?;
@@ -188,7 +188,7 @@ mod tests {
 
     use super::*;
 
-    const SETTINGS: Settings = Settings {
+    const SETTINGS: ImageConfig = ImageConfig {
         entrypoint: "/zookeeper-server",
         command: &["container"],
         starts_as_root: false,

@@ -67,11 +67,11 @@ fn compress(layer: &[u8]) -> Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::image::{Entry, Settings};
+    use crate::image::{Entry, ImageConfig};
 
     #[test]
     fn the_index_leads_to_the_image_of_each_processor() {
-        let settings = Settings {
+        let settings = ImageConfig {
             entrypoint: "/a",
             command: &[],
             starts_as_root: false,

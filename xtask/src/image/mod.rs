@@ -15,7 +15,7 @@ use local_cluster::project::Project;
 use local_cluster::sha256;
 
 pub(crate) use archive::Archive;
-use archive::{Entry, Settings};
+use archive::{Entry, ImageConfig};
 pub(crate) use platform::Platform;
 
 use crate::cargo;
@@ -26,7 +26,7 @@ const SERVER_BYTES_MAX: u64 = 24_000_000;
 
 /// The server starts as root, because Compose files for the official image mount directories that belong to root.
 /// It changes their owner and continues as the image's user.
-const SERVER: Settings = Settings {
+const SERVER: ImageConfig = ImageConfig {
     entrypoint: "/zookeeper-server",
     command: &["container"],
     starts_as_root: true,
@@ -37,7 +37,7 @@ const SERVER: Settings = Settings {
     ),
 };
 
-const OPERATOR: Settings = Settings {
+const OPERATOR: ImageConfig = ImageConfig {
     entrypoint: "/zookeeper-operator",
     command: &["run"],
     starts_as_root: false,

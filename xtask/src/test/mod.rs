@@ -14,7 +14,7 @@ use local_cluster::Cluster;
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
-use crate::DEFAULT_INSTANCE;
+use crate::names::DEFAULT_INSTANCE;
 use report::{Outcome, Verdict};
 use stages::Session;
 

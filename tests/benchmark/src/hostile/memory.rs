@@ -4,9 +4,8 @@ use super::Connections;
 use super::requests::CHILDREN;
 use super::trial::Trial;
 use crate::client::{LONG_TIMEOUT, ReconnectingClient, open_session};
-use harness::Outcome;
 use harness::wire::{Encoder, create_mode, op};
-use histories::client::request;
+use harness::{Outcome, request};
 use std::io::Write;
 use std::time::Duration;
 

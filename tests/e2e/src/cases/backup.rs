@@ -1,12 +1,13 @@
 //! An ensemble archives to a real S3 server while things fail. Then a script deletes all nodes, and the state before
 //! that is restored: as a new ensemble, and as a subtree of the old one.
 
-use crate::ensemble::{Ensemble, Member, READY_TIMEOUT, member_report};
+use crate::ensemble::{Ensemble, MemberPod, READY_TIMEOUT, member_report};
 use crate::kube::{Background, Kube, condition, manifest, run_command, selector};
 use crate::processes::{server_pid, signal};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
-use crate::{Outcome, diagnosis, operator};
+use crate::{diagnosis, operator};
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;
@@ -141,7 +142,7 @@ fn wait_for_archiving(kube: &Kube, reason: &str, text: &str) -> Outcome {
     })
 }
 
-fn archiver<'a>(kube: &Kube, ensemble: &'a Ensemble) -> Outcome<&'a Member> {
+fn archiver<'a>(kube: &Kube, ensemble: &'a Ensemble) -> Outcome<&'a MemberPod> {
     let backup = &kube.get(&["zk", NAME])?["status"]["backup"];
     let pod = backup["member"].as_str();
     ensemble.member(pod.ok_or_else(|| format!("no member archives: {backup}"))?)

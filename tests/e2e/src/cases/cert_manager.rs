@@ -1,10 +1,10 @@
 //! cert-manager issues the certificate that clients see.
 
-use crate::Outcome;
 use crate::ensemble::{Ensemble, member_report};
 use crate::kube::{Background, degraded, manifest, run_command};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};

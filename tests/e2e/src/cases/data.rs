@@ -1,9 +1,9 @@
 //! Writes with kazoo, and compares the data of all members.
 
-use crate::Outcome;
 use crate::suite::Suite;
 use crate::wait::ensure;
 use crate::writer::verify;
+use harness::Outcome;
 use std::fs::OpenOptions;
 use std::io::Write;
 

@@ -1,11 +1,11 @@
 //! Deletes pods while a client writes.
 
-use crate::Outcome;
 use crate::ensemble::{self, Ensemble, NAME};
 use crate::operator;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::{Writer, now};
+use harness::Outcome;
 use std::time::{Duration, Instant};
 
 /// The longest time without an acknowledged write while two of three members are deleted, in seconds.

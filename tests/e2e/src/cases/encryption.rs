@@ -1,13 +1,13 @@
 //! Captures what a written value looks like on the network, and connects to members without TLS.
 
-use crate::Outcome;
-use crate::ensemble::{Ensemble, Member, NAME, member_report};
+use crate::ensemble::{Ensemble, MemberPod, NAME, member_report};
 use crate::environment::{Environment, NODES};
 use crate::kube::run_command;
 use crate::network::{connect, exchange, exchange_in_pod, get, in_cluster_network};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::Writer;
+use harness::Outcome;
 use serde_json::json;
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -118,7 +118,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
 
 /// Members refuse clients without TLS, except in their own pods, until plaintext is allowed again.
 fn deny_plaintext(suite: &Suite) -> Outcome {
-    let answer = |member: &Member| {
+    let answer = |member: &MemberPod| {
         let address = format!("{}:2181", member.address);
         // A refused connection may be reset.
         exchange(&suite.environment, &address, b"srvr").unwrap_or_default()
@@ -140,7 +140,7 @@ fn deny_plaintext(suite: &Suite) -> Outcome {
 
 /// Replaces both authorities and all certificates while clients write with TLS.
 fn replace_certificates(suite: &mut Suite, before: &Ensemble) -> Outcome {
-    let certificates = |member: &Member| {
+    let certificates = |member: &MemberPod| {
         let report = member_report(&member.uid)?;
         Ok::<_, String>(report["certificates"].clone())
     };

@@ -1,9 +1,10 @@
 //! Sends invalid data to every port of every member.
 
-use crate::Outcome;
 use crate::network::{connect, in_cluster_network};
 use crate::suite::Suite;
 use crate::wait::ensure;
+use harness::Outcome;
+use harness::random::Rng;
 use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::time::Duration;
@@ -56,18 +57,7 @@ fn send_garbage(address: &str) -> Outcome<usize> {
 }
 
 fn garbage() -> Vec<Vec<u8>> {
-    // Pseudorandom numbers by xorshift.
-    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let mut random = |length: usize| -> Vec<u8> {
-        (0..length)
-            .map(|_| {
-                state ^= state << 13;
-                state ^= state >> 7;
-                state ^= state << 17;
-                state.to_be_bytes()[3]
-            })
-            .collect()
-    };
+    let mut random = Rng::with_seed(1);
     let frame = |length: i32, body: &[u8]| [length.to_be_bytes().as_slice(), body].concat();
     let mut messages = vec![
         frame(-1, &[]),
@@ -85,6 +75,8 @@ fn garbage() -> Vec<Vec<u8>> {
         // The id of a server that is no member.
         [99_i64.to_be_bytes().as_slice(), &frame(40, &[0x55; 40])].concat(),
     ];
-    messages.extend([1, 7, 64, 4096, 65_536].map(&mut random));
+    messages.extend(
+        [1, 7, 64, 4096, 65_536].map(|length| (0..length).map(|_| random.u8(..)).collect()),
+    );
     messages
 }

@@ -1,11 +1,11 @@
 //! Reconciliations of an unchanged ensemble write nothing.
 
-use crate::Outcome;
 use crate::ensemble::NAME;
 use crate::objects;
 use crate::operator;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use std::time::Duration;
 
 /// The operator reconciles every 30 s, so this contains at least two reconciliations.

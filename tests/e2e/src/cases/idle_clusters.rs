@@ -1,6 +1,5 @@
 //! Measures an operator with a thousand idle clusters.
 
-use crate::Outcome;
 use crate::environment::Environment;
 use crate::kube::{is_true, manifest, run_command};
 use crate::network::get;
@@ -8,6 +7,7 @@ use crate::operator;
 use crate::processes;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::json;
 use std::fs;
 use std::process::{Child, Command, Stdio};

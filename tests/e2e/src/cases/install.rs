@@ -1,10 +1,11 @@
 //! Follows the README from a cluster without the operator to a Ready ensemble.
 
-use crate::Outcome;
 use crate::ensemble::NAME;
+use crate::kube::OPERATOR_NAMESPACE;
 use crate::operator;
 use crate::suite::Suite;
 use crate::wait::{adjust_for_load, ensure, wait_until};
+use harness::Outcome;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -57,7 +58,7 @@ fn uninstall_earlier_release(suite: &Suite) -> Outcome {
     }
     // The uninstalled operator lost its rights before it could release the Lease.
     let lease = ["delete", "lease", operator::RELEASE, "--ignore-not-found"];
-    let namespace = ["--namespace", operator::NAMESPACE];
+    let namespace = ["--namespace", OPERATOR_NAMESPACE];
     kube.run(&[lease.as_slice(), &namespace].concat())?;
     kube.run(&["delete", "crd", CRD, "--ignore-not-found", "--timeout=60s"]).map(drop)
 }

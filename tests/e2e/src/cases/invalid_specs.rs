@@ -1,10 +1,10 @@
 //! The API server rejects invalid resources with a message that says what to change.
 
-use crate::Outcome;
 use crate::ensemble::NAME;
 use crate::kube::{Kube, degraded, manifest};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::time::Duration;
 

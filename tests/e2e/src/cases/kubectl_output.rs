@@ -1,9 +1,9 @@
 //! What kubectl shows about the resource and its fields.
 
-use crate::Outcome;
 use crate::ensemble::NAME;
 use crate::suite::Suite;
 use crate::wait::ensure;
+use harness::Outcome;
 use serde_json::Value;
 
 pub(super) fn run(suite: &mut Suite) -> Outcome {

@@ -25,26 +25,8 @@ mod sharing;
 mod upgrade;
 mod users;
 
-pub(crate) use users::ChangedPassword;
-
-use crate::Outcome;
-use crate::schedule::Lane::{self, First, Second};
-use crate::suite::Suite;
-use Case::{Alone, InLane, WithBoth};
-
-/// A case that uses one ensemble.
-pub(crate) type Run = fn(&mut Suite) -> Outcome;
-
-/// A case and when it may run. It creates what it needs, and leaves Ready ensembles of three members.
-#[derive(Clone, Copy)]
-pub(crate) enum Case {
-    /// Uses the first ensemble, while no other case runs.
-    Alone(Run),
-    /// Uses one ensemble, while cases of the other lane may run.
-    InLane(Lane, Run),
-    /// Uses both ensembles. The second one may end with more members.
-    WithBoth(fn(&mut Suite, &mut Suite) -> Outcome),
-}
+use crate::schedule::Case::{self, Alone, InLane, WithBoth};
+use crate::schedule::Lane::{First, Second};
 
 /// The main cases by name. With `E2E_SHORT`, no others run.
 pub(crate) const MAIN: &[(&str, Case)] = &[

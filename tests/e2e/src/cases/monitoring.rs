@@ -2,13 +2,13 @@
 //!
 //! The Prometheus Operator does not run here. This case turns the chart's monitors into scrape jobs in its place.
 
-use crate::Outcome;
 use crate::ensemble::NAME;
-use crate::kube::{Background, Kube};
+use crate::kube::{Background, Kube, OPERATOR_NAMESPACE};
 use crate::network::get;
 use crate::operator;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::fs;
 use std::time::Duration;
@@ -83,7 +83,7 @@ fn start_prometheus(suite: &Suite, chart: &Value) -> Outcome<Background> {
     let selector: Vec<_> = fields(&service["spec"]["selector"])
         .map(|(key, value)| format!("{key}={}", text(value)))
         .collect();
-    let kube = Kube::new(&suite.environment, operator::NAMESPACE);
+    let kube = Kube::new(&suite.environment, OPERATOR_NAMESPACE);
     let operator = scrape_job(&kube, &selector.join(","), &port["targetPort"], endpoint)?;
 
     let config =

@@ -1,6 +1,5 @@
 //! Kills the operator at each of its writes, while it creates, changes and deletes an ensemble.
 
-use crate::Outcome;
 use crate::crash_proxy::{CrashPoint, CrashProxy, Phase};
 use crate::ensemble::{Ensemble, READY_TIMEOUT, member_report};
 use crate::environment::Environment;
@@ -10,6 +9,7 @@ use crate::processes;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::now;
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,11 +1,11 @@
 //! The optional parts of a spec, tested with a small ensemble.
 
-use crate::Outcome;
 use crate::ensemble::ensure_ready;
 use crate::kube::{Kube, degraded, manifest};
 use crate::network::exchange;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::time::Duration;
 

@@ -1,12 +1,12 @@
 //! Two of three disks are lost. The operator reports the loss and recovers the quorum only with
 //! consent.
 
-use crate::Outcome;
 use crate::ensemble::{NAME, READY_TIMEOUT};
 use crate::kube::degraded;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::verify;
+use harness::Outcome;
 
 const CONSENT: &str = "zookeeper.ensemble.dev/recover-quorum";
 

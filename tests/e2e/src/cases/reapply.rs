@@ -1,11 +1,11 @@
 //! Does what GitOps tools do repeatedly: applies the same manifest, and looks for differences.
 
-use crate::Outcome;
 use crate::ensemble::NAME;
 use crate::objects;
 use crate::operator;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use std::time::Duration;
 
 pub(super) fn run(suite: &mut Suite) -> Outcome {

@@ -1,11 +1,11 @@
 //! Members run without the operator, and a new installation does not restart them.
 
-use crate::Outcome;
 use crate::ensemble::{self, NAME};
 use crate::operator;
 use crate::suite::Suite;
 use crate::wait::ensure;
 use crate::writer::now;
+use harness::Outcome;
 use std::time::Duration;
 
 pub(super) fn run(suite: &mut Suite) -> Outcome {

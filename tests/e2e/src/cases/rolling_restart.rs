@@ -1,11 +1,11 @@
 //! A changed configuration restarts the members one at a time, while a client writes.
 
-use crate::Outcome;
 use crate::ensemble::{self, Ensemble, NAME};
 use crate::network::get_admin_page;
 use crate::suite::Suite;
 use crate::wait::{adjust_for_load, ensure};
 use crate::writer::now;
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::time::Instant;
 

@@ -1,11 +1,11 @@
 //! Changes the number of members while a client writes, and kills the operator meanwhile.
 
-use crate::Outcome;
 use crate::ensemble::{self, Ensemble, NAME, READY_TIMEOUT};
 use crate::operator;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::now;
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Instant;

@@ -1,11 +1,11 @@
 //! Kills all servers at the same time, several times, while a client writes.
 
-use crate::Outcome;
 use crate::ensemble::{Ensemble, NAME, READY_TIMEOUT};
 use crate::processes;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::{Writer, now};
+use harness::Outcome;
 use std::time::Instant;
 
 const ROUNDS: u32 = 10;

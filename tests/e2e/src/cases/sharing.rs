@@ -1,11 +1,11 @@
 //! ZooKeeperUsers: namespaces that share an ensemble.
 
 use super::users::connect;
-use crate::Outcome;
 use crate::ensemble::READY_TIMEOUT;
 use crate::kube::{Kube, condition, manifest};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::json;
 use std::time::Duration;
 

@@ -3,11 +3,10 @@
 //! There are two cases, because a new password takes effect slowly: the operator reads Secrets every
 //! 30 s, and the kubelet updates the members' files later. Other cases run in between.
 
-use crate::Outcome;
-use crate::ensemble::Member;
 use crate::kube::{manifest, run_command};
-use crate::suite::Suite;
+use crate::suite::{ChangedPassword, Suite};
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -17,14 +16,6 @@ const OLD_PASSWORD: &str = r"first = #\secret";
 const NEW_PASSWORD: &str = "second:secret";
 /// How long a new password may take to reach the members of a busy machine.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(180);
-
-/// The ensemble whose user got a new password.
-#[derive(Clone, Debug)]
-pub(crate) struct ChangedPassword {
-    since: Instant,
-    member: Member,
-    service: String,
-}
 
 fn set_password(suite: &Suite, password: &str) -> Outcome {
     suite.kube.apply(&json!({

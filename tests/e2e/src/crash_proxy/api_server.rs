@@ -1,9 +1,9 @@
 //! The API server, reached through `kubectl proxy`, which handles TLS and authentication.
 
 use super::Result;
-use crate::Outcome;
 use crate::environment::Environment;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use http::{HeaderValue, Request, Response, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};

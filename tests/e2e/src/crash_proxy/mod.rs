@@ -10,13 +10,13 @@ mod api_server;
 mod operators;
 mod write;
 
-use crate::Outcome;
 use crate::environment::Environment;
-use crate::kube::is_true;
+use crate::kube::{OPERATOR_NAMESPACE, is_true};
 use crate::network::in_cluster_network;
 use crate::operator;
 use crate::wait::ensure;
 use api_server::ApiServer;
+use harness::Outcome;
 use http::{HeaderValue, Request, Response, header};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
@@ -99,7 +99,7 @@ impl CrashProxy {
                 .map_err(|error| format!("listen in the cluster's network: {error}"))
         })?;
         let address = listener.local_addr().map_err(|error| describe(&error))?;
-        let user = format!("system:serviceaccount:{}:{}", operator::NAMESPACE, operator::RELEASE);
+        let user = format!("system:serviceaccount:{}:{}", OPERATOR_NAMESPACE, operator::RELEASE);
         let operators = Operators::new(environment, namespace, program, directory, address)?;
         let shared = Arc::new(Shared {
             api_server,

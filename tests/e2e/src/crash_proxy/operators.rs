@@ -1,10 +1,10 @@
 //! The operator processes, one after the other.
 
-use crate::Outcome;
 use crate::environment::Environment;
-use crate::operator;
+use crate::kube::OPERATOR_NAMESPACE;
 use crate::processes;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
 use std::net::SocketAddr;
@@ -49,7 +49,7 @@ impl Operators {
             variables: vec![
                 ("KUBECONFIG", kubeconfig.to_string_lossy().into_owned()),
                 ("WATCH_NAMESPACE", namespace.to_owned()),
-                ("POD_NAMESPACE", operator::NAMESPACE.to_owned()),
+                ("POD_NAMESPACE", OPERATOR_NAMESPACE.to_owned()),
                 ("POD_NAME", "operator-crashes".to_owned()),
                 ("DEFAULT_SERVER_IMAGE", environment.image.clone()),
                 ("LISTEN", "127.0.0.1:0".to_owned()),

@@ -3,11 +3,10 @@
 
 use super::order::check_read;
 use super::writes::Writes;
-use crate::client::connect;
 use crate::codec::ephemeral_path;
 use crate::history::{History, Nanos, OpResult, Register, Request, Response, SessionState};
 use harness::wire::{Decoder, Encoder, Stat, code, op};
-use harness::{Connect, Outcome};
+use harness::{Client, Connect, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -30,7 +29,7 @@ pub type Tree = BTreeMap<String, Node>;
 
 /// Reads a member's tree after a sync.
 fn read_tree(member: SocketAddr) -> io::Result<Tree> {
-    let mut client = connect(member, &Connect::default(), Duration::from_secs(10))?;
+    let mut client = Client::connect_timeout(member, &Connect::default(), Duration::from_secs(10))?;
     let synced = client.ask(op::SYNC, &Encoder::default().string("/").0)?;
     if synced.error != code::OK {
         return Err(io::Error::other(format!("sync: error {}", synced.error)));

@@ -2,7 +2,7 @@
 
 use super::Shared;
 use crate::history::{ANY_VERSION, MicroOp, Register, Request};
-use crate::random::Random;
+use harness::random::{Rng, RngExt as _};
 use std::collections::HashMap;
 
 /// The registers of each group; `checker` expects two.
@@ -59,8 +59,8 @@ impl Generator {
         ((self.client as u64 + 1) << 32) | self.last_number
     }
 
-    pub(super) fn next(&mut self, random: &mut Random, shared: &Shared) -> Action {
-        let roll = random.between(0, 999);
+    pub(super) fn next(&mut self, random: &mut Rng, shared: &Shared) -> Action {
+        let roll = random.u64(0..=999);
         match roll {
             0..10 => return Action::Reconnect,
             10..14 => return Action::CloseSession,
@@ -106,7 +106,7 @@ impl Generator {
         })
     }
 
-    fn change(&mut self, random: &mut Random, register: Register) -> MicroOp {
+    fn change(&mut self, random: &mut Rng, register: Register) -> MicroOp {
         let node = register.node;
         let Some(version) = self.version(register) else {
             let value = self.unique_value();
@@ -120,7 +120,7 @@ impl Generator {
         MicroOp::Set { node, value, version }
     }
 
-    fn multi(&mut self, random: &mut Random, group: u64) -> Vec<MicroOp> {
+    fn multi(&mut self, random: &mut Rng, group: u64) -> Vec<MicroOp> {
         let mut ops = Vec::new();
         for node in NODES {
             let register = Register { group, node };
@@ -138,7 +138,7 @@ impl Generator {
 }
 
 /// Reads one register or the whole group.
-fn reads(random: &mut Random, node: u8) -> Vec<MicroOp> {
+fn reads(random: &mut Rng, node: u8) -> Vec<MicroOp> {
     if random.chance(50) {
         NODES.map(|node| MicroOp::Get { node }).to_vec()
     } else {

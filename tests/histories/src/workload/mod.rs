@@ -4,7 +4,7 @@ mod generator;
 mod worker;
 
 use crate::history::{ClientHistory, History, Nanos, nanos, unix_ms};
-use crate::random::Random;
+use harness::random::Rng;
 use harness::{Outcome, PATIENCE, wait_for};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -49,15 +49,15 @@ impl Shared {
     }
 
     /// Picks a member; returns its index and its present address.
-    fn pick_member(&self, random: &mut Random) -> (usize, SocketAddr) {
+    fn pick_member(&self, random: &mut Rng) -> (usize, SocketAddr) {
         let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
-        let index = random.below(members.len());
+        let index = random.usize(..members.len());
         (index, members[index])
     }
 
     /// Picks a group of registers.
-    fn pick_group(&self, random: &mut Random) -> u64 {
-        let slot = random.below(GROUPS);
+    fn pick_group(&self, random: &mut Rng) -> u64 {
+        let slot = random.usize(..GROUPS);
         let uses = self.group_uses[slot].fetch_add(1, Ordering::Relaxed);
         slot as u64 + GROUPS as u64 * (uses / OPERATIONS_PER_GROUP)
     }

@@ -2,16 +2,15 @@
 
 use super::generator::{Action, Generator};
 use super::{ENDED, RUNNING, Shared};
-use crate::client::{connect, new_session, request};
 use crate::codec::{Context, decode, encode, fence_path};
 use crate::ensemble::SESSION_TIMEOUT;
 use crate::history::{
     ClientHistory, Completion, Event, MicroOp, Nanos, OpResult, Operation, Register, Request,
     Response, SessionState,
 };
-use crate::random::Random;
+use harness::random::{self, Rng};
 use harness::wire::{Decoder, code, create_mode, op, xid};
-use harness::{Client, Connect, Outcome, PATIENCE, Reply, Session, wait_for};
+use harness::{Client, Connect, Outcome, PATIENCE, Reply, Session, request, wait_for};
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -27,7 +26,7 @@ const OVERSLEEP: Duration = Duration::from_millis(4_200);
 pub(super) struct Worker {
     shared: Arc<Shared>,
     client: usize,
-    random: Random,
+    random: Rng,
     generator: Generator,
     history: ClientHistory,
     session: Option<Session>,
@@ -49,7 +48,7 @@ impl Worker {
         Worker {
             shared,
             client,
-            random: Random::new(seed, 1_000 + client as u64),
+            random: random::for_part(seed, 1_000 + client as u64),
             generator: Generator::new(client),
             history: ClientHistory::default(),
             session: None,
@@ -82,7 +81,7 @@ impl Worker {
                 Action::AbandonSession => self.end_session(SessionState::Abandoned),
                 Action::Oversleep => self.oversleep(),
             }
-            sleep(Duration::from_micros(self.random.between(0, 5_000)));
+            sleep(Duration::from_micros(self.random.u64(0..=5_000)));
         }
         self.stay_idle();
         self.history
@@ -121,16 +120,16 @@ impl Worker {
         }
         let (member, address) = self.shared.pick_member(&mut self.random);
         self.member = member;
-        let limit = Duration::from_millis(self.random.between(300, 1_500));
+        let limit = Duration::from_millis(self.random.u64(300..=1_500));
         let request = Connect {
             last_zxid: self.last_zxid,
             ..match &self.session {
                 Some(session) => Connect::resume(session),
-                None => new_session(SESSION_TIMEOUT),
+                None => Connect::new_session(SESSION_TIMEOUT),
             }
         };
         let sent_at = self.shared.now();
-        match connect(address, &request, limit) {
+        match Client::connect_timeout(address, &request, limit) {
             Ok(connection) if connection.session.id == 0 => self.end_session(SessionState::Expired),
             Ok(connection) => {
                 self.history.connections += 1;
@@ -145,7 +144,7 @@ impl Worker {
                 self.record_renewal(sent_at);
                 self.invoke_first_requests(is_new);
             }
-            Err(_) => sleep(Duration::from_millis(self.random.between(10, 80))),
+            Err(_) => sleep(Duration::from_millis(self.random.u64(10..=80))),
         }
         self.connection.is_some()
     }
@@ -288,7 +287,7 @@ impl Worker {
         frames: &[u8],
         pending: &[(i32, usize)],
     ) -> io::Result<()> {
-        let limit = Duration::from_millis(self.random.between(400, 2_500));
+        let limit = Duration::from_millis(self.random.u64(400..=2_500));
         connection.stream.set_read_timeout(Some(limit))?;
         connection.stream.write_all(frames)?;
         for (xid, index) in pending {
@@ -404,7 +403,7 @@ pub(super) fn create_parents(members: &[SocketAddr], clients: usize) -> Outcome 
 }
 
 fn create_all(member: SocketAddr, paths: &[String]) -> io::Result<()> {
-    let mut client = connect(member, &Connect::default(), Duration::from_secs(5))?;
+    let mut client = Client::connect_timeout(member, &Connect::default(), Duration::from_secs(5))?;
     for path in paths {
         let error = client.create(path, b"", create_mode::PERSISTENT)?;
         if !matches!(error, code::OK | code::NODE_EXISTS) {

@@ -1,14 +1,13 @@
 //! Without faults, each session expires soon after its timeout has passed since the last packet
 //! that a server responded to.
 
+use harness::random::Rng;
 use harness::wire::{op, xid};
-use harness::{Client, Outcome, PATIENCE, wait_for};
+use harness::{Client, Connect, Outcome, PATIENCE, wait_for};
 use histories::checks::expiry::{check, read_expiries};
-use histories::client::{connect, new_session};
 use histories::ensemble::Ensemble;
 use histories::environment::Environment;
 use histories::history::{ClientHistory, History, nanos, unix_ms};
-use histories::random::Random;
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -29,7 +28,7 @@ struct IdleClient {
 /// Clients at all members ping in a random order, and stop one after the other.
 pub(crate) fn run(environment: &Environment) -> Outcome<String> {
     let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
-    let mut random = Random::new(5, 0);
+    let mut random = Rng::with_seed(5);
     let mut history = History { clients: vec![ClientHistory::default()], started_ms: unix_ms() };
     let started = Instant::now();
     let renewed_at = &mut history.clients[0].renewed_at;
@@ -39,20 +38,20 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
     for number in 0..SESSIONS {
         let sent_at = started.elapsed();
         let address = ensemble.members[number % 3].client;
-        let connection = connect(address, &new_session(TIMEOUT), PATIENCE)
+        let connection = Client::connect_timeout(address, &Connect::new_session(TIMEOUT), PATIENCE)
             .map_err(|error| format!("can't open a session: {error}"))?;
         slowest_response = slowest_response.max(started.elapsed().saturating_sub(sent_at));
         renewed_at.insert(connection.session.id, nanos(sent_at));
         clients.push(IdleClient {
             connection,
-            last_ping_at: LENGTH.mul_f64(random.between(0, 1000) as f64 / 1000.0),
+            last_ping_at: LENGTH.mul_f64(random.u64(0..=1000) as f64 / 1000.0),
             disconnects: !number.is_multiple_of(4),
         });
     }
     let opened = started.elapsed();
     let mut silent = Vec::new();
     while !clients.is_empty() {
-        let index = random.below(clients.len());
+        let index = random.usize(..clients.len());
         let client = &mut clients[index];
         let session = client.connection.session.id;
         let sent_at = started.elapsed();

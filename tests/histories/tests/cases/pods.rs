@@ -1,6 +1,7 @@
 //! Members as Kubernetes runs them: with the operator's zoo.cfg, in networks that have only IPv6
 //! addresses, and with the ids that OpenShift assigns.
 
+use harness::http::Request;
 use harness::pki::Authority;
 use harness::wire::{code, create_mode, op};
 use harness::{
@@ -10,8 +11,8 @@ use histories::environment::Environment;
 use histories::network::Network;
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
-use std::io::{self, Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpStream};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::Path;
 use std::process::Command;
@@ -39,6 +40,7 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
         let client = SocketAddr::from((network.ipv6_address(index), 2181));
         let program = environment.programs.by_letter('S')?;
         let mut member = Server::new(index + 1, program, home, client);
+        member.admin_port = 8080;
         member.wrapper = wrapper(&network, index, &member.dir);
         members.push(member);
     }
@@ -64,8 +66,7 @@ fn start(environment: &Environment, members: &mut [Server]) -> Outcome {
     }
     for member in members {
         wait_for("a member to be ready", PATIENCE, || {
-            let page = get(member.client.ip(), 8080, "/ready").ok()?;
-            page.starts_with("HTTP/1.1 200").then_some(())
+            member.admin_request("GET", "/ready").fetch().ok()
         })?;
     }
     Ok(())
@@ -85,7 +86,7 @@ fn use_ensemble(environment: &Environment, members: &[Server]) -> Outcome {
         let reply = client.ask(op::GET_DATA, &without_watch).context("read /a")?;
         let data = Decoder(&reply.body).buffer().map(<[u8]>::to_vec);
         assert_eq!(data.context("decode /a")?, b"value");
-        let metrics = get(member.client.ip(), 7000, "/metrics").context("read the metrics")?;
+        let metrics = Request::new((member.client.ip(), 7000).into(), "GET", "/metrics").fetch()?;
         assert!(metrics.contains("znode_count"), "{metrics}");
     }
     // The preStop hook of a follower. The leader checks that the request has the member's address.
@@ -181,14 +182,4 @@ fn run_command(
         return Err(format!("{command} of {member}: {}: {error}", output.status));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-}
-
-/// The response to an HTTP request, with its headers.
-fn get(ip: IpAddr, port: u16, path: &str) -> io::Result<String> {
-    let mut stream = TcpStream::connect((ip, port))?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: pod\r\nConnection: close\r\n\r\n")?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    Ok(response)
 }

@@ -3,7 +3,6 @@
 use super::run::Run;
 use harness::wire::{Decoder, Encoder, code, create_mode, op};
 use harness::{Client, Connect, Outcome, Session};
-use histories::client::{connect, new_session};
 use histories::ensemble::{Ensemble, SESSION_TIMEOUT, SYNC_LIMIT, TICK};
 use histories::environment::Environment;
 use histories::network::Partition;
@@ -138,7 +137,8 @@ pub(crate) fn paused_leader(environment: &Environment) -> Outcome<String> {
     for session in sessions.iter().cycle() {
         attempts += 1;
         let request = Connect::resume(session);
-        let client = connect(ensemble.members[old].client, &request, RESPONSE_LIMIT);
+        let client =
+            Client::connect_timeout(ensemble.members[old].client, &request, RESPONSE_LIMIT);
         refused += usize::from(client.is_ok_and(|client| client.session.id == 0));
         if resumed.elapsed() >= SYNC_LIMIT {
             break;
@@ -157,8 +157,8 @@ pub(crate) fn paused_leader(environment: &Environment) -> Outcome<String> {
 
 /// Opens a session or resumes one.
 fn open(member: SocketAddr, session: Option<&Session>) -> io::Result<Client> {
-    let request = session.map_or_else(|| new_session(SESSION_TIMEOUT), Connect::resume);
-    let client = connect(member, &request, RESPONSE_LIMIT)?;
+    let request = session.map_or_else(|| Connect::new_session(SESSION_TIMEOUT), Connect::resume);
+    let client = Client::connect_timeout(member, &request, RESPONSE_LIMIT)?;
     if client.session.id == 0 {
         return Err(io::Error::other("the server refused the session"));
     }

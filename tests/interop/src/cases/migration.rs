@@ -1,11 +1,10 @@
 //! An ensemble is migrated from Java to this project's server and back, one server at a time on the
 //! same disks, under load.
 
-use super::Case;
+use super::{Case, swap_program};
 use crate::client::{connect, open};
 use crate::connection;
 use crate::load::{LongSession, Writers};
-use crate::swap_program;
 use crate::tree::{SECRET_NODE, assert_equal_digests, assert_equal_trees};
 use crate::workload::write_through;
 use harness::wire::password;

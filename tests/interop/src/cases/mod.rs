@@ -12,7 +12,7 @@ mod reconfiguration;
 mod tls;
 mod weighted_quorums;
 
-use harness::{Ensemble, Outcome};
+use harness::{Ensemble, Outcome, Programs, Server};
 use tokio::runtime::Runtime;
 
 /// A test case.
@@ -65,4 +65,11 @@ pub(crate) fn all() -> Vec<Case> {
     .into_iter()
     .flatten()
     .collect()
+}
+
+/// Makes a stopped server continue with the other program on the same files.
+fn swap_program(server: &mut Server) -> Outcome {
+    let letter = if server.is_java() { 'S' } else { 'J' };
+    server.program = Programs::from_env()?.by_letter(letter)?;
+    Ok(())
 }

@@ -1,10 +1,9 @@
 //! Ensembles change their members under load, then each server continues on the other program's
 //! configuration files.
 
-use super::Case;
+use super::{Case, swap_program};
 use crate::client::connect;
 use crate::load::Writers;
-use crate::swap_program;
 use crate::tree::assert_equal_trees;
 use harness::{Context, Ensemble, Outcome, PATIENCE, Server, wait_until};
 use std::fs;

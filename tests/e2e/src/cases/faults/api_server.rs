@@ -1,12 +1,12 @@
 //! The API server accepts connections, but does not answer.
 
 use super::{Changes, prepare};
-use crate::Outcome;
 use crate::ensemble::restart_events;
 use crate::operator;
 use crate::processes;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 

@@ -2,13 +2,13 @@
 //! server rejects. It must stop only one member.
 
 use super::{Changes, ChangingEnsemble, in_parallel, is_ready, prepare};
-use crate::Outcome;
-use crate::ensemble::{Member, NAME, READY_TIMEOUT};
-use crate::kube::{condition, degraded};
+use crate::ensemble::{MemberPod, NAME, READY_TIMEOUT};
+use crate::kube::{OPERATOR_NAMESPACE, condition, degraded};
 use crate::operator;
 use crate::registry::EmptyRegistry;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -113,12 +113,12 @@ fn ensure_one_stopped(ensemble: &ChangingEnsemble<'_>) -> Outcome {
 fn upgrade_to_missing_image(suites: [&Suite; 2]) -> Outcome {
     let members = || {
         let [first, second] = suites.map(|suite| suite.wait_until_ready(NAME));
-        Ok::<Vec<Member>, String>([first?.members, second?.members].concat())
+        Ok::<Vec<MemberPod>, String>([first?.members, second?.members].concat())
     };
     let before = members()?;
     let (kube, environment) = (&suites[0].kube, &suites[0].environment);
     let image = format!("defaultServerImage={:?}", EmptyRegistry::missing_image());
-    operator::install_with(kube, environment, operator::NAMESPACE, &[&image])?;
+    operator::install_with(kube, environment, OPERATOR_NAMESPACE, &[&image])?;
     let state = "the update of one ensemble fails and that of the other one waits";
     let outcome = wait_until(state, READY_TIMEOUT, || {
         let mut found = Vec::new();

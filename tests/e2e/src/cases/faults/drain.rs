@@ -2,12 +2,12 @@
 
 use super::nodes::move_operator;
 use super::{Changes, ChangingEnsemble, OLD_VOTERS, is_ready, prepare};
-use crate::Outcome;
 use crate::ensemble::{NAME, READY_TIMEOUT};
 use crate::environment::NODES;
 use crate::kube::Background;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::json;
 use std::collections::BTreeSet;
 

@@ -1,12 +1,12 @@
 //! The volume of a member becomes full: first during a rollout, then during a scale-up.
 
 use super::{ChangingEnsemble, NEW_VOTERS, OLD_VOTERS, is_ready};
-use crate::Outcome;
-use crate::ensemble::{Member, READY_TIMEOUT, warning_events};
+use crate::ensemble::{MemberPod, READY_TIMEOUT, warning_events};
 use crate::kube::{condition, degraded, is_true, manifest};
 use crate::small_volumes::{SIZE, SmallVolumes};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -79,7 +79,7 @@ fn run_with(suite: &Suite, volumes: &mut SmallVolumes) -> Outcome {
 
 /// Starts a rollout, and pauses it during the first restart. Otherwise it could end before the member
 /// needs more disk space. Returns that member once it serves again.
-fn start_and_pause(rollout: &ChangingEnsemble<'_>) -> Outcome<Member> {
+fn start_and_pause(rollout: &ChangingEnsemble<'_>) -> Outcome<MemberPod> {
     let kube = &rollout.suite.kube;
     kube.restart_members(NAME, "full-disk")?;
     let first = wait_until("the first pod is deleted", REPORT_TIMEOUT, || {
@@ -97,7 +97,7 @@ fn start_and_pause(rollout: &ChangingEnsemble<'_>) -> Outcome<Member> {
 }
 
 /// The rollout must wait for the member with the full disk, while writes continue.
-fn check_rollout(rollout: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome {
+fn check_rollout(rollout: &mut ChangingEnsemble<'_>, full: &MemberPod) -> Outcome {
     wait_until("the disk is full", REPORT_TIMEOUT, || {
         full_disk_message(&rollout.resource()?, full)
     })?;
@@ -119,7 +119,7 @@ fn check_rollout(rollout: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome {
     check_event(rollout, full)?;
     let pods = rollout.pods()?;
     let (_, remaining) = rollout.split_by_restart(&pods);
-    let remaining: Vec<Member> = remaining.into_iter().cloned().collect();
+    let remaining: Vec<MemberPod> = remaining.into_iter().cloned().collect();
     rollout.writer.wait_for_writes(200)?;
     rollout.ensure_not_restarted(&remaining.iter().collect::<Vec<_>>())?;
     check_deleted_pod(rollout, remaining.first().ok_or("no member is left")?)
@@ -127,7 +127,7 @@ fn check_rollout(rollout: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome {
 
 /// A disk can also become full just after the operator has deleted the next pod. That pod's member
 /// must keep the quorum, and the status must report it.
-fn check_deleted_pod(rollout: &mut ChangingEnsemble<'_>, member: &Member) -> Outcome {
+fn check_deleted_pod(rollout: &mut ChangingEnsemble<'_>, member: &MemberPod) -> Outcome {
     let kube = &rollout.suite.kube;
     kube.run(&["delete", "pod", &member.pod, "--wait=false"])?;
     wait_until("the quorum includes the deleted pod", REPORT_TIMEOUT, || {
@@ -142,7 +142,7 @@ fn check_deleted_pod(rollout: &mut ChangingEnsemble<'_>, member: &Member) -> Out
 }
 
 /// The scale-up must complete without the member with the full disk, while writes continue.
-fn check_scale_up(scale_up: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome {
+fn check_scale_up(scale_up: &mut ChangingEnsemble<'_>, full: &MemberPod) -> Outcome {
     let state = "the new members have their votes";
     wait_until(state, REPORT_TIMEOUT, || {
         let resource = scale_up.resource()?;
@@ -156,11 +156,11 @@ fn check_scale_up(scale_up: &mut ChangingEnsemble<'_>, full: &Member) -> Outcome
 }
 
 /// The message of `Degraded`. Fails unless it reports the full disk.
-fn full_disk_message(resource: &Value, full: &Member) -> Outcome<String> {
+fn full_disk_message(resource: &Value, full: &MemberPod) -> Outcome<String> {
     degraded(resource, "MemberFault", &[&full.pod, "the disk is full"])
 }
 
-fn check_event(ensemble: &ChangingEnsemble<'_>, full: &Member) -> Outcome {
+fn check_event(ensemble: &ChangingEnsemble<'_>, full: &MemberPod) -> Outcome {
     let resource = ensemble.resource()?;
     note!("  {}", full_disk_message(&resource, full)?);
     wait_until("an Event reports the full disk", REPORT_TIMEOUT, || {

@@ -6,12 +6,12 @@ pub(super) mod drain;
 pub(super) mod full_disk;
 pub(super) mod nodes;
 
-use crate::Outcome;
-use crate::ensemble::{self, Ensemble, Member, NAME, READY_TIMEOUT};
+use crate::ensemble::{self, Ensemble, MemberPod, NAME, READY_TIMEOUT};
 use crate::kube::{Kube, condition, is_true};
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::{Writer, now};
+use harness::Outcome;
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::thread;
@@ -84,7 +84,7 @@ impl<'a> ChangingEnsemble<'a> {
     }
 
     /// Splits the earlier members into those whose pods were deleted since, and the others.
-    fn split_by_restart(&self, pods: &[Value]) -> (Vec<&Member>, Vec<&Member>) {
+    fn split_by_restart(&self, pods: &[Value]) -> (Vec<&MemberPod>, Vec<&MemberPod>) {
         let members = self.before.members.iter();
         members.partition(|member| {
             !pods.iter().any(|pod| {
@@ -95,7 +95,7 @@ impl<'a> ChangingEnsemble<'a> {
     }
 
     /// Fails if the pod of any of these members was replaced.
-    fn ensure_not_restarted(&self, members: &[&Member]) -> Outcome {
+    fn ensure_not_restarted(&self, members: &[&MemberPod]) -> Outcome {
         let pods = self.pods()?;
         for member in members {
             let mut uids = pods.iter().map(|pod| &pod["metadata"]["uid"]);
@@ -109,7 +109,7 @@ impl<'a> ChangingEnsemble<'a> {
     fn rollout_progress(&self) -> Outcome<(Vec<String>, String)> {
         let (resource, pods) = (self.resource()?, self.pods()?);
         let (deleted, remaining) = self.split_by_restart(&pods);
-        let serves_again = |member: &&&Member| {
+        let serves_again = |member: &&&MemberPod| {
             pods.iter().any(|pod| {
                 pod["metadata"]["name"] == member.pod
                     && pod["metadata"]["uid"] != member.uid

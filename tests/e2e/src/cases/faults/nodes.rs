@@ -1,12 +1,12 @@
 //! A node loses its power, or its connection to the other nodes.
 
 use super::{Changes, ChangingEnsemble, OLD_VOTERS, in_parallel, prepare, scale_to_old_voters};
-use crate::Outcome;
 use crate::ensemble::{Ensemble, NAME, READY_TIMEOUT};
-use crate::kube::{Kube, condition, is_true};
+use crate::kube::{Kube, OPERATOR_NAMESPACE, condition, is_true};
 use crate::operator;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
+use harness::Outcome;
 use std::time::{Duration, Instant};
 
 /// The longest time without an acknowledged write, in seconds. Followers notice a missing leader only
@@ -121,7 +121,7 @@ pub(super) fn move_operator(kube: &Kube, node: &str) -> Outcome {
     let names: Vec<String> = names.map(str::to_owned).collect();
     kube.run(&["cordon", node])?;
     let moved = operator::delete_pods(kube, &names, &[])
-        .and_then(|()| operator::wait_for_rollout(kube, operator::NAMESPACE));
+        .and_then(|()| operator::wait_for_rollout(kube, OPERATOR_NAMESPACE));
     kube.run(&["uncordon", node])?;
     moved
 }
