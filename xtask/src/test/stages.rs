@@ -26,6 +26,8 @@ const HISTORIES: &str = "package(histories)";
 const CONFORMANCE: &str = "package(conformance)";
 /// Its cases share a cluster, so one process runs all of them.
 const E2E: &str = "package(e2e)";
+/// Its cases run Cargo, which must not inherit the variables that nextest sets.
+const APPLICATIONS: &str = "package(applications)";
 /// It reads files that the repository does not have.
 const BY_HAND: &str = "test(=java_tree::other_recordings_match_java_byte_for_byte)";
 
@@ -88,7 +90,8 @@ impl Session<'_> {
             Stage::Disks => run(self.ignored_tests(DISKS)?),
             Stage::Sessions => run(self.ignored_tests(SESSIONS)?),
             Stage::Interop => {
-                let others = [DISKS, SESSIONS, BACKUP, HISTORIES, CONFORMANCE, E2E, BY_HAND];
+                let others =
+                    [DISKS, SESSIONS, BACKUP, HISTORIES, CONFORMANCE, E2E, APPLICATIONS, BY_HAND];
                 run(self.java_tests(&format!("not ({})", others.join(" | ")))?)
             }
             Stage::Conformance => run(self.java_tests(CONFORMANCE)?),
@@ -256,21 +259,22 @@ impl Session<'_> {
             debian("cc", "gcc"),
             debian("/usr/include/zookeeper/zookeeper.h", "libzookeeper-mt-dev"),
         ])?;
-        let python = python::create_environment(self.project, self.progress)?;
+        // This installs Python's module venv, which the commands of the examples use.
+        python::create_environment(self.project, self.progress)?;
         let jars = java::curator_jars(self.project, self.progress)?;
         let target = pages::build_directory(self.project);
         let mut examples = self.cargo(&["build", "--package", "examples", "--locked"]);
         command::run_logged(examples.env("CARGO_TARGET_DIR", &target), log)?;
         let commands = pages::commands(self.project, pages::EXAMPLES)?;
-        let mut programs = Command::new(python);
-        programs
-            .arg(self.project.root.join("tests/applications/run.py"))
-            .arg("--jars")
-            .arg(jars)
-            .arg(self.built("zookeeper-server"))
+        let mut tests = Command::new(nextest::program(self.project, "applications::applications")?);
+        self.configure(&mut tests);
+        tests
+            .args(["--ignored", "--skip=by_hand::"])
+            .current_dir(self.project.root.join("tests/applications"))
+            .env("APPLICATION_JARS", jars)
             .env("EXAMPLE_COMMANDS", commands.join("\n"))
             .env("CARGO_TARGET_DIR", target);
-        command::run_logged(&mut programs, log)
+        command::run_logged(&mut tests, log)
     }
 
     /// Runs a command `up` for a new cluster, and checks the ensemble as the README does.

@@ -1,0 +1,93 @@
+//! Applications of ZooKeeper against an ensemble of three, whose leader is killed in the meantime.
+//!
+//! `ZOOKEEPER_SERVER` names this project's binary, `APPLICATION_JARS` the directory with the jars of a
+//! `pom.xml`, and `EXAMPLE_COMMANDS` has the book's commands for `examples/`. The cases `by_hand::*`
+//! need the jars of their own POMs. Paths in this package are relative to its directory.
+
+mod examples;
+mod process;
+
+use harness::{Context, Ensemble, Outcome, Programs, suite};
+use libtest_mimic::{Arguments, Trial};
+use process::{Process, replace_leader, run_to_end};
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Command, ExitCode, Stdio};
+use std::{env, fs};
+
+const CONFIG: &str = "tickTime=1000\ninitLimit=10\nsyncLimit=5\nadmin.enableServer=false\nextendedTypesEnabled=true\n";
+/// Hadoop uses reflection on these packages.
+const OPEN_PACKAGES: [&str; 4] = ["java.lang", "java.lang.reflect", "java.nio", "sun.nio.ch"];
+
+type Case = fn(&mut Ensemble) -> Outcome;
+
+const CASES: [(&str, Case); 7] = [
+    ("recipes", |ensemble| run_java(ensemble, "Recipes")),
+    ("c_client", run_c_client),
+    ("examples", examples::run),
+    ("by_hand::kafka", |ensemble| run_java(ensemble, "Kafka")),
+    ("by_hand::bookkeeper", |ensemble| run_java(ensemble, "BookKeeper")),
+    ("by_hand::solr", |ensemble| run_java(ensemble, "Solr")),
+    ("by_hand::hbase", |ensemble| run_java(ensemble, "HBase")),
+];
+
+fn main() -> ExitCode {
+    let mut arguments = Arguments::from_args();
+    // Two ensembles at a time would disturb each other's timing.
+    arguments.test_threads = Some(1);
+    let trials = CASES.map(|(name, case)| Trial::test(name, move || Ok(run_case(case)?)));
+    suite::run(&arguments, "Java, C and Python", trials.into())
+}
+
+fn run_case(case: Case) -> Outcome {
+    let server = env::var("ZOOKEEPER_SERVER").context("ZOOKEEPER_SERVER")?;
+    let mut ensemble = Ensemble::start(&Programs::ours(server), "SSS", CONFIG)?;
+    case(&mut ensemble).inspect_err(|_| {
+        for member in &ensemble.members {
+            eprintln!("{}", member.log_tail(20));
+        }
+    })
+}
+
+/// Runs a class in `java/`, with the connect string and a directory for its files as arguments.
+fn run_java(ensemble: &mut Ensemble, class: &str) -> Outcome {
+    let jars = env::var("APPLICATION_JARS").context("APPLICATION_JARS")?;
+    let classes = ensemble.dir().join("classes");
+    fs::create_dir(&classes).context(classes.display())?;
+    let mut javac = Command::new("javac");
+    javac.args(["-nowarn", "-cp", &format!("{jars}/*"), "-d"]).arg(&classes);
+    run_to_end(javac.args([&format!("java/{class}.java"), "java/Program.java"]))?;
+    // `java/` has the settings of the logger.
+    let class_path = format!("{}:{jars}/*:java", classes.display());
+    let mut java = Command::new("java");
+    java.args(OPEN_PACKAGES.map(|package| format!("--add-opens=java.base/{package}=ALL-UNNAMED")))
+        .args(["-Xmx800m", "-XX:TieredStopAtLevel=1", "-cp", &class_path, class])
+        .arg(ensemble.connect_string())
+        .arg(ensemble.dir().join("application"));
+    run_with_fail_overs(ensemble, &mut java)
+}
+
+fn run_c_client(ensemble: &mut Ensemble) -> Outcome {
+    let program = ensemble.dir().join("client");
+    let mut cc = Command::new("cc");
+    cc.args(["-Wall", "-Werror", "-O1", "c/client.c", "-lzookeeper_mt", "-lpthread", "-o"]);
+    run_to_end(cc.arg(&program))?;
+    run_with_fail_overs(ensemble, Command::new(program).arg(ensemble.connect_string()))
+}
+
+/// Runs a program to its end. Whenever it prints `kill the leader`, the leader is replaced, and then
+/// the program receives an empty line.
+fn run_with_fail_overs(ensemble: &mut Ensemble, command: &mut Command) -> Outcome {
+    let mut process = Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
+    let mut input = process.child.stdin.take().expect("a pipe");
+    let output = process.child.stdout.take().expect("a pipe");
+    for line in BufReader::new(output).lines() {
+        let line = line.context("read the program's output")?;
+        if line.trim() == "kill the leader" {
+            replace_leader(ensemble)?;
+            writeln!(input).context("answer the program")?;
+        } else {
+            println!("  {line}");
+        }
+    }
+    process.wait_for_success()
+}
