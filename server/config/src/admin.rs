@@ -2,7 +2,7 @@
 
 use crate::error::ConfigError;
 use crate::key::{COUNT_MAX, computed, flag, number, section, text};
-use crate::settings::Settings;
+use crate::settings::RawSettings;
 
 section! {
     /// The HTTP AdminServer. Source: `JettyAdminServer.java`, `Commands.java`.
@@ -76,7 +76,7 @@ impl AdminConfig {
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
 /// Reads the section of metrics.
-pub(crate) fn read(settings: &mut Settings) -> Result<AdminConfig, ConfigError> {
+pub(crate) fn read(settings: &mut RawSettings) -> Result<AdminConfig, ConfigError> {
     let admin = AdminConfig::read(settings)?;
     let path = admin.command_url.trim_matches('/');
     let is_taken = ["live", "ready", "member", "leave"].contains(&path);
@@ -98,7 +98,7 @@ pub(crate) fn read(settings: &mut Settings) -> Result<AdminConfig, ConfigError> 
     Ok(admin)
 }
 
-pub(crate) fn read_metrics(settings: &mut Settings) -> Result<MetricsConfig, ConfigError> {
+pub(crate) fn read_metrics(settings: &mut RawSettings) -> Result<MetricsConfig, ConfigError> {
     let MetricsProvider { class } = MetricsProvider::read(settings)?;
     let mut metrics = MetricsConfig::read(settings)?;
     metrics.prometheus = class == PROMETHEUS;

@@ -1,13 +1,13 @@
 //! Authentication and authorisation of clients.
 
 use crate::error::ConfigError;
+use crate::jaas_file::{find_section, read_jaas_file};
 use crate::key::{computed, flag, named, number, path, section, text, words, yes_no};
 use crate::peer_auth;
 use crate::peer_auth::PeerAuthConfig;
-use crate::settings::{Setting, Settings, read_file};
+use crate::settings::{RawSettings, Setting, read_file};
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
-use zk_auth::jaas;
+use std::path::PathBuf;
 use zk_auth::jaas::Section;
 use zk_auth::password_hash::PasswordHash;
 use zk_auth::{Users, x509};
@@ -102,7 +102,10 @@ const OTHER_PROVIDERS: [&str; 2] = [
 
 /// Reads the section, and the one about logins between members, whose users are in the same JAAS
 /// file. `has_tls` says whether clients can use TLS.
-pub(crate) fn read(settings: &mut Settings, has_tls: bool) -> Result<(AuthConfig, PeerAuthConfig)> {
+pub(crate) fn read(
+    settings: &mut RawSettings,
+    has_tls: bool,
+) -> Result<(AuthConfig, PeerAuthConfig)> {
     let mut auth = AuthConfig::read(settings)?;
     let logins = Logins::read(settings)?;
     let providers = providers(settings);
@@ -115,7 +118,7 @@ pub(crate) fn read(settings: &mut Settings, has_tls: bool) -> Result<(AuthConfig
         settings.warn("X509AuthenticationProvider.superUser", problem);
     }
     check_users_file(settings, &auth)?;
-    let jaas = read_jaas_file(&logins)?;
+    let jaas = read_jaas_file(logins.jaas_file.as_deref())?;
     let section = find_section(settings, &jaas, &logins.jaas_section)?;
     auth.sasl_users = section.map(Section::users);
     auth.sasl_enabled = has_provider(SASL_PROVIDER) || auth.sasl_users_file.is_some();
@@ -145,7 +148,7 @@ pub(crate) fn keys() -> Vec<crate::KeyInfo> {
 }
 
 /// The Java classes that the `authProvider.N` keys name. Warns about those that don't exist here.
-fn providers(settings: &mut Settings) -> Vec<String> {
+fn providers(settings: &mut RawSettings) -> Vec<String> {
     let mut classes = Vec::new();
     for (_, Setting { place, key, value }) in settings.take_prefix("authProvider.") {
         let known = [SASL_PROVIDER, ENSEMBLE_PROVIDER, X509_PROVIDER];
@@ -161,7 +164,7 @@ fn providers(settings: &mut Settings) -> Vec<String> {
 
 /// Finds the schemes of which a client must use one. Source: `AuthenticationHelper.java`.
 fn enforced_schemes(
-    settings: &Settings,
+    settings: &RawSettings,
     logins: &Logins,
     auth: &AuthConfig,
 ) -> Result<Option<Vec<String>>> {
@@ -197,39 +200,9 @@ fn enforced_schemes(
     Ok(Some(schemes))
 }
 
-/// The sections of the JAAS file.
-fn read_jaas_file(logins: &Logins) -> Result<Vec<Section>> {
-    let Some(path) = &logins.jaas_file else {
-        return Ok(Vec::new());
-    };
-    let path = path.strip_prefix("file:").unwrap_or(path);
-    let text = read_file(Path::new(path))?;
-    jaas::parse(&String::from_utf8_lossy(&text)).map_err(|error| ConfigError::Whole {
-        place: format!("{path}:{}", error.line),
-        problem: error.problem,
-    })
-}
-
-/// The section `name` of the JAAS file, which must not use Kerberos.
-/// Source: `ServerCnxnFactory.java` configureSaslLogin.
-pub(crate) fn find_section<'a>(
-    settings: &Settings,
-    jaas: &'a [Section],
-    name: &str,
-) -> Result<Option<&'a Section>> {
-    let section = jaas.iter().find(|section| section.name == name);
-    if section.is_some_and(Section::uses_kerberos) {
-        return Err(settings.wrong(
-            "java.security.auth.login.config",
-            format!("section {name} uses Kerberos, which this server does not support; use DigestLoginModule"),
-        ));
-    }
-    Ok(section)
-}
-
 /// Checks `sasl.usersFile`. A mounted secret may appear a moment after the server starts, so that a
 /// missing file is only a warning.
-fn check_users_file(settings: &mut Settings, auth: &AuthConfig) -> Result<()> {
+fn check_users_file(settings: &mut RawSettings, auth: &AuthConfig) -> Result<()> {
     let Some(path) = &auth.sasl_users_file else {
         return Ok(());
     };

@@ -4,7 +4,7 @@ use crate::error::ConfigError;
 use crate::key::{
     COUNT_MAX, computed, eighth_of_memory, flag, fraction, node_path, number, section, text, words,
 };
-use crate::settings::Settings;
+use crate::settings::RawSettings;
 use zk_protocol::server_list::HostPort;
 use zk_tree::Limit;
 use zk_tree::WatchLimits;
@@ -143,7 +143,7 @@ section! {
 type Result<T> = std::result::Result<T, ConfigError>;
 
 /// Reads the client sections. Session timeouts depend on the length of a tick.
-pub(crate) fn read(settings: &mut Settings, tick_time_ms: i32) -> Result<ClientConfig> {
+pub(crate) fn read(settings: &mut RawSettings, tick_time_ms: i32) -> Result<ClientConfig> {
     let ports = ClientPorts::read(settings)?;
     let mut client = ClientConfig::read(settings)?.with_tick(tick_time_ms);
     if client.min_session_timeout_ms > client.max_session_timeout_ms {
@@ -221,7 +221,7 @@ impl ClientConfig {
 /// Reads the limit on new sessions. With weights, the configured numbers of tokens are numbers of
 /// global sessions. Source: `BlueThrottle.java`.
 fn connection_throttle(
-    settings: &mut Settings,
+    settings: &mut RawSettings,
     local_sessions: bool,
 ) -> Result<ConnectionThrottleConfig> {
     let mut throttle = ConnectionThrottleConfig::read(settings)?;

@@ -3,11 +3,11 @@
 
 use crate::error::ConfigError;
 use crate::key::{path, section, text};
-use crate::settings::{Setting, Settings, read_file};
+use crate::settings::{RawSettings, Setting, read_file};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use zk_protocol::properties;
-use zk_protocol::server_list::Ensemble;
+use zk_protocol::server_list::{Ensemble, ServerListError};
 
 /// The files of the dynamic configuration, `<stem>.<version>` and `<stem>.next`.
 /// Source: `QuorumPeer.java` makeDynamicConfigFilename, getNextDynamicConfigFilename.
@@ -32,10 +32,7 @@ impl DynamicConfig {
     }
 
     fn with_suffix(&self, suffix: &str) -> Option<PathBuf> {
-        let mut path = self.stem.clone()?.into_os_string();
-        path.push(".");
-        path.push(suffix);
-        Some(path.into())
+        Some(with_suffix(self.stem.as_deref()?, suffix))
     }
 
     /// The version at the end of a file's name, in hexadecimal.
@@ -82,7 +79,7 @@ fn is_ensemble_key(key: &str) -> bool {
 /// Java writes the new name into zoo.cfg at each reconfiguration. Without a version in its name,
 /// the newest `<file>.<version>` is used, and before the first reconfiguration the file itself or
 /// zoo.cfg's own list.
-pub(crate) fn ensemble(s: &mut Settings, file: Option<&Path>, multi: bool) -> Result<Listed> {
+pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) -> Result<Listed> {
     let mut inline: Vec<(String, Setting)> = Vec::new();
     for prefix in ["server.", "group", "weight"] {
         for (rest, setting) in s.take_prefix(prefix) {
@@ -100,7 +97,7 @@ pub(crate) fn ensemble(s: &mut Settings, file: Option<&Path>, multi: bool) -> Re
     }
     seed.check_groups().map_err(|problem| s.invalid(problem))?;
     let Some(named) = named else {
-        let stem = file.map(|file| with_suffix(file, ".dynamic"));
+        let stem = file.map(|file| with_suffix(file, "dynamic"));
         let ignored = stem.as_deref().and_then(|stem| newest(stem).ok()?);
         let dynamic = DynamicConfig { stem };
         return Ok(Listed { ignored, ensemble: seed.clone(), next: None, seed, dynamic });
@@ -135,6 +132,7 @@ pub(crate) fn ensemble(s: &mut Settings, file: Option<&Path>, multi: bool) -> Re
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut path = path.as_os_str().to_owned();
+    path.push(".");
     path.push(suffix);
     path.into()
 }
@@ -202,6 +200,6 @@ fn read_next(path: &Path, multi: bool) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-fn whole(path: &Path, problem: String) -> ConfigError {
-    ConfigError::Whole { place: path.display().to_string(), problem }
+fn whole(path: &Path, error: ServerListError) -> ConfigError {
+    ConfigError::Whole { place: path.display().to_string(), problem: error.to_string() }
 }

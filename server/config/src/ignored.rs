@@ -1,8 +1,7 @@
 //! Keys of Apache's server that have no effect here, from `ignored_keys.txt`.
 
 use crate::error::ConfigError;
-use crate::reference;
-use crate::settings::Settings;
+use crate::settings::RawSettings;
 
 /// A line of `ignored_keys.txt`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,25 +46,29 @@ impl IgnoredKey {
 }
 
 /// The known key from which `key` differs by at most two letters.
-fn similar_key(key: &str) -> Option<&'static str> {
+fn similar_key(key: &str, known: Vec<&'static str>) -> Option<&'static str> {
     let distance = |name: &str| strsim::damerau_levenshtein(key, name);
     // The distance takes time in proportion to the product of both lengths.
     let length = key.chars().count();
-    reference::key_names()
+    known
+        .into_iter()
         .filter(|name| name.len().abs_diff(length) <= 2 && distance(name) <= 2)
         .min_by_key(|name| distance(name))
 }
 
 /// Warns about the keys that no section has read. Fails for those that are marked `!` in
 /// `ignored_keys.txt` and have another value than the accepted ones.
-pub(crate) fn check(settings: &mut Settings) -> Result<(), ConfigError> {
+pub(crate) fn check(
+    settings: &mut RawSettings,
+    known_keys: fn() -> Vec<&'static str>,
+) -> Result<(), ConfigError> {
     let mut warnings = Vec::new();
     for (key, setting) in settings.unknown() {
         let problem = match all().find(|ignored| ignored.covers(key)) {
             Some(ignored) if ignored.accepts(&setting.value) => continue,
             Some(ignored) if ignored.is_refused => return Err(setting.wrong(ignored.reason)),
             Some(ignored) => format!("has no effect: {}", ignored.reason),
-            None => match similar_key(key) {
+            None => match similar_key(key, known_keys()) {
                 Some(name) => format!("is unknown and ignored; did you mean {name}?"),
                 None => "is unknown and ignored".to_owned(),
             },

@@ -1,6 +1,8 @@
 //! Definitions of zoo.cfg's keys: name, values, default and documentation.
 
+use crate::error::ConfigError;
 use crate::memory;
+use crate::settings::RawSettings;
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -9,16 +11,19 @@ use zk_protocol::paths;
 /// The maximum of most counts. The sum of two fits in a `u32`, and their product in a `u64`.
 pub(crate) const COUNT_MAX: u32 = i32::MAX as u32;
 
-type Parse<T> = Box<dyn Fn(&str) -> Result<Option<T>, String>>;
+/// What is wrong with a value, as the rest of a sentence that begins with the value.
+struct InvalidValue(String);
+
+type Parse<T> = Box<dyn Fn(&str) -> Result<Option<T>, InvalidValue>>;
 
 /// The definition of a section's field: how it is read and documented.
 pub(crate) struct Key<T> {
     /// Without the prefix `zookeeper.`; empty for a field that is computed from other keys.
-    pub(crate) name: &'static str,
+    name: &'static str,
     /// The value if the key is not set.
     pub(crate) default: T,
-    /// Turns text into a value. `None` means the default; an error says what the text must be.
-    pub(crate) parse: Parse<T>,
+    /// Turns text into a value. `None` means the default.
+    parse: Parse<T>,
     values: String,
     shown_default: String,
     only_here: bool,
@@ -45,7 +50,7 @@ impl<T: 'static> Key<T> {
         default: T,
         shown_default: impl Display,
         values: impl Display,
-        parse: impl Fn(&str) -> Result<Option<T>, String> + 'static,
+        parse: impl Fn(&str) -> Result<Option<T>, InvalidValue> + 'static,
     ) -> Self {
         Key {
             name,
@@ -67,7 +72,7 @@ impl<T: 'static> Key<T> {
     pub(crate) fn not_empty(self) -> Self {
         let parse = self.parse;
         let parse = move |text: &str| match text {
-            "" => Err("must not be empty".to_owned()),
+            "" => Err(InvalidValue("must not be empty".to_owned())),
             text => parse(text),
         };
         Key { parse: Box::new(parse), ..self }
@@ -84,6 +89,19 @@ impl<T: 'static> Key<T> {
         let Self { name, parse, values, only_here, .. } = self;
         let parse = move |text: &str| parse(text).map(|value| value.map(Some));
         Key { only_here, ..Key::new(name, None, "", values, parse) }
+    }
+
+    /// The key's value in `settings`, or its default.
+    pub(crate) fn read(self, settings: &mut RawSettings) -> Result<T, ConfigError> {
+        let Some(setting) = settings.take(self.name) else {
+            return Ok(self.default);
+        };
+        match (self.parse)(&setting.value) {
+            Ok(value) => Ok(value.unwrap_or(self.default)),
+            Err(InvalidValue(problem)) => {
+                Err(setting.wrong(format!("`{}` {problem}", setting.value)))
+            }
+        }
     }
 
     /// The key's entry in the reference page. `None` for a field that is computed from other keys.
@@ -126,7 +144,8 @@ where
         let hexadecimal = text.strip_prefix("0x").and_then(|hex| u64::from_str_radix(hex, 16).ok());
         let text = hexadecimal.map_or_else(|| text.to_owned(), |number| number.to_string());
         let number = text.parse().ok().filter(|n| (low..=high).contains(n));
-        let number = number.ok_or_else(|| format!("must be a whole number from {low} to {high}"));
+        let number = number
+            .ok_or_else(|| InvalidValue(format!("must be a whole number from {low} to {high}")));
         number.map(Some)
     })
 }
@@ -147,7 +166,7 @@ pub(crate) fn fraction(name: &'static str, low: f64, high: f64, default: f64) ->
     };
     Key::new(name, default, default, values.clone(), move |text| {
         let number = text.parse().ok().filter(|n| (low..=high).contains(n));
-        let number = number.ok_or_else(|| format!("must be {values}"));
+        let number = number.ok_or_else(|| InvalidValue(format!("must be {values}")));
         number.map(Some)
     })
 }
@@ -156,7 +175,7 @@ pub(crate) fn fraction(name: &'static str, low: f64, high: f64, default: f64) ->
 pub(crate) fn flag(name: &'static str, default: bool) -> Key<bool> {
     Key::new(name, default, default, "true, false", |text| {
         let value = text.to_ascii_lowercase().parse();
-        value.map(Some).map_err(|_| "must be true or false".to_owned())
+        value.map(Some).map_err(|_| InvalidValue("must be true or false".to_owned()))
     })
 }
 
@@ -168,10 +187,10 @@ pub(crate) fn yes_no(name: &'static str, default: bool) -> Key<bool> {
         let value = match text.to_ascii_lowercase().as_str() {
             "yes" | "true" => true,
             "no" | "false" => false,
-            _ => return Err("must be yes or no".to_owned()),
+            _ => return Err(InvalidValue("must be yes or no".to_owned())),
         };
         if value != default && text != other {
-            return Err(format!("means {shown} to Apache's server: write yes or no"));
+            return Err(InvalidValue(format!("means {shown} to Apache's server: write yes or no")));
         }
         Ok(Some(value))
     })
@@ -193,7 +212,7 @@ pub(crate) fn path(name: &'static str) -> Key<PathBuf> {
 pub(crate) fn node_path(name: &'static str) -> Key<String> {
     Key::new(name, String::new(), "", "path of a node", |text| {
         let valid = paths::validate(text).map(|()| Some(text.to_owned()));
-        valid.map_err(|_| "must be the path of a node, such as /app".to_owned())
+        valid.map_err(|_| InvalidValue("must be the path of a node, such as /app".to_owned()))
     })
 }
 
@@ -218,7 +237,7 @@ pub(crate) fn choice<T: Copy + 'static>(
     Key::new(name, default, shown, words.join(", "), move |text| {
         let found = choices.iter().find(|(word, _)| word.eq_ignore_ascii_case(text));
         let found = found.map(|(_, value)| Some(*value));
-        found.ok_or_else(|| format!("must be {}", words.join(" or ")))
+        found.ok_or_else(|| InvalidValue(format!("must be {}", words.join(" or "))))
     })
 }
 
@@ -232,7 +251,7 @@ pub(crate) fn named<T: Copy + 'static>(
 ) -> Key<T> {
     Key::new(name, default, shown_default, values, move |text| {
         let value = parse(text).map(Some);
-        value.ok_or_else(|| format!("must be one of {values}"))
+        value.ok_or_else(|| InvalidValue(format!("must be one of {values}")))
     })
 }
 
@@ -260,9 +279,9 @@ macro_rules! section {
         impl $Section {
             /// Reads the section's keys from the settings.
             pub(crate) fn read(
-                settings: &mut $crate::settings::Settings,
+                settings: &mut $crate::settings::RawSettings,
             ) -> ::std::result::Result<Self, $crate::ConfigError> {
-                Ok(Self { $( $field: settings.get($key)?, )+ })
+                Ok(Self { $( $field: $key.read(settings)?, )+ })
             }
 
             /// Documents the section's keys.

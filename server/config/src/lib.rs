@@ -1,10 +1,31 @@
 //! The configuration of one server: zoo.cfg as Java reads it, its dynamic part, `myid` and `-D`
-//! options.
+//! options. This crate reads files. It writes none, opens no socket and resolves no host name.
 //!
-//! Each key is defined once, as a field of a section (see [`key::section`]): its name, type,
-//! default, range and documentation. Other modules use the sections directly. Source of the keys:
-//! `QuorumPeerConfig.java`, and for those that Java reads as system properties, the class named at
-//! the section.
+//! | module | content |
+//! | --- | --- |
+//! | `settings` | keys and values as text, each with its file and line |
+//! | `key` | the types of values, and the macro `section!` |
+//! | `client`, `quorum`, `storage`, `tls`, … | the sections. A field defines its key's name, type, default, range and documentation |
+//! | `dynamic` | the files that list the members |
+//! | `ignored` | Apache's keys without effect, and unknown keys |
+//! | `server` | [`ServerConfig`]: all sections, and the checks across them |
+//! | `reference` | generates `docs/reference/zoo-cfg.md` |
+//! | `variables` | generates a zoo.cfg from a container's environment |
+//!
+//! To add a key, add a field to its section. Source of the keys: `QuorumPeerConfig.java`, and for
+//! those that Java reads as system properties, the class named at the section.
+//!
+//! ```
+//! use zk_config::ServerConfig;
+//!
+//! let read = |key: &str, value: &str| ServerConfig::without_file(&[(key.into(), value.into())]);
+//! assert_eq!(read("tickTime", "500")?.tick_time_ms, 500);
+//! assert_eq!(
+//!     read("tickTime", "fast").unwrap_err().to_string(),
+//!     "command line: tickTime: `fast` must be a whole number from 1 to 3600000",
+//! );
+//! # Ok::<(), zk_config::ConfigError>(())
+//! ```
 
 mod admin;
 mod archive;
@@ -15,6 +36,7 @@ mod credentials;
 mod dynamic;
 mod error;
 mod ignored;
+mod jaas_file;
 mod key;
 mod limits;
 mod memory;

@@ -2,7 +2,7 @@
 //! of the operator's `spec.config` can't contain `:` or `/`.
 
 use crate::error::ConfigError;
-use crate::settings::Settings;
+use crate::settings::RawSettings;
 use std::collections::BTreeMap;
 use zk_protocol::client::Id;
 use zk_protocol::paths;
@@ -32,7 +32,7 @@ pub(crate) const KEYS: &[(&str, &str)] = &[
     ),
 ];
 
-pub(crate) fn read(settings: &mut Settings) -> Result<Vec<Limit>, ConfigError> {
+pub(crate) fn read(settings: &mut RawSettings) -> Result<Vec<Limit>, ConfigError> {
     let mut limits = BTreeMap::new();
     for (key, setting) in settings.take_prefix("limit.") {
         let (name, field) = key.rsplit_once('.').unwrap_or_default();
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Vec<Limit>, ConfigError> {
-        read(&mut Settings::parse("zoo.cfg".as_ref(), text.as_bytes(), &[])?)
+        read(&mut RawSettings::parse("zoo.cfg".as_ref(), text.as_bytes(), &[])?)
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Logins between members. Source: `QuorumPeerConfig.java`, `QuorumAuth.java`.
 
-use crate::auth::find_section;
 use crate::error::ConfigError;
+use crate::jaas_file::find_section;
 use crate::key::{computed, flag, section, text};
-use crate::settings::Settings;
+use crate::settings::RawSettings;
 use zk_auth::jaas::Section;
 use zk_auth::{Credentials, Users};
 
@@ -29,7 +29,7 @@ section! {
 
 /// Reads the section. `jaas` is the content of the JAAS file.
 pub(crate) fn read(
-    settings: &mut Settings,
+    settings: &mut RawSettings,
     jaas: &[Section],
 ) -> Result<PeerAuthConfig, ConfigError> {
     let mut auth = PeerAuthConfig::read(settings)?;

@@ -2,7 +2,7 @@
 
 use crate::error::ConfigError;
 use crate::key::{COUNT_MAX, choice, flag, number, section};
-use crate::settings::Settings;
+use crate::settings::RawSettings;
 use zk_protocol::server_list::Role;
 
 section! {
@@ -46,7 +46,7 @@ section! {
 }
 
 /// Reads the section, with the defaults that depend on other keys.
-pub(crate) fn read(settings: &mut Settings) -> Result<QuorumConfig, ConfigError> {
+pub(crate) fn read(settings: &mut RawSettings) -> Result<QuorumConfig, ConfigError> {
     let mut quorum = QuorumConfig::read(settings)?;
     if quorum.connect_to_learner_master_limit_ticks == 0 {
         quorum.connect_to_learner_master_limit_ticks = quorum.init_limit_ticks;

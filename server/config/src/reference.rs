@@ -1,17 +1,8 @@
 //! The reference of zoo.cfg's keys, as Markdown.
 
-use crate::admin;
-use crate::admin::AdminConfig;
-use crate::archive::ArchiveConfig;
-use crate::audit::AuditConfig;
-use crate::client;
-use crate::dynamic::DynamicKeys;
 use crate::key::KeyInfo;
-use crate::peer_auth::PeerAuthConfig;
-use crate::quorum::QuorumConfig;
-use crate::server::ServerConfig;
-use crate::storage::{ContainerConfig, PurgeConfig, StorageConfig};
-use crate::{auth, ignored, limits, tls};
+use crate::server::sections;
+use crate::{ignored, limits};
 use std::fmt::{self, Write as _};
 
 /// Keys whose names have a part that the user chooses.
@@ -43,32 +34,6 @@ const PATTERNS: [(&str, &[(&str, &str)]); 3] = [
         ],
     ),
 ];
-
-fn sections() -> [(&'static str, Vec<KeyInfo>); 15] {
-    [
-        ("Server and ensemble", [ServerConfig::keys(), DynamicKeys::keys()].concat()),
-        ("Members", QuorumConfig::keys()),
-        ("Clients and sessions", client::keys()),
-        ("Limit on new sessions", client::throttle_keys()),
-        ("Transaction log and snapshots", StorageConfig::keys()),
-        ("Deletion of old files", PurgeConfig::keys()),
-        ("Container and TTL nodes", ContainerConfig::keys()),
-        ("AdminServer", AdminConfig::keys()),
-        ("Metrics", admin::metrics_keys()),
-        ("Authentication", auth::keys()),
-        ("TLS for clients", tls::keys()),
-        ("TLS between members", tls::peer_keys()),
-        ("Logins between members", PeerAuthConfig::keys()),
-        ("Archive", ArchiveConfig::keys()),
-        ("Audit log", AuditConfig::keys()),
-    ]
-}
-
-/// The names of all keys that have an effect.
-pub(crate) fn key_names() -> impl Iterator<Item = &'static str> {
-    let keys = sections().into_iter().flat_map(|(_, keys)| keys);
-    keys.map(|key| key.name)
-}
 
 /// All keys of zoo.cfg, with their values, defaults and meaning, as a Markdown page.
 #[must_use]

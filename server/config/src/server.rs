@@ -4,20 +4,16 @@ use crate::admin::{AdminConfig, MetricsConfig};
 use crate::archive::ArchiveConfig;
 use crate::audit::AuditConfig;
 use crate::auth::AuthConfig;
-use crate::client;
 use crate::client::ClientConfig;
-use crate::dynamic;
-use crate::dynamic::DynamicConfig;
+use crate::dynamic::{DynamicConfig, DynamicKeys};
 use crate::error::ConfigError;
-use crate::key::{computed, flag, number, path, section};
+use crate::key::{KeyInfo, computed, flag, number, path, section};
 use crate::peer_auth::PeerAuthConfig;
-use crate::quorum;
 use crate::quorum::QuorumConfig;
-use crate::settings::Settings;
-use crate::storage;
+use crate::settings::RawSettings;
 use crate::storage::{ContainerConfig, PurgeConfig, StorageConfig};
 use crate::tls::{PeerTlsConfig, TlsConfig};
-use crate::{admin, auth, ignored, tls};
+use crate::{admin, auth, client, dynamic, ignored, quorum, storage, tls};
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::{Ensemble, Member, Role};
@@ -102,7 +98,7 @@ pub fn read_config(
     overrides: &[(String, String)],
     need: IdNeed,
 ) -> Result<ServerConfig> {
-    build(Settings::read(file, overrides)?, need, Some(file))
+    build(RawSettings::read(file, overrides)?, need, Some(file))
 }
 
 impl ServerConfig {
@@ -114,7 +110,7 @@ impl ServerConfig {
     pub fn without_file(overrides: &[(String, String)]) -> Result<Self> {
         const BUILT_IN: &[u8] =
             b"dataDir=./zookeeper-data\nclientPort=2181\nclientPortAddress=127.0.0.1\nadmin.serverAddress=127.0.0.1\n";
-        let settings = Settings::parse(Path::new("built-in defaults"), BUILT_IN, &[])?;
+        let settings = RawSettings::parse(Path::new("built-in defaults"), BUILT_IN, &[])?;
         build(settings.overridden(overrides), IdNeed::Ignored, None)
     }
 
@@ -137,7 +133,7 @@ impl ServerConfig {
     }
 }
 
-fn build(mut settings: Settings, need: IdNeed, file: Option<&Path>) -> Result<ServerConfig> {
+fn build(mut settings: RawSettings, need: IdNeed, file: Option<&Path>) -> Result<ServerConfig> {
     let s = &mut settings;
     let mut config = ServerConfig::read(s)?;
     config.file = file.map(Path::to_owned);
@@ -179,15 +175,42 @@ fn build(mut settings: Settings, need: IdNeed, file: Option<&Path>) -> Result<Se
         config.server_id = read_server_id(s, &config)?;
         find_own_member(s, &mut config, &listed.seed)?;
     }
-    ignored::check(s)?;
+    ignored::check(s, key_names)?;
     warn(s, &config);
     config.properties = settings.without_secrets();
     config.warnings = settings.warnings;
     Ok(config)
 }
 
+/// The keys of all sections that [`build`] reads, under their headings in the reference page.
+pub(crate) fn sections() -> [(&'static str, Vec<KeyInfo>); 15] {
+    [
+        ("Server and ensemble", [ServerConfig::keys(), DynamicKeys::keys()].concat()),
+        ("Members", QuorumConfig::keys()),
+        ("Clients and sessions", client::keys()),
+        ("Limit on new sessions", client::throttle_keys()),
+        ("Transaction log and snapshots", StorageConfig::keys()),
+        ("Deletion of old files", PurgeConfig::keys()),
+        ("Container and TTL nodes", ContainerConfig::keys()),
+        ("AdminServer", AdminConfig::keys()),
+        ("Metrics", admin::metrics_keys()),
+        ("Authentication", auth::keys()),
+        ("TLS for clients", tls::keys()),
+        ("TLS between members", tls::peer_keys()),
+        ("Logins between members", PeerAuthConfig::keys()),
+        ("Archive", ArchiveConfig::keys()),
+        ("Audit log", AuditConfig::keys()),
+    ]
+}
+
+/// The names of all keys that have an effect.
+fn key_names() -> Vec<&'static str> {
+    let keys = sections().into_iter().flat_map(|(_, keys)| keys);
+    keys.map(|key| key.name).collect()
+}
+
 /// Source: `QuorumPeerConfig.java` parseDynamicConfig and checkValidity.
-fn check_ensemble(s: &Settings, config: &ServerConfig) -> Result<()> {
+fn check_ensemble(s: &RawSettings, config: &ServerConfig) -> Result<()> {
     let voters = config.ensemble.voters().count();
     let observers = config.ensemble.observers().count();
     if voters == 0 && !config.standalone_enabled {
@@ -215,7 +238,7 @@ fn check_ensemble(s: &Settings, config: &ServerConfig) -> Result<()> {
 }
 
 /// The content of `myid`. Source: `QuorumPeerConfig.java` setupMyId.
-fn read_server_id(s: &Settings, config: &ServerConfig) -> Result<Option<ServerId>> {
+fn read_server_id(s: &RawSettings, config: &ServerConfig) -> Result<Option<ServerId>> {
     let path = config.data_dir.join("myid");
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
@@ -242,7 +265,7 @@ fn read_server_id(s: &Settings, config: &ServerConfig) -> Result<Option<ServerId
 
 /// Finds this server in the list, and from there its client address and role.
 /// Source: `QuorumPeerConfig.java` setupClientPort, setupPeerType; `QuorumPeer.java` start.
-fn find_own_member(s: &mut Settings, config: &mut ServerConfig, seed: &Ensemble) -> Result<()> {
+fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemble) -> Result<()> {
     let Some(id) = config.server_id else {
         return Ok(());
     };
@@ -308,7 +331,7 @@ fn find_own_member(s: &mut Settings, config: &mut ServerConfig, seed: &Ensemble)
 }
 
 /// Warns about configurations that are valid but unusual.
-fn warn(s: &mut Settings, config: &ServerConfig) {
+fn warn(s: &mut RawSettings, config: &ServerConfig) {
     let file = s.file().display().to_string();
     let mut warn = |problem: String| s.warnings.push(format!("{file}: {problem}"));
     let voters = config.ensemble.voters().count();

@@ -1,7 +1,6 @@
 //! The settings in zoo.cfg and on the command line, each with the place where it is set.
 
 use crate::error::ConfigError;
-use crate::key::Key;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -29,10 +28,10 @@ impl Setting {
     }
 }
 
-/// The settings by key, without the prefix `zookeeper.`. Reading a key marks it as known. The
-/// server warns about keys that stay unknown.
+/// The settings as text, by their keys without the prefix `zookeeper.`. Reading a key marks it as
+/// known. The server warns about keys that stay unknown.
 #[derive(Debug)]
-pub(crate) struct Settings {
+pub(crate) struct RawSettings {
     file: PathBuf,
     by_key: BTreeMap<String, (Setting, bool)>,
     pub(crate) warnings: Vec<String>,
@@ -62,7 +61,7 @@ fn length_before_comment(key: &str, value: &str) -> Option<usize> {
     Some(value[..at].trim_end().len())
 }
 
-impl Settings {
+impl RawSettings {
     /// The settings of `file`, and those of the command line that the file does not set: in Java, a
     /// key of zoo.cfg overrides the system property of the same name.
     pub(crate) fn read(file: &Path, overrides: &[(String, String)]) -> Result<Self, ConfigError> {
@@ -76,7 +75,7 @@ impl Settings {
         overrides: &[(String, String)],
     ) -> Result<Self, ConfigError> {
         let settings =
-            Settings { file: file.to_owned(), by_key: BTreeMap::new(), warnings: Vec::new() };
+            RawSettings { file: file.to_owned(), by_key: BTreeMap::new(), warnings: Vec::new() };
         let mut settings = settings.overridden(overrides);
         for property in properties::parse(bytes) {
             let mut setting = Setting {
@@ -179,16 +178,11 @@ impl Settings {
         }
     }
 
-    /// The value of a key, or its default.
-    pub(crate) fn get<T>(&mut self, key: Key<T>) -> Result<T, ConfigError> {
-        let Some((setting, is_known)) = self.by_key.get_mut(key.name) else {
-            return Ok(key.default);
-        };
+    /// Reads a setting, which marks its key as known.
+    pub(crate) fn take(&mut self, key: &str) -> Option<&Setting> {
+        let (setting, is_known) = self.by_key.get_mut(key)?;
         *is_known = true;
-        match (key.parse)(&setting.value) {
-            Ok(value) => Ok(value.unwrap_or(key.default)),
-            Err(problem) => Err(setting.wrong(format!("`{}` {problem}", setting.value))),
-        }
+        Some(setting)
     }
 
     /// Reads all settings whose key starts with `prefix`. Returns them with the rest of their key.

@@ -4,7 +4,7 @@ use crate::error::ConfigError;
 use crate::key::{
     COUNT_MAX, choice, eighth_of_memory, flag, fraction, kibibytes, number, section, yes_no,
 };
-use crate::settings::Settings;
+use crate::settings::RawSettings;
 
 /// How snapshots are compressed. Source: `SnapStream.java` StreamMode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -108,7 +108,7 @@ const SNAPSHOT_SIZE_FACTOR: f64 = 0.33;
 const RETAIN_MIN: usize = 3;
 
 /// Reads the section of the log and snapshots.
-pub(crate) fn read(settings: &mut Settings) -> Result<StorageConfig, ConfigError> {
+pub(crate) fn read(settings: &mut RawSettings) -> Result<StorageConfig, ConfigError> {
     let mut storage = StorageConfig::read(settings)?;
     // Java raises smaller ones to 2 without a message (`ZooKeeperServer.java` getSnapCount).
     storage.snap_count = storage.snap_count.map(|count| count.max(2));
@@ -124,7 +124,7 @@ pub(crate) fn read(settings: &mut Settings) -> Result<StorageConfig, ConfigError
 }
 
 /// Reads the section of deletions.
-pub(crate) fn read_purge(settings: &mut Settings) -> Result<PurgeConfig, ConfigError> {
+pub(crate) fn read_purge(settings: &mut RawSettings) -> Result<PurgeConfig, ConfigError> {
     let mut purge = PurgeConfig::read(settings)?;
     if purge.snap_retain_count < RETAIN_MIN {
         settings.warnings.push(format!(

@@ -134,6 +134,7 @@ fn without_zoo_cfg_the_server_is_standalone_and_listens_on_loopback() {
 }
 
 #[test]
+#[allow(clippy::too_many_lines)] // A table of cases.
 fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
     let dir = ConfigDir::new();
     dir.write("myid", "1");

@@ -4,7 +4,7 @@
 use crate::admin::AdminConfig;
 use crate::error::ConfigError;
 use crate::key::{choice, computed, flag, number, path, section, text, words};
-use crate::settings::Settings;
+use crate::settings::RawSettings;
 use std::path::PathBuf;
 
 /// The format of a key store or trust store. Source: `KeyStoreFileType.java`.
@@ -148,7 +148,7 @@ macro_rules! tls_keys {
 
         impl $Section {
             /// Reads the keys. Returns the files, and whether certificates are compared with hosts.
-            fn read_files(settings: &mut Settings) -> Result<(TlsFiles, bool)> {
+            fn read_files(settings: &mut RawSettings) -> Result<(TlsFiles, bool)> {
                 let keys = Self::read(settings)?;
                 let (tls12, tls13) =
                     protocols(settings, $prefix, keys.enabled_protocols, keys.protocol)?;
@@ -200,7 +200,7 @@ tls_keys! {
 type Result<T> = std::result::Result<T, ConfigError>;
 
 /// Reads the section. `secure_port` says whether there is a port for TLS alone.
-pub(crate) fn read(settings: &mut Settings, secure_port: bool) -> Result<TlsConfig> {
+pub(crate) fn read(settings: &mut RawSettings, secure_port: bool) -> Result<TlsConfig> {
     let mut tls = TlsConfig::read(settings)?;
     let (files, verify_hosts) = ClientKeys::read_files(settings)?;
     tls.files = files;
@@ -225,7 +225,7 @@ pub(crate) fn read(settings: &mut Settings, secure_port: bool) -> Result<TlsConf
 }
 
 /// Reads the section about TLS between members. The AdminServer uses the same certificates.
-pub(crate) fn read_peers(settings: &mut Settings, admin: &AdminConfig) -> Result<PeerTlsConfig> {
+pub(crate) fn read_peers(settings: &mut RawSettings, admin: &AdminConfig) -> Result<PeerTlsConfig> {
     let mut tls = PeerTlsConfig::read(settings)?;
     (tls.files, tls.verify_hosts) = PeerKeys::read_files(settings)?;
     for (is_wanted, key) in [
@@ -260,7 +260,7 @@ pub(crate) fn peer_keys() -> Vec<crate::KeyInfo> {
 /// Whether connections may use TLS 1.2 and TLS 1.3. By default, Java accepts only the newest
 /// version. This server accepts both, for clients without TLS 1.3.
 fn protocols(
-    settings: &Settings,
+    settings: &RawSettings,
     prefix: &str,
     enabled: Option<Vec<String>>,
     protocol: Option<Vec<String>>,
@@ -284,7 +284,7 @@ fn protocols(
 
 /// Finds the format of a store by its type, or else by the suffix of its file.
 fn store(
-    settings: &Settings,
+    settings: &RawSettings,
     key: &str,
     store_type: &str,
     mut store: StoreFile,

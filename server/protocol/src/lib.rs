@@ -16,9 +16,10 @@
 //! use zk_protocol::server_list::Ensemble;
 //!
 //! let lines = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888";
-//! let membership = Ensemble::parse(lines).unwrap().membership();
+//! let membership = Ensemble::parse(lines)?.membership();
 //! assert!(membership.is_quorum([ServerId(1), ServerId(3)]));
 //! assert!(!membership.is_quorum([ServerId(2)]));
+//! # Ok::<(), zk_protocol::server_list::ServerListError>(())
 //! ```
 
 // No I/O, clock or randomness: see `clippy.toml`.

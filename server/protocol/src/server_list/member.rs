@@ -1,6 +1,7 @@
 //! One member, a `server.N`: its addresses, its role, and where its clients connect.
 //! Source: `QuorumPeer.java` QuorumServer.
 
+use super::ServerListError;
 use crate::ids::ServerId;
 use std::fmt;
 
@@ -99,15 +100,12 @@ pub struct Member {
 
 impl Member {
     /// Reads the value of a `server.N`: `host:2888:3888[:role][|host:…][;[host:]2181]`.
-    ///
-    /// # Errors
-    /// Describes what is wrong with the text.
-    pub fn parse(id: ServerId, text: &str, multi_address: bool) -> Result<Self, String> {
+    pub fn parse(id: ServerId, text: &str, multi_address: bool) -> Result<Self, ServerListError> {
         let mut halves = text.split(';');
         let servers = halves.next().unwrap_or_default();
         let client = halves.next();
         if halves.next().is_some() || servers.trim().is_empty() {
-            return Err(bad_form(text));
+            return Err(ServerListError::InvalidForm(text.into()));
         }
         let client = match client {
             // Java drops trailing empty parts, so `host:1:2;` means no client address.
@@ -117,10 +115,10 @@ impl Member {
         };
         let parts: Vec<&str> = servers.split('|').collect();
         if parts.len() > 1 && !multi_address {
-            return Err(format!(
-                "`{text}` has {} addresses; more than one requires multiAddress.enabled=true",
-                parts.len()
-            ));
+            return Err(ServerListError::SeveralAddresses {
+                whole: text.into(),
+                count: parts.len(),
+            });
         }
         let mut addresses = Vec::with_capacity(parts.len());
         let mut role = None;
@@ -128,7 +126,7 @@ impl Member {
             let (address, part_role) = parse_peer(text, part)?;
             if let Some(part_role) = part_role {
                 if role.is_some_and(|role| role != part_role) {
-                    return Err(format!("`{text}` names different roles for one server"));
+                    return Err(ServerListError::SeveralRoles(text.into()));
                 }
                 role = Some(part_role);
             }
@@ -150,58 +148,54 @@ impl Member {
     }
 }
 
-fn bad_form(text: &str) -> String {
-    format!("`{text}` must have the form host:2888:3888[:participant|observer][;[host:]2181]")
-}
-
 /// Splits at colons, but not inside of the brackets of an IPv6 address.
-fn split_fields<'a>(whole: &str, text: &'a str) -> Result<Vec<&'a str>, String> {
+fn split_fields<'a>(whole: &str, text: &'a str) -> Result<Vec<&'a str>, ServerListError> {
     let text = text.trim();
     let Some(rest) = text.strip_prefix('[') else {
         return Ok(text.split(':').collect());
     };
-    let (host, behind) = rest
-        .split_once(']')
-        .ok_or_else(|| format!("`{whole}` has an opening bracket without a closing one"))?;
-    let ports = behind.strip_prefix(':').ok_or_else(|| bad_form(whole))?;
+    let (host, behind) =
+        rest.split_once(']').ok_or_else(|| ServerListError::UnclosedBracket(whole.into()))?;
+    let ports =
+        behind.strip_prefix(':').ok_or_else(|| ServerListError::InvalidForm(whole.into()))?;
     let mut fields = vec![host];
     fields.extend(ports.split(':'));
     Ok(fields)
 }
 
-fn parse_port(whole: &str, text: &str) -> Result<u16, String> {
+fn parse_port(whole: &str, text: &str) -> Result<u16, ServerListError> {
     text.trim()
         .parse()
-        .map_err(|_| format!("`{text}` in `{whole}` is not a port; a port is a number up to 65535"))
+        .map_err(|_| ServerListError::InvalidPort { whole: whole.into(), text: text.into() })
 }
 
 /// Checks a host name or an IP address, which may end in a zone (`fe80::1%eth0`). Any other
 /// character could change the meaning of the text in which members send the configuration.
-fn parse_host<'a>(whole: &str, text: &'a str) -> Result<&'a str, String> {
+fn parse_host<'a>(whole: &str, text: &'a str) -> Result<&'a str, ServerListError> {
     let is_allowed = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | ':' | '%');
     if text.is_empty() {
-        Err(bad_form(whole))
+        Err(ServerListError::InvalidForm(whole.into()))
     } else if text.chars().all(is_allowed) {
         Ok(text)
     } else {
-        Err(format!("`{text}` in `{whole}` is not a host name or an IP address"))
+        Err(ServerListError::InvalidHost { whole: whole.into(), text: text.into() })
     }
 }
 
-fn parse_client(whole: &str, text: &str) -> Result<HostPort, String> {
+fn parse_client(whole: &str, text: &str) -> Result<HostPort, ServerListError> {
     match split_fields(whole, text)?.as_slice() {
         [number] => Ok(HostPort::new("0.0.0.0", parse_port(whole, number)?)),
         [name, number] => Ok(HostPort::new(parse_host(whole, name)?, parse_port(whole, number)?)),
-        _ => Err(bad_form(whole)),
+        _ => Err(ServerListError::InvalidForm(whole.into())),
     }
 }
 
-fn parse_peer(whole: &str, text: &str) -> Result<(PeerAddress, Option<Role>), String> {
+fn parse_peer(whole: &str, text: &str) -> Result<(PeerAddress, Option<Role>), ServerListError> {
     let fields = split_fields(whole, text)?;
     let (name, quorum, election, role) = match fields.as_slice() {
         [name, quorum, election] => (*name, *quorum, *election, None),
         [name, quorum, election, role] => (*name, *quorum, *election, Some(*role)),
-        _ => return Err(bad_form(whole)),
+        _ => return Err(ServerListError::InvalidForm(whole.into())),
     };
     let address = PeerAddress {
         host: parse_host(whole, name)?.to_owned(),
@@ -209,16 +203,14 @@ fn parse_peer(whole: &str, text: &str) -> Result<(PeerAddress, Option<Role>), St
         election_port: parse_port(whole, election)?,
     };
     if address.quorum_port == address.election_port {
-        return Err(format!(
-            "`{whole}` has {quorum} for both the quorum and the election port; they must differ"
-        ));
+        return Err(ServerListError::SamePorts { whole: whole.into(), text: quorum.into() });
     }
     let role = match role.map(|role| role.trim().to_ascii_lowercase()).as_deref() {
         None => None,
         Some("participant") => Some(Role::Participant),
         Some("observer") => Some(Role::Observer),
         Some(other) => {
-            return Err(format!("`{other}` in `{whole}` must be participant or observer"));
+            return Err(ServerListError::InvalidRole { whole: whole.into(), text: other.into() });
         }
     };
     Ok((address, role))
@@ -254,7 +246,7 @@ impl fmt::Display for Member {
 mod tests {
     use super::*;
 
-    fn member(text: &str) -> Result<Member, String> {
+    fn member(text: &str) -> Result<Member, ServerListError> {
         Member::parse(ServerId(1), text, false)
     }
 
@@ -309,7 +301,7 @@ mod tests {
                     .into(),
             ),
         ] {
-            assert_eq!(member(text).unwrap_err(), problem, "{text}");
+            assert_eq!(member(text).unwrap_err().to_string(), problem, "{text}");
         }
     }
 

@@ -2,9 +2,11 @@
 //! dynamic part. Source: `QuorumPeer.java` QuorumServer, `QuorumMaj.java`,
 //! `QuorumHierarchical.java`.
 
+mod error;
 mod member;
 mod membership;
 
+pub use error::ServerListError;
 pub use member::{HostPort, Member, PeerAddress, Role};
 pub use membership::Membership;
 
@@ -49,10 +51,7 @@ impl Ensemble {
 
     /// Parses the text that `Display` writes, which `/zookeeper/config`, NEWLEADER and
     /// notifications contain.
-    ///
-    /// # Errors
-    /// Describes the first problem.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, ServerListError> {
         let mut ensemble = Ensemble::default();
         for property in properties::parse(text.as_bytes()) {
             // The sender of several addresses has `multiAddress.enabled`.
@@ -64,15 +63,12 @@ impl Ensemble {
 
     /// Like [`Ensemble::parse`], for text from clients: rejects lines that are not about members.
     /// Source: `QuorumPeerConfig.java` parseDynamicConfig.
-    ///
-    /// # Errors
-    /// Describes the first problem.
-    pub fn parse_strictly(text: &str) -> Result<Self, String> {
+    pub fn parse_strictly(text: &str) -> Result<Self, ServerListError> {
         for property in properties::parse(text.as_bytes()) {
             let key = property.key.as_str();
             let known = ["server.", "group", "weight"].iter().any(|prefix| key.starts_with(prefix));
             if !known && key != "version" {
-                return Err(format!("`{key}` is not a setting of the members"));
+                return Err(ServerListError::UnknownKey(property.key));
             }
         }
         Self::parse(text)
@@ -93,21 +89,20 @@ impl Ensemble {
         membership.with_groups(groups.collect())
     }
 
-    /// Adds one property. Returns false if the key is not about members.
+    /// Adds one property. Ignores a key that is not about members.
     pub fn add_property(
         &mut self,
         key: &str,
         value: &str,
         multi_address: bool,
-    ) -> Result<bool, String> {
+    ) -> Result<(), ServerListError> {
         if let Some(id) = key.strip_prefix("server.") {
             let id = parse_id(key, id)?;
             let member = Member::parse(id, value, multi_address)?;
             self.members.insert(id, member);
         } else if key.starts_with("group") {
             let group = key.split_once('.').map_or("", |(_, number)| number);
-            let group =
-                group.parse().map_err(|_| format!("`{key}` must be group.N with a number N"))?;
+            let group = group.parse().map_err(|_| ServerListError::InvalidGroup(key.into()))?;
             let mut ids = Vec::new();
             for text in value.split(':') {
                 ids.push(parse_id(value, text)?);
@@ -115,47 +110,41 @@ impl Ensemble {
             self.groups.insert(group, ids);
         } else if key.starts_with("weight") {
             let id = parse_id(key, key.split_once('.').map_or("", |(_, number)| number))?;
-            let weight: i64 =
-                value.parse().ok().filter(|weight| (0..=WEIGHT_MAX).contains(weight)).ok_or_else(
-                    || format!("`{value}` is not a weight; use a number from 0 to {WEIGHT_MAX}"),
-                )?;
+            let weight = value.parse().ok().filter(|weight| (0..=WEIGHT_MAX).contains(weight));
+            let weight = weight.ok_or_else(|| ServerListError::InvalidWeight(value.into()))?;
             self.weights.insert(id, weight);
         } else if key == "version" {
             self.version = i64::from_str_radix(value, 16)
-                .map_err(|_| format!("`{value}` is not a version; use a hexadecimal number"))?;
-        } else {
-            return Ok(false);
+                .map_err(|_| ServerListError::InvalidVersion(value.into()))?;
         }
-        Ok(true)
+        Ok(())
     }
 
     /// With groups, every voter is in exactly one. Source: `QuorumHierarchical.java` parse.
-    pub fn check_groups(&self) -> Result<(), String> {
+    pub fn check_groups(&self) -> Result<(), ServerListError> {
         if !self.is_hierarchical() {
             return Ok(());
         }
         let mut grouped = std::collections::BTreeSet::new();
         for id in self.groups.values().flatten() {
             if !grouped.insert(*id) {
-                return Err(format!("server {id} is in several groups"));
+                return Err(ServerListError::InSeveralGroups(*id));
             }
         }
         match self.voters().find(|member| !grouped.contains(&member.id)) {
-            Some(member) => Err(format!("server {} is in no group", member.id)),
+            Some(member) => Err(ServerListError::InNoGroup(member.id)),
             None => Ok(()),
         }
     }
 }
 
-fn parse_id(whole: &str, text: &str) -> Result<ServerId, String> {
+fn parse_id(whole: &str, text: &str) -> Result<ServerId, ServerListError> {
     text.trim()
         .parse()
         .ok()
         .filter(|id| (0..=i64::from(u32::MAX)).contains(id))
         .map(ServerId)
-        .ok_or_else(|| {
-            format!("`{text}` in `{whole}` is not a server id; an id is a number from 1 to 255")
-        })
+        .ok_or_else(|| ServerListError::InvalidId { whole: whole.into(), text: text.into() })
 }
 
 /// One `server.N=…` a line, groups and weights, then `version=` in hexadecimal without a newline.
@@ -204,8 +193,14 @@ mod tests {
     #[test]
     fn with_groups_every_voter_must_be_in_exactly_one() {
         let one_missing = "server.1=a:1:2\nserver.2=b:1:2\ngroup.1=1";
-        assert_eq!(Ensemble::parse(one_missing).unwrap_err(), "server 2 is in no group");
+        assert_eq!(
+            Ensemble::parse(one_missing).unwrap_err().to_string(),
+            "server 2 is in no group"
+        );
         let twice = "server.1=a:1:2\ngroup.1=1\ngroup.2=1";
-        assert_eq!(Ensemble::parse(twice).unwrap_err(), "server 1 is in several groups");
+        assert_eq!(
+            Ensemble::parse(twice).unwrap_err().to_string(),
+            "server 1 is in several groups"
+        );
     }
 }

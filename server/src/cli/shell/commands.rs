@@ -252,7 +252,9 @@ impl Executor<'_> {
         let data = data.unwrap_or_default();
         let report = match for_clients {
             _ if data.is_empty() => return refuse("a standalone server has no list of members"),
-            true => connect_string_report(&Ensemble::parse(&text(&data)).or_else(refuse)?),
+            true => connect_string_report(
+                &Ensemble::parse(&text(&data)).or_else(|error| refuse(error.to_string()))?,
+            ),
             false => config_report(&data),
         };
         self.out.print(report.with_stat(&stat, read.stat))
