@@ -1,21 +1,17 @@
-//! The archiver of a member: three low-priority threads and what they share.
-//!
-//! One thread ships the log (`shipping`). Two others upload snapshots and verify (`upkeep`), so
-//! that neither delays the log. Threads that serve clients lock only the status.
+//! What the threads of a member's archiver share. Threads that serve clients lock only the status.
 
 use crate::catalog::{Catalog, Object};
 use crate::objects::Objects;
-use crate::status::Status;
-use crate::{ArchiveError, Location, Result, shipping, upkeep};
-use bytes::Bytes;
+use crate::read::Secret;
+use crate::status::{Status, Task};
+use crate::{ArchiveError, BackupRefused, Location, Result};
 use parking_lot::{Condvar, Mutex};
 use std::fs::File;
-use std::io::{self, Seek};
+use std::io::Seek;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use zk_config::{ArchiveConfig, ServerConfig};
-use zk_os::low_priority;
 use zk_os::now;
 use zk_protocol::ids::{WallMs, Zxid};
 use zk_protocol::moment::Position;
@@ -37,12 +33,9 @@ pub struct Committed {
     pub serving_since: Instant,
 }
 
-/// The key of session passwords and the time of its last change, if the tree has one.
-pub type Secret = Option<(Bytes, WallMs)>;
-
 /// The member that is archived. Without a quorum, its tree may have transactions that are not
 /// committed, so the methods return `None`.
-pub trait Member: Send + Sync {
+pub trait ArchivedMember: Send + Sync {
     fn committed(&self) -> Option<Committed>;
     /// Waits briefly until the tree has all transactions that the leader has committed.
     fn sync(&self) -> Option<()>;
@@ -86,7 +79,7 @@ pub struct Archiver {
     pub(crate) data_dir: PathBuf,
     pub(crate) snapshots: PathBuf,
     pub(crate) logs: PathBuf,
-    member: Arc<dyn Member>,
+    member: Arc<dyn ArchivedMember>,
     /// A history and its objects. Locked before the status.
     pub(crate) catalog: Mutex<(String, Catalog)>,
     /// `None` on a standby, and while shipping fails.
@@ -99,14 +92,14 @@ pub struct Archiver {
 }
 
 impl Archiver {
-    /// `None` without `archive.url`. Problems with the archive show only in the status.
-    pub fn start(config: &ServerConfig, member: Arc<dyn Member>) -> io::Result<Option<Arc<Self>>> {
-        let Some(location) = Location::of(&config.archive) else {
-            return Ok(None);
-        };
+    pub(crate) fn new(
+        config: &ServerConfig,
+        location: Location,
+        member: Arc<dyn ArchivedMember>,
+    ) -> Self {
         let command = files::read_text(&config.data_dir.join(ACTIVE_FILE)).unwrap_or_default();
         let is_active = command.map_or(!config.archive.standby, |text| text == "true");
-        let archiver = Arc::new(Archiver {
+        let archiver = Archiver {
             location,
             config: config.archive.clone(),
             server_id: config.server_id.map_or(0, |id| id.0),
@@ -119,17 +112,9 @@ impl Archiver {
             status: Mutex::default(),
             activation: Mutex::default(),
             wake: Condvar::new(),
-        });
+        };
         archiver.status.lock().set_active(is_active);
-        for (name, run) in [
-            ("archive-log", shipping::run as fn(&Archiver)),
-            ("archive-snap", upkeep::run_snapshots),
-            ("archive-verify", upkeep::run_verification),
-        ] {
-            let archiver = Arc::clone(&archiver);
-            low_priority::spawn(name, move || run(&archiver))?;
-        }
-        Ok(Some(archiver))
+        archiver
     }
 
     pub fn location(&self) -> &Location {
@@ -156,8 +141,8 @@ impl Archiver {
         Ok(())
     }
 
-    /// Requests a snapshot, unless this name was requested before. The error is the reason.
-    pub fn request_backup(&self, name: &str) -> std::result::Result<(), &'static str> {
+    /// Requests a snapshot, unless this name was requested before.
+    pub fn request_backup(&self, name: &str) -> std::result::Result<(), BackupRefused> {
         self.status.lock().add_backup(name)?;
         self.wake.notify_all();
         Ok(())
@@ -206,6 +191,14 @@ impl Archiver {
         })
     }
 
+    /// Shows the result in the status, and logs a new error.
+    pub(crate) fn set_task_result(&self, task: Task, result: &Result<()>) {
+        let has_changed = self.status.lock().set_error(task, result.as_ref().err());
+        if let (true, Err(error)) = (has_changed, result) {
+            tracing::warn!(?task, %error, "archiving failed, and will be retried");
+        }
+    }
+
     /// Changes the catalog and the status, unless the manifest names another history by now.
     pub(crate) fn update_catalog(&self, objects: &Objects, change: impl FnOnce(&mut Catalog)) {
         let (history, catalog) = &mut *self.catalog.lock();
@@ -219,8 +212,4 @@ impl Archiver {
 
 fn not_serving() -> ArchiveError {
     ArchiveError::local("this member does not serve; it continues when it is in sync with a leader")
-}
-
-pub(crate) fn seconds_since(time: WallMs) -> f64 {
-    now().0.saturating_sub(time.0).max(0) as f64 / 1000.0
 }

@@ -6,7 +6,7 @@
 
 use crate::{ArchiveError, Result};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce};
-use ring::{hkdf, rand};
+use ring::hkdf;
 use std::path::Path;
 
 pub(crate) const SALT_BYTES: usize = 32;
@@ -25,9 +25,8 @@ pub(crate) fn read_key(path: &Path) -> Result<Vec<u8>> {
     Err(ArchiveError::InvalidSettings(format!("can't use the encryption key {path}: {problem}")))
 }
 
-pub(crate) fn random<T: rand::RandomlyConstructable>() -> Result<T> {
-    let random = rand::generate(&rand::SystemRandom::new()).map(rand::Random::expose);
-    random.map_err(|_| ArchiveError::local("the system has no random numbers"))
+pub(crate) fn random<const N: usize>() -> Result<[u8; N]> {
+    zk_os::random_bytes().map_err(|_| ArchiveError::local("the system has no random numbers"))
 }
 
 /// Encrypts or decrypts the chunks of one object, in order.

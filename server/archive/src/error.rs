@@ -4,6 +4,8 @@ use std::fmt::Display;
 use zk_storage::StorageError;
 use zk_storage::timeline::HistoryError;
 
+pub(crate) type Result<T> = std::result::Result<T, ArchiveError>;
+
 /// Its text is one line without secrets.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
@@ -58,6 +60,17 @@ pub enum ArchiveError {
     /// The member or directory that is archived failed.
     #[error("{0}")]
     Local(String),
+}
+
+/// Why a member does not start a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BackupRefused {
+    /// Another member archives.
+    #[error("this member is a standby; ask the member that archives")]
+    Standby,
+    /// All backups that the status can list are still running.
+    #[error("too many backups are running; try again later")]
+    TooMany,
 }
 
 impl ArchiveError {

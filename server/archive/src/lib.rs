@@ -1,8 +1,34 @@
 //! The continuous archive: snapshots and the transaction log in object storage.
+//! `docs/inside/archive.md` describes the format. The functions block, so threads that serve clients
+//! may only read an archiver's status. This crate never changes a member's tree, log or snapshots.
 //!
-//! `docs/inside/archive.md` describes the format. Reading order: `catalog` (names, and what a
-//! listing proves), `encryption`, `store`, `objects`, `read` and `import`; then the parts that run
-//! in a member: `archiver`, `local_log`, `shipping` and `upkeep`. All functions block.
+//! | module | content |
+//! | --- | --- |
+//! | `catalog` | the names of objects, and what a listing proves |
+//! | `store`, `encryption`, `objects` | the storage at a [`Location`]; uploads and downloads with checksums |
+//! | `read`, `import` | [`Archive`] reads and verifies; [`import()`] archives a data directory once |
+//! | `status`, `archiver` | the state of a member's [`Archiver`] |
+//! | `local_log`, `shipping` | proves that the archive has the member's history, and ships the log |
+//! | `upkeep` | uploads snapshots, verifies, and deletes expired objects |
+//! | `threads` | runs `shipping` and `upkeep` |
+//!
+//! ```
+//! use zk_archive::{Archive, Location, Scope};
+//! use zk_storage::timeline::DataDir;
+//!
+//! # let (data, bucket) = (tempfile::tempdir()?, tempfile::tempdir()?);
+//! # let (data, bucket) = (data.path(), bucket.path().display());
+//! # let tree = zk_tree::Database::new().freeze();
+//! # zk_storage::save_snapshot(data, tree.last_processed(), &tree, Default::default())?;
+//! // `data` is a member's directory with one snapshot.
+//! let location = Location { url: format!("file://{bucket}"), ..Location::default() };
+//! zk_archive::import(&DataDir::new(data.into(), data.into(), None), &location, &mut |_| {})?;
+//!
+//! let archive = Archive::open(&location)?;
+//! archive.verify(Scope::All, &mut |_, _| {})?;
+//! assert_eq!(archive.catalog().ranges().len(), 1);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod archiver;
 #[warn(clippy::disallowed_methods, clippy::disallowed_types)]
@@ -16,13 +42,14 @@ mod read;
 mod shipping;
 mod status;
 mod store;
+mod threads;
 mod upkeep;
 
-pub use archiver::{Archiver, Committed, Member, Secret};
+pub use archiver::{ArchivedMember, Archiver, Committed};
 pub use catalog::{Catalog, Object};
-pub use error::ArchiveError;
+pub use error::{ArchiveError, BackupRefused};
 pub use import::import;
-pub use read::{Archive, Scope};
+pub use read::{Archive, Scope, Secret};
 pub use store::Location;
 
-type Result<T> = std::result::Result<T, ArchiveError>;
+use error::Result;

@@ -2,9 +2,10 @@
 
 use crate::catalog::{Catalog, Object, total_bytes};
 use crate::objects::{Connection, Objects};
-use crate::{ArchiveError, Location, Result, Secret};
+use crate::{ArchiveError, Location, Result};
 use bytes::Bytes;
 use std::collections::VecDeque;
+use std::fmt::Display;
 use std::io::Read;
 use std::iter;
 use zk_config::JOURNAL_RENEWAL_INTERVAL;
@@ -20,6 +21,9 @@ use zk_tree::{SECRET_NODE, SnapshotPart};
 /// Limits for segments that are downloaded ahead of the reader.
 const PREFETCH_SEGMENTS_MAX: usize = 32;
 const PREFETCH_BYTES_MAX: u64 = 12 << 20;
+
+/// The key of session passwords and the time of its last change, if the tree has one.
+pub type Secret = Option<(Bytes, WallMs)>;
 
 /// An archive as it was when it was opened.
 pub struct Archive {
@@ -180,9 +184,24 @@ impl Objects {
     }
 
     pub(crate) fn read_segment(&self, segment: &Object) -> Result<Vec<Transaction>> {
-        let file = self.get(segment)?.into_vec()?.into();
-        let damaged = |problem| ArchiveError::damaged(&self.path(&segment.name()), problem);
-        parse_segment(segment, &file).map_err(damaged)
+        let file: Bytes = self.get(segment)?.into_vec()?.into();
+        let damaged =
+            |problem: &dyn Display| ArchiveError::damaged(&self.path(&segment.name()), problem);
+        check_file_header(&file).map_err(|problem| damaged(&problem))?;
+        let (mut rest, mut last, mut transactions) =
+            (&file[FILE_HEADER_LEN..], segment.after, Vec::new());
+        loop {
+            match parse_record(rest) {
+                Parsed::Record { zxid, payload, len, .. } if follows(last, zxid) => {
+                    let transaction = Transaction::new(file.slice_ref(payload));
+                    transactions.push(transaction.map_err(|error| damaged(&error))?);
+                    (rest, last) = (&rest[len..], zxid);
+                }
+                Parsed::End if last == segment.last => return Ok(transactions),
+                Parsed::Bad(problem) => return Err(damaged(&problem)),
+                _ => return Err(damaged(&format!("transactions are missing after {last}"))),
+            }
+        }
     }
 
     /// Reads segments concurrently, and returns them in order.
@@ -207,24 +226,6 @@ impl Objects {
             let result = runtime.block_on(task);
             Some((segment, result.unwrap_or_else(|error| Err(ArchiveError::local(error)))))
         })
-    }
-}
-
-fn parse_segment(segment: &Object, file: &Bytes) -> std::result::Result<Vec<Transaction>, String> {
-    check_file_header(file)?;
-    let (mut rest, mut last, mut transactions) =
-        (&file[FILE_HEADER_LEN..], segment.after, Vec::new());
-    loop {
-        match parse_record(rest) {
-            Parsed::Record { zxid, payload, len, .. } if follows(last, zxid) => {
-                let transaction = Transaction::new(file.slice_ref(payload));
-                transactions.push(transaction.map_err(|error| error.to_string())?);
-                (rest, last) = (&rest[len..], zxid);
-            }
-            Parsed::End if last == segment.last => return Ok(transactions),
-            Parsed::Bad(problem) => return Err(problem.to_owned()),
-            _ => return Err(format!("transactions are missing after {last}")),
-        }
     }
 }
 

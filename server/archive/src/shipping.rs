@@ -58,20 +58,11 @@ pub(crate) fn run(archiver: &Archiver) {
         };
         // The ensemble logs its own starts and elections.
         match committed {
-            Ok(_) => archiver.note_result(Task::Log, &result),
+            Ok(_) => archiver.set_task_result(Task::Log, &result),
             Err(error) => _ = archiver.status.lock().set_error(Task::Log, Some(&error)),
         }
         let spent = result.map_or(Duration::ZERO, |()| started.elapsed());
         archiver.wait(interval.saturating_sub(spent));
-    }
-}
-
-impl Archiver {
-    pub(crate) fn note_result(&self, task: Task, result: &Result<()>) {
-        let has_changed = self.status.lock().set_error(task, result.as_ref().err());
-        if let (true, Err(error)) = (has_changed, result) {
-            warn!(?task, %error, "archiving failed, and will be retried");
-        }
     }
 }
 
@@ -110,7 +101,7 @@ impl Shipper<'_> {
         };
         archiver.status.lock().can_continue = own.is_some();
         if let Some(objects) = own {
-            archiver.note_result(Task::Journals, &self.upload_journals(&objects));
+            archiver.set_task_result(Task::Journals, &self.upload_journals(&objects));
         }
         Ok(())
     }
@@ -175,7 +166,7 @@ impl Shipper<'_> {
                 let result = objects.put_heartbeat(committed.position).map(|()| {
                     archiver.update_catalog(&objects, |it| it.heartbeat = Some(committed.position));
                 });
-                archiver.note_result(Task::Heartbeat, &result);
+                archiver.set_task_result(Task::Heartbeat, &result);
                 archiver.status.lock().current_at = committed.position.time;
             }
             proved.last = tail.last;
@@ -183,7 +174,7 @@ impl Shipper<'_> {
             archiver.wake.notify_all();
             if std::mem::take(&mut is_first) {
                 info!(url = objects.store.url, %after, "archiving the log");
-                archiver.note_result(Task::Log, &Ok(()));
+                archiver.set_task_result(Task::Log, &Ok(()));
             }
             if segment.is_none() || !archiver.status.lock().is_active {
                 self.tail = Some(tail);
@@ -292,7 +283,7 @@ impl Shipper<'_> {
             objects.delete([snapshot.name()])?;
             return Err(self.foreign("another archiver has started to use it"));
         }
-        self.note_proved(&objects)?;
+        self.store_proof(&objects)?;
         objects.put_manifest()?;
         *self.archiver.catalog.lock() = (objects.history.clone(), Catalog::default());
         self.archiver.update_catalog(&objects, |catalog| catalog.insert(snapshot));
@@ -355,7 +346,7 @@ impl Shipper<'_> {
                 ));
             }
             _ if self.is_proved(objects)? => {}
-            Some(true) => self.note_proved(objects)?,
+            Some(true) => self.store_proof(objects)?,
             None => {
                 return Err(self.foreign(
                     "this member has never had its last transaction, but an older member may",
@@ -377,7 +368,7 @@ impl Shipper<'_> {
         Ok(proved.as_ref() == Some(&objects.history))
     }
 
-    fn note_proved(&self, objects: &Objects) -> Result<()> {
+    fn store_proof(&self, objects: &Objects) -> Result<()> {
         let path = self.archiver.snapshots.join(ARCHIVE_ID_FILE);
         Ok(files::replace(&path, objects.history.as_bytes())?)
     }

@@ -1,8 +1,7 @@
 //! What an archiver reports in `/member` and as metrics.
 
-use crate::archiver::seconds_since;
 use crate::catalog::{Catalog, Object};
-use crate::{ArchiveError, Result};
+use crate::{ArchiveError, BackupRefused, Result};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 use zk_metrics::{METRICS, Report};
@@ -104,16 +103,16 @@ impl Status {
         old.as_ref() != error
     }
 
-    pub(crate) fn add_backup(&mut self, name: &str) -> std::result::Result<(), &'static str> {
+    pub(crate) fn add_backup(&mut self, name: &str) -> std::result::Result<(), BackupRefused> {
         if !self.is_active {
-            return Err("this member is a standby; ask the member that archives");
+            return Err(BackupRefused::Standby);
         }
         if self.backups.iter().any(|backup| backup.name == name) {
             return Ok(());
         }
         if self.backups.len() == BACKUPS_MAX {
             let oldest = self.backups.iter().position(|backup| backup.outcome.is_some());
-            self.backups.remove(oldest.ok_or("too many backups are running; try again later")?);
+            self.backups.remove(oldest.ok_or(BackupRefused::TooMany)?);
         }
         self.backups.push(Backup {
             name: name.to_owned(),
@@ -213,6 +212,10 @@ impl Status {
             report.set(&METRICS.archive_verification_age_seconds, seconds_since(*time));
         }
     }
+}
+
+fn seconds_since(time: WallMs) -> f64 {
+    now().0.saturating_sub(time.0).max(0) as f64 / 1000.0
 }
 
 #[cfg(test)]

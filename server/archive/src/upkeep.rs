@@ -22,7 +22,7 @@ pub(crate) fn run_snapshots(archiver: &Archiver) {
     loop {
         archiver.wait(archiver.interval());
         let result = upload_snapshot_if_due(archiver, &mut pending);
-        archiver.note_result(Task::Snapshots, &result);
+        archiver.set_task_result(Task::Snapshots, &result);
         if result.is_err() {
             thread::sleep(archiver.backoff());
         }

@@ -1,5 +1,6 @@
-//! The types of metrics, and how their values are recorded.
+//! Metrics whose values are recorded when something happens.
 
+use crate::definition::{Definition, Kind, LABELS_MAX};
 use crate::distribution::Distribution;
 use crate::report::{Report, Value};
 use crate::sampling::{Sample, clock, ms};
@@ -8,8 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
-/// Limits the values of a label: clients choose namespaces, and learners their ids.
-pub(crate) const LABELS_MAX: usize = 100;
 const LABEL_BYTES_MAX: usize = 64;
 /// Stands for all further values of a label.
 pub const OTHER_LABEL: &str = "_other";
@@ -20,50 +19,6 @@ pub fn namespace(path: &str) -> Option<&str> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
     let is_usable = name.len() <= LABEL_BYTES_MAX && name.bytes().all(is_plain);
     Some(if is_usable { name } else { OTHER_LABEL })
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Kind {
-    Counter,
-    Gauge,
-    /// With the median. Source: `MetricsContext.java` DetailLevel.BASIC.
-    Summary,
-    /// With high quantiles too: DetailLevel.ADVANCED.
-    Quantiles,
-    /// With these upper bounds.
-    Histogram(&'static [f64]),
-}
-
-impl Kind {
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Kind::Counter => "counter",
-            Kind::Gauge => "gauge",
-            Kind::Summary | Kind::Quantiles => "summary",
-            Kind::Histogram(_) => "histogram",
-        }
-    }
-}
-
-#[derive(Debug)]
-pub(crate) struct Definition {
-    pub(crate) section: &'static str,
-    pub(crate) name: &'static str,
-    pub(crate) kind: Kind,
-    /// Empty for a metric without a label.
-    pub(crate) label: &'static str,
-    pub(crate) help: &'static str,
-}
-
-/// A metric whose value is passed to [`Report::set`] on demand.
-pub struct Polled(pub(crate) &'static Definition);
-
-impl Polled {
-    pub(crate) const fn new(definition: &'static Definition) -> Self {
-        Polled(definition)
-    }
-
-    pub(crate) fn report(&self, _: &mut Report) {}
 }
 
 /// A metric with one number.

@@ -1,7 +1,7 @@
 //! The values of metrics at one time, and their formats.
 
+use crate::definition::{Definition, Kind, LABELS_MAX};
 use crate::distribution::Distribution;
-use crate::instruments::{Definition, Kind, LABELS_MAX, Polled};
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
@@ -19,6 +19,17 @@ pub(crate) enum Value {
 pub enum Format {
     Prometheus,
     OpenMetrics,
+}
+
+/// A metric whose value is passed to [`Report::set`] on demand.
+pub struct Polled(pub(crate) &'static Definition);
+
+impl Polled {
+    pub(crate) const fn new(definition: &'static Definition) -> Self {
+        Polled(definition)
+    }
+
+    pub(crate) fn report(&self, _: &mut Report) {}
 }
 
 /// Values by the metric's name and the value of its label.

@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 use zk_protocol::ids::WallMs;
 
 /// The longest distance between two samples. The mean distance is half of it.
@@ -123,8 +123,7 @@ pub fn ms(duration: Duration) -> f64 {
 
 /// Whole milliseconds since a transaction's time, which is from the leader's clock.
 pub fn age_ms(time: WallMs) -> f64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    (now.unwrap_or_default().as_millis() as f64 - time.0 as f64).max(0.0)
+    zk_os::now().0.saturating_sub(time.0).max(0) as f64
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! All metrics. Source of the names, types and units, except in the last section:
 //! `ServerMetrics.java`, and registerMetrics of `ZooKeeperServer.java` and its subclasses.
 
-use crate::instruments::Kind::{Counter, Gauge, Histogram, Quantiles, Summary};
-use crate::instruments::{Definition, Number, Polled, Series};
-use crate::report::Report;
+use crate::definition::Definition;
+use crate::definition::Kind::{Counter, Gauge, Histogram, Quantiles, Summary};
+use crate::instruments::{Number, Series};
+use crate::report::{Polled, Report};
 
 const SECONDS: &[f64] = &[
     1e-5, 2.5e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25,

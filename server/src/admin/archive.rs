@@ -43,7 +43,7 @@ fn request_backup(archiver: &Archiver, name: &str) -> Outcome {
         let text = "add ?name=NAME to the URL, with up to 253 letters, digits and ._-";
         return Err((StatusCode::BAD_REQUEST, text.into()));
     }
-    archiver.request_backup(name).map_err(|text| (StatusCode::CONFLICT, text.into()))
+    archiver.request_backup(name).map_err(|error| (StatusCode::CONFLICT, error.to_string()))
 }
 
 async fn set_active(archiver: Arc<Archiver>, active: &str) -> Outcome {

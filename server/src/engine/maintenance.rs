@@ -14,7 +14,7 @@ use std::io::Read;
 use std::sync::mpsc;
 use std::time::{Duration, SystemTime};
 use tracing::info;
-use zk_archive::{Committed, Member, Secret};
+use zk_archive::{ArchivedMember, Committed, Secret};
 use zk_frontend::Serving;
 use zk_os::now;
 use zk_protocol::ids::{WallMs, Zxid};
@@ -138,7 +138,7 @@ impl Maintenance for DiskMaintenance {
 }
 
 /// The engine reads the tree for the archiver, whose threads are too slow to hold its lock.
-impl Member for DiskMaintenance {
+impl ArchivedMember for DiskMaintenance {
     fn committed(&self) -> Option<Committed> {
         self.query(committed)?
     }

@@ -1,9 +1,13 @@
 //! Certificate fields that rustls does not expose.
 
+use jiff::Timestamp;
+use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, UnixTime};
+use sha2::{Digest as _, Sha256};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
 use x509_parser::x509::X509Version;
+use zk_auth::digest_md5::hash::hex;
 use zk_auth::x509::rfc2253;
 
 #[derive(Debug)]
@@ -72,14 +76,13 @@ impl<'a> Certificate<'a> {
         }
     }
 
-    /// `Err(true)` if it has expired, `Err(false)` if it is not valid yet.
-    pub(crate) fn check_validity(&self, now: UnixTime) -> Result<(), bool> {
+    pub(crate) fn check_validity(&self, now: UnixTime) -> Result<(), CertificateError> {
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         let validity = self.parsed.validity();
         if now > validity.not_after.timestamp() {
-            Err(true)
+            Err(CertificateError::Expired)
         } else if now < validity.not_before.timestamp() {
-            Err(false)
+            Err(CertificateError::NotValidYet)
         } else {
             Ok(())
         }
@@ -115,6 +118,15 @@ impl<'a> Certificate<'a> {
         let (_, behind_signed) = split_der_value(outer)?;
         Some(split_der_value(behind_signed)?.0)
     }
+}
+
+pub(crate) fn timestamp(seconds: i64) -> Timestamp {
+    // Certificates without an expiry name the last second of the year 9999, which is out of range.
+    Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX)
+}
+
+pub(crate) fn fingerprint(certificate: &[u8]) -> String {
+    hex(&Sha256::digest(certificate))
 }
 
 /// The content of the first DER value, and the bytes after it.

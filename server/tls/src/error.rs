@@ -1,10 +1,23 @@
 //! Errors of stores, TLS settings and handshakes.
 
-use crate::store::StoreError;
 use std::io;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use zk_auth::digest_md5::LoginError;
+
+/// Why a store can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreError {
+    /// The password is wrong, or the file was changed without it.
+    #[error("the password is wrong, or the file was changed")]
+    Password,
+    /// The file has another format, or is damaged.
+    #[error("it is not a {0} store, or it is damaged")]
+    Malformed(&'static str),
+    /// An entry can't be used.
+    #[error("{0}")]
+    Unusable(String),
+}
 
 /// Why TLS can't be set up.
 #[derive(Debug, thiserror::Error)]

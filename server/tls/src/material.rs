@@ -1,6 +1,6 @@
 //! Keys and certificates in use. They are read again when their files change.
 
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, fingerprint, timestamp};
 use crate::error::TlsError;
 use crate::store;
 use crate::store::Identity;
@@ -10,9 +10,7 @@ use jiff::Timestamp;
 use parking_lot::{Mutex, RwLock};
 use rustls::SupportedProtocolVersion;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::CertifiedKey;
-use sha2::{Digest as _, Sha256};
 use std::fmt;
 use std::fs;
 use std::mem;
@@ -21,7 +19,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::{info, warn};
-use zk_auth::digest_md5::hash::hex;
 use zk_config::{StoreFile, TlsFiles};
 
 /// How often the files are checked for changes.
@@ -88,15 +85,6 @@ pub struct CertificateReport {
     /// Why the files can't be used as they are now. The last usable certificates stay in use.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-}
-
-pub(crate) fn timestamp(seconds: i64) -> Timestamp {
-    // Certificates without an expiry name the last second of the year 9999, which is out of range.
-    Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX)
-}
-
-pub(crate) fn fingerprint(certificate: &[u8]) -> String {
-    hex(&Sha256::digest(certificate))
 }
 
 /// Settings for handshakes that are made from files, and made again when the files change.
@@ -210,28 +198,24 @@ fn read_keys(
     if identities.is_empty() {
         return Err(TlsError::NoKey { path: file.path.clone() });
     }
-    identities
-        .into_iter()
-        .map(|identity| {
-            certified_key(identity, provider)
-                .map(Arc::new)
-                .map_err(|problem| TlsError::BadKey { path: file.path.clone(), problem })
-        })
-        .collect()
+    let certified = |identity| certified_key(&file.path, identity, provider).map(Arc::new);
+    identities.into_iter().map(certified).collect()
 }
 
-fn certified_key(identity: Identity, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
-    let Identity { key, chain } = identity;
-    let key: PrivateKeyDer<'static> = key;
-    let key = provider.key_provider.load_private_key(key).map_err(|error| error.to_string())?;
+fn certified_key(
+    path: &Path,
+    Identity { key, chain }: Identity,
+    provider: &CryptoProvider,
+) -> Result<CertifiedKey, TlsError> {
+    let unusable = |problem| TlsError::BadKey { path: path.to_owned(), problem };
+    let key = provider.key_provider.load_private_key(key);
+    let key = key.map_err(|error| unusable(error.to_string()))?;
     // rustls compares key and certificate only for version 3.
     let certificate = chain.first().and_then(Certificate::parse);
-    let certificate = certificate.ok_or("its certificate is malformed")?;
+    let certificate = certificate.ok_or_else(|| unusable("its certificate is malformed".into()))?;
     if key.public_key().is_some_and(|own| own != certificate.public_key_info()) {
-        return Err(format!(
-            "it does not belong to the certificate of `{}`",
-            certificate.subject()
-        ));
+        let subject = certificate.subject();
+        return Err(unusable(format!("it does not belong to the certificate of `{subject}`")));
     }
     Ok(CertifiedKey::new(chain, key))
 }

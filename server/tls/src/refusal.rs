@@ -3,9 +3,8 @@
 //! A verifier's error selects the alert for the other side. An error of our own type would turn
 //! "expired" and "unknown CA" into "certificate unknown". So the name is passed beside the error.
 
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, fingerprint, timestamp};
 use crate::error::HandshakeError;
-use crate::material::{fingerprint, timestamp};
 use futures::TryFutureExt as _;
 use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, Error};
@@ -18,7 +17,7 @@ tokio::task_local! {
     static REFUSAL: Cell<Option<HandshakeError>>;
 }
 
-/// Runs a handshake. Its error is the one that the verifier has passed to [`note_refusal`], if any.
+/// Runs a handshake. Its error is the one that the verifier has passed to [`set_handshake_error`], if any.
 pub(crate) async fn explain_refusal<T>(
     handshake: impl Future<Output = io::Result<T>>,
 ) -> Result<T, HandshakeError> {
@@ -26,7 +25,7 @@ pub(crate) async fn explain_refusal<T>(
     REFUSAL.scope(Cell::new(None), handshake.map_err(explain)).await
 }
 
-pub(crate) fn note_refusal(certificate: &CertificateDer<'_>, error: &Error) {
+pub(crate) fn set_handshake_error(certificate: &CertificateDer<'_>, error: &Error) {
     use CertificateError::{
         Expired, ExpiredContext, NotValidYet, NotValidYetContext, UnknownIssuer,
     };
@@ -48,10 +47,10 @@ pub(crate) fn note_refusal(certificate: &CertificateDer<'_>, error: &Error) {
         fingerprint(certificate),
     );
     let refusal = HandshakeError::Refused { certificate, reason };
-    let _outside_of_a_handshake = REFUSAL.try_with(|noted| noted.set(Some(refusal)));
+    let _outside_of_a_handshake = REFUSAL.try_with(|slot| slot.set(Some(refusal)));
 }
 
-/// Strangers choose the names in their certificates.
+/// An untrusted client chooses the names in its certificate.
 fn printable(name: &str) -> String {
     let letters = name.chars().filter(|letter| !letter.is_control());
     letters.take(NAME_CHARS_MAX).collect()

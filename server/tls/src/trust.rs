@@ -11,7 +11,7 @@
 //! of a pinned client certificate could issue certificates for any identity.
 
 use crate::certificate::Certificate;
-use crate::refusal::note_refusal;
+use crate::refusal::set_handshake_error;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{
@@ -81,9 +81,7 @@ impl TrustStore {
         if !trusted && !parts.is_version_1() {
             return None;
         }
-        if let Err(expired) = parts.check_validity(now) {
-            let error =
-                if expired { CertificateError::Expired } else { CertificateError::NotValidYet };
+        if let Err(error) = parts.check_validity(now) {
             return Some(Err(error.into()));
         }
         if trusted || self.is_signed_by_ca(certificate, &parts) {
@@ -224,7 +222,7 @@ impl ClientCertVerifier for ClientVerifier {
             (None, Some(webpki)) => webpki.verify_client_cert(end_entity, intermediates, now),
             (None, None) => Err(CertificateError::UnknownIssuer.into()),
         };
-        verified.inspect_err(|error| note_refusal(end_entity, error))
+        verified.inspect_err(|error| set_handshake_error(end_entity, error))
     }
 
     fn verify_tls12_signature(
@@ -273,7 +271,7 @@ impl ServerCertVerifier for PeerVerifier {
                 trust.algorithms.all,
             )
         });
-        verified.inspect_err(|error| note_refusal(end_entity, error))?;
+        verified.inspect_err(|error| set_handshake_error(end_entity, error))?;
         Ok(ServerCertVerified::assertion())
     }
 

@@ -7,6 +7,8 @@ mod pkcs12;
 #[cfg(test)]
 mod tests;
 
+pub use crate::error::StoreError;
+
 use crate::error::TlsError;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fs::File;
@@ -34,20 +36,6 @@ pub struct Identity {
     pub key: PrivateKeyDer<'static>,
     /// The key's certificate, then those of its issuers.
     pub chain: Vec<CertificateDer<'static>>,
-}
-
-/// Why a store can't be used.
-#[derive(Debug, thiserror::Error)]
-pub enum StoreError {
-    /// The password is wrong, or the file was changed without it.
-    #[error("the password is wrong, or the file was changed")]
-    Password,
-    /// The file has another format, or is damaged.
-    #[error("it is not a {0} store, or it is damaged")]
-    Malformed(&'static str),
-    /// An entry can't be used.
-    #[error("{0}")]
-    Unusable(String),
 }
 
 /// Reads a store and its password.
