@@ -7,7 +7,7 @@ use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::properties::{Property, parse as parse_properties};
 use zk_tree::acl::Schemes;
 use zk_tree::prepare::PrepareSettings;
-use zk_zab::{Settings as ZabSettings, SyncSettings};
+use zk_zab::{SyncSettings, ZabSettings};
 
 pub(super) fn zab_settings(config: &ServerConfig, me: ServerId) -> ZabSettings {
     ZabSettings {

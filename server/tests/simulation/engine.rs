@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use zk_protocol::ids::{Epoch, Zxid};
 use zk_protocol::server_list::Role;
-use zk_zab::{Entry, Input, LeaderMessage, LearnerConn, Output, Settings, SyncSettings, Zab};
+use zk_zab::{Entry, Input, LeaderMessage, LearnerConn, Output, SyncSettings, Zab, ZabSettings};
 
 impl Simulation {
     pub(crate) fn start_fsync(&mut self, id: usize) {
@@ -49,8 +49,8 @@ impl Simulation {
         self.start_fsync(id);
     }
 
-    fn settings(&self, id: usize) -> Settings {
-        Settings {
+    fn settings(&self, id: usize) -> ZabSettings {
+        ZabSettings {
             me: server_id(id),
             config: self.config_on_disk(id),
             proposed_config: self.members[id].disk.proposed_config.as_deref().cloned(),

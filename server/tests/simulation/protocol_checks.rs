@@ -158,9 +158,7 @@ impl Simulation {
     pub(crate) fn check_positions(&self, id: usize) {
         let member = &self.members[id];
         let Some(zab) = &member.zab else { return };
-        if let Err(violation) = zab.invariants() {
-            panic!("member {id}: {violation}");
-        }
+        zab.assert_invariants();
         if member.history_unusable {
             return;
         }

@@ -7,8 +7,8 @@ const CAPACITY_MIN: usize = 512;
 
 /// The capacity to shrink a table to, or `None` if it is not mostly empty. A shrunk table is half
 /// full, so that it neither grows nor shrinks again soon.
-pub fn shrunk_capacity(used: usize, room: usize) -> Option<usize> {
-    (room > CAPACITY_MIN && used < room / 8).then_some(used * 2)
+pub fn shrunk_capacity(used: usize, capacity: usize) -> Option<usize> {
+    (capacity > CAPACITY_MIN && used < capacity / 8).then_some(used * 2)
 }
 
 pub trait ShrinkIfSparse {
@@ -19,16 +19,16 @@ pub trait ShrinkIfSparse {
 
 impl<K: Eq + Hash, V, S: BuildHasher> ShrinkIfSparse for std::collections::HashMap<K, V, S> {
     fn shrink_if_sparse(&mut self) {
-        if let Some(room) = shrunk_capacity(self.len(), self.capacity()) {
-            self.shrink_to(room);
+        if let Some(capacity) = shrunk_capacity(self.len(), self.capacity()) {
+            self.shrink_to(capacity);
         }
     }
 }
 
 impl<K: Eq + Hash, V, S: BuildHasher> ShrinkIfSparse for hashbrown::HashMap<K, V, S> {
     fn shrink_if_sparse(&mut self) {
-        if let Some(room) = shrunk_capacity(self.len(), self.capacity()) {
-            self.shrink_to(room);
+        if let Some(capacity) = shrunk_capacity(self.len(), self.capacity()) {
+            self.shrink_to(capacity);
         }
     }
 }
@@ -48,7 +48,7 @@ mod tests {
             table.shrink_if_sparse();
             shrunk += usize::from(table.capacity() < before);
         }
-        let room = table.capacity();
-        assert!(room <= CAPACITY_MIN && (1..=6).contains(&shrunk), "{shrunk} times");
+        let capacity = table.capacity();
+        assert!(capacity <= CAPACITY_MIN && (1..=6).contains(&shrunk), "{shrunk} times");
     }
 }

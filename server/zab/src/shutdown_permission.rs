@@ -85,27 +85,26 @@ impl fmt::Display for Verdict {
 }
 
 impl ShutdownPermissions {
-    /// Decides whether `who` may stop. `heard` has the requests that `who` knows from the previous
-    /// leader. Requests of members that serve are ignored, since these may have restarted.
+    /// Decides whether `member` may stop. `earlier` has the requests that `member` knows from the
+    /// previous leader. Requests of members that serve are ignored, since these may have restarted.
     pub fn decide(
         &mut self,
         now: Duration,
-        who: ServerId,
+        member: ServerId,
         present: &QuorumView<'_>,
-        heard: &StopRequestAges,
+        earlier: &StopRequestAges,
     ) -> Verdict {
         let membership = present.membership;
-        if !membership.is_voter(who) {
+        if !membership.is_voter(member) {
             return Verdict::Exempt(Exemption::NoVote);
         }
-        let others = membership.voters().iter().copied().filter(|id| *id != who);
+        let others = membership.voters().iter().copied().filter(|id| *id != member);
         if !membership.is_quorum(others) {
             return Verdict::Exempt(Exemption::TooFewVoters);
         }
-        let known =
-            |departure: &StopRequest| now.saturating_sub(departure.last_asked) < REQUEST_TTL;
-        self.requests.retain(|_, departure| known(departure));
-        for (id, ago) in heard {
+        let known = |request: &StopRequest| now.saturating_sub(request.last_asked) < REQUEST_TTL;
+        self.requests.retain(|_, request| known(request));
+        for (id, ago) in earlier {
             if membership.is_voter(*id) && !present.serving.contains(id) && *ago < REQUEST_TTL {
                 self.requests.entry(*id).or_insert(StopRequest {
                     last_asked: now.saturating_sub(*ago),
@@ -118,17 +117,20 @@ impl ShutdownPermissions {
             .serving
             .iter()
             .copied()
-            .filter(|id| *id != who && !self.requests.get(id).is_some_and(|other| other.allowed))
+            .filter(|id| *id != member && !self.requests.get(id).is_some_and(|other| other.allowed))
             .collect();
-        let spared = membership.is_quorum(staying.iter().copied());
-        let asks = |id: &ServerId| *id == who || self.requests.contains_key(id);
-        let everyone = membership.voters().iter().all(asks);
-        let asking =
-            StopRequest { last_asked: now, allowed: spared || everyone, disconnected: false };
-        self.requests.insert(who, asking);
-        if everyone {
+        let has_quorum = membership.is_quorum(staying.iter().copied());
+        let asks = |id: &ServerId| *id == member || self.requests.contains_key(id);
+        let are_all_stopping = membership.voters().iter().all(asks);
+        let asking = StopRequest {
+            last_asked: now,
+            allowed: has_quorum || are_all_stopping,
+            disconnected: false,
+        };
+        self.requests.insert(member, asking);
+        if are_all_stopping {
             Verdict::Exempt(Exemption::AllStopping)
-        } else if spared {
+        } else if has_quorum {
             Verdict::Granted
         } else {
             Verdict::Wait(staying)
@@ -139,17 +141,17 @@ impl ShutdownPermissions {
     #[must_use]
     pub fn request_ages(&self, now: Duration) -> StopRequestAges {
         let asked = self.requests.iter();
-        let ago = asked.map(|(id, departure)| (*id, now.saturating_sub(departure.last_asked)));
+        let ago = asked.map(|(id, request)| (*id, now.saturating_sub(request.last_asked)));
         ago.filter(|(_, ago)| *ago < REQUEST_TTL).collect()
     }
 
     /// Updates which members are connected. Drops the request of a member that was disconnected and
     /// is back.
     pub fn update_connected(&mut self, present: &BTreeSet<ServerId>) {
-        self.requests.retain(|id, departure| {
+        self.requests.retain(|id, request| {
             let is_here = present.contains(id);
-            let is_back = departure.disconnected && is_here;
-            departure.disconnected |= !is_here;
+            let is_back = request.disconnected && is_here;
+            request.disconnected |= !is_here;
             !is_back
         });
     }
@@ -185,9 +187,9 @@ mod tests {
             self.ask_with_earlier_requests(id, &StopRequestAges::new())
         }
 
-        fn ask_with_earlier_requests(&mut self, id: i64, heard: &StopRequestAges) -> Verdict {
+        fn ask_with_earlier_requests(&mut self, id: i64, earlier: &StopRequestAges) -> Verdict {
             let present = QuorumView { membership: &self.membership, serving: &self.serving };
-            self.permissions.decide(self.now, ServerId(id), &present, heard)
+            self.permissions.decide(self.now, ServerId(id), &present, earlier)
         }
 
         fn serve(&mut self, serving: &[i64]) {
@@ -273,26 +275,26 @@ mod tests {
         let mut before = Scene::of(&[1, 2, 3]);
         assert_eq!(before.ask(3), Verdict::Granted);
         assert_eq!(before.ask(1), Verdict::Wait(ids(&[2])));
-        let heard = before.permissions.request_ages(before.now);
+        let earlier = before.permissions.request_ages(before.now);
 
         let mut scene = Scene::of(&[1, 2, 3]);
         scene.serve(&[1, 2]);
-        assert_eq!(scene.ask_with_earlier_requests(1, &heard), Verdict::Wait(ids(&[2])));
+        assert_eq!(scene.ask_with_earlier_requests(1, &earlier), Verdict::Wait(ids(&[2])));
         // The last voter asks: now all are stopping.
         let all = Verdict::Exempt(Exemption::AllStopping);
         assert_eq!(scene.ask_with_earlier_requests(2, &StopRequestAges::new()), all);
         // The request of a member that has restarted no longer counts.
         scene.serve(&[1, 2, 3]);
         assert_eq!(scene.ask(1), Verdict::Wait(ids(&[3])));
-        assert_eq!(scene.ask_with_earlier_requests(1, &heard), Verdict::Wait(ids(&[3])));
+        assert_eq!(scene.ask_with_earlier_requests(1, &earlier), Verdict::Wait(ids(&[3])));
     }
 
     #[test]
     fn requests_that_are_passed_on_expire_too() {
         let mut scene = Scene::of(&[1, 2, 3]);
         scene.serve(&[1, 2]);
-        let heard = StopRequestAges::from([(ServerId(3), Duration::from_secs(20))]);
-        scene.ask_with_earlier_requests(1, &heard);
+        let earlier = StopRequestAges::from([(ServerId(3), Duration::from_secs(20))]);
+        scene.ask_with_earlier_requests(1, &earlier);
         scene.now += Duration::from_secs(9);
         let all = scene.permissions.request_ages(scene.now);
         assert_eq!(all.get(&ServerId(3)), Some(&Duration::from_secs(29)));

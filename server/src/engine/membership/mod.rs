@@ -25,7 +25,7 @@ use zk_protocol::txn::{Txn, TxnEntry};
 use zk_storage::{DynamicConfigFiles, EpochFiles, StorageError};
 use zk_tree::prepare::EnsembleView;
 use zk_tree::{CONFIG_NODE, Database};
-use zk_zab::{Codec, Config, Output, Settings, Zab, ZabState};
+use zk_zab::{Codec, Config, Output, Zab, ZabSettings, ZabState};
 
 /// Offset of the type in an encoded transaction: after session, cxid, zxid and time.
 const OP_OFFSET: usize = 28;
@@ -231,7 +231,7 @@ impl Peers {
 
     /// The outputs that update the files and peers to the configurations in `settings`. A failure
     /// of the disk may have discarded such outputs, or their writes.
-    pub(super) fn missed_outputs(&self, settings: &Settings) -> Vec<Output> {
+    pub(super) fn missed_outputs(&self, settings: &ZabSettings) -> Vec<Output> {
         let mut outputs = Vec::new();
         let active = &settings.config;
         if active.version.0 > self.stored_version.load(Ordering::Relaxed) {

@@ -55,7 +55,7 @@ impl Sessions {
             self.observer_sessions.remove_observer(conn, lease_ms);
         } else {
             let stopped_ms = self.clock.now_ms() + lease_ms;
-            self.tracker.note_lost_member(member, stopped_ms);
+            self.tracker.extend_sessions_of_lost_member(member, stopped_ms);
         }
     }
 
@@ -71,7 +71,7 @@ impl Sessions {
     /// Returns the answer to the leader's ping.
     pub(crate) fn answer_ping(&mut self, stamp: i64) -> ActivityReport {
         let active = self.take_active_sessions();
-        self.observer_sessions.note_ping(stamp);
+        self.observer_sessions.set_last_ping(stamp);
         let mut report = self.take_report(active);
         report.set_own_stamp(stamp);
         report

@@ -9,7 +9,7 @@ use tracing::{info, warn};
 use zk_os::random_bytes;
 use zk_protocol::ids::{WallMs, Zxid};
 use zk_tree::sessions;
-use zk_tree::sessions::{Members, SessionPasswords};
+use zk_tree::sessions::{PasswordSupport, SessionPasswords};
 
 /// How often a leader checks whether the mode is to change, unless a learner connects or
 /// disconnects.
@@ -65,7 +65,7 @@ impl Sessions {
         }
         self.password_mode.next_check = now + CHECK_INTERVAL;
         let members = self.password_support(peers);
-        self.password_mode.was_mixed |= members == Members::SomeNeedApache;
+        self.password_mode.was_mixed |= members == PasswordSupport::SomeNeedApache;
         let PasswordMode { delay_ms, proposed, changed, is_ensemble_new, was_mixed, .. } =
             &self.password_mode;
         let mode = proposed.mode();
@@ -87,12 +87,12 @@ impl Sessions {
         let sessions = self.tracker.sessions();
         let passwords = proposed.with_mode(next, new_key, sessions)?;
         match next {
-            sessions::Mode::Keyed => info!("new sessions get keyed passwords"),
-            sessions::Mode::Waiting => info!(
+            sessions::KeyingMode::Keyed => info!("new sessions get keyed passwords"),
+            sessions::KeyingMode::Waiting => info!(
                 delay_ms,
                 "all members can check keyed session passwords; new sessions get them after the delay"
             ),
-            sessions::Mode::Apache => info!(
+            sessions::KeyingMode::Apache => info!(
                 "new sessions get Apache's passwords: a member is an Apache server or an earlier build, or has keyedPasswordsDelayMs=-1 or observerMasterPort"
             ),
         }
@@ -105,23 +105,23 @@ impl Sessions {
     }
 
     /// Which members can check keyed passwords.
-    fn password_support(&self, peers: Option<&Peers>) -> Members {
+    fn password_support(&self, peers: Option<&Peers>) -> PasswordSupport {
         if self.password_mode.delay_ms.is_none() {
-            return Members::SomeNeedApache;
+            return PasswordSupport::SomeNeedApache;
         }
         let Some(peers) = peers else {
-            return Members::AllCheckKeyed;
+            return PasswordSupport::AllCheckKeyed;
         };
         let connected = peers.learners.keyed_password_support();
         if connected.iter().any(|(_, checks_keyed)| !checks_keyed) {
-            return Members::SomeNeedApache;
+            return PasswordSupport::SomeNeedApache;
         }
         let connected: BTreeSet<_> = connected.into_iter().map(|(id, _)| id).collect();
         let mut members = peers.member_ids();
         if members.all(|id| id == self.me || connected.contains(&id)) {
-            Members::AllCheckKeyed
+            PasswordSupport::AllCheckKeyed
         } else {
-            Members::SomeAreMissing
+            PasswordSupport::SomeAreMissing
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The replicated state: nodes and sessions. Pure: [`Database::apply`] turns a transaction into a
+//! The replicated state: nodes and sessions. [`Database::apply`] turns a transaction into a
 //! reply, watch events and a digest. Recovery, replication and tests all use it; reads use
 //! [`Tree::get`].
 //!

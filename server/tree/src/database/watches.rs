@@ -533,26 +533,30 @@ impl Watches {
         lost: PreviousWatches<'_>,
     ) -> Result<Vec<WatchEvent>, WatchesFull> {
         let mut missed = Vec::new();
-        let mut tell = |kind, path: &str| {
+        let mut add_missed = |kind, path: &str| {
             missed.push(WatchEvent { kind, path: path.into(), zxid: Zxid(-1) });
         };
         for path in lost.data {
             match tree.get(path).map(|node| node.stat_persisted().mzxid) {
-                None => tell(EventKind::NodeDeleted, path),
-                Some(mzxid) if mzxid > relative_zxid => tell(EventKind::NodeDataChanged, path),
+                None => add_missed(EventKind::NodeDeleted, path),
+                Some(mzxid) if mzxid > relative_zxid => {
+                    add_missed(EventKind::NodeDataChanged, path)
+                }
                 Some(_) => self.add_data(path, conn)?,
             }
         }
         for path in lost.exist {
             match tree.get(path) {
-                Some(_) => tell(EventKind::NodeCreated, path),
+                Some(_) => add_missed(EventKind::NodeCreated, path),
                 None => self.add_data(path, conn)?,
             }
         }
         for path in lost.child {
             match tree.get(path).map(|node| node.stat_persisted().pzxid) {
-                None => tell(EventKind::NodeDeleted, path),
-                Some(pzxid) if pzxid > relative_zxid => tell(EventKind::NodeChildrenChanged, path),
+                None => add_missed(EventKind::NodeDeleted, path),
+                Some(pzxid) if pzxid > relative_zxid => {
+                    add_missed(EventKind::NodeChildrenChanged, path)
+                }
                 Some(_) => self.add_child(path, conn)?,
             }
         }
@@ -612,16 +616,16 @@ impl Change<'_> {
         &self,
         kind: EventKind,
         path: &str,
-        told: &Recipients,
+        recipients: &Recipients,
         acl: &Arc<AccessList>,
         fired: &mut dyn EventSink,
     ) {
-        if told.conns.is_empty() {
+        if recipients.conns.is_empty() {
             return;
         }
         let path: Arc<str> = path.into();
-        fired.begin(kind, told.conns.len());
-        for conn in &told.conns {
+        fired.begin(kind, recipients.conns.len());
+        for conn in &recipients.conns {
             fired.fire(FiredEvent {
                 conn: *conn,
                 event: WatchEvent { kind, path: Arc::clone(&path), zxid: self.zxid },

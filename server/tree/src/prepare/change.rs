@@ -1,7 +1,7 @@
 //! Prepares setData, setACL, delete and check. Source: `PrepRequestProcessor.java` pRequest2Txn.
 
 use super::changes::NodeState;
-use super::refusal::REFUSED;
+use super::small_writes::REFUSED;
 use super::{PrepareContext, Prepared, marshalling_error, to_i64};
 use crate::database::{CONFIG_NODE, quota};
 use std::borrow::Cow;
@@ -124,7 +124,7 @@ impl<'r> PrepareContext<'_, 'r> {
         let mut node = self.state(&path)?;
         self.check_acl(&node, Perms::WRITE)?;
         let length = data.map_or(0, <[u8]>::len);
-        if self.refusal.is_some() && length >= node.data_length {
+        if self.small_writes.is_some() && length >= node.data_length {
             return Err(REFUSED);
         }
         self.check_quota(&path, 0, to_i64(length) - to_i64(node.data_length))?;
@@ -148,8 +148,8 @@ impl<'r> PrepareContext<'_, 'r> {
         self.check_expected(&path, self.restore_options(input.rest())?.first())?;
         let acl = self.fix_up(&acl)?;
         let version = next_version(node.stat().aversion, version)?;
-        if let Some(refusal) = self.refusal {
-            refusal.spend(&path, 0, &acl)?;
+        if let Some(budget) = self.small_writes {
+            budget.spend(&path, 0, &acl)?;
         }
         node.change_stat(|stat| stat.aversion = version);
         // Later requests are checked against the new list, as the order of transactions demands.

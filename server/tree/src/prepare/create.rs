@@ -1,7 +1,7 @@
 //! Prepares creates. Source: `PrepRequestProcessor.java` pRequest2TxnCreate.
 
 use super::changes::NodeState;
-use super::refusal::REFUSED;
+use super::small_writes::REFUSED;
 use super::{PrepareContext, Prepared, marshalling_error, to_i64};
 use crate::database::{StatPersisted, is_reserved};
 use std::borrow::Cow;
@@ -63,12 +63,12 @@ impl<'r> PrepareContext<'_, 'r> {
             return Err(ErrorCode::NO_CHILDREN_FOR_EPHEMERALS);
         }
         let length = data.map_or(0, <[u8]>::len);
-        if let Some(refusal) = self.refusal {
+        if let Some(budget) = self.small_writes {
             // Curator's LeaderLatch does not retry a refused create of its node or the parents.
             if !mode.is_ephemeral() && op != OpCode::CREATE_CONTAINER {
                 return Err(REFUSED);
             }
-            refusal.spend(&path, length, &acl)?;
+            budget.spend(&path, length, &acl)?;
         }
         self.check_quota(&path, 1, to_i64(length))?;
         self.check_children(parent_path, parent.num_children)?;

@@ -1,6 +1,6 @@
 //! Turns requests into transactions, on the leader. Source: `PrepRequestProcessor.java`.
 //!
-//! Pure. Requests are checked against the tree as it will be once all earlier proposals are
+//! Requests are checked against the tree as it will be once all earlier proposals are
 //! applied, so they need not wait for those. A refused request becomes a transaction too: it has a
 //! zxid, so that every member replies in order.
 
@@ -9,8 +9,8 @@ mod changes;
 mod create;
 mod multi;
 mod reconfig;
-mod refusal;
 mod session;
+mod small_writes;
 #[cfg(test)]
 mod tests;
 
@@ -24,7 +24,7 @@ use crate::database::quota::StatsTrack;
 use crate::database::{DIGEST_VERSION, Database, SECRET_NODE, secret_access_list};
 use crate::limit::Limit;
 use changes::{Changes, NodeState};
-use refusal::Refusal;
+use small_writes::SmallWriteBudget;
 use std::borrow::Cow;
 use zk_protocol::client::restore::RestoreOptions;
 use zk_protocol::client::{Acl, AclBytes, ErrorCode, OpCode, Perms};
@@ -73,14 +73,15 @@ pub struct Preparer {
     settings: PrepareSettings,
     ensemble: Option<EnsembleView>,
     changes: Changes,
-    refusal: Option<Refusal>,
+    /// `Some` while writes that add data are refused.
+    small_writes: Option<SmallWriteBudget>,
 }
 
 impl Preparer {
     /// A preparer without proposed changes.
     #[must_use]
     pub fn new(settings: PrepareSettings) -> Self {
-        Preparer { settings, ensemble: None, changes: Changes::default(), refusal: None }
+        Preparer { settings, ensemble: None, changes: Changes::default(), small_writes: None }
     }
 
     /// Turns a request into the transaction at `zxid`; a refused request into an error transaction.
@@ -98,7 +99,7 @@ impl Preparer {
             settings: &self.settings,
             ensemble: self.ensemble.as_ref(),
             changes: &mut self.changes,
-            refusal: &mut self.refusal,
+            small_writes: &mut self.small_writes,
             db,
             request,
             session,
@@ -190,7 +191,7 @@ impl Preparer {
 
     /// Sets whether writes that add data are refused.
     pub fn set_refuses_data(&mut self, refuses: bool) {
-        self.refusal = refuses.then(|| self.refusal.take().unwrap_or_default());
+        self.small_writes = refuses.then(|| self.small_writes.take().unwrap_or_default());
     }
 
     /// Removes the changes up to `zxid`, which the database has applied.
@@ -224,7 +225,7 @@ struct PrepareContext<'a, 'r> {
     settings: &'a PrepareSettings,
     ensemble: Option<&'a EnsembleView>,
     changes: &'a mut Changes,
-    refusal: &'a mut Option<Refusal>,
+    small_writes: &'a mut Option<SmallWriteBudget>,
     db: &'a Database,
     request: &'r Request,
     session: SessionCheck,

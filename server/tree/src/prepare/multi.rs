@@ -1,6 +1,6 @@
 //! Prepares multis. Source: `PrepRequestProcessor.java` pRequestHelper, case multi.
 
-use super::refusal::{Refusal, SMALL_BYTES_MAX};
+use super::small_writes::{SMALL_BYTES_MAX, SmallWriteBudget};
 use super::{PrepareContext, Prepared, marshalling_error};
 use zk_protocol::client::borrowed::Operation;
 use zk_protocol::client::restore::RestoreOptions;
@@ -20,7 +20,7 @@ impl<'r> PrepareContext<'_, 'r> {
         self.db.tree.prefetch(paths);
         let mut txns = Vec::with_capacity(parts.len());
         let mut failed = false;
-        let refusal_before = self.refusal.unwrap_or_default();
+        let budget_before = self.small_writes.unwrap_or_default();
         for part in parts {
             let op = part.op();
             let error = |err| (OpCode::ERROR, Txn::Error { err });
@@ -32,15 +32,15 @@ impl<'r> PrepareContext<'_, 'r> {
                 Ok(txn) => txns.push((op, txn)),
                 // Java throws here, which refuses the whole multi.
                 Err(ErrorCode::MARSHALLING_ERROR) => {
-                    self.roll_back(refusal_before);
+                    self.roll_back(budget_before);
                     return Err(ErrorCode::MARSHALLING_ERROR);
                 }
                 Err(err) => {
                     failed = true;
                     // With the scheme `auth`, the parts can be larger than the request.
-                    let bytes = self.roll_back(refusal_before).max(self.request.body.len());
+                    let bytes = self.roll_back(budget_before).max(self.request.body.len());
                     // Logging the parts would use up the disks' reserve.
-                    if self.refusal.is_some() && bytes > SMALL_BYTES_MAX {
+                    if self.small_writes.is_some() && bytes > SMALL_BYTES_MAX {
                         return Err(err);
                     }
                     txns.push(error(err));
@@ -50,10 +50,10 @@ impl<'r> PrepareContext<'_, 'r> {
         Ok(Txn::Multi { txns })
     }
 
-    /// Undoes the parts so far. Returns the bytes that they had spent of a refusal's budget.
-    fn roll_back(&mut self, refusal_before: Refusal) -> usize {
+    /// Undoes the parts so far. Returns the bytes that they had spent of the budget for small writes.
+    fn roll_back(&mut self, budget_before: SmallWriteBudget) -> usize {
         self.changes.roll_back(self.zxid);
-        self.refusal.as_mut().map_or(0, |it| it.refund(refusal_before))
+        self.small_writes.as_mut().map_or(0, |it| it.refund(budget_before))
     }
 
     fn prepare_part(

@@ -1,20 +1,19 @@
 //! Sessions: their ids and passwords, when they expire, and what members report about them.
 //!
-//! Pure: the time is an argument. Source: `SessionTrackerImpl.java`.
+//! Source: `SessionTrackerImpl.java`.
 
 mod observer_sessions;
 mod passwords;
 mod tracker;
 
 pub use observer_sessions::ObserverSessions;
-pub use passwords::{Key, Members, Mode, Password, SessionPasswords, apache_password};
+pub use passwords::{
+    Key, KeyingMode, Password, PasswordSupport, SessionPasswords, apache_password,
+};
 pub use tracker::{LOST_MEMBER_GRACE_MS, SessionTracker};
 
+use zk_protocol::ephemeral::CONTAINER_OWNER;
 use zk_protocol::ids::{ServerId, SessionId};
-
-/// Marks the owner of a container node, so that no session may have it as its id.
-/// Source: `EphemeralType.java` CONTAINER_EPHEMERAL_OWNER.
-const CONTAINER_OWNER: i64 = i64::MIN;
 
 /// The first session id of a server that starts at `now_ms`: the server's id in the top byte, then
 /// 40 bits of time. Source: `SessionTrackerImpl.java` initializeNextSessionId.
@@ -22,7 +21,8 @@ const CONTAINER_OWNER: i64 = i64::MIN;
 pub fn first_session_id(server: ServerId, now_ms: i64) -> SessionId {
     let time = ((now_ms << 24) as u64 >> 8) as i64;
     let id = time | (server.0 << 56);
-    SessionId(if id == CONTAINER_OWNER { id + 1 } else { id })
+    // No session may have the id that marks containers.
+    SessionId(if id == CONTAINER_OWNER.0 { id + 1 } else { id })
 }
 
 #[cfg(test)]

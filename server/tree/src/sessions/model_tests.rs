@@ -1,6 +1,6 @@
 //! Simulates the rule of [`SessionTracker`] with everything that delays or loses reports: a leader,
 //! two followers, an observer of the first one, and clients that ping, fall silent, move and
-//! request other timeouts. Members answer clients by the rules of `net::client` and `node::sessions::lease`.
+//! request other timeouts. Members answer clients by the rules of the frontend and of the engine's lease.
 
 use super::*;
 use std::collections::{HashMap, VecDeque};
@@ -217,13 +217,13 @@ impl World {
                 }
             }
             _ if !self.random.once_in(100) => {}
-            // `net::client` closes the connection instead of answering.
+            // The frontend closes the connection instead of answering.
             _ if silent_ms >= i64::from(client.timeout_ms) => {
                 client.location = Location::Disconnected
             }
             Location::At(member) => {
                 let at = &mut self.members[member];
-                // `node::sessions::lease`
+                // The engine's lease.
                 if member != LEADER && now_ms >= at.last_received_ms + SYNC_MS {
                     client.location = Location::Disconnected;
                     return;
@@ -291,8 +291,8 @@ impl World {
             client.location = Location::At(member);
             client.timeout_ms = timeout_ms.min(client.created_timeout_ms);
             client.answered_ms = now_ms;
-            let heard = &mut self.members[member].active_sessions;
-            heard.insert(session, client.timeout_ms);
+            let active = &mut self.members[member].active_sessions;
+            active.insert(session, client.timeout_ms);
         }
     }
 
@@ -320,10 +320,10 @@ impl World {
             self.members[member].last_received_ms = now_ms;
             match message {
                 FromMaster::Ping(ping) => {
-                    self.members[member].observer_sessions.note_ping(ping);
+                    self.members[member].observer_sessions.set_last_ping(ping);
                     self.ping_learners(member, ping);
-                    let heard = self.members[member].active_sessions.drain().collect();
-                    self.report(member, heard);
+                    let active = self.members[member].active_sessions.drain().collect();
+                    self.report(member, active);
                 }
                 FromMaster::Revalidated(number, session, timeout_ms) => {
                     let is_here = self.clients[number].location == Location::Disconnected;
@@ -413,7 +413,7 @@ impl World {
         }
         for member in (1..MEMBERS).filter(|member| MASTERS[*member] == LEADER) {
             if self.disconnect_if_silent(member) {
-                self.tracker.note_lost_member(id(member), now_ms);
+                self.tracker.extend_sessions_of_lost_member(id(member), now_ms);
             }
             while let Some(message) = self.receive_from(member) {
                 match message {
@@ -431,8 +431,8 @@ impl World {
             self.ping_learners(LEADER, now_ms);
         }
         if is_round || self.tracker.next_check_ms().is_some_and(|at_ms| at_ms <= now_ms) {
-            let heard: Vec<_> = self.members[LEADER].active_sessions.drain().collect();
-            self.tracker.report(id(LEADER), now_ms, heard, now_ms);
+            let active: Vec<_> = self.members[LEADER].active_sessions.drain().collect();
+            self.tracker.report(id(LEADER), now_ms, active, now_ms);
         }
         for session in self.tracker.expired(now_ms) {
             if self.tracker.close_if_expired(session, now_ms) {

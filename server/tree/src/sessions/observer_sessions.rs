@@ -34,19 +34,19 @@ impl<C> Default for ObserverSessions<C> {
 }
 
 impl<C: Copy + Ord> ObserverSessions<C> {
-    /// Notes a ping of the leader, which observers get too.
-    pub fn note_ping(&mut self, ping: i64) {
+    /// Sets the newest ping of the leader, which observers get too.
+    pub fn set_last_ping(&mut self, ping: i64) {
         self.last_ping = ping;
     }
 
-    /// Notes that the session is at this observer from now on.
+    /// Assigns the session to this observer.
     pub fn add_session(&mut self, observer: C, session: SessionId, timeout_ms: i32) {
         // An observer without clients had nothing to report.
         self.observers.entry(observer).or_insert(self.last_ping);
         self.sessions.insert(session, (observer, timeout_ms));
     }
 
-    /// Notes an observer's answer to a ping: the sessions that were active there.
+    /// Adds an observer's answer to a ping: the sessions that were active there.
     pub fn report(&mut self, observer: C, ping: i64, touched: Vec<(SessionId, i32)>) {
         if touched.is_empty() && !self.observers.contains_key(&observer) {
             // An observer without clients must not delay the reports.

@@ -8,20 +8,20 @@
 //! guarantees of all data: they are replicated before they are used, and are in each log and snapshot
 //! that has the sessions.
 //!
-//! **Other members.** Apache's servers and older releases can only check Apache's passwords. While one
-//! of them takes part, new sessions get these, too. [`Mode`] says which passwords new sessions get. It
-//! is replicated with the keys.
+//! **Other members.** Apache's servers can only check Apache's passwords, and so can members that have
+//! keyed ones turned off. While one of them takes part, new sessions get these, too. [`KeyingMode`] says
+//! which passwords new sessions get. It is replicated with the keys.
 //!
 //! **The session's id** tells members how its password was made. Its second byte is a *generation*:
 //!
 //! | second byte | created by | the session's password |
 //! | --- | --- | --- |
-//! | 64 to 127, the current generation | this server, in [`Mode::Keyed`] | the keyed hash, and nothing else |
+//! | 64 to 127, the current generation | this server, in [`KeyingMode::Keyed`] | the keyed hash, and nothing else |
 //! | 64 to 127, an earlier generation | the same, before another server took part | either the keyed hash or Apache's |
 //! | 128 to 255 | this server, in another mode | Apache's |
 //! | usually 0 | Apache's servers, which put the time since the machine's start there | Apache's |
 //!
-//! Each change to [`Mode::Keyed`] begins a generation that no existing session has. So the passwords
+//! Each change to [`KeyingMode::Keyed`] begins a generation that no existing session has. So the passwords
 //! that clients have stay valid, however often the mode changes. Sessions of earlier generations get
 //! Apache's password when their client reconnects, so that it can continue at all members.
 //!
@@ -59,7 +59,7 @@ const FORMAT: u8 = 1;
 /// Which passwords new sessions get.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Mode {
+pub enum KeyingMode {
     /// Apache's: a member can check no others.
     #[default]
     Apache,
@@ -69,9 +69,9 @@ pub enum Mode {
     Keyed,
 }
 
-/// What a leader knows about the members' releases.
+/// Which members can check keyed passwords, as far as the leader knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Members {
+pub enum PasswordSupport {
     /// All members are connected, and can check keyed passwords.
     AllCheckKeyed,
     /// The connected ones can, but others are missing.
@@ -80,16 +80,20 @@ pub enum Members {
     SomeNeedApache,
 }
 
-impl Mode {
+impl KeyingMode {
     /// The mode that a leader changes to. `unchanged_ms` is the time since the last change.
     #[must_use]
-    pub fn next(self, members: Members, unchanged_ms: i64, delay_ms: i64) -> Mode {
+    pub fn next(self, members: PasswordSupport, unchanged_ms: i64, delay_ms: i64) -> KeyingMode {
         match (self, members) {
-            (_, Members::SomeNeedApache) => Mode::Apache,
-            (Mode::Keyed, _) | (_, Members::SomeAreMissing) => self,
-            (Mode::Apache, Members::AllCheckKeyed) if delay_ms > 0 => Mode::Waiting,
-            (Mode::Waiting, Members::AllCheckKeyed) if unchanged_ms < delay_ms => Mode::Waiting,
-            (_, Members::AllCheckKeyed) => Mode::Keyed,
+            (_, PasswordSupport::SomeNeedApache) => KeyingMode::Apache,
+            (KeyingMode::Keyed, _) | (_, PasswordSupport::SomeAreMissing) => self,
+            (KeyingMode::Apache, PasswordSupport::AllCheckKeyed) if delay_ms > 0 => {
+                KeyingMode::Waiting
+            }
+            (KeyingMode::Waiting, PasswordSupport::AllCheckKeyed) if unchanged_ms < delay_ms => {
+                KeyingMode::Waiting
+            }
+            (_, PasswordSupport::AllCheckKeyed) => KeyingMode::Keyed,
         }
     }
 }
@@ -105,7 +109,7 @@ struct Generation {
 /// How the ensemble's sessions get their passwords. The default is that of an ensemble without keys.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct SessionPasswords {
-    mode: Mode,
+    mode: KeyingMode,
     /// Oldest first, at most one for each number.
     generations: Vec<Generation>,
 }
@@ -131,7 +135,7 @@ impl SessionPasswords {
 
     /// Without keys. A leader creates one after the delay.
     pub fn waiting() -> Self {
-        SessionPasswords { mode: Mode::Waiting, generations: Vec::new() }
+        SessionPasswords { mode: KeyingMode::Waiting, generations: Vec::new() }
     }
 
     /// Decodes the node's data. Data of an unknown format counts as none.
@@ -141,9 +145,9 @@ impl SessionPasswords {
             return Self::default();
         };
         let mode = match mode {
-            1 => Mode::Waiting,
-            2 => Mode::Keyed,
-            _ => Mode::Apache,
+            1 => KeyingMode::Waiting,
+            2 => KeyingMode::Keyed,
+            _ => KeyingMode::Apache,
         };
         let (generations, _) = generations.as_chunks::<GENERATION_BYTES>();
         let generations =
@@ -155,9 +159,9 @@ impl SessionPasswords {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mode = match self.mode {
-            Mode::Apache => 0,
-            Mode::Waiting => 1,
-            Mode::Keyed => 2,
+            KeyingMode::Apache => 0,
+            KeyingMode::Waiting => 1,
+            KeyingMode::Keyed => 2,
         };
         let mut data = vec![FORMAT, mode];
         for Generation { number, key } in &self.generations {
@@ -169,21 +173,21 @@ impl SessionPasswords {
 
     /// Which passwords new sessions get.
     #[must_use]
-    pub fn mode(&self) -> Mode {
+    pub fn mode(&self) -> KeyingMode {
         self.mode
     }
 
-    /// Changes the mode. [`Mode::Keyed`] begins a generation with the key `new_key` that none of the
+    /// Changes the mode. [`KeyingMode::Keyed`] begins a generation with the key `new_key` that none of the
     /// existing `sessions` has; `None` if there is no such generation.
     #[must_use]
     pub fn with_mode(
         &self,
-        mode: Mode,
+        mode: KeyingMode,
         new_key: Key,
         sessions: impl IntoIterator<Item = SessionId>,
     ) -> Option<Self> {
         let mut next = SessionPasswords { mode, generations: self.generations.clone() };
-        if mode == Mode::Keyed {
+        if mode == KeyingMode::Keyed {
             let mut is_used = [false; 256];
             for session in sessions {
                 is_used[usize::from(generation_of(session))] = true;
@@ -245,7 +249,7 @@ impl SessionPasswords {
 
     /// The generation of new sessions.
     fn current(&self) -> Option<&Generation> {
-        self.generations.last().filter(|_| self.mode == Mode::Keyed)
+        self.generations.last().filter(|_| self.mode == KeyingMode::Keyed)
     }
 }
 
@@ -286,7 +290,11 @@ mod tests {
     /// As the time and a counter make it.
     const RAW: SessionId = SessionId(0x01a2_3344_5566_0001);
 
-    fn change(from: &SessionPasswords, mode: Mode, sessions: &[SessionId]) -> SessionPasswords {
+    fn change(
+        from: &SessionPasswords,
+        mode: KeyingMode,
+        sessions: &[SessionId],
+    ) -> SessionPasswords {
         let sessions = sessions.iter().copied();
         let next = from.with_mode(mode, OTHER_KEY, sessions).unwrap();
         assert_eq!(SessionPasswords::decode(&next.encode()), next);
@@ -295,7 +303,7 @@ mod tests {
 
     fn keyed() -> SessionPasswords {
         let none = SessionPasswords::default();
-        none.with_mode(Mode::Keyed, KEY, []).unwrap()
+        none.with_mode(KeyingMode::Keyed, KEY, []).unwrap()
     }
 
     #[test]
@@ -329,7 +337,7 @@ mod tests {
         assert!(!passwords.accepts(session, &apache_password(session)));
         assert!(!passwords.accepts(SessionId(session.0 + 1), &password));
         let none = SessionPasswords::default();
-        let with_other_key = none.with_mode(Mode::Keyed, OTHER_KEY, []).unwrap();
+        let with_other_key = none.with_mode(KeyingMode::Keyed, OTHER_KEY, []).unwrap();
         assert!(!with_other_key.accepts(session, &password));
         let kept = 0xff00_ffff_ffff_ffff_u64.cast_signed();
         assert_eq!(session.0 & kept, RAW.0 & kept);
@@ -341,7 +349,7 @@ mod tests {
         let mut passwords = SessionPasswords::default();
         // Each session with all passwords that its client may have.
         let mut clients: Vec<(SessionId, Vec<Password>)> = Vec::new();
-        let modes = [Mode::Waiting, Mode::Keyed, Mode::Apache, Mode::Keyed];
+        let modes = [KeyingMode::Waiting, KeyingMode::Keyed, KeyingMode::Apache, KeyingMode::Keyed];
         for (raw, mode) in (RAW.0..).zip(modes.into_iter().cycle().take(40)) {
             let sessions: Vec<_> = clients.iter().map(|(session, _)| *session).collect();
             passwords = change(&passwords, mode, &sessions);
@@ -364,14 +372,14 @@ mod tests {
         let passwords = keyed();
         let session = passwords.mark(RAW, true);
         assert_ne!(passwords.password(session), apache_password(session));
-        let mixed = change(&passwords, Mode::Apache, &[session]);
+        let mixed = change(&passwords, KeyingMode::Apache, &[session]);
         assert_eq!(mixed.password(session), apache_password(session));
     }
 
     #[test]
     fn a_key_that_apaches_servers_have_stored_is_not_used_for_later_sessions() {
-        let mixed = change(&keyed(), Mode::Apache, &[]);
-        let later = change(&mixed, Mode::Keyed, &[]);
+        let mixed = change(&keyed(), KeyingMode::Apache, &[]);
+        let later = change(&mixed, KeyingMode::Keyed, &[]);
         let session = later.mark(RAW, true);
         let hash = keyed_hash(&KEY, session).finalize().into_bytes();
         let known: Password = std::array::from_fn(|at| hash[at]);
@@ -382,13 +390,13 @@ mod tests {
     fn without_a_free_generation_the_mode_stays() {
         let all = GENERATIONS.map(|it| SessionId(i64::from(it) << GENERATION_SHIFT));
         let none = SessionPasswords::default();
-        assert_eq!(none.with_mode(Mode::Keyed, KEY, all), None);
+        assert_eq!(none.with_mode(KeyingMode::Keyed, KEY, all), None);
     }
 
     #[test]
     fn keyed_passwords_begin_when_no_upgrade_can_be_undone_and_end_with_another_server() {
-        use Members::{AllCheckKeyed, SomeAreMissing, SomeNeedApache};
-        use Mode::{Apache, Keyed, Waiting};
+        use KeyingMode::{Apache, Keyed, Waiting};
+        use PasswordSupport::{AllCheckKeyed, SomeAreMissing, SomeNeedApache};
         for (mode, members, unchanged_ms, expected) in [
             (Apache, SomeAreMissing, 900, Apache),
             (Apache, AllCheckKeyed, 900, Waiting),

@@ -10,7 +10,7 @@ fn a_server_id_is_the_top_byte_of_its_session_ids() {
     assert_eq!(first.0 & 0xffff, 0);
     let later = first_session_id(ServerId(3), 1_700_000_000_124);
     assert_eq!(later.0 - first.0, 1 << 16);
-    assert_eq!(first_session_id(ServerId(-128), 0).0, CONTAINER_OWNER + 1);
+    assert_eq!(first_session_id(ServerId(-128), 0).0, CONTAINER_OWNER.0 + 1);
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn sessions_of_a_lost_member_have_a_full_timeout_after_its_loss() {
         tracker.add(session, 4000, 0);
         tracker.set_owner(session, member);
         tracker.report(member, 3000, [], 3000);
-        tracker.note_lost_member(member, 3500);
+        tracker.extend_sessions_of_lost_member(member, 3500);
         if has_late_revalidation {
             tracker.touch(session, 4000, 3600);
         }
@@ -131,15 +131,15 @@ fn a_session_that_has_moved_is_refused_at_its_old_member() {
 #[test]
 fn all_clients_of_a_lost_observer_are_reported() {
     let mut relay = ObserverSessions::default();
-    relay.note_ping(10);
+    relay.set_last_ping(10);
     assert_eq!(relay.take_report(), (10, vec![]));
     relay.add_session('a', SessionId(1), 4000);
-    relay.note_ping(15);
+    relay.set_last_ping(15);
     assert_eq!(relay.take_report(), (10, vec![]), "it has reported nothing");
     relay.report('a', 10, vec![(SessionId(1), 4000)]);
     relay.report('b', 10, vec![]);
     assert_eq!(relay.take_report(), (10, vec![(SessionId(1), 4000)]));
-    relay.note_ping(20);
+    relay.set_last_ping(20);
     assert_eq!(relay.take_report(), (10, vec![]), "it has not answered yet");
     relay.remove_observer('a', 0);
     let timeout_ms = 4000 + i32::try_from(LOST_MEMBER_GRACE_MS).unwrap();

@@ -14,7 +14,7 @@
 //!
 //! **Never early.** A client relies on its session until `t` after it sent the last packet that was
 //! answered. Members don't answer a packet that arrives `t` or more after the one before it
-//! (`net::client`). So an answered packet after the last reported one would have arrived before
+//! (in `zk-frontend`). So an answered packet after the last reported one would have arrived before
 //! `a + t <= c`, and would have been reported too. There is none, so the client stops relying on
 //! its session by `a + t <= x`.
 //!
@@ -159,7 +159,7 @@ impl SessionTracker {
         new
     }
 
-    /// Notes activity of the session and sets its timeout. False if it is unknown or closing.
+    /// Marks the session as active and sets its timeout. False if it is unknown or closing.
     pub fn touch(&mut self, session: SessionId, timeout_ms: i32, heard_ms: i64) -> bool {
         let Some(known) = self.sessions.get_mut(&session) else {
             return false;
@@ -209,9 +209,9 @@ impl SessionTracker {
         *reported = until_ms.max(*reported);
     }
 
-    /// Notes that a member's connection has ended: what it had not reported yet is lost. It
+    /// A member's connection has ended, so the activity that it had not reported is unknown. It
     /// stops answering clients at `stopped_ms`.
-    pub fn note_lost_member(&mut self, member: ServerId, stopped_ms: i64) {
+    pub fn extend_sessions_of_lost_member(&mut self, member: ServerId, stopped_ms: i64) {
         self.reported_until.remove(&member);
         for known in self.sessions.values_mut() {
             if [known.owner, known.former_owner].contains(&Some(member)) {
@@ -221,9 +221,9 @@ impl SessionTracker {
     }
 
     /// Extends all sessions by the time for which this process was paused and received nothing.
-    pub fn postpone(&mut self, stood_still_ms: i64) {
+    pub fn postpone(&mut self, paused_ms: i64) {
         for known in self.sessions.values_mut() {
-            known.expires_ms = known.expires_ms.saturating_add(stood_still_ms);
+            known.expires_ms = known.expires_ms.saturating_add(paused_ms);
         }
     }
 

@@ -77,9 +77,9 @@ pub(super) struct Configs {
 }
 
 impl Configs {
-    pub(super) fn new(active: Config, seen: Option<Config>) -> Self {
-        let seen = seen.filter(|seen| seen.version > active.version);
-        Configs { active: Arc::new(active), proposed: seen.map(Arc::new), reported: None }
+    pub(super) fn new(active: Config, proposed: Option<Config>) -> Self {
+        let proposed = proposed.filter(|proposed| proposed.version > active.version);
+        Configs { active: Arc::new(active), proposed: proposed.map(Arc::new), reported: None }
     }
 
     pub(super) fn active(&self) -> &Arc<Config> {
@@ -107,20 +107,20 @@ impl Configs {
     /// Voters of either configuration. Source: `QuorumPeer.java` getCurrentAndNextConfigVoters.
     pub(super) fn voters(&self) -> BTreeSet<ServerId> {
         let mut voters = self.active.membership.voters().clone();
-        if let Some(seen) = &self.proposed {
-            voters.extend(seen.membership.voters());
+        if let Some(proposed) = &self.proposed {
+            voters.extend(proposed.membership.voters());
         }
         voters
     }
 
     pub(super) fn is_voter(&self, id: ServerId) -> bool {
         self.active.membership.is_voter(id)
-            || self.proposed.as_ref().is_some_and(|seen| seen.membership.is_voter(id))
+            || self.proposed.as_ref().is_some_and(|proposed| proposed.membership.is_voter(id))
     }
 
     pub(super) fn is_member(&self, id: ServerId) -> bool {
         self.active.membership.is_member(id)
-            || self.proposed.as_ref().is_some_and(|seen| seen.membership.is_member(id))
+            || self.proposed.as_ref().is_some_and(|proposed| proposed.membership.is_member(id))
     }
 
     /// Whether `id` may be elected. The active configuration decides if `id` is a voter in it,
@@ -135,15 +135,15 @@ impl Configs {
 
     /// Whether only the reported configuration lets `id` lead.
     pub(super) fn may_lead_as_reported(&self, id: ServerId) -> bool {
-        let heard = self.reported.as_ref();
-        !self.is_voter(id) && heard.is_some_and(|heard| heard.membership.may_lead(id))
+        let reported = self.reported.as_ref();
+        !self.is_voter(id) && reported.is_some_and(|reported| reported.membership.may_lead(id))
     }
 
     /// Voters of all known configurations, since an election may need any of them.
     pub(super) fn election_peers(&self) -> BTreeSet<ServerId> {
         let mut electors = self.voters();
-        if let Some(heard) = &self.reported {
-            electors.extend(heard.membership.voters());
+        if let Some(reported) = &self.reported {
+            electors.extend(reported.membership.voters());
         }
         electors
     }
@@ -181,8 +181,8 @@ impl Core {
     /// it is newer than the active one.
     pub(super) fn newer_config_of(&self, text: &str) -> Option<Config> {
         let is_other = self.settings.reconfig_enabled && text != self.configs.active.text;
-        let told = is_other.then(|| (self.settings.codec.parse_text)(text))?;
-        told.filter(|told| told.version > self.configs.active.version)
+        let config = is_other.then(|| (self.settings.codec.parse_text)(text))?;
+        config.filter(|config| config.version > self.configs.active.version)
     }
 
     /// Ignores a configuration that is not newer than the active one: a lagging member may activate
@@ -225,12 +225,12 @@ impl Core {
             return;
         }
         let newest = configs.reported.as_ref().unwrap_or(configs.newest()).version;
-        if let Some(told) = (self.settings.codec.parse_text)(text)
-            && told.version > newest
+        if let Some(config) = (self.settings.codec.parse_text)(text)
+            && config.version > newest
         {
-            let told = Arc::new(told);
-            self.configs.reported = Some(Arc::clone(&told));
-            out.push(Output::ConfigReported(Some(told)));
+            let config = Arc::new(config);
+            self.configs.reported = Some(Arc::clone(&config));
+            out.push(Output::ConfigReported(Some(config)));
         }
     }
 
@@ -242,8 +242,8 @@ impl Core {
     }
 
     fn clear_reported_config_up_to(&mut self, version: Zxid, out: &mut Vec<Output>) {
-        let heard = self.configs.reported.as_ref();
-        if heard.is_some_and(|heard| heard.version <= version) {
+        let reported = self.configs.reported.as_ref();
+        if reported.is_some_and(|reported| reported.version <= version) {
             self.clear_reported_config(out);
         }
     }
@@ -252,8 +252,9 @@ impl Core {
     /// have lost the transaction of the stored one. That transaction was never acknowledged, so a
     /// quorum of its configuration is not needed.
     pub(super) fn restore_proposed_config(&mut self, out: &mut Vec<Output>) {
-        let seen = self.configs.proposed().map(|seen| seen.version);
-        if seen.is_some_and(|seen| seen.counter() > 0 && seen > self.history.end()) {
+        let proposed = self.configs.proposed().map(|proposed| proposed.version);
+        if proposed.is_some_and(|proposed| proposed.counter() > 0 && proposed > self.history.end())
+        {
             self.clear_proposed_config(out);
         }
         let logged = self.history.recent().iter().flat_map(Batch::payloads);
@@ -272,7 +273,7 @@ impl Core {
     }
 
     pub(super) fn clear_proposed_config_after(&mut self, to: Zxid, out: &mut Vec<Output>) {
-        if self.configs.proposed.as_ref().is_some_and(|seen| seen.version > to) {
+        if self.configs.proposed.as_ref().is_some_and(|proposed| proposed.version > to) {
             self.clear_proposed_config(out);
         }
     }
@@ -289,8 +290,8 @@ impl Core {
     pub(super) fn activate(&mut self, config: Arc<Config>, out: &mut Vec<Output>) -> Activated {
         let me = self.settings.me;
         let role = self.configs.role(me);
-        if let Some(seen) = &self.configs.proposed
-            && seen.version <= config.version
+        if let Some(proposed) = &self.configs.proposed
+            && proposed.version <= config.version
         {
             self.configs.proposed = None;
         }

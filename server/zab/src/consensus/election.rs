@@ -22,7 +22,7 @@ const RESEND_MAX_MS: u64 = 2_000;
 const SUPPORT_OTHER_MS: u64 = 2_000;
 /// The leader in the vote of a server that does not vote. Source: `FastLeaderElection.java`
 /// getInitId.
-const NOBODY: ServerId = ServerId(i64::MIN);
+const NO_CANDIDATE: ServerId = ServerId(i64::MIN);
 /// The zxid in the vote of a disk that was never initialised; such votes are ignored.
 const UNINITIALIZED: Zxid = Zxid(-1);
 
@@ -122,7 +122,12 @@ impl Election {
     pub(super) fn new() -> Self {
         Election {
             round: 0,
-            proposal: Vote { leader: NOBODY, zxid: UNINITIALIZED, peer_epoch: Epoch(-1), round: 0 },
+            proposal: Vote {
+                leader: NO_CANDIDATE,
+                zxid: UNINITIALIZED,
+                peer_epoch: Epoch(-1),
+                round: 0,
+            },
             received: BTreeMap::new(),
             out_of_election: BTreeMap::new(),
             resend_at: NowMs(0),
@@ -201,7 +206,7 @@ impl Election {
             proposed_text: core
                 .configs
                 .proposed()
-                .map_or_else(String::new, |seen| seen.text.clone()),
+                .map_or_else(String::new, |proposed| proposed.text.clone()),
         }
     }
 
@@ -237,8 +242,9 @@ impl Election {
             // A looking observer gets our vote. Unlike Java, we don't answer one that has a leader:
             // it would answer in turn, endlessly. So would a looking one, if neither of us has a
             // vote or a newer configuration.
-            let tells = self.proposal.leader != NOBODY || has_older_config(core, &notification);
-            if notification.state == PeerState::Looking && tells {
+            let has_news =
+                self.proposal.leader != NO_CANDIDATE || has_older_config(core, &notification);
+            if notification.state == PeerState::Looking && has_news {
                 out.push(Output::Notify {
                     to: from,
                     notification: Box::new(self.own_notification(core, PeerState::Looking)),
@@ -252,8 +258,8 @@ impl Election {
                 // A member without a vote adopts any round, even an earlier one. The proposed
                 // configuration may give it a vote that is needed, and voters in an earlier round
                 // would not adopt ours.
-                let goes_along = self.proposal.leader == NOBODY;
-                let lags = vote.round < self.round && !goes_along;
+                let adopts_any_round = self.proposal.leader == NO_CANDIDATE;
+                let lags = vote.round < self.round && !adopts_any_round;
                 if lags {
                     out.push(Output::Notify {
                         to: from,
@@ -267,7 +273,7 @@ impl Election {
                 if lags || !may_lead || vote.zxid == UNINITIALIZED || is_uninitialized_voter(core) {
                     return;
                 }
-                if vote.round > self.round || (goes_along && vote.round != self.round) {
+                if vote.round > self.round || (adopts_any_round && vote.round != self.round) {
                     self.round = vote.round;
                     let own = initial_vote(core, self.round);
                     let best = if vote.rank() > own.rank() { vote } else { own };
@@ -344,7 +350,7 @@ impl Election {
             let vote = self.received.get(&id);
             vote.is_some_and(|(vote, _)| *vote == self.proposal)
         };
-        if self.proposal.leader == NOBODY || self.proposal.zxid == UNINITIALIZED {
+        if self.proposal.leader == NO_CANDIDATE || self.proposal.zxid == UNINITIALIZED {
             return;
         }
         let quorum = configs.is_quorum_of(supports);
@@ -490,6 +496,6 @@ fn initial_vote(core: &Core, round: i64) -> Vote {
             round,
         }
     } else {
-        Vote { leader: NOBODY, zxid: Zxid(i64::MIN), peer_epoch: Epoch(i64::MIN), round }
+        Vote { leader: NO_CANDIDATE, zxid: Zxid(i64::MIN), peer_epoch: Epoch(i64::MIN), round }
     }
 }

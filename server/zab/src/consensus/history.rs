@@ -259,27 +259,18 @@ impl History {
         }
     }
 
-    pub(super) fn invariants(&self) -> Result<(), String> {
-        let end = self.end();
-        if self.committed > end || self.persisted > end {
-            return Err(format!(
-                "committed {} or persisted {} is past the log's end {end}",
-                self.committed, self.persisted
-            ));
+    pub(super) fn assert_invariants(&self) {
+        let (committed, persisted, end) = (self.committed, self.persisted, self.end());
+        assert!(
+            committed <= end && persisted <= end,
+            "committed {committed} or persisted {persisted} is past the log's end {end}"
+        );
+        match self.pending.front().map(Batch::first) {
+            Some(first) => {
+                assert!(first > committed, "pending {first} is committed already ({committed})")
+            }
+            None => assert_eq!(self.pending_bytes, 0, "bytes without a pending transaction"),
         }
-        if self.pending.is_empty() && self.pending_bytes > 0 {
-            return Err("bytes count as pending without a pending transaction".into());
-        }
-        if let Some(front) = self.pending.front()
-            && front.first() <= self.committed
-        {
-            return Err(format!(
-                "pending {} is committed already ({})",
-                front.first(),
-                self.committed
-            ));
-        }
-        Ok(())
     }
 }
 

@@ -82,7 +82,7 @@ impl Learner {
         self.stage == Stage::Serving
     }
 
-    pub(super) fn note_activity(&mut self, now: NowMs) {
+    pub(super) fn restart_timeout(&mut self, now: NowMs) {
         self.last_activity = now;
     }
 
@@ -364,19 +364,19 @@ impl Learner {
     /// from an earlier leader and is lost.
     fn apply_new_leader_config(&mut self, core: &mut Core, text: &str, out: &mut Vec<Output>) {
         let pending = |version| core.history.is_pending(version);
-        let seen = core.configs.proposed();
-        let is_proposed = seen.is_some_and(|seen| pending(seen.version));
+        let proposed = core.configs.proposed();
+        let is_proposed = proposed.is_some_and(|proposed| pending(proposed.version));
         // Its transaction has not arrived yet: an observer receives it once it is committed.
         let end = core.history.end();
         let to_come = |version: Zxid| version.counter() > 0 && version > end;
-        let told = core.newer_config_of(text).filter(|config| !to_come(config.version));
-        match told {
+        let newer = core.newer_config_of(text).filter(|config| !to_come(config.version));
+        match newer {
             // A Java leader also sends one that is only proposed. COMMITANDACTIVATE will activate
             // it.
             Some(config) if pending(config.version) => {}
             Some(config) => {
                 let config = Arc::new(config);
-                if !is_proposed && seen != Some(&config) {
+                if !is_proposed && proposed != Some(&config) {
                     core.set_proposed_config(Config::clone(&config), out);
                 }
                 self.last_config = Some(Arc::clone(&config));

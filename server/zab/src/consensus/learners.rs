@@ -229,7 +229,7 @@ impl Learners {
         TransferCounts { logs: count(Transfer::Log), snapshots: count(Transfer::Snapshot) }
     }
 
-    pub(super) fn note_activity(&mut self, now: NowMs, conn: LearnerConn) {
+    pub(super) fn restart_timeout(&mut self, now: NowMs, conn: LearnerConn) {
         if let Some(learner) = self.by_conn.get_mut(&conn) {
             learner.last_activity = now;
         }

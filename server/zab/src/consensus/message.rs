@@ -1,4 +1,4 @@
-//! Messages about the log between a leader and its learners, decoded. `quorum_proto` has those
+//! Messages about the log between a leader and its learners, decoded. `wire` has those
 //! about clients (REQUEST, REVALIDATE, SYNC). Source: `Leader.java` packet types, `Learner.java`,
 //! `LearnerHandler.java`.
 

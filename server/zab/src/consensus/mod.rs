@@ -1,17 +1,4 @@
-//! ZAB, ZooKeeper's atomic broadcast, as a pure state machine: election, discovery,
-//! synchronisation and broadcast.
-//!
-//! ```text
-//!            Input                          Output (in order)
-//!  network ─────────┐                  ┌──> notifications, packets
-//!  disk    ─────────┤──> Zab::step ────┤──> append, truncate, epoch files, snapshot
-//!  time    ─────────┤                  ├──> deliver (committed, to the tree)
-//!  clients ─────────┘                  └──> role and serving changes
-//! ```
-//!
-//! The module uses no socket, file, clock or random number; transactions are opaque bytes. The
-//! engine in `node` executes outputs strictly in order: an epoch file is durable before the next
-//! packet is sent.
+//! The state machine: it passes each input to the current phase, and changes between the phases.
 //!
 //! Invariants, after every step:
 //! - `committed <= last_logged` and `persisted <= last_logged`. `committed` may pass `persisted`:
@@ -43,7 +30,7 @@ pub use history::History;
 pub use io::{DisconnectReason, Input, Output};
 pub use learners::LearnerView;
 pub use message::{LeaderMessage, LearnerMessage};
-pub use settings::{DurableState, Settings, SyncSettings};
+pub use settings::{DurableState, SyncSettings, ZabSettings};
 
 use config::Configs;
 use election::{Candidate, Election, RoundStart};
@@ -52,7 +39,7 @@ use learner::Learner;
 use learners::Learners;
 use std::sync::Arc;
 use sync::SyncEvent;
-use zk_protocol::ids::{Epoch, ServerId};
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
 /// A voter with a new disk has forgotten the epochs that it accepted, so absent members may have used
@@ -104,7 +91,7 @@ enum Phase {
 
 /// State shared by all phases.
 struct Core {
-    settings: Settings,
+    settings: ZabSettings,
     configs: Configs,
     history: History,
     accepted_epoch: Epoch,
@@ -162,7 +149,7 @@ pub struct Zab {
 impl Zab {
     /// Starts from the disk and looks for a leader.
     pub fn new(
-        settings: Settings,
+        settings: ZabSettings,
         durable: DurableState,
         now: NowMs,
         out: &mut Vec<Output>,
@@ -199,20 +186,12 @@ impl Zab {
                 self.receive_notification(now, from, notification, out);
                 Next::Stay
             }
-            Input::FromLearner { conn, message } => match &mut self.phase {
-                Phase::Leading(leader) => leader.receive(&mut self.core, now, conn, message, out),
-                Phase::Learning(learner) => {
-                    learner.receive_from_observer(&self.core, now, conn, message, out);
-                    Next::Stay
-                }
-                Phase::Looking => {
-                    out.push(Output::CloseLearner { conn, reason: DisconnectReason::NotLeading });
-                    Next::Stay
-                }
-            },
+            Input::FromLearner { conn, message } => {
+                self.receive_from_learner(now, conn, message, out)
+            }
             Input::LearnerActive { conn } => {
                 if let Some(learners) = self.learners_mut() {
-                    learners.note_activity(now, conn);
+                    learners.restart_timeout(now, conn);
                 }
                 Next::Stay
             }
@@ -247,7 +226,7 @@ impl Zab {
             },
             Input::LeaderActive => {
                 if let Phase::Learning(learner) = &mut self.phase {
-                    learner.note_activity(now);
+                    learner.restart_timeout(now);
                 }
                 Next::Stay
             }
@@ -255,26 +234,14 @@ impl Zab {
                 Phase::Learning(_) => Next::Look("the connection to the leader ended".into()),
                 Phase::Looking | Phase::Leading(_) => Next::Stay,
             },
-            Input::Persisted { zxid } => {
-                self.core.history.persisted(zxid);
-                match &mut self.phase {
-                    Phase::Leading(leader) => leader.persisted(&mut self.core, now, out),
-                    Phase::Learning(learner) => {
-                        // The leader may have been silent because it was waiting for our disk.
-                        learner.note_activity(now);
-                        learner.persisted(&mut self.core, out);
-                        Next::Stay
-                    }
-                    Phase::Looking => Next::Stay,
-                }
-            }
+            Input::Persisted { zxid } => self.persisted(now, zxid, out),
             Input::Propose(batch) => match &mut self.phase {
                 Phase::Leading(leader) => leader.propose(&mut self.core, now, batch, out),
                 Phase::Looking | Phase::Learning(_) => Next::Stay,
             },
             Input::Sync => {
                 if let Phase::Leading(leader) = &mut self.phase {
-                    leader.note_sync(&self.core);
+                    leader.add_sync_point(&self.core);
                 }
                 Next::Stay
             }
@@ -288,18 +255,7 @@ impl Zab {
                 self.core.deliver_pending(out);
                 Next::Stay
             }
-            Input::HistoryUnusable => {
-                self.core.history.mark_uninitialized();
-                match &mut self.phase {
-                    Phase::Learning(learner) => {
-                        learner.request_snapshot(&mut self.core, out);
-                        Next::Stay
-                    }
-                    Phase::Looking | Phase::Leading(_) => {
-                        Next::Look("our history can't be reconciled with the leader's".into())
-                    }
-                }
-            }
+            Input::HistoryUnusable => self.discard_history(out),
             Input::StepDown { reason } => match &self.phase {
                 Phase::Looking => Next::Stay,
                 Phase::Learning(_) | Phase::Leading(_) => Next::Look(reason.into()),
@@ -315,7 +271,9 @@ impl Zab {
             self.election.set_vote_epoch(self.core.current_epoch);
             self.core.clear_reported_config(out);
         }
-        debug_assert!(self.invariants().is_ok(), "{:?}", self.invariants());
+        if cfg!(debug_assertions) {
+            self.assert_invariants();
+        }
     }
 
     /// The latest time for the next [`Input::Tick`].
@@ -325,6 +283,53 @@ impl Zab {
             Phase::Looking => self.election.next_deadline(),
             Phase::Learning(learner) => learner.next_deadline(&self.core),
             Phase::Leading(leader) => leader.next_deadline(),
+        }
+    }
+
+    fn receive_from_learner(
+        &mut self,
+        now: NowMs,
+        conn: LearnerConn,
+        message: LearnerMessage,
+        out: &mut Vec<Output>,
+    ) -> Next {
+        match &mut self.phase {
+            Phase::Leading(leader) => leader.receive(&mut self.core, now, conn, message, out),
+            Phase::Learning(learner) => {
+                learner.receive_from_observer(&self.core, now, conn, message, out);
+                Next::Stay
+            }
+            Phase::Looking => {
+                out.push(Output::CloseLearner { conn, reason: DisconnectReason::NotLeading });
+                Next::Stay
+            }
+        }
+    }
+
+    fn persisted(&mut self, now: NowMs, zxid: Zxid, out: &mut Vec<Output>) -> Next {
+        self.core.history.persisted(zxid);
+        match &mut self.phase {
+            Phase::Leading(leader) => leader.persisted(&mut self.core, now, out),
+            Phase::Learning(learner) => {
+                // The leader may have been silent because it was waiting for our disk.
+                learner.restart_timeout(now);
+                learner.persisted(&mut self.core, out);
+                Next::Stay
+            }
+            Phase::Looking => Next::Stay,
+        }
+    }
+
+    fn discard_history(&mut self, out: &mut Vec<Output>) -> Next {
+        self.core.history.mark_uninitialized();
+        match &mut self.phase {
+            Phase::Learning(learner) => {
+                learner.request_snapshot(&mut self.core, out);
+                Next::Stay
+            }
+            Phase::Looking | Phase::Leading(_) => {
+                Next::Look("our history can't be reconciled with the leader's".into())
+            }
         }
     }
 
@@ -395,7 +400,7 @@ impl Zab {
             },
         };
         // Don't wait for initLimit if the other members elect another leader.
-        let in_vain = match &self.phase {
+        let is_outvoted = match &self.phase {
             Phase::Leading(leader) if !leader.is_serving() => {
                 let is_connected = |id| leader.learners().values().any(|learner| learner.id == id);
                 self.election.has_lost_quorum(&self.core, from, &notification, is_connected)
@@ -405,7 +410,7 @@ impl Zab {
             }
             _ => false,
         };
-        if in_vain {
+        if is_outvoted {
             // Count this vote before the new round can have a result. Counted later, it would
             // change the vote that a new leader reports to late members.
             self.election.keep_for_next_round(now, from, notification);

@@ -41,7 +41,7 @@ impl ObserverMaster {
         message: LearnerMessage,
         out: &mut Vec<Output>,
     ) {
-        self.observers.note_activity(now, conn);
+        self.observers.restart_timeout(now, conn);
         let problem = match message {
             LearnerMessage::Info {
                 id,

@@ -5,7 +5,7 @@ use zk_protocol::ids::{Epoch, ServerId, Zxid};
 
 /// A member's settings.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct ZabSettings {
     /// This member.
     pub me: ServerId,
     /// The last active configuration on its disk.
@@ -54,7 +54,7 @@ impl Default for SyncSettings {
     }
 }
 
-impl Settings {
+impl ZabSettings {
     pub(super) fn init_limit_ms(&self) -> u64 {
         self.tick_ms * self.init_limit
     }

@@ -3,7 +3,6 @@
 use super::*;
 use bytes::Bytes;
 use std::ops::RangeInclusive;
-use zk_protocol::ids::Zxid;
 use zk_protocol::server_list::Membership;
 
 const ME: ServerId = ServerId(1);
@@ -101,7 +100,7 @@ fn is_refused(out: &[Output], refused: LearnerConn) -> bool {
 
 impl Member {
     fn start(durable: DurableState) -> (Self, Vec<Output>) {
-        let settings = Settings {
+        let settings = ZabSettings {
             me: ME,
             config: Config::fixed(Membership::new([ME, LEADER, OTHER], [])),
             proposed_config: None,
@@ -118,7 +117,7 @@ impl Member {
         Member::start_with(settings, durable)
     }
 
-    fn start_with(settings: Settings, durable: DurableState) -> (Self, Vec<Output>) {
+    fn start_with(settings: ZabSettings, durable: DurableState) -> (Self, Vec<Output>) {
         let now = NowMs(1000);
         let mut out = Vec::new();
         let zab = Zab::new(settings, durable, now, &mut out);
@@ -651,7 +650,7 @@ fn config_at(text: &str) -> Option<Config> {
 fn observing(text: &str) -> (Member, Vec<Output>) {
     let log = vec![entry(1, 1)];
     let (member, _) = Member::start(durable(1, log.clone()));
-    let settings = Settings {
+    let settings = ZabSettings {
         config: Config::fixed(Membership::new([LEADER, OTHER], [ME])),
         reconfig_enabled: true,
         codec: Codec {
@@ -677,7 +676,7 @@ fn observing(text: &str) -> (Member, Vec<Output>) {
 fn a_proposed_configuration_is_deleted_after_its_transaction() {
     let log = vec![entry(1, 1), entry(1, 2)];
     let (member, _) = Member::start(durable(1, log.clone()));
-    let settings = Settings {
+    let settings = ZabSettings {
         proposed_config: Some(Config { version: zxid(1, 2), ..Config::clone(member.zab.config()) }),
         ..member.zab.settings()
     };
@@ -697,7 +696,7 @@ fn a_snapshot_replaces_the_proposed_configuration() {
         config_at(&text).map(Arc::new)
     });
     let install = |is_java: bool, zxid, proposed: &Option<Arc<Config>>, sent: &Option<_>| {
-        let settings = Settings {
+        let settings = ZabSettings {
             config: first.as_deref().cloned().unwrap(),
             proposed_config: proposed.as_deref().cloned(),
             ..observing("").0.zab.settings()

@@ -1,7 +1,7 @@
 //! Read access to the state machine, and its invariants.
 
 use super::learners::Learners;
-use super::{Config, History, LearnerConn, LearnerView, Phase, Settings, Zab, ZabState};
+use super::{Config, Core, History, LearnerConn, LearnerView, Phase, Zab, ZabSettings, ZabState};
 use std::sync::Arc;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
@@ -90,10 +90,10 @@ impl Zab {
 
     /// The settings for a restart, with the current configurations.
     #[must_use]
-    pub fn settings(&self) -> Settings {
-        Settings {
+    pub fn settings(&self) -> ZabSettings {
+        ZabSettings {
             config: Config::clone(self.core.configs.active()),
-            proposed_config: self.core.configs.proposed().map(|seen| Config::clone(seen)),
+            proposed_config: self.core.configs.proposed().map(|proposed| Config::clone(proposed)),
             ..self.core.settings.clone()
         }
     }
@@ -126,27 +126,23 @@ impl Zab {
         }
     }
 
-    /// Checks what must hold after every step.
+    /// Checks what must hold after every step. Development builds do so at the end of each step.
     ///
-    /// # Errors
-    /// Describes the violated invariant.
-    pub fn invariants(&self) -> Result<(), String> {
-        self.core.history.invariants()?;
-        if let Some(seen) = self.core.configs.proposed()
-            && seen.version <= self.core.configs.active().version
-        {
-            return Err(format!(
-                "configuration {} is proposed, but {} is active",
-                seen.version,
-                self.core.configs.active().version
-            ));
+    /// # Panics
+    /// If an invariant is violated.
+    pub fn assert_invariants(&self) {
+        let Core { history, configs, current_epoch, accepted_epoch, .. } = &self.core;
+        history.assert_invariants();
+        let active = configs.active().version;
+        if let Some(proposed) = configs.proposed().map(|proposed| proposed.version) {
+            assert!(
+                proposed > active,
+                "configuration {proposed} is proposed, but {active} is active"
+            );
         }
-        if self.core.current_epoch > self.core.accepted_epoch {
-            return Err(format!(
-                "current epoch {} is past the accepted epoch {}",
-                self.core.current_epoch, self.core.accepted_epoch
-            ));
-        }
-        Ok(())
+        assert!(
+            current_epoch <= accepted_epoch,
+            "current epoch {current_epoch} is past the accepted epoch {accepted_epoch}"
+        );
     }
 }

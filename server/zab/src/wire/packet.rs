@@ -10,7 +10,7 @@ use zk_protocol::jute::{JuteError, Reader, Record, Writer};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PacketType(pub i32);
 
-#[allow(missing_docs)] // The protocol's own names; `zab::message` and `messages` explain them.
+#[allow(missing_docs)] // The protocol's own names; `consensus::message` and `messages` explain them.
 impl PacketType {
     pub const REQUEST: PacketType = PacketType(1);
     pub const PROPOSAL: PacketType = PacketType(2);
@@ -52,7 +52,7 @@ pub struct QuorumPacket {
 pub(super) const CUMULATIVE_MARK: u8 = 1;
 
 /// Follows the [`CUMULATIVE_MARK`]: the sender can check keyed session passwords
-/// ([`zk_tree::sessions::SessionPasswords`]).
+/// (`SessionPasswords` in `zk-tree`).
 const KEYED_PASSWORDS_MARK: u8 = 1;
 
 impl QuorumPacket {

@@ -80,7 +80,7 @@ impl Leader {
     }
 
     /// See [`Input::Sync`](crate::consensus::Input::Sync).
-    pub(in crate::consensus) fn note_sync(&mut self, core: &Core) {
+    pub(in crate::consensus) fn add_sync_point(&mut self, core: &Core) {
         if let Some(last) = core.history.pending().back().map(Batch::last)
             && self.sync_points.back() != Some(&last)
         {
@@ -115,8 +115,8 @@ impl Leader {
         {
             let last = batch.last();
             let has_sync = self.sync_points.pop_front_if(|at| *at <= last).is_some();
-            let seen = core.configs.proposed().filter(|seen| seen.version == last);
-            let Some(config) = seen.cloned() else {
+            let proposed = core.configs.proposed().filter(|proposed| proposed.version == last);
+            let Some(config) = proposed.cloned() else {
                 let is_covered = !has_sync && limit.allows_next_plain_commit(core);
                 self.send_commits(&batch, None, is_covered, out);
                 out.push(Output::Deliver(batch));

@@ -124,7 +124,7 @@ impl Leader {
         message: LearnerMessage,
         out: &mut Vec<Output>,
     ) -> Next {
-        self.learners.note_activity(now, conn);
+        self.learners.restart_timeout(now, conn);
         match message {
             LearnerMessage::Info { id, role, accepted_epoch, config_version, is_cumulative } => {
                 // It must not return to an older configuration. Source: `LearnerHandler.java` run.

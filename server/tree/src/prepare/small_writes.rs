@@ -7,13 +7,13 @@ pub(super) const REFUSED: ErrorCode = ErrorCode::NOT_READ_ONLY;
 pub(super) const SMALL_BYTES_MAX: usize = 4 << 10;
 const BUDGET_BYTES: usize = 4 << 20;
 
-/// A period in which writes that add data are refused.
+/// What small writes have used since the leader began to refuse writes that add data.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Refusal {
+pub(super) struct SmallWriteBudget {
     spent_bytes: usize,
 }
 
-impl Refusal {
+impl SmallWriteBudget {
     /// Allows a small write while the budget lasts.
     #[cold]
     pub(super) fn spend(
@@ -34,7 +34,7 @@ impl Refusal {
     }
 
     /// Restores the budget of an `earlier` state. Returns the bytes that were spent since.
-    pub(super) fn refund(&mut self, earlier: Refusal) -> usize {
+    pub(super) fn refund(&mut self, earlier: SmallWriteBudget) -> usize {
         std::mem::replace(self, earlier).spent_bytes - earlier.spent_bytes
     }
 }
