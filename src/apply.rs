@@ -10,11 +10,11 @@ mod objects;
 use crate::certificates::{CertificateFiles, CertificateUse, issue_for_user};
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{ANNOTATION_HAND_OVER, ANNOTATION_RESTARTING, OPERATOR};
-use crate::ensemble::{EnsembleAdmin, EnsembleError, MembershipChange};
 use crate::error_text::describe;
+use crate::members::tls::OperatorTls;
+use crate::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
 use crate::objects::{Credentials, DesiredObject, Kind, Password, superuser_secret};
 use crate::observe::{Clock, LeaderAccess, api};
-use crate::operator_tls::OperatorTls;
 use crate::plan::observed::SuperuserPassword;
 use crate::plan::restart_permit::RestartPermit;
 use crate::plan::rollout::HAND_OVER_GRACE;
@@ -24,7 +24,7 @@ use crate::plan::{
     Action, CertificateChange, CredentialChange, HandOver, Reconfig, Recreation, Restart,
 };
 use crate::reasons::EventReason;
-use crate::valid::{ValidCluster, hexadecimal};
+use crate::spec::{ValidCluster, hexadecimal};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;

@@ -5,7 +5,7 @@
 //! [`plan::certificates`](crate::plan::certificates) decides what to renew; [`renew`] does it.
 
 use crate::crd::names::OPERATOR;
-use crate::valid::hexadecimal;
+use crate::spec::hexadecimal;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,

@@ -10,7 +10,7 @@
 pub mod crd;
 mod error_text;
 pub mod reasons;
-pub mod valid;
+pub mod spec;
 
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod certificates;
@@ -19,22 +19,18 @@ pub mod plan;
 pub mod status;
 
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
-mod admin_server;
-#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod apply;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod controller;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
-pub mod ensemble;
+pub mod health;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod lease;
+#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
+pub mod members;
 pub mod metrics;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod observe;
-#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
-pub mod operator_tls;
 pub mod other_operators;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod platform;
-#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
-pub mod web;

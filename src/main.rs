@@ -11,12 +11,12 @@ use std::sync::Arc;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 use zookeeper_operator::controller::{self, Operator};
-use zookeeper_operator::ensemble::EnsembleClient;
 use zookeeper_operator::lease::{Election, LeaseLost};
+use zookeeper_operator::members::zookeeper::EnsembleClient;
 use zookeeper_operator::metrics::Metrics;
 use zookeeper_operator::observe::HttpMemberReader;
-use zookeeper_operator::valid::Settings;
-use zookeeper_operator::{crd, platform, web};
+use zookeeper_operator::spec::Settings;
+use zookeeper_operator::{crd, health, platform};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -158,10 +158,10 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
     let mut stop = Box::pin(stop_signal()?);
     let client = kubernetes_client().await.map_err(|error| Failure::Cluster(Box::new(error)))?;
     let metrics = Arc::new(Metrics::default());
-    let listener = web::bind(run.listen)
+    let listener = health::bind(run.listen)
         .await
         .map_err(|source| Failure::Listen { address: run.listen, source })?;
-    tokio::spawn(web::serve(listener, metrics.clone()));
+    tokio::spawn(health::serve(listener, metrics.clone()));
     let assigns_user_ids = tokio::select! {
         () = &mut stop => return Ok(()),
         found = platform::assigns_user_ids(&client) => found,

@@ -16,7 +16,7 @@ use zookeeper_operator::certificates::{
 };
 use zookeeper_operator::crd::ZooKeeperCluster;
 use zookeeper_operator::objects::{Credentials, Password, trust_store, user_secret, zoo_cfg};
-use zookeeper_operator::valid::{Settings, ValidCluster};
+use zookeeper_operator::spec::{Settings, ValidCluster};
 
 fn cluster() -> ValidCluster {
     let resource: ZooKeeperCluster = serde_json::from_value(json!({

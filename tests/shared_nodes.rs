@@ -4,7 +4,7 @@
 use harness::{Ensemble, Programs};
 use zookeeper_client::{Acls, Client, CreateMode, Error};
 use zookeeper_operator::crd::names::SHARED_ROOT;
-use zookeeper_operator::ensemble::{EnsembleError, maintain_nodes};
+use zookeeper_operator::members::zookeeper::{EnsembleError, maintain_nodes};
 use zookeeper_operator::plan::shared_users::UserNodes;
 
 /// The superuser's password is `test`. The server has TLS, so that certificates are identities.

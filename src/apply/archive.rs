@@ -2,12 +2,12 @@
 
 use super::Writer;
 use crate::crd::ZooKeeperCluster;
-use crate::ensemble::EnsembleError;
-use crate::operator_tls::OperatorTls;
+use crate::members::tls::OperatorTls;
+use crate::members::zookeeper::EnsembleError;
 use crate::plan::Observed;
 use crate::plan::archive::ArchiveCommand;
 use crate::reasons::EventReason;
-use crate::valid::Member;
+use crate::spec::Member;
 use kube::ResourceExt;
 
 impl Writer {

@@ -4,7 +4,7 @@ use super::{ApplyError, WriteOutcome, Writer, patch_params, write_error, write_o
 use crate::crd::ZooKeeperCluster;
 use crate::plan::{ClaimAction, ClaimChange, Growth};
 use crate::reasons::EventReason;
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{Api, DeleteParams, Patch, Preconditions};
 use kube::runtime::events::EventType;

@@ -6,8 +6,8 @@ use crate::crd::{ZooKeeperBackup, ZooKeeperBackupStatus, ZooKeeperCluster};
 use crate::observe::{ObserveError, observe, read_cluster};
 use crate::plan::archive::ArchiveCommand;
 use crate::plan::reports::{BackupReport, BackupState};
+use crate::spec::ValidCluster;
 use crate::status::backup_status;
-use crate::valid::ValidCluster;
 use kube::ResourceExt;
 use std::time::Duration;
 

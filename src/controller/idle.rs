@@ -2,14 +2,14 @@
 
 use super::{Operator, lock};
 use crate::crd::ZooKeeperCluster;
+use crate::members::tls::OperatorTls;
 use crate::observe::{has_deleted_user, read_secrets};
-use crate::operator_tls::OperatorTls;
 use crate::plan::archive::due_snapshot;
 use crate::plan::observed::{MemberReport, Secrets};
 use crate::plan::reports::DiskReport;
 use crate::plan::storage::pending_expansions;
 use crate::plan::{Action, Observed, Plan};
-use crate::valid::{Member, Schedule, ValidCluster};
+use crate::spec::{Member, Schedule, ValidCluster};
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use std::hash::{BuildHasher, RandomState};

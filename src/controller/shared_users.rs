@@ -3,15 +3,15 @@
 use super::Operator;
 use crate::apply::{ApplyError, WriteOutcome, issue_credentials};
 use crate::crd::{ZooKeeperCluster, ZooKeeperUser};
+use crate::members::tls::OperatorTls;
 use crate::observe::{LeaderAccess, observe_access, read_requested_cluster};
-use crate::operator_tls::OperatorTls;
 use crate::plan::shared_users::{
     Grant, UserProblem, check_members, grant, is_known_to_members, secret_to_write,
 };
 use crate::plan::{Observed, Plan};
 use crate::reasons::UserReason;
+use crate::spec::ValidCluster;
 use crate::status::user_status;
-use crate::valid::ValidCluster;
 use kube::runtime::reflector::ObjectRef;
 use std::fmt::Display;
 use std::time::Duration;

@@ -421,7 +421,7 @@ pub(super) fn size_is_a_quantity() -> Rule {
 
 /// Common misspellings of the keys.
 ///
-/// Other spellings are left to `valid.rs`: converting a key to lower case would exceed the API
+/// Other spellings are left to `crate::spec`: converting a key to lower case would exceed the API
 /// server's cost limit for rules, because keys have no maximum length. Comparing keys is cheap.
 fn misspellings<'a>(keys: impl IntoIterator<Item = &'a str>) -> Vec<String> {
     let mut forms = Vec::new();

@@ -1,7 +1,7 @@
 //! How a pod reaches archives: volumes, keys of zoo.cfg, and arguments of `init`.
 
 use crate::crd::backup::{ArchiveLocation, RestoreFrom};
-use crate::valid::{ValidBackup, ValidCluster};
+use crate::spec::{ValidBackup, ValidCluster};
 use k8s_openapi::api::core::v1::{
     Container, PersistentVolumeClaimVolumeSource, SecretVolumeSource, Volume, VolumeMount,
 };

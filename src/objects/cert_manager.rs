@@ -1,7 +1,7 @@
 //! The Certificate by which the operator requests a certificate from cert-manager.
 
 use super::{DesiredObject, Kind, metadata, with_applied_hash};
-use crate::valid::{ClientCertificateSource, ValidCluster};
+use crate::spec::{ClientCertificateSource, ValidCluster};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::net::IpAddr;

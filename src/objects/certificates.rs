@@ -2,7 +2,7 @@
 
 use super::{DesiredObject, Kind, metadata, to_json};
 use crate::certificates::CertificateFiles;
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::ByteString;

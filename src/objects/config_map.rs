@@ -6,7 +6,7 @@ use super::{BuildContext, Kind, archive, metadata};
 use crate::certificates::CertificateUse;
 use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT, SHARED_ROOT};
 use crate::crd::spec::Plaintext;
-use crate::valid::{PeerTls, ServerId, ValidCluster};
+use crate::spec::{PeerTls, ServerId, ValidCluster};
 use k8s_openapi::api::core::v1::ConfigMap;
 use std::fmt;
 use std::fmt::Write;

@@ -1,7 +1,7 @@
 //! The discovery ConfigMap, for applications that need no Secret to connect.
 
 use super::{BuildContext, Kind, connect_string, metadata};
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use k8s_openapi::api::core::v1::ConfigMap;
 
 /// The keys are names of environment variables for `envFrom`. They are those of Stackable's

@@ -42,7 +42,7 @@ use crate::crd::names::{
     ANNOTATION_APPLIED_HASH, ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, CREATION_MANAGER,
     GROUP, LABEL_CLUSTER, OPERATOR,
 };
-use crate::valid::{Member, Role, ValidCluster, user_secret_prefix};
+use crate::spec::{Member, Role, ValidCluster, user_secret_prefix};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use serde::Serialize;
 use serde_json::Value;

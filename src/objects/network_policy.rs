@@ -7,7 +7,7 @@ use super::{BuildContext, Kind, metadata, selector};
 use crate::crd::names::{
     PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT,
 };
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
     NetworkPolicySpec,

@@ -8,7 +8,7 @@ use crate::crd::names::{
     PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT, SERVER_CONTAINER,
 };
 use crate::crd::spec::ImagePullPolicy;
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use k8s_openapi::api::core::v1::{
     Affinity, Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource,
     ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler, PodAffinityTerm, PodAntiAffinity,

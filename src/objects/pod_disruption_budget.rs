@@ -1,7 +1,7 @@
 //! The PodDisruptionBudget: drains evict one member at a time.
 
 use super::{Kind, metadata, selector};
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 

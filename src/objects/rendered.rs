@@ -7,7 +7,7 @@ use super::merge::{three_way_merge, three_way_merge_lines};
 use super::{pod, short_hash, zoo_cfg};
 use crate::crd::names::{ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, SERVER_CONTAINER};
 use crate::crd::spec::{Plaintext, Tls, ZooKeeperClusterSpec};
-use crate::valid::{PeerTls, ValidCluster};
+use crate::spec::{PeerTls, ValidCluster};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 

@@ -3,7 +3,7 @@
 use super::trust_store::trust_store;
 use super::{BuildContext, Kind, connect_string, metadata};
 use crate::crd::names::{OPERATOR, PORT_SECURE_CLIENT};
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::ByteString;

@@ -1,7 +1,7 @@
 //! The members' ServiceAccount, which has no permissions and no token.
 
 use super::{Kind, metadata};
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use k8s_openapi::api::core::v1::ServiceAccount;
 
 pub(super) fn service_account(cluster: &ValidCluster) -> ServiceAccount {

@@ -5,7 +5,7 @@ use crate::crd::names::{
     LABEL_POD_NAME, PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM,
 };
 use crate::crd::spec::IpFamilyPolicy;
-use crate::valid::{Member, ValidCluster};
+use crate::spec::{Member, ValidCluster};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 

@@ -2,7 +2,7 @@
 
 use super::{BuildContext, Kind, labels, metadata, selector, to_json};
 use crate::crd::names::LABEL_CLUSTER;
-use crate::valid::{Member, ValidCluster, ValidVolume};
+use crate::spec::{Member, ValidCluster, ValidVolume};
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
     StatefulSetUpdateStrategy,

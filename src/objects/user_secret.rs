@@ -4,7 +4,7 @@ use super::secrets::{ConnectionEntries, data, secret_file};
 use super::{DesiredObject, Kind, Password, metadata, to_json, with_applied_hash};
 use crate::crd::ZooKeeperUser;
 use crate::crd::names::{GROUP, OPERATOR};
-use crate::valid::{ValidCluster, ValidUser};
+use crate::spec::{ValidCluster, ValidUser};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

@@ -1,10 +1,10 @@
 //! The members' reports about themselves: `GET /member`.
 
-use crate::admin_server::{Response, send_request};
 use crate::crd::names::PORT_ADMIN;
-use crate::operator_tls::OperatorTls;
+use crate::members::http::{Response, send_request};
+use crate::members::tls::OperatorTls;
 use crate::plan::observed::{MemberReport, ReportError};
-use crate::valid::{Member, ServerId, ValidCluster};
+use crate::spec::{Member, ServerId, ValidCluster};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http_body_util::Empty;

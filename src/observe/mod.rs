@@ -20,16 +20,16 @@ pub use shared_users::{
 
 use crate::crd::ZooKeeperClusterStatus;
 use crate::error_text::describe;
+use crate::members::tls::OperatorTls;
 use crate::objects::{
     DATA_VOLUME, Kind, LOG_VOLUME, certificate_files, claim_name, member_of_claim,
 };
-use crate::operator_tls::OperatorTls;
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
 use crate::plan::bootstrap::has_formed;
 use crate::plan::certificates::{has_secure_port, peer_tls_in};
 use crate::plan::observed::{CertManager, ClaimView, MemberReport, Observed, PodView, ReportError};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner};
-use crate::valid::{Member, ServerId, ValidCluster};
+use crate::spec::{Member, ServerId, ValidCluster};
 use futures::TryFutureExt;
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::NamespaceResourceScope;

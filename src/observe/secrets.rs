@@ -4,7 +4,7 @@ use super::{ObserveError, get_existing, read_error};
 use crate::objects::{Kind, Password, known_users};
 use crate::plan::observed::{Secrets, SuperuserPassword, TlsSecret, UserPassword};
 use crate::plan::ownership::{ForeignOwner, foreign_owner};
-use crate::valid::{PasswordSource, ValidCluster, ValidUser, user_secret_name};
+use crate::spec::{PasswordSource, ValidCluster, ValidUser, user_secret_name};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;

@@ -7,12 +7,12 @@ use super::{
 };
 use crate::crd::names::ANNOTATION_CONFIG_HASH;
 use crate::crd::{ZooKeeperCluster, ZooKeeperUser};
+use crate::members::tls::OperatorTls;
 use crate::objects::{Kind, known_users};
-use crate::operator_tls::OperatorTls;
 use crate::plan::observed::{SuperuserPassword, UserPassword};
 use crate::plan::ownership::foreign_owner;
 use crate::plan::shared_users::{ObservedAccess, SharedUsers, requested_cluster};
-use crate::valid::{PasswordSource, ValidCluster, ValidUser, is_object_name};
+use crate::spec::{PasswordSource, ValidCluster, ValidUser, is_object_name};
 use futures::TryFutureExt;
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{Pod, Secret};

@@ -11,7 +11,7 @@ use super::restart_permit::no_quorum_without;
 use super::rollout::{Predicate, Refusal, required_hand_over};
 use super::scale::{Change, Reconfig};
 use super::{Action, Waiting};
-use crate::valid::{Member, Role, ValidCluster};
+use crate::spec::{Member, Role, ValidCluster};
 use std::collections::BTreeMap;
 
 /// A member whose host name in the ensemble's configuration is outdated.

@@ -6,7 +6,7 @@
 use super::observed::Observed;
 use super::quorum::Ensemble;
 use super::reports::{ArchiveReport, BackupState};
-use crate::valid::{Member, Schedule, ValidCluster, parse_zxid};
+use crate::spec::{Member, Schedule, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// The condition that says whether the archive is up to date.

@@ -8,7 +8,7 @@ use super::recovery::Recovery;
 use super::rollout::stateful_set_is_observed;
 use crate::crd::names::SERVER_CONTAINER;
 use crate::objects::{EmptyDiskVoters, FORMED_FILE, Kind, READY_PATH};
-use crate::valid::{Role, ServerId, ValidCluster};
+use crate::spec::{Role, ServerId, ValidCluster};
 use serde_json::Value;
 
 /// Whether a quorum has ever served. Status does not count: it may be lost or not written yet.

@@ -16,7 +16,7 @@ use crate::crd::spec::ServiceType;
 use crate::objects::{
     DesiredObject, Kind, ObjectVersion, ZOO_CFG_FILE, certificate_files, certificate_secrets,
 };
-use crate::valid::{Member, PeerTls, ValidCluster};
+use crate::spec::{Member, PeerTls, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use rustls::pki_types::ServerName;
 use serde_json::Value;

@@ -10,7 +10,7 @@ use crate::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, PROVIDED_AUTHORITY_FILE,
 };
 use crate::objects::{DesiredObject, Kind, ObjectVersion, certificate};
-use crate::valid::{ClientCertificateSource, ValidCluster};
+use crate::spec::{ClientCertificateSource, ValidCluster};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;

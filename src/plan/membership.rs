@@ -8,7 +8,7 @@ use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, rebootstrap};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
 use crate::objects::{Kind, ZOO_CFG_FILE};
-use crate::valid::{Member, Role, ServerId, ValidCluster};
+use crate::spec::{Member, Role, ServerId, ValidCluster};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A membership in the format of `/zookeeper/config`.

@@ -49,7 +49,7 @@ use crate::objects::{
     BuildContext, DesiredObject, Kind, ObjectVersion, RenderedConfig, desired_objects,
     expand_placeholders, template_hashes,
 };
-use crate::valid::{Member, PeerTls, ValidCluster};
+use crate::spec::{Member, PeerTls, ValidCluster};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use observed::SuperuserPassword;
 use ownership::ForeignObject;

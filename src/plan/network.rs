@@ -5,7 +5,7 @@ use super::observed::Observed;
 use super::{Plan, runs_newest_template};
 use crate::crd::names::LABEL_POD_NAME;
 use crate::objects::{Kind, NetworkAccess};
-use crate::valid::{Member, ValidCluster};
+use crate::spec::{Member, ValidCluster};
 use kube::core::SelectorExt;
 use std::collections::BTreeMap;
 

@@ -8,7 +8,7 @@ use crate::crd::ZooKeeperClusterStatus;
 use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
 use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, Password, claim_name};
-use crate::valid::{Member, PeerTls, ServerId, ValidCluster};
+use crate::spec::{Member, PeerTls, ServerId, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::core::Selector;
@@ -17,7 +17,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-pub use crate::valid::Role;
+pub use crate::spec::Role;
 
 /// The observed state of one cluster.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@
 use super::observed::{Observed, SuperuserPassword};
 use crate::crd::names::{ANNOTATION_ADOPT, LABEL_CLUSTER};
 use crate::objects::Kind;
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use std::fmt;
 

@@ -2,7 +2,7 @@
 
 use super::membership::{Membership, stored_membership};
 use super::observed::{MemberReport, MemberState, Observed, ReportError};
-use crate::valid::{Member, Role, ServerId, ValidCluster};
+use crate::spec::{Member, Role, ServerId, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 

@@ -6,7 +6,7 @@ use super::observed::{MemberReport, MemberState, Observed};
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
 use crate::objects::{BOOTSTRAP_FILE, Kind, RECOVERY_FILE};
-use crate::valid::{Member, ServerId, ValidCluster, parse_zxid};
+use crate::spec::{Member, ServerId, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::Timestamp;
 
 /// What is lost if the ensemble continues without a majority of its disks.

@@ -10,7 +10,7 @@ use super::rollout::{ANNOUNCEMENT_TTL, IDLE_GRACE, Predicate, Refusal};
 use super::stale::RestartReason;
 use crate::crd::names::ANNOTATION_RESTARTING;
 use crate::objects::Kind;
-use crate::valid::Member;
+use crate::spec::Member;
 use k8s_openapi::jiff::Timestamp;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.

@@ -10,7 +10,7 @@ use super::observed::{ClaimView, Observed};
 use super::quorum::Ensemble;
 use crate::crd::spec::Retention;
 use crate::objects::{Kind, member_of_claim};
-use crate::valid::{Member, ValidCluster};
+use crate::spec::{Member, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 /// A change of one volume claim, with the preconditions of the request.

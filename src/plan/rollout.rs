@@ -12,7 +12,7 @@ use super::stale::RestartReason;
 use crate::crd::names::ANNOTATION_HAND_OVER;
 use crate::objects::Kind;
 use crate::reasons::named_enum;
-use crate::valid::{Member, PeerTls, ServerId};
+use crate::spec::{Member, PeerTls, ServerId};
 use k8s_openapi::jiff::SignedDuration;
 
 /// While there is no leader, a member is restarted only after it has not served for this long. A

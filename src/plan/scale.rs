@@ -8,7 +8,7 @@ use super::membership::{Membership, Roster};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
 use super::rollout::{HandOver, Predicate, Refusal, required_hand_over};
-use crate::valid::{Member, Role, ServerId, ValidCluster};
+use crate::spec::{Member, Role, ServerId, ValidCluster};
 use std::fmt;
 
 /// A change of one member.

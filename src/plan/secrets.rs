@@ -1,7 +1,7 @@
 //! Passwords that are missing in the Secrets that the spec names, or invalid.
 
 use super::observed::{Observed, SuperuserPassword, UserPassword};
-use crate::valid::{PasswordSource, ValidCluster};
+use crate::spec::{PasswordSource, ValidCluster};
 use std::fmt;
 
 /// A password that is missing or invalid.

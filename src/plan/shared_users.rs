@@ -11,7 +11,7 @@ use crate::objects::{
     certificate_files, is_known_login, known_users, shared_user_secret, user_identity,
 };
 use crate::reasons::UserReason;
-use crate::valid::{PasswordSource, ValidCluster, ValidUser, is_object_name};
+use crate::spec::{PasswordSource, ValidCluster, ValidUser, is_object_name};
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use serde_json::Value;

@@ -7,7 +7,7 @@ use super::quorum::Ensemble;
 use super::recovery::Recovery;
 use super::rollout::{IDLE_GRACE, stateful_set_is_observed};
 use crate::objects::{Kind, template_hashes};
-use crate::valid::Member;
+use crate::spec::Member;
 use std::fmt;
 
 /// Why a pod needs a restart.

@@ -4,7 +4,7 @@ use super::drift::parse_quantity;
 use super::membership::Roster;
 use super::observed::Observed;
 use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, claim_name};
-use crate::valid::{ValidCluster, ValidVolume};
+use crate::spec::{ValidCluster, ValidVolume};
 use k8s_openapi::jiff::SignedDuration;
 use std::fmt;
 

@@ -10,7 +10,7 @@ use crate::crd::spec::Updates;
 use crate::crd::status::UpdateState;
 use crate::crd::{RELEASE, ZooKeeperCluster};
 use crate::objects::{Kind, RENDERED_FILE, RenderedConfig, ZOO_CFG_FILE};
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 
 /// The stage of an update.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -7,7 +7,7 @@ use crate::objects::{
     BuildContext, ConnectionEntries, Credentials, DesiredObject, Kind, ObjectVersion, Password,
     certificate_files, connection_entries, user_identity, user_secret,
 };
-use crate::valid::{PasswordSource, ValidCluster, ValidUser};
+use crate::spec::{PasswordSource, ValidCluster, ValidUser};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 

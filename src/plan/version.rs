@@ -5,7 +5,7 @@
 
 use super::observed::{Observed, ReportError};
 use crate::objects::Kind;
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use std::fmt;
 
 /// A version `major.minor.patch`.

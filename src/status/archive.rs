@@ -10,7 +10,7 @@ use crate::plan::observed::RestoreView;
 use crate::plan::reports::{ArchiveReport, BackupReport, BackupState, LAG_SECONDS_MAX};
 use crate::plan::{Observed, Plan};
 use crate::reasons::Reason;
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// The chosen member's pod and report.

@@ -6,7 +6,7 @@ use crate::crd::names::ANNOTATION_ROTATE_AUTHORITIES;
 use crate::objects::{Kind, certificate_files};
 use crate::plan::observed::Observed;
 use crate::plan::{Action, Plan};
-use crate::valid::{ClientCertificateSource, ValidCluster};
+use crate::spec::{ClientCertificateSource, ValidCluster};
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};

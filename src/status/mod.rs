@@ -30,7 +30,7 @@ use crate::plan::{
     Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready, runs_newest_template,
 };
 use crate::reasons::Reason;
-use crate::valid::{InvalidSpec, Member, Role, ServerId, ValidCluster};
+use crate::spec::{InvalidSpec, Member, Role, ServerId, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use problems::{describe_voters_not_serving, worst_problem};

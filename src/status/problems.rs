@@ -15,7 +15,7 @@ use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
 use crate::plan::recovery::Loss;
 use crate::plan::{Plan, Stage, is_ready};
 use crate::reasons::Reason;
-use crate::valid::{Member, ServerId, ValidCluster};
+use crate::spec::{Member, ServerId, ValidCluster};
 use k8s_openapi::jiff::SignedDuration;
 
 /// How long a member may take to serve before that is reported.

@@ -3,7 +3,7 @@
 use crate::plan::ownership::ForeignOwner;
 use crate::plan::{Action, ClaimAction, Plan, Waiting};
 use crate::reasons::Reason;
-use crate::valid::PeerTls;
+use crate::spec::PeerTls;
 
 /// The step of a change between plaintext and TLS.
 fn tls_step((now, wanted): (PeerTls, PeerTls)) -> String {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use zookeeper_operator::controller::Operator;
 use zookeeper_operator::metrics::Metrics;
-use zookeeper_operator::valid::Settings;
+use zookeeper_operator::spec::Settings;
 
 /// An operator in the namespace `others` with another default image, and its metrics.
 fn other_operator(cluster: &TestCluster) -> (Operator, Arc<Metrics>) {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use zookeeper_operator::controller::{Operator, ReconcileError};
 use zookeeper_operator::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
 use zookeeper_operator::metrics::Metrics;
-use zookeeper_operator::valid::Settings;
+use zookeeper_operator::spec::Settings;
 
 pub(crate) const CLUSTER: &str =
     "/apis/zookeeper.ensemble.dev/v1alpha1/namespaces/default/zookeeperclusters/demo";

@@ -13,7 +13,7 @@ mod world;
 
 use super::observed::Observed;
 use super::{Action, Plan, Predicate, plan};
-use crate::valid::ValidCluster;
+use crate::spec::ValidCluster;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;

@@ -17,7 +17,7 @@ use crate::plan::observed::{
 use crate::plan::rollout::HandOver;
 use crate::plan::scale::{Change, Reconfig};
 use crate::plan::{Action, Restart, plan};
-use crate::valid::{Role, ServerId, Settings, ValidCluster};
+use crate::spec::{Role, ServerId, Settings, ValidCluster};
 use k8s_openapi::api::core::v1::{
     self as core, ContainerState, ContainerStateRunning, ContainerStateWaiting, ContainerStatus,
 };

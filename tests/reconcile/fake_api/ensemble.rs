@@ -8,10 +8,10 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use zookeeper_operator::certificates::{CertificateFacts, CertificateUse};
-use zookeeper_operator::ensemble::{EnsembleAdmin, EnsembleError, MembershipChange};
+use zookeeper_operator::members::tls::OperatorTls;
+use zookeeper_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
 use zookeeper_operator::objects::{Password, certificate_files};
 use zookeeper_operator::observe::MemberReader;
-use zookeeper_operator::operator_tls::OperatorTls;
 use zookeeper_operator::plan::archive::ArchiveCommand;
 use zookeeper_operator::plan::membership::Membership;
 use zookeeper_operator::plan::observed::{
@@ -19,7 +19,7 @@ use zookeeper_operator::plan::observed::{
 };
 use zookeeper_operator::plan::scale::Change;
 use zookeeper_operator::plan::shared_users::UserNodes;
-use zookeeper_operator::valid::{Member, PeerTls, Role};
+use zookeeper_operator::spec::{Member, PeerTls, Role};
 
 /// The replicated state of the ensemble and the state of its disks. Members are named by server id.
 #[derive(Clone, Debug, Default)]

@@ -6,10 +6,10 @@ mod nodes;
 
 pub use nodes::maintain_nodes;
 
-use crate::admin_server::{Response, send_request, socket_address};
 use crate::crd::names::{PORT_CLIENT, PORT_SECURE_CLIENT};
+use crate::members::http::{Response, send_request, socket_address};
+use crate::members::tls::OperatorTls;
 use crate::objects::Password;
-use crate::operator_tls::OperatorTls;
 use crate::plan::archive::ArchiveCommand;
 use crate::plan::scale::Change;
 use crate::plan::shared_users::UserNodes;

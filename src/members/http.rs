@@ -2,7 +2,7 @@
 
 use crate::crd::names::PORT_ADMIN;
 use crate::error_text::describe;
-use crate::operator_tls::OperatorTls;
+use crate::members::tls::OperatorTls;
 use futures::FutureExt;
 use futures::future::{Either, select};
 use http::{Request, StatusCode};

@@ -5,7 +5,7 @@ use crate::certificates::{
     issue_for_operator,
 };
 use crate::plan::observed::MemberReport;
-use crate::valid::PeerTls;
+use crate::spec::PeerTls;
 use k8s_openapi::jiff::Timestamp;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
