@@ -1507,7 +1507,7 @@ spec:
                   members:
                     description: |-
                       Whether members use TLS for connections to each other. Required: they accept only members with a
-                      certificate. Disabled: they use no TLS. Set this before you install a release of the operator without TLS.
+                      certificate. Disabled: they use no TLS.
                       Defaults to Required.
                     enum:
                     - Required

@@ -136,7 +136,7 @@ impl Writer {
         resource: &ZooKeeperCluster,
         cluster: &ValidCluster,
         superuser: &SuperuserPassword,
-        tls: Option<&OperatorTls>,
+        tls: &OperatorTls,
         action: &Action,
     ) -> Result<WriteOutcome, ApplyError> {
         let password = superuser.known();
@@ -292,12 +292,9 @@ impl Writer {
         &self,
         resource: &ZooKeeperCluster,
         cluster: &ValidCluster,
-        tls: Option<&OperatorTls>,
+        tls: &OperatorTls,
         asking: &HandOver,
     ) -> Result<WriteOutcome, ApplyError> {
-        let Some(tls) = tls else {
-            return Ok(WriteOutcome::Nothing);
-        };
         let now = (self.clock)();
         let announced = self
             .announce(cluster, ANNOTATION_HAND_OVER, &asking.uid, now, &asking.stateful_set_version)
@@ -338,7 +335,7 @@ impl Writer {
         &self,
         resource: &ZooKeeperCluster,
         cluster: &ValidCluster,
-        tls: Option<&OperatorTls>,
+        tls: &OperatorTls,
         password: Option<&Password>,
         reconfig: &Reconfig,
     ) -> Result<WriteOutcome, ApplyError> {
@@ -472,7 +469,7 @@ impl Writer {
             EnsembleError::Refused("the superuser's password is not known".to_owned())
         })?;
         let LeaderAccess { ip, tls, .. } = leader;
-        self.ensemble.maintain_nodes(ip, tls.as_ref(), password, nodes).await
+        self.ensemble.maintain_nodes(ip, tls, password, nodes).await
     }
 
     /// Writes status. Returns the updated resource; None if the resource was deleted or replaced.

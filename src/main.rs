@@ -15,7 +15,7 @@ use zookeeper_operator::lease::{Election, LeaseLost};
 use zookeeper_operator::members::zookeeper::EnsembleClient;
 use zookeeper_operator::metrics::Metrics;
 use zookeeper_operator::observe::HttpMemberReader;
-use zookeeper_operator::spec::Settings;
+use zookeeper_operator::spec::OperatorSettings;
 use zookeeper_operator::{crd, health, platform};
 
 #[global_allocator]
@@ -166,7 +166,7 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
         () = &mut stop => return Ok(()),
         found = platform::assigns_user_ids(&client) => found,
     };
-    let settings = Settings {
+    let settings = OperatorSettings {
         default_image: run.default_image.clone(),
         cluster_domain: run.cluster_domain.clone(),
         operator_namespace: run.operator_namespace.clone(),

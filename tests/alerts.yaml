@@ -283,7 +283,7 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="ZooKeeperNoArchiver", name="bad", severity="warning"}', value: 1}
-  - name: NoArchiver with servers of an older release
+  - name: NoArchiver while no member reports an archive
     interval: 1m
     input_series:
       - *operator

@@ -16,7 +16,7 @@ use zookeeper_operator::certificates::{
 };
 use zookeeper_operator::crd::ZooKeeperCluster;
 use zookeeper_operator::objects::{Credentials, Password, trust_store, user_secret, zoo_cfg};
-use zookeeper_operator::spec::{Settings, ValidCluster};
+use zookeeper_operator::spec::{OperatorSettings, ValidCluster};
 
 fn cluster() -> ValidCluster {
     let resource: ZooKeeperCluster = serde_json::from_value(json!({
@@ -27,7 +27,7 @@ fn cluster() -> ValidCluster {
         }},
     }))
     .expect("a resource");
-    let settings = Settings {
+    let settings = OperatorSettings {
         default_image: "server".to_owned(),
         cluster_domain: "cluster.local".to_owned(),
         operator_namespace: None,

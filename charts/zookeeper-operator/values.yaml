@@ -15,8 +15,6 @@ replicas: 1
 # The namespaces that the operator manages. They must exist, because the chart creates a Role in each of them.
 # Default: all namespaces, which needs a ClusterRole.
 watchNamespaces: []
-# A single namespace, in addition to watchNamespaces.
-watchNamespace: ""
 
 updates:
   # The number of ensembles that are updated at the same time after an upgrade of the operator. If the update of an

@@ -7,7 +7,7 @@ use crate::members::zookeeper::EnsembleError;
 use crate::plan::Observed;
 use crate::plan::archive::ArchiveCommand;
 use crate::reasons::EventReason;
-use crate::spec::Member;
+use crate::spec::ClusterMember;
 use kube::ResourceExt;
 
 impl Writer {
@@ -16,10 +16,10 @@ impl Writer {
         &self,
         resource: &ZooKeeperCluster,
         observed: &Observed,
-        tls: Option<&OperatorTls>,
-        commands: &[(Member, ArchiveCommand)],
+        tls: &OperatorTls,
+        commands: &[(ClusterMember, ArchiveCommand)],
     ) -> Result<(), EnsembleError> {
-        for (Member { pod, .. }, command) in commands {
+        for (ClusterMember { pod, .. }, command) in commands {
             let ip = observed.pods.get(pod).and_then(|pod| pod.ip.as_deref());
             let sent = self.ensemble.command_archiver(ip.unwrap_or_default(), tls, command);
             sent.await.inspect_err(|error| {

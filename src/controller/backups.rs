@@ -85,7 +85,7 @@ impl Operator {
         };
         let pod = &member.pod;
         let commands = [(member.clone(), ArchiveCommand::Backup(name))];
-        let sent = self.writer.command_archivers(resource, &observed, tls.as_ref(), &commands);
+        let sent = self.writer.command_archivers(resource, &observed, &tls, &commands);
         Ok(match sent.await {
             Ok(()) => backup_status(pod, &BackupReport::default()),
             Err(error) => pending(format!("{pod} did not begin the backup: {error}; retrying")),

@@ -9,7 +9,7 @@ use crate::plan::observed::{MemberReport, Secrets};
 use crate::plan::reports::DiskReport;
 use crate::plan::storage::pending_expansions;
 use crate::plan::{Action, Observed, Plan};
-use crate::spec::{Member, Schedule, ValidCluster};
+use crate::spec::{ClusterMember, Schedule, ValidCluster};
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use std::hash::{BuildHasher, RandomState};
@@ -56,11 +56,11 @@ pub(super) struct IdleCluster {
     /// The leader, its address and its report, which covers the followers. If only a follower
     /// notices a fault, its pod becomes unready, and a watch reports that. With an archive, all
     /// members, because each may be archiving.
-    members: Vec<(Member, String, MemberReport)>,
+    members: Vec<(ClusterMember, String, MemberReport)>,
     /// When snapshots are archived.
     schedule: Option<Schedule>,
     /// How to connect to the members.
-    operator_tls: Option<OperatorTls>,
+    operator_tls: OperatorTls,
     /// The passwords, if the spec names Secrets. The operator cannot watch those.
     secrets: Option<(ValidCluster, Secrets)>,
 }
@@ -69,7 +69,7 @@ pub(super) struct IdleCluster {
 /// the learners, and times that advance.
 fn without_volatile_fields(mut report: MemberReport) -> MemberReport {
     report.last_zxid.clear();
-    report.plaintext_clients = None;
+    report.plaintext_clients = 0;
     report.learners.sort_by_key(|learner| learner.id);
     if let Some(disk) = &mut report.disk {
         disk.full_at = None;
@@ -123,7 +123,7 @@ impl Operator {
             {
                 return false;
             }
-            let tls = steady.operator_tls.as_ref();
+            let tls = &steady.operator_tls;
             let report = self.members.read(member, address, tls).await;
             if !report.is_ok_and(|report| without_volatile_fields(report) == *before) {
                 return false;
@@ -147,7 +147,7 @@ impl Operator {
         resource: &ZooKeeperCluster,
         resource_version: Option<String>,
         (cluster, observed, plan): (&ValidCluster, &Observed, &Plan),
-        operator_tls: Option<OperatorTls>,
+        operator_tls: OperatorTls,
         degraded: bool,
     ) {
         let key = ObjectRef::from_obj(resource);
@@ -167,7 +167,7 @@ impl Operator {
             lock(&self.idle).remove(&key);
             return;
         }
-        let leads = |member: &Member| plan.ensemble.leader == Some(member.id);
+        let leads = |member: &ClusterMember| plan.ensemble.leader == Some(member.id);
         let watched =
             plan.roster.members.iter().filter(|member| leads(member) || cluster.backup.is_some());
         let members = watched.filter_map(|member| {

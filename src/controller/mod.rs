@@ -22,7 +22,7 @@ use crate::plan::bootstrap::is_restoring;
 use crate::plan::update::update_state;
 use crate::plan::{Action, Observed, Plan, Stage, Waiting, drift, plan};
 use crate::reasons::{EventReason, Reason};
-use crate::spec::{Settings, ValidCluster};
+use crate::spec::{OperatorSettings, ValidCluster};
 use crate::status::{Outcome, has_failed, is_worth_writing, status};
 use idle::{CHECK_INTERVAL, IdleCluster, differ_only_in_status};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -67,7 +67,7 @@ impl ReconcileError {
 /// Reconciles clusters.
 pub struct Operator {
     client: Client,
-    settings: Settings,
+    settings: OperatorSettings,
     members: Arc<dyn MemberReader>,
     writer: Writer,
     metrics: Arc<Metrics>,
@@ -114,7 +114,7 @@ impl Operator {
     /// An operator that uses `client`, and `members` to query the members.
     pub fn new(
         client: Client,
-        settings: Settings,
+        settings: OperatorSettings,
         members: Arc<dyn MemberReader>,
         ensemble: Arc<dyn EnsembleAdmin>,
         metrics: Arc<Metrics>,
@@ -343,7 +343,7 @@ impl Operator {
         let version = told.resource_version.clone();
         let decision = (cluster, &observed, &plan);
         self.record_if_idle(resource, version, decision, operator_tls.clone(), degraded);
-        let (tls, superuser) = (operator_tls.as_ref(), &observed.secrets.superuser);
+        let (tls, superuser) = (&operator_tls, &observed.secrets.superuser);
         let (commanded, done) = futures::join!(
             self.writer.command_archivers(resource, &observed, tls, &plan.archiving.commands),
             self.writer.execute(resource, cluster, superuser, tls, &plan.action),
@@ -352,8 +352,7 @@ impl Operator {
         if retries {
             self.report_status(resource, told, &planned).await?;
         }
-        let is_shared = !cluster.user_namespaces.is_empty() && !plan.has_older_members;
-        if matches!(plan.action, Action::Nothing) && is_shared {
+        if plan.action == Action::Nothing && !cluster.user_namespaces.is_empty() {
             self.reserve_shared_nodes(cluster, &observed, &plan, operator_tls).await;
         }
         let (namespace, name) = (&cluster.namespace, &cluster.name);

@@ -71,7 +71,7 @@ impl Operator {
         cluster: &ValidCluster,
         observed: &Observed,
         plan: &Plan,
-        tls: Option<OperatorTls>,
+        tls: OperatorTls,
     ) {
         let leader = plan.ensemble.leader.and_then(|id| cluster.member_with_id(id));
         let Some(ip) = leader.and_then(|leader| observed.pods.get(&leader.pod)?.ip.clone()) else {

@@ -68,7 +68,7 @@ pub const SERVER_CONTAINER: &str = "zookeeper";
 pub const PORT_CLIENT: i32 = 2181;
 /// Client connections with TLS.
 pub const PORT_SECURE_CLIENT: i32 = 2281;
-/// CertificateUse of followers to the leader.
+/// Connections of followers to the leader.
 pub const PORT_QUORUM: i32 = 2888;
 /// Leader election.
 pub const PORT_ELECTION: i32 = 3888;

@@ -506,7 +506,7 @@ pub enum Plaintext {
 }
 
 /// Whether members use TLS for connections to each other. Required: they accept only members with a
-/// certificate. Disabled: they use no TLS. Set this before you install a release of the operator without TLS.
+/// certificate. Disabled: they use no TLS.
 /// Defaults to Required.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, JsonSchema, PartialEq, Serialize)]
 pub enum MemberTls {

@@ -29,12 +29,12 @@ fn to_message(error: impl Into<Box<dyn Error + Send + Sync>>) -> String {
     describe(&*error.into())
 }
 
-/// Sends a request to the member at `ip`, and reads at most `bytes_max` of the response's body. With
-/// `tls`, the request is sent in plaintext only if the ensemble may have members without TLS. So it
-/// must not contain a password.
+/// Sends a request to the member at `ip`, and reads at most `bytes_max` of the response's body. The
+/// request is sent in plaintext if the ensemble may have members without TLS. So it must not contain
+/// a password.
 pub(crate) async fn send_request(
     ip: &str,
-    tls: Option<&OperatorTls>,
+    tls: &OperatorTls,
     request: Result<Request<Empty<Bytes>>, http::Error>,
     bytes_max: usize,
 ) -> Result<Response, String> {
@@ -42,9 +42,9 @@ pub(crate) async fn send_request(
     let address = socket_address(ip, PORT_ADMIN)?;
     let connect = || async { TcpStream::connect(address).await.map_err(to_message) };
     let stream = connect().await?;
-    let Some(tls) = tls.filter(|tls| tls.is_used_by_admin_server()) else {
+    if !tls.is_used_by_admin_server() {
         return exchange(stream, request, bytes_max).await;
-    };
+    }
     match tls.connect(stream).await {
         Ok(stream) => exchange(stream, request, bytes_max).await,
         Err(_) if tls.allows_plaintext() => exchange(connect().await?, request, bytes_max).await,

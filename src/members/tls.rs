@@ -66,8 +66,7 @@ impl OperatorTls {
         if !self.allows_plaintext()
             && let Some(verifier) = &mut self.client_verifier
         {
-            let certificates = reports.filter_map(|report| report.certificates.as_ref());
-            let of_clients = certificates.filter_map(|both| both.clients.as_ref());
+            let of_clients = reports.filter_map(|report| report.certificates.clients.as_ref());
             verifier.accepted.extend(of_clients.map(|certificate| certificate.fingerprint.clone()));
         }
     }

@@ -6,7 +6,7 @@ mod nodes;
 
 pub use nodes::maintain_nodes;
 
-use crate::crd::names::{PORT_CLIENT, PORT_SECURE_CLIENT};
+use crate::crd::names::PORT_SECURE_CLIENT;
 use crate::members::http::{Response, send_request, socket_address};
 use crate::members::tls::OperatorTls;
 use crate::objects::Password;
@@ -62,7 +62,7 @@ pub trait EnsembleAdmin: Send + Sync {
     fn reconfigure<'a>(
         &'a self,
         leader_ip: &'a str,
-        tls: Option<&'a OperatorTls>,
+        tls: &'a OperatorTls,
         password: &'a Password,
         change: &'a MembershipChange,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
@@ -72,7 +72,7 @@ pub trait EnsembleAdmin: Send + Sync {
     fn maintain_nodes<'a>(
         &'a self,
         leader_ip: &'a str,
-        tls: Option<&'a OperatorTls>,
+        tls: &'a OperatorTls,
         password: &'a Password,
         nodes: Option<&'a UserNodes>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
@@ -81,7 +81,7 @@ pub trait EnsembleAdmin: Send + Sync {
     fn command_archiver<'a>(
         &'a self,
         ip: &'a str,
-        tls: Option<&'a OperatorTls>,
+        tls: &'a OperatorTls,
         command: &'a ArchiveCommand,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
 
@@ -101,7 +101,7 @@ impl EnsembleAdmin for EnsembleClient {
     fn reconfigure<'a>(
         &'a self,
         leader_ip: &'a str,
-        tls: Option<&'a OperatorTls>,
+        tls: &'a OperatorTls,
         password: &'a Password,
         change: &'a MembershipChange,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
@@ -111,7 +111,7 @@ impl EnsembleAdmin for EnsembleClient {
     fn maintain_nodes<'a>(
         &'a self,
         leader_ip: &'a str,
-        tls: Option<&'a OperatorTls>,
+        tls: &'a OperatorTls,
         password: &'a Password,
         nodes: Option<&'a UserNodes>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
@@ -125,14 +125,14 @@ impl EnsembleAdmin for EnsembleClient {
         leader_ip: &'a str,
         tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        let request = post(leader_ip, Some(tls), "hand_over", |page| page["leader"].is_number());
+        let request = post(leader_ip, tls, "hand_over", |page| page["leader"].is_number());
         with_timeout(HAND_OVER_TIMEOUT, request)
     }
 
     fn command_archiver<'a>(
         &'a self,
         ip: &'a str,
-        tls: Option<&'a OperatorTls>,
+        tls: &'a OperatorTls,
         command: &'a ArchiveCommand,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
         with_timeout(ARCHIVE_TIMEOUT, async move {
@@ -161,7 +161,7 @@ fn with_timeout<'a, T>(
 
 async fn reconfigure(
     leader_ip: &str,
-    tls: Option<&OperatorTls>,
+    tls: &OperatorTls,
     password: &Password,
     change: &MembershipChange,
 ) -> Result<(), EnsembleError> {
@@ -186,29 +186,17 @@ async fn reconfigure(
         .map_err(|error| classify_error(&error))
 }
 
-/// Connects to the leader as the superuser. `tls` is None only for members of an older release, which
-/// have no secure port. A failed handshake never leads to plaintext: anybody on the path can cause one.
+/// Connects to the leader as the superuser. A failed handshake never leads to plaintext: anybody on
+/// the path can cause one.
 async fn connect(
     leader_ip: &str,
-    tls: Option<&OperatorTls>,
+    tls: &OperatorTls,
     password: &Password,
 ) -> Result<Client, EnsembleError> {
-    let address = |port: i32| {
-        let port = u16::try_from(port).expect("a port");
-        socket_address(leader_ip, port).map_err(EnsembleError::Unconfirmed)
-    };
-    let leader = match tls {
-        None => address(PORT_CLIENT)?,
-        Some(tls) => tls.forward_client(address(PORT_SECURE_CLIENT)?).await.map_err(|error| {
-            EnsembleError::Unconfirmed(match error.kind() {
-                std::io::ErrorKind::ConnectionRefused => format!(
-                    "the leader does not listen on port {PORT_SECURE_CLIENT}. If this lasts \
-                         during an upgrade to TLS, delete the leader's pod"
-                ),
-                _ => format!("TLS: {error}"),
-            })
-        })?,
-    };
+    let port = u16::try_from(PORT_SECURE_CLIENT).expect("a port");
+    let address = socket_address(leader_ip, port).map_err(EnsembleError::Unconfirmed)?;
+    let leader = tls.forward_client(address).await;
+    let leader = leader.map_err(|error| EnsembleError::Unconfirmed(format!("TLS: {error}")))?;
     Client::connector()
         .with_connection_timeout(Duration::from_secs(5))
         .with_auth("digest", format!("super:{}", password.0).as_bytes())
@@ -241,7 +229,7 @@ fn classify_error(error: &Error) -> EnsembleError {
 
 async fn post(
     ip: &str,
-    tls: Option<&OperatorTls>,
+    tls: &OperatorTls,
     command: &str,
     confirms: fn(&serde_json::Value) -> bool,
 ) -> Result<(), EnsembleError> {

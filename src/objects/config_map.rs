@@ -94,10 +94,7 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
         writeln!(text, "{key}={value}").expect("writing to a String cannot fail");
     };
     for (key, value) in &cluster.config {
-        // An older server does not start if it is asked for an audit log.
-        if !(cluster.has_older_members && key == "audit.enable") {
-            line(key, value);
-        }
+        line(key, value);
     }
     line("dataDir", &"/data");
     if cluster.log.is_some() {
@@ -131,14 +128,11 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
         // Elsewhere, any client may set a quota, and could stop the writes of others.
         line("enforceQuotaBelow", &SHARED_ROOT);
     }
-    if !cluster.has_older_members {
-        tls_settings(cluster, &mut line);
-    }
+    tls_settings(cluster, &mut line);
     if cluster.authentication_required {
         line("enforce.auth.enabled", &true);
-        // `super` admits the operator, which logs in as the superuser. `x509` needs the secure port.
-        let x509 = if cluster.has_older_members { "" } else { "x509," };
-        line("enforce.auth.schemes", &format!("sasl,{x509}super"));
+        // `super` admits the operator, which logs in as the superuser.
+        line("enforce.auth.schemes", &"sasl,x509,super");
     }
     if let Some(backup) = &cluster.backup {
         archive::write_settings(backup, &mut line);
@@ -148,7 +142,6 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
     text
 }
 
-/// The settings that need the certificates, which the pods of an older release do not mount.
 fn tls_settings(cluster: &ValidCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
     line("secureClientPort", &PORT_SECURE_CLIENT);
     if cluster.plaintext == Plaintext::Denied {

@@ -28,7 +28,7 @@ pub use config_map::{
 };
 pub use hash::short_hash;
 pub use network_policy::NetworkAccess;
-pub use pod::{CERTIFICATE_VOLUME, INIT_CONTAINER, READY_PATH};
+pub use pod::{INIT_CONTAINER, READY_PATH};
 pub use rendered::RenderedConfig;
 pub use secrets::{
     ConnectionEntries, Password, connection_entries, is_known_login, known_users, superuser_secret,
@@ -42,7 +42,7 @@ use crate::crd::names::{
     ANNOTATION_APPLIED_HASH, ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, CREATION_MANAGER,
     GROUP, LABEL_CLUSTER, OPERATOR,
 };
-use crate::spec::{Member, Role, ValidCluster, user_secret_prefix};
+use crate::spec::{ClusterMember, Role, ValidCluster, user_secret_prefix};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use serde::Serialize;
 use serde_json::Value;
@@ -79,8 +79,6 @@ pub enum Kind {
     PodDisruptionBudget,
     /// Restricts access to the members' ports.
     NetworkPolicy,
-    /// The policy under the name that an older release gave it. It is only ever deleted.
-    FormerNetworkPolicy,
     /// Runs the pods.
     StatefulSet,
     /// Requests the certificate for connections of clients from cert-manager.
@@ -122,9 +120,7 @@ impl Kind {
             Self::PodDisruptionBudget => {
                 ("policy/v1", "PodDisruptionBudget", "poddisruptionbudgets")
             }
-            Self::NetworkPolicy | Self::FormerNetworkPolicy => {
-                ("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies")
-            }
+            Self::NetworkPolicy => ("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies"),
             Self::StatefulSet => ("apps/v1", "StatefulSet", "statefulsets"),
             Self::Certificate => ("cert-manager.io/v1", "Certificate", "certificates"),
         }
@@ -150,7 +146,6 @@ impl Kind {
             Self::ServiceAccount
             | Self::DiscoveryConfigMap
             | Self::PodDisruptionBudget
-            | Self::FormerNetworkPolicy
             | Self::StatefulSet => cluster.to_owned(),
         }
     }
@@ -224,7 +219,7 @@ pub struct BuildContext<'a> {
     /// The number of pods.
     pub pod_count: u8,
     /// The server list for members that have none on their disks.
-    pub server_list: &'a [(Member, Role)],
+    pub server_list: &'a [(ClusterMember, Role)],
     /// The existing StatefulSet, whose volume claim templates cannot be changed.
     pub current_stateful_set: Option<&'a Value>,
     /// The superuser's password, if known.
@@ -267,10 +262,7 @@ pub fn desired_objects(cluster: &ValidCluster, context: &BuildContext<'_>) -> Ve
             Kind::HeadlessService => Some(to_json(&services::headless_service(cluster))),
             Kind::ClientService => Some(to_json(&services::client_service(cluster))),
             // Not in `Kind::SINGLE`. They are added below, or separate actions write them.
-            Kind::MemberService(_)
-            | Kind::UserSecret
-            | Kind::Certificate
-            | Kind::FormerNetworkPolicy => continue,
+            Kind::MemberService(_) | Kind::UserSecret | Kind::Certificate => continue,
             Kind::BindingSecret => {
                 for ordinal in 0..context.pod_count {
                     let service = services::member_service(cluster, ordinal);
@@ -291,8 +283,6 @@ pub fn desired_objects(cluster: &ValidCluster, context: &BuildContext<'_>) -> Ve
         };
         add(kind, body);
     }
-    // After its successor is written, so that the members are protected all the time.
-    add(Kind::FormerNetworkPolicy, None);
     for ordinal in &context.current_member_services {
         if cluster.member_services.is_none() || *ordinal >= context.pod_count {
             add(Kind::MemberService(*ordinal), None);

@@ -4,9 +4,7 @@
 //! the operator writes a policy only where one is needed: a needless one would close other ports.
 
 use super::{BuildContext, Kind, metadata, selector};
-use crate::crd::names::{
-    PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT,
-};
+use crate::crd::names::{PORT_ADMIN, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT};
 use crate::spec::ValidCluster;
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
@@ -52,10 +50,6 @@ pub(super) fn network_policy(
         return None;
     }
     let members = NetworkPolicyPeer { pod_selector: Some(selector(cluster)), ..Default::default() };
-    let mut operator_ports = vec![i32::from(PORT_ADMIN), PORT_SECURE_CLIENT];
-    if cluster.has_older_members {
-        operator_ports.push(PORT_CLIENT);
-    }
     let others = |ports: &[i32], listed: &Option<Vec<NetworkPolicyPeer>>| match listed {
         // An empty `from` would allow everybody.
         Some(listed) if listed.is_empty() => None,
@@ -65,7 +59,7 @@ pub(super) fn network_policy(
     };
     let own = [
         ingress(&[PORT_QUORUM, PORT_ELECTION, i32::from(PORT_ADMIN)], Some(vec![members])),
-        ingress(&operator_ports, operator(cluster)),
+        ingress(&[i32::from(PORT_ADMIN), PORT_SECURE_CLIENT], operator(cluster)),
     ];
     let clients = others(cluster.client_ports(), &options.clients);
     let metrics = others(&[PORT_METRICS], &options.metrics);

@@ -29,8 +29,7 @@ const CONFIG_VOLUME: &str = "config";
 const AUTH_VOLUME: &str = "auth";
 /// The directory with the superuser's digest and the users' passwords.
 pub(super) const AUTH_DIRECTORY: &str = "/auth";
-/// The volume with the members' certificates.
-pub const CERTIFICATE_VOLUME: &str = "certificates";
+const CERTIFICATE_VOLUME: &str = "certificates";
 /// The directory with the members' certificates.
 pub(super) const CERTIFICATE_DIRECTORY: &str = "/certificates";
 /// How long a stopping member still serves at least. kube-proxy reacts within a second.

@@ -28,11 +28,7 @@ struct Request {
     spec: ZooKeeperClusterSpec,
     restart: Option<String>,
     bootstrap: bool,
-    /// None: an older release rendered it, without certificates.
-    #[serde(default)]
-    peer_tls: Option<PeerTls>,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    has_older_members: bool,
+    peer_tls: PeerTls,
 }
 
 impl Request {
@@ -53,8 +49,7 @@ impl Request {
             },
             restart: cluster.restart_annotation.clone(),
             bootstrap: cluster.bootstrap_allowed,
-            has_older_members: cluster.has_older_members,
-            peer_tls: Some(cluster.peer_tls),
+            peer_tls: cluster.peer_tls,
         }
     }
 
@@ -63,8 +58,7 @@ impl Request {
         let mut cluster = cluster.with_spec(self.spec).ok()?;
         cluster.restart_annotation = self.restart;
         cluster.bootstrap_allowed = self.bootstrap;
-        cluster.peer_tls = self.peer_tls.unwrap_or_default();
-        cluster.has_older_members = self.has_older_members;
+        cluster.peer_tls = self.peer_tls;
         Some(RenderedConfig::new(&cluster))
     }
 }
@@ -85,17 +79,6 @@ impl RenderedConfig {
         serde_json::from_str(text).ok()
     }
 
-    /// Reconstructs what an older release rendered but did not store. All differences from `newest`
-    /// count as changes of the release, not of the spec.
-    pub fn from_older_release(zoo_cfg: &str, stateful_set: &Value, newest: &Self) -> Self {
-        let own_lines = zoo_cfg.lines().filter(|line| !line.starts_with("server."));
-        Self {
-            request: Request { peer_tls: None, ..newest.request.clone() },
-            zoo_cfg: own_lines.map(|line| format!("{line}\n")).collect(),
-            template: stateful_set["spec"]["template"].clone(),
-        }
-    }
-
     /// The text for the ConfigMap.
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("it has string keys only, so it serializes")
@@ -104,19 +87,10 @@ impl RenderedConfig {
     /// Applies changes of the spec, but no changes of the operator's release. `newest` is what this
     /// release renders for `cluster`.
     pub fn apply_spec_changes(self, cluster: &ValidCluster, newest: &Self) -> Self {
-        let has_certificates = self.request.peer_tls.is_some();
-        let mut request = newest.request.clone();
-        let mut before = self.request.clone();
-        if !has_certificates {
-            // TLS comes with this release, so it is no change of the spec.
-            before.peer_tls = request.peer_tls;
-            before.has_older_members = request.has_older_members;
-            request.peer_tls = None;
-        }
-        if self.request == request {
+        if self.request == newest.request {
             return self;
         }
-        let Some(before) = before.render(cluster) else {
+        let Some(before) = self.request.clone().render(cluster) else {
             return newest.clone();
         };
         if before.renders_same_pods(newest) {
@@ -124,7 +98,7 @@ impl RenderedConfig {
         }
         let zoo_cfg = three_way_merge_lines(&self.zoo_cfg, &before.zoo_cfg, &newest.zoo_cfg);
         let template = three_way_merge("", &self.template, &before.template, &newest.template);
-        Self { request, template: with_hashes(template, &zoo_cfg), zoo_cfg }
+        Self { request: newest.request.clone(), template: with_hashes(template, &zoo_cfg), zoo_cfg }
     }
 
     /// Whether pods start from the same zoo.cfg and template. The template's hash covers zoo.cfg,

@@ -5,7 +5,7 @@ use crate::crd::names::{
     LABEL_POD_NAME, PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM,
 };
 use crate::crd::spec::IpFamilyPolicy;
-use crate::spec::{Member, ValidCluster};
+use crate::spec::{ClusterMember, ValidCluster};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
@@ -99,6 +99,6 @@ pub(super) fn member_service(cluster: &ValidCluster, ordinal: u8) -> Option<Serv
 }
 
 /// Replaces `{pod}` and `{ordinal}` in a text of the spec.
-pub fn expand_placeholders(text: &str, member: &Member) -> String {
+pub fn expand_placeholders(text: &str, member: &ClusterMember) -> String {
     text.replace("{pod}", &member.pod).replace("{ordinal}", &member.ordinal.to_string())
 }

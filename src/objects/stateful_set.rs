@@ -2,7 +2,7 @@
 
 use super::{BuildContext, Kind, labels, metadata, selector, to_json};
 use crate::crd::names::LABEL_CLUSTER;
-use crate::spec::{Member, ValidCluster, ValidVolume};
+use crate::spec::{ClusterMember, ValidCluster, ValidVolume};
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
     StatefulSetUpdateStrategy,
@@ -26,7 +26,7 @@ pub fn claim_name(volume: &str, pod: &str) -> String {
 }
 
 /// The member whose claim has this name.
-pub fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<Member> {
+pub fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<ClusterMember> {
     // `data` also matches claims of `data-log`, but what remains of those is no pod's name.
     [DATA_VOLUME, LOG_VOLUME]
         .iter()

@@ -4,7 +4,7 @@ use crate::crd::names::PORT_ADMIN;
 use crate::members::http::{Response, send_request};
 use crate::members::tls::OperatorTls;
 use crate::plan::observed::{MemberReport, ReportError};
-use crate::spec::{Member, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http_body_util::Empty;
@@ -20,9 +20,9 @@ pub trait MemberReader: Send + Sync {
     /// The report of the member at this address.
     fn read<'a>(
         &'a self,
-        member: &'a Member,
+        member: &'a ClusterMember,
         ip: &'a str,
-        tls: Option<&'a OperatorTls>,
+        tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<MemberReport, ReportError>>;
 
     /// Whether a host name resolves to this address.
@@ -36,9 +36,9 @@ pub struct HttpMemberReader;
 impl MemberReader for HttpMemberReader {
     fn read<'a>(
         &'a self,
-        _: &'a Member,
+        _: &'a ClusterMember,
         ip: &'a str,
-        tls: Option<&'a OperatorTls>,
+        tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<MemberReport, ReportError>> {
         async move {
             let report = tokio::time::timeout(MEMBER_TIMEOUT, get_member(ip, tls));
@@ -65,7 +65,7 @@ impl MemberReader for HttpMemberReader {
     }
 }
 
-async fn get_member(ip: &str, tls: Option<&OperatorTls>) -> Result<MemberReport, ReportError> {
+async fn get_member(ip: &str, tls: &OperatorTls) -> Result<MemberReport, ReportError> {
     let request = http::Request::get("/member").header("host", "member").body(Empty::new());
     let answer = send_request(ip, tls, request, MEMBER_BODY_BYTES_MAX).await;
     let Response { status, body } = answer.map_err(ReportError::Unreachable)?;
@@ -80,7 +80,7 @@ async fn get_member(ip: &str, tls: Option<&OperatorTls>) -> Result<MemberReport,
 /// Checks that the report is this member's. Another pod may have taken over its address.
 pub(super) fn check_identity(
     cluster: &ValidCluster,
-    member: &Member,
+    member: &ClusterMember,
     report: MemberReport,
 ) -> Result<MemberReport, ReportError> {
     if ServerId(report.server_id) != member.id {

@@ -26,10 +26,10 @@ use crate::objects::{
 };
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
 use crate::plan::bootstrap::has_formed;
-use crate::plan::certificates::{has_secure_port, peer_tls_in};
+use crate::plan::certificates::peer_tls_in;
 use crate::plan::observed::{CertManager, ClaimView, MemberReport, Observed, PodView, ReportError};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner};
-use crate::spec::{Member, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use futures::TryFutureExt;
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::NamespaceResourceScope;
@@ -87,7 +87,7 @@ pub async fn observe(
     status: Option<&ZooKeeperClusterStatus>,
     members: &dyn MemberReader,
     clock: &Clock,
-) -> Result<(Observed, Option<OperatorTls>), ObserveError> {
+) -> Result<(Observed, OperatorTls), ObserveError> {
     let latched = status.and_then(|status| status.cluster_id.clone());
     let stateful_set = read_object(client, cluster, Kind::StatefulSet).await?;
     let set_uid = stateful_set
@@ -108,7 +108,7 @@ pub async fn observe(
         (mut claims, foreign_claims),
         mut secrets,
         (certificate, cert_manager),
-        (isolated_pods, former_policy),
+        isolated_pods,
     ) = futures::try_join!(
         try_join_all(others.map(|kind| read_object(client, cluster, kind))),
         read_services(client, cluster),
@@ -122,7 +122,7 @@ pub async fn observe(
     let others: Vec<(Kind, Value)> = others.into_iter().flatten().collect();
     let mut operator_tls = operator_tls(cluster, &others, clock());
     // Members that the spec asks for, and members that still have a pod.
-    let mut asked: BTreeMap<ServerId, Member> = pods
+    let mut asked: BTreeMap<ServerId, ClusterMember> = pods
         .keys()
         .filter_map(|pod| cluster.member_of_pod(pod))
         .map(|member| (member.id, member))
@@ -133,7 +133,7 @@ pub async fn observe(
         let report = match pod.and_then(|pod| pod.ip.as_deref()) {
             _ if pod.is_some_and(|pod| pod.terminating) => Err(ReportError::Terminating),
             Some(ip) => members
-                .read(member, ip, operator_tls.as_ref())
+                .read(member, ip, &operator_tls)
                 .await
                 .and_then(|report| check_identity(cluster, member, report)),
             None => Err(ReportError::NoAddress),
@@ -141,14 +141,11 @@ pub async fn observe(
         (member.id, report)
     }))
     .await;
-    if let Some(tls) = &mut operator_tls {
-        let reports = reports.iter().filter_map(|(_, report)| report.as_ref().ok());
-        tls.accept_reported(reports);
-    }
+    operator_tls.accept_reported(reports.iter().filter_map(|(_, report)| report.as_ref().ok()));
     let resolved = resolve_names(cluster, members, &pods, &reports).await;
     let (mut objects, mut foreign) = (BTreeMap::new(), BTreeMap::new());
     let all = others.into_iter().chain(services).chain(certificate);
-    for (kind, object) in all.chain(former_policy).chain(stateful_set) {
+    for (kind, object) in all.chain(stateful_set) {
         match foreign_owner(cluster, &metadata(&object)) {
             None => drop(objects.insert(kind, object)),
             Some(holder) => drop(foreign.insert(kind, holder)),
@@ -182,22 +179,14 @@ pub async fn observe(
     Ok((observed, operator_tls))
 }
 
-/// How to connect to the members, according to the cluster's own objects. None only if they are
-/// configured as by a release without TLS.
-fn operator_tls(
-    cluster: &ValidCluster,
-    objects: &[(Kind, Value)],
-    now: Timestamp,
-) -> Option<OperatorTls> {
+/// How to connect to the members, according to the cluster's own objects.
+fn operator_tls(cluster: &ValidCluster, objects: &[(Kind, Value)], now: Timestamp) -> OperatorTls {
     let own = |wanted: Kind| {
         let (_, object) = objects.iter().find(|(kind, _)| *kind == wanted)?;
         foreign_owner(cluster, &metadata(object)).is_none().then_some(object)
     };
     let files = certificate_files(own(Kind::AuthoritySecret), own(Kind::CertificateSecret));
-    let config_map = own(Kind::ConfigMap);
-    let peer_tls = config_map.and_then(peer_tls_in).unwrap_or_default();
-    (config_map.and_then(has_secure_port) != Some(false))
-        .then(|| OperatorTls::new(&files, peer_tls, now))
+    OperatorTls::new(&files, own(Kind::ConfigMap).and_then(peer_tls_in).unwrap_or_default(), now)
 }
 
 /// Returns the members whose new host names resolve to their pods. Only names that differ from
@@ -338,19 +327,13 @@ async fn read_pods(
         .collect())
 }
 
-/// Reads which pods the other NetworkPolicies of the namespace isolate for incoming connections. Returns
-/// also the cluster's policy of an older release.
+/// Reads which pods the other NetworkPolicies of the namespace isolate for incoming connections.
 async fn read_policies(
     client: &Client,
     cluster: &ValidCluster,
-) -> Result<(Vec<Selector>, Option<(Kind, Value)>), ObserveError> {
+) -> Result<Vec<Selector>, ObserveError> {
     let policies: Vec<NetworkPolicy> =
         list(client, cluster, &ListParams::default(), "network policies").await?;
-    let kind = Kind::FormerNetworkPolicy;
-    let (former, policies): (Vec<_>, Vec<_>) = policies.into_iter().partition(|policy| {
-        policy.name_any() == kind.name(&cluster.name)
-            && foreign_owner(cluster, &policy.metadata).is_none()
-    });
     let own = Kind::NetworkPolicy.name(&cluster.name);
     let others = policies.into_iter().filter(|policy| policy.name_any() != own);
     let isolates = |spec: &NetworkPolicySpec| {
@@ -359,8 +342,7 @@ async fn read_policies(
     };
     let specs = others.filter_map(|policy| policy.spec).filter(isolates);
     let isolated = specs.filter_map(|spec| spec.pod_selector.unwrap_or_default().try_into().ok());
-    let former = former.first().map(|policy| (kind, object_to_json(policy)));
-    Ok((isolated.collect(), former))
+    Ok(isolated.collect())
 }
 
 /// Reads the volume claims: the cluster's own, which have its label, and others with the same

@@ -4,7 +4,7 @@ use crate::crd::names::{
     ANNOTATION_CONFIG_HASH, ANNOTATION_DESTINATION, ANNOTATION_RESTART_POD,
     ANNOTATION_TEMPLATE_HASH, LABEL_REVISION, SERVER_CONTAINER,
 };
-use crate::objects::{CERTIFICATE_VOLUME, INIT_CONTAINER};
+use crate::objects::INIT_CONTAINER;
 use crate::plan::observed::{ContainerView, PodView, RestoreView};
 use k8s_openapi::api::core::v1::{
     ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodStatus,
@@ -56,11 +56,6 @@ pub(crate) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
         revision: pod.labels().get(LABEL_REVISION).cloned(),
         config_hash: annotation(ANNOTATION_CONFIG_HASH),
         template_hash: annotation(ANNOTATION_TEMPLATE_HASH),
-        has_certificates: pod
-            .spec
-            .iter()
-            .flat_map(|spec| spec.volumes.iter().flatten())
-            .any(|volume| volume.name == CERTIFICATE_VOLUME),
         restart_requested: annotation(ANNOTATION_RESTART_POD).is_some(),
         created,
         terminating: pod.metadata.deletion_timestamp.is_some(),

@@ -105,8 +105,8 @@ pub async fn read_cluster(
 pub struct LeaderAccess {
     /// Its IP address.
     pub ip: String,
-    /// TLS, if the members use it.
-    pub tls: Option<OperatorTls>,
+    /// How to connect to it.
+    pub tls: OperatorTls,
     /// The superuser's password.
     pub superuser: SuperuserPassword,
 }

@@ -8,17 +8,17 @@ use super::membership::{Membership, stored_membership};
 use super::observed::{MemberReport, Observed};
 use super::quorum::Ensemble;
 use super::restart_permit::no_quorum_without;
-use super::rollout::{Predicate, Refusal, required_hand_over};
+use super::rollout::{FailedPredicate, Predicate, required_hand_over};
 use super::scale::{Change, Reconfig};
 use super::{Action, Waiting};
-use crate::spec::{Member, Role, ValidCluster};
+use crate::spec::{ClusterMember, Role, ValidCluster};
 use std::collections::BTreeMap;
 
 /// A member whose host name in the ensemble's configuration is outdated.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct RenamedMember {
     /// The member.
-    pub member: Member,
+    pub member: ClusterMember,
     /// Its role in the ensemble.
     pub role: Role,
     /// The host name in the ensemble's configuration.
@@ -77,7 +77,7 @@ pub(super) fn address_changes<'a>(
     cluster: &'a ValidCluster,
     observed: &'a Observed,
     ensemble: &'a Ensemble,
-) -> impl Iterator<Item = (Member, Change)> + 'a {
+) -> impl Iterator<Item = (ClusterMember, Change)> + 'a {
     let renamed =
         ensemble.membership.iter().flat_map(move |committed| renamed_members(cluster, committed));
     renamed
@@ -91,7 +91,7 @@ pub(super) fn next(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
-    refusals: &mut Vec<Refusal>,
+    refusals: &mut Vec<FailedPredicate>,
 ) -> Option<Action> {
     let from_version = ensemble.membership.as_ref()?.version;
     let leader = cluster.member_with_id(ensemble.leader?)?;
@@ -108,7 +108,7 @@ pub(super) fn next(
     {
         return Some(asked.map_or_else(
             || {
-                refusals.push(Refusal {
+                refusals.push(FailedPredicate {
                     predicate: Predicate::LeaderHandsOver,
                     message: format!("{} was asked to hand over and still leads", member.pod),
                 });

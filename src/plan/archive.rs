@@ -6,7 +6,7 @@
 use super::observed::Observed;
 use super::quorum::Ensemble;
 use super::reports::{ArchiveReport, BackupState};
-use crate::spec::{Member, Schedule, ValidCluster, parse_zxid};
+use crate::spec::{ClusterMember, Schedule, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// The condition that says whether the archive is up to date.
@@ -36,10 +36,10 @@ pub enum ArchiveCommand {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Archiving {
     /// The member that is to write the archive.
-    pub member: Option<Member>,
+    pub member: Option<ClusterMember>,
     /// The commands in order. One that fails cancels the rest, so an archiver stops only after its
     /// successor has started.
-    pub commands: Vec<(Member, ArchiveCommand)>,
+    pub commands: Vec<(ClusterMember, ArchiveCommand)>,
 }
 
 pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) -> Archiving {
@@ -70,7 +70,7 @@ pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensem
     Archiving { member: Some(member.clone()), commands }
 }
 
-type Archiver<'a> = (Member, &'a ArchiveReport);
+type Archiver<'a> = (ClusterMember, &'a ArchiveReport);
 
 fn choose<'a>(
     cluster: &ValidCluster,
@@ -86,15 +86,16 @@ fn choose<'a>(
         .filter_map(|zxid| parse_zxid(zxid))
         .max();
     // Where the member's logs begin, if that is after the end of the archive.
-    let gap = |member: &Member| {
+    let gap = |member: &ClusterMember| {
         let oldest = observed.disk(member.id).and_then(|disk| disk.undo_from.as_ref());
         let oldest = oldest.and_then(|oldest| parse_zxid(&oldest.zxid)).unwrap_or(i64::MAX);
         (oldest > archived?).then_some(oldest)
     };
-    let leads = |member: &Member| ensemble.leader == Some(member.id);
-    let votes = |member: &Member| ensemble.voters.contains(&member.id);
-    let was_chosen =
-        |member: &Member| known.is_some_and(|known| known.member.as_ref() == Some(&member.pod));
+    let leads = |member: &ClusterMember| ensemble.leader == Some(member.id);
+    let votes = |member: &ClusterMember| ensemble.voters.contains(&member.id);
+    let was_chosen = |member: &ClusterMember| {
+        known.is_some_and(|known| known.member.as_ref() == Some(&member.pod))
+    };
     let candidates = all.iter().filter(|(member, _)| {
         ensemble.serving.contains(&member.id) && cluster.members.contains(member)
     });
@@ -138,7 +139,7 @@ fn choose<'a>(
 
 /// Whether a member's logs cover a gap that the archiver has left since it was chosen. The gap is older
 /// than the next choice, so it causes only one.
-fn covers_new_gap(observed: &Observed, report: &ArchiveReport, member: &Member) -> bool {
+fn covers_new_gap(observed: &Observed, report: &ArchiveReport, member: &ClusterMember) -> bool {
     let covers = || {
         let gap = report.gaps.last()?;
         let chosen = observed.archive_status()?.member_since.as_ref()?;

@@ -16,7 +16,7 @@ use crate::crd::spec::ServiceType;
 use crate::objects::{
     DesiredObject, Kind, ObjectVersion, ZOO_CFG_FILE, certificate_files, certificate_secrets,
 };
-use crate::spec::{Member, PeerTls, ValidCluster};
+use crate::spec::{ClusterMember, PeerTls, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use rustls::pki_types::ServerName;
 use serde_json::Value;
@@ -193,7 +193,6 @@ fn due(
         return Due::Now(vec![Renewal::PublishAuthorities(usage)]);
     }
     let certificate = certificate.filter(|certificate| {
-        // An older operator leaves the file of the provided certificate's authority behind.
         let has_provided_authority =
             usage == CertificateUse::Clients && files.members.contains_key(PROVIDED_AUTHORITY_FILE);
         let is_own = !has_provided_authority
@@ -258,19 +257,16 @@ impl Members<'_> {
         usage: CertificateUse,
         holds: impl Fn(&CertificateReport) -> bool,
     ) -> Vec<String> {
-        let is_unused = usage == CertificateUse::Members && self.cluster.peer_tls == PeerTls::Off;
-        if is_unused || self.cluster.has_older_members {
+        if usage == CertificateUse::Members && self.cluster.peer_tls == PeerTls::Off {
             return Vec::new();
         }
-        let lagging = |member: &Member| {
+        let lagging = |member: &ClusterMember| {
             let Some(Ok(report)) = self.observed.reports.get(&member.id) else {
                 return Some(member.pod.clone());
             };
-            let certificates = match (&report.certificates, usage) {
-                // An older server uses none.
-                (None, _) => return None,
-                (Some(both), CertificateUse::Members) => both.members.as_ref(),
-                (Some(both), CertificateUse::Clients) => both.clients.as_ref(),
+            let certificates = match usage {
+                CertificateUse::Members => report.certificates.members.as_ref(),
+                CertificateUse::Clients => report.certificates.clients.as_ref(),
             };
             if certificates.is_some_and(&holds) {
                 return None;
@@ -365,37 +361,8 @@ pub(super) fn has_old_certificate(observed: &Observed) -> bool {
     };
     let reports = observed.reports.values().filter_map(|report| report.as_ref().ok());
     reports
-        .filter_map(|report| report.certificates.as_ref()?.members.as_ref())
+        .filter_map(|report| report.certificates.members.as_ref())
         .any(|report| report.fingerprint != newest.fingerprint)
-}
-
-/// Whether a member's server or pod may be of a release without TLS. All pods share zoo.cfg, and a
-/// container can restart at any time. So zoo.cfg gets the new keys only when all can start with them.
-pub(super) fn has_older_members(observed: &Observed, ensemble: &Ensemble, roster: &Roster) -> bool {
-    let report = |member: &Member| observed.reports.get(&member.id)?.as_ref().ok();
-    let is_older = |member: &Member| {
-        report(member).is_some_and(|report| report.peer_tls.is_none())
-            || observed.pods.get(&member.pod).is_some_and(|pod| !pod.has_certificates)
-    };
-    let mut members = roster.members.iter();
-    let uses_tls =
-        members.clone().filter_map(report).any(|report| report.peer_tls > Some(PeerTls::Off));
-    if observed.cluster_id.is_none() || uses_tls {
-        return false;
-    }
-    match observed.objects.get(&Kind::ConfigMap).and_then(has_secure_port) {
-        Some(true) => false,
-        Some(false) => {
-            members.any(|member| is_older(member) || !ensemble.serving.contains(&member.id))
-        }
-        None => members.any(is_older),
-    }
-}
-
-/// Whether members that start with this ConfigMap have the port for clients with TLS.
-pub fn has_secure_port(config_map: &Value) -> Option<bool> {
-    let zoo_cfg = config_map["data"][ZOO_CFG_FILE].as_str()?;
-    Some(zoo_cfg.contains("\nsecureClientPort="))
 }
 
 /// How members are to connect to each other now. A running ensemble changes in steps. A step begins
@@ -411,10 +378,10 @@ pub(super) fn peer_tls(
         return wanted;
     }
     let now = stored_peer_tls(observed).unwrap_or(wanted);
-    let reported = |member: &Member| {
+    let reported = |member: &ClusterMember| {
         let report = { observed.reports.get(&member.id) }?.as_ref().ok()?;
         let serves = ensemble.serving.contains(&member.id);
-        serves.then_some(report.peer_tls.unwrap_or_default())
+        serves.then_some(report.peer_tls)
     };
     let mut serving = roster.members.iter().filter_map(reported);
     // The ConfigMap was lost or changed by somebody else. A member that starts with it could not

@@ -8,7 +8,7 @@ use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, rebootstrap};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
 use crate::objects::{Kind, ZOO_CFG_FILE};
-use crate::spec::{Member, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A membership in the format of `/zookeeper/config`.
@@ -77,9 +77,9 @@ pub(super) fn initial_roles(
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Roster {
     /// The members with a pod, including joining ones, in order of their ordinals.
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
     /// The server list for members without a configuration on disk; it includes joining members.
-    pub server_list: Vec<(Member, Role)>,
+    pub server_list: Vec<(ClusterMember, Role)>,
 }
 
 impl Roster {
@@ -88,7 +88,7 @@ impl Roster {
         cluster: &ValidCluster,
         observed: &Observed,
         ensemble: &Ensemble,
-        starting: Option<&Member>,
+        starting: Option<&ClusterMember>,
     ) -> Self {
         let living_pods = observed
             .objects
@@ -143,7 +143,7 @@ impl Roster {
 
     /// A StatefulSet's ordinals have no gaps, so every member below the highest one has a pod, too.
     fn from_roles(cluster: &ValidCluster, roles: &BTreeMap<ServerId, Role>, pods_min: u8) -> Self {
-        let server_list: Vec<(Member, Role)> = roles
+        let server_list: Vec<(ClusterMember, Role)> = roles
             .iter()
             .filter_map(|(id, role)| Some((cluster.member_with_id(*id)?, *role)))
             .collect();
@@ -153,9 +153,9 @@ impl Roster {
     }
 
     /// The members with a pod, except removed ones that keep their pod until higher ordinals are gone.
-    pub fn listed_members(&self) -> impl Iterator<Item = &Member> {
+    pub fn listed_members(&self) -> impl Iterator<Item = &ClusterMember> {
         let is_listed =
-            |member: &&Member| self.server_list.iter().any(|(it, _)| it.id == member.id);
+            |member: &&ClusterMember| self.server_list.iter().any(|(it, _)| it.id == member.id);
         self.members.iter().filter(is_listed)
     }
 

@@ -36,7 +36,7 @@ pub use certificates::CertificateChange;
 pub use membership::Roster;
 pub use observed::Observed;
 pub use retention::{ClaimAction, ClaimChange};
-pub use rollout::{HandOver, Predicate, Refusal, Restart};
+pub use rollout::{FailedPredicate, HandOver, Predicate, Restart};
 pub use scale::Reconfig;
 pub use stale::RestartReason;
 pub use storage::{Growth, Recreation};
@@ -44,12 +44,12 @@ pub use update::{Stage, Update};
 pub use users::CredentialChange;
 
 use crate::certificates::MEMBER_NAME;
-use crate::crd::spec::{Plaintext, Retention, ServiceType};
+use crate::crd::spec::{Retention, ServiceType};
 use crate::objects::{
     BuildContext, DesiredObject, Kind, ObjectVersion, RenderedConfig, desired_objects,
     expand_placeholders, template_hashes,
 };
-use crate::spec::{Member, PeerTls, ValidCluster};
+use crate::spec::{ClusterMember, PeerTls, ValidCluster};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use observed::SuperuserPassword;
 use ownership::ForeignObject;
@@ -129,7 +129,7 @@ pub struct Plan {
     /// The member that archives, and the commands that are sent beside the action.
     pub archiving: archive::Archiving,
     /// Why no (other) member may be restarted or changed now.
-    pub refusals: Vec<Refusal>,
+    pub refusals: Vec<FailedPredicate>,
     /// The pods that need a restart, each with the reason.
     pub stale: Vec<(String, RestartReason)>,
     /// The ensemble, from its members' reports.
@@ -137,7 +137,7 @@ pub struct Plan {
     /// The members that get or keep a pod.
     pub roster: Roster,
     /// The membership changes that are left, in order.
-    pub membership_changes: Vec<(Member, scale::Change)>,
+    pub membership_changes: Vec<(ClusterMember, scale::Change)>,
     /// The zoo.cfg and the pod template to write.
     pub rendered: RenderedConfig,
     /// The pending or running update of the pods to this release of the operator.
@@ -157,8 +157,6 @@ pub struct Plan {
     /// How members connect to each other from now on, and how they will in the end. None if
     /// that does not change.
     pub tls_step: Option<(PeerTls, PeerTls)>,
-    /// Whether TLS waits for members whose server or pod may be of an older release.
-    pub has_older_members: bool,
     /// The last recovery of a lost quorum, running or complete.
     pub recovery: Option<Recovery>,
     /// The address of each ordinal's member for clients outside Kubernetes.
@@ -185,13 +183,8 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
     let ensemble = Ensemble::from_reports(&cluster, observed);
     let roster = Roster::new(&cluster, observed, &ensemble, None);
     let wanted_tls = cluster.peer_tls;
-    cluster.has_older_members = certificates::has_older_members(observed, &ensemble, &roster);
-    if cluster.has_older_members {
-        (cluster.peer_tls, cluster.plaintext) = (PeerTls::Off, Plaintext::Allowed);
-    } else {
-        cluster.peer_tls = certificates::peer_tls(&cluster, observed, &ensemble, &roster);
-    }
-    let reported = observed.reports.values().filter_map(|report| report.as_ref().ok()?.peer_tls);
+    cluster.peer_tls = certificates::peer_tls(&cluster, observed, &ensemble, &roster);
+    let reported = observed.reports.values().flatten().map(|report| report.peer_tls);
     let changes_tls = reported.chain([cluster.peer_tls]).any(|tls| tls != wanted_tls);
     let cluster = &cluster;
     let loss = recovery::loss(cluster, observed, &ensemble);
@@ -220,7 +213,6 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
         loss,
         recovery,
         tls_step: changes_tls.then_some((cluster.peer_tls, wanted_tls)),
-        has_older_members: cluster.has_older_members,
     };
     plan.action = decide(cluster, observed, &mut plan);
     if is_update_complete(observed, &plan) {
@@ -336,7 +328,7 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
 }
 
 /// Whether the member cannot run, or gets a vote in a recovery of the quorum.
-fn needs_repair(observed: &Observed, recovery: Option<&Recovery>, member: &Member) -> bool {
+fn needs_repair(observed: &Observed, recovery: Option<&Recovery>, member: &ClusterMember) -> bool {
     let pod = observed.pods.get(&member.pod);
     pod.is_some_and(|pod| matches!(pod.container, observed::ContainerView::Stuck { .. }))
         || recovery.is_some_and(|it| it.voting.contains(&member.id))
@@ -390,9 +382,6 @@ fn objects_to_write(
 ) -> Vec<DesiredObject> {
     let context = build_context(cluster, observed, plan, roster);
     let mut desired = desired_objects(cluster, &context);
-    if network::keeps_policy(cluster, observed, plan) {
-        desired.retain(|desired| !network::POLICIES.contains(&desired.kind));
-    }
     if has_foreign_discovery(observed) {
         desired.retain(|desired| desired.kind != Kind::DiscoveryConfigMap);
     }
@@ -473,7 +462,7 @@ fn client_addresses(
     let Some(options) = &cluster.member_services else {
         return BTreeMap::new();
     };
-    let address = |member: &Member| {
+    let address = |member: &ClusterMember| {
         let service = observed.objects.get(&Kind::MemberService(member.ordinal))?;
         let port = &service["spec"]["ports"][0];
         let given = &service["status"]["loadBalancer"]["ingress"][0];

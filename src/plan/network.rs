@@ -5,12 +5,9 @@ use super::observed::Observed;
 use super::{Plan, runs_newest_template};
 use crate::crd::names::LABEL_POD_NAME;
 use crate::objects::{Kind, NetworkAccess};
-use crate::spec::{Member, ValidCluster};
+use crate::spec::{ClusterMember, ValidCluster};
 use kube::core::SelectorExt;
 use std::collections::BTreeMap;
-
-/// The policies that a cluster may own.
-pub(super) const POLICIES: [Kind; 2] = [Kind::NetworkPolicy, Kind::FormerNetworkPolicy];
 
 /// How others can reach the members without a policy of the operator.
 pub(super) fn access(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> NetworkAccess {
@@ -25,21 +22,10 @@ pub(super) fn access(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -
 }
 
 /// Whether another policy selects the member's pod.
-fn is_isolated(observed: &Observed, plan: &Plan, member: &Member) -> bool {
+fn is_isolated(observed: &Observed, plan: &Plan, member: &ClusterMember) -> bool {
     let labels = plan.rendered.pod_labels().into_iter().flatten();
     let mut labels: BTreeMap<String, String> =
         labels.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect();
     labels.insert(LABEL_POD_NAME.to_owned(), member.pod.clone());
     observed.isolated_pods.iter().any(|selector| selector.matches(&labels))
-}
-
-/// Whether the existing policy stays as the last release wrote it. Other policies may rely on what it
-/// allows, so a new release changes it only together with the members.
-pub(super) fn keeps_policy(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> bool {
-    let waits = plan.update.as_ref().is_some_and(|update| update.stage != super::Stage::RollingOut);
-    let is_default = cluster
-        .network_policy
-        .as_ref()
-        .is_some_and(|options| options.clients.is_none() && options.metrics.is_none());
-    waits && is_default && observed.objects.contains_key(&Kind::FormerNetworkPolicy)
 }

@@ -8,7 +8,7 @@ use crate::crd::ZooKeeperClusterStatus;
 use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
 use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, Password, claim_name};
-use crate::spec::{Member, PeerTls, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, PeerTls, ServerId, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::core::Selector;
@@ -72,7 +72,7 @@ impl Observed {
 
     /// The deleted claim whose data a restart of the member would destroy. None if the member
     /// reports an empty disk.
-    pub fn claim_lost_by_restart(&self, member: &Member) -> Option<String> {
+    pub fn claim_lost_by_restart(&self, member: &ClusterMember) -> Option<String> {
         let mut report = self.reports.get(&member.id).into_iter().flatten();
         // A starting member does not report the fault of its disk yet.
         let is_empty = report.any(|report| {
@@ -252,8 +252,6 @@ pub struct PodView {
     pub config_hash: Option<String>,
     /// The hash of the pod's template.
     pub template_hash: Option<String>,
-    /// Whether the pod has the members' certificates. Those of an older release do not.
-    pub has_certificates: bool,
     /// Whether an annotation requests this pod's restart.
     pub restart_requested: bool,
     /// metadata.creationTimestamp.
@@ -406,18 +404,15 @@ pub struct MemberReport {
     /// The followers and observers of a leader.
     #[serde(default)]
     pub learners: Vec<Learner>,
-    /// The number of clients without TLS. None: an older server.
-    #[serde(default)]
-    pub plaintext_clients: Option<u32>,
-    /// How it connects to other members. None: an older server, which uses no TLS.
-    #[serde(default)]
-    pub peer_tls: Option<PeerTls>,
+    /// The number of clients without TLS.
+    pub plaintext_clients: u32,
+    /// How it connects to other members.
+    pub peer_tls: PeerTls,
     /// The certificates that it uses.
-    #[serde(default)]
-    pub certificates: Option<CertificateReports>,
+    pub certificates: CertificateReports,
     /// Its archiver. None: it started without an archive.
     pub archive: Option<ArchiveReport>,
-    /// Its disk. None: not measured yet, or an older server.
+    /// Its disk. None: not measured yet.
     pub disk: Option<DiskReport>,
 }
 

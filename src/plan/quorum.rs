@@ -2,7 +2,7 @@
 
 use super::membership::{Membership, stored_membership};
 use super::observed::{MemberReport, MemberState, Observed, ReportError};
-use crate::spec::{Member, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 
@@ -166,14 +166,14 @@ fn ready_by_probe(
 }
 
 /// Whether a member passes its readiness probe although the operator cannot reach it.
-pub fn is_ready_but_unreachable(observed: &Observed, member: &Member) -> bool {
+pub fn is_ready_but_unreachable(observed: &Observed, member: &ClusterMember) -> bool {
     matches!(observed.reports.get(&member.id), Some(Err(ReportError::Unreachable(_))))
         && super::is_ready(observed, &member.pod)
         && node_lost_since(observed, member).is_none()
 }
 
 /// Since when the node of an unreachable member has not been ready.
-pub fn node_lost_since(observed: &Observed, member: &Member) -> Option<Timestamp> {
+pub fn node_lost_since(observed: &Observed, member: &ClusterMember) -> Option<Timestamp> {
     let pod = observed.pods.get(&member.pod)?;
     let answers = matches!(observed.reports.get(&member.id), Some(Ok(_)));
     pod.node_unready_since.filter(|_| !answers)

@@ -6,19 +6,19 @@ use super::observed::{MemberReport, MemberState, Observed};
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
 use crate::objects::{BOOTSTRAP_FILE, Kind, RECOVERY_FILE};
-use crate::spec::{Member, ServerId, ValidCluster, parse_zxid};
+use crate::spec::{ClusterMember, ServerId, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::Timestamp;
 
 /// What is lost if the ensemble continues without a majority of its disks.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Loss {
     /// The voters with an empty or damaged disk.
-    pub emptied: Vec<Member>,
+    pub emptied: Vec<ClusterMember>,
     /// The voters outside the election, and observers with unknown data. Their disks may have
     /// acknowledged writes that no other has.
-    pub absent: Vec<Member>,
+    pub absent: Vec<ClusterMember>,
     /// The observers with newer data than the voters, which a leader would replace.
-    pub newer_observers: Vec<Member>,
+    pub newer_observers: Vec<ClusterMember>,
     /// When the quorum was lost.
     pub since: Timestamp,
     voting: Vec<ServerId>,
@@ -28,7 +28,7 @@ impl Loss {
     /// The annotation's value that consents to this loss. It names the members and the time, so it
     /// is valid for no other loss.
     pub fn consent(&self) -> String {
-        let mut given_up: Vec<&Member> = self.emptied.iter().chain(&self.absent).collect();
+        let mut given_up: Vec<&ClusterMember> = self.emptied.iter().chain(&self.absent).collect();
         given_up.extend(&self.newer_observers);
         given_up.sort_by_key(|member| member.ordinal);
         let pods: Vec<&str> = given_up.iter().map(|member| member.pod.as_str()).collect();

@@ -6,11 +6,11 @@
 use super::membership::Roster;
 use super::observed::{ContainerView, Observed, PodView};
 use super::quorum::Ensemble;
-use super::rollout::{ANNOUNCEMENT_TTL, IDLE_GRACE, Predicate, Refusal};
+use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE, Predicate};
 use super::stale::RestartReason;
 use crate::crd::names::ANNOTATION_RESTARTING;
 use crate::objects::Kind;
-use crate::spec::Member;
+use crate::spec::ClusterMember;
 use k8s_openapi::jiff::Timestamp;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.
@@ -51,7 +51,7 @@ impl RestartPermit {
 /// A member whose pod is to be restarted.
 #[derive(Clone, Copy)]
 pub(super) struct Candidate<'a> {
-    pub(super) member: &'a Member,
+    pub(super) member: &'a ClusterMember,
     pub(super) pod: &'a PodView,
     pub(super) reason: RestartReason,
 }
@@ -67,7 +67,7 @@ pub(super) struct RestartContext<'a> {
 pub(super) fn check(
     situation: RestartContext<'_>,
     candidate: Candidate<'_>,
-) -> Result<RestartPermit, Vec<Refusal>> {
+) -> Result<RestartPermit, Vec<FailedPredicate>> {
     let Some(stateful_set_version) = situation
         .observed
         .objects
@@ -118,9 +118,12 @@ impl RestartContext<'_> {
             || candidate.pod.container == ContainerView::Running { ready: true }
     }
 
-    pub(super) fn check_volume_is_settled(self, member: &Member) -> Result<(), Refusal> {
+    pub(super) fn check_volume_is_settled(
+        self,
+        member: &ClusterMember,
+    ) -> Result<(), FailedPredicate> {
         match self.observed.claim_lost_by_restart(member) {
-            Some(claim) if !self.ensemble.has_quorum_without(member.id) => Err(Refusal {
+            Some(claim) if !self.ensemble.has_quorum_without(member.id) => Err(FailedPredicate {
                 predicate: Predicate::VolumeIsSettled,
                 message: format!(
                     "a restart of {} would complete the deletion of {claim}",
@@ -133,7 +136,7 @@ impl RestartContext<'_> {
 
     /// An announced restart of the candidate itself does not block: its operator either died before
     /// the deletion or deletes the same pod, which can be deleted only once.
-    fn check_no_restart_under_way(self, candidate: Candidate<'_>) -> Result<(), Refusal> {
+    fn check_no_restart_under_way(self, candidate: Candidate<'_>) -> Result<(), FailedPredicate> {
         let observed = self.observed;
         let Some((uid, at)) = last_restart(observed).filter(|(uid, _)| *uid != candidate.pod.uid)
         else {
@@ -141,17 +144,19 @@ impl RestartContext<'_> {
         };
         let mut pods = observed.pods.iter();
         match pods.find(|(_, pod)| pod.uid == uid && !pod.terminating) {
-            Some((name, _)) if observed.now.duration_since(at) < ANNOUNCEMENT_TTL => Err(Refusal {
-                predicate: Predicate::NoRestartUnderWay,
-                message: format!(
-                    "the restart of {name} was announced at {at} and its pod still exists"
-                ),
-            }),
+            Some((name, _)) if observed.now.duration_since(at) < ANNOUNCEMENT_TTL => {
+                Err(FailedPredicate {
+                    predicate: Predicate::NoRestartUnderWay,
+                    message: format!(
+                        "the restart of {name} was announced at {at} and its pod still exists"
+                    ),
+                })
+            }
             _ => Ok(()),
         }
     }
 
-    fn check_idle(self, idle: Candidate<'_>) -> Result<&'static str, Refusal> {
+    fn check_idle(self, idle: Candidate<'_>) -> Result<&'static str, FailedPredicate> {
         let Self { observed, ensemble, .. } = self;
         if ensemble.leader.is_some() {
             return if ensemble.has_quorum_without(idle.member.id) {
@@ -181,7 +186,7 @@ impl RestartContext<'_> {
                 .is_some_and(|pod| matches!(pod.container, ContainerView::Stuck { .. }))
         });
         if let Some(broken) = broken {
-            return Err(Refusal {
+            return Err(FailedPredicate {
                 predicate: Predicate::RestartedMembersAreBack,
                 message: format!("{} cannot run with the newest pod template", broken.pod),
             });
@@ -191,7 +196,7 @@ impl RestartContext<'_> {
             .unready_since
             .is_some_and(|since| observed.now.duration_since(since) >= IDLE_GRACE);
         if !idle_long {
-            return Err(Refusal {
+            return Err(FailedPredicate {
                 predicate: Predicate::IdleForLong,
                 message: format!(
                     "there is no leader; {} is restarted after {} s without serving",
@@ -203,7 +208,7 @@ impl RestartContext<'_> {
         Ok("it has not served for a minute, and there is no leader")
     }
 
-    fn check_serving(self, candidate: Candidate<'_>) -> Result<&'static str, Vec<Refusal>> {
+    fn check_serving(self, candidate: Candidate<'_>) -> Result<&'static str, Vec<FailedPredicate>> {
         let (ensemble, member) = (self.ensemble, candidate.member);
         let mut refusals = Vec::new();
         refusals.extend(self.check_every_pod_is_there().err());
@@ -227,8 +232,11 @@ impl RestartContext<'_> {
 
     /// If all containers of the candidate are ready, those of the restarted pods have to be, too.
     /// Otherwise a template that breaks a sidecar would empty the client Service pod by pod.
-    fn check_restarted_members_are_back(self, candidate: Candidate<'_>) -> Result<(), Refusal> {
-        let is_back = |member: &Member| {
+    fn check_restarted_members_are_back(
+        self,
+        candidate: Candidate<'_>,
+    ) -> Result<(), FailedPredicate> {
+        let is_back = |member: &ClusterMember| {
             self.ensemble.serving.contains(&member.id)
                 && super::is_ready(self.observed, &member.pod)
                 && (!candidate.pod.ready
@@ -245,7 +253,7 @@ impl RestartContext<'_> {
         if absent.is_empty() {
             return Ok(());
         }
-        Err(Refusal {
+        Err(FailedPredicate {
             predicate: Predicate::RestartedMembersAreBack,
             message: format!(
                 "waiting for {} to serve again before the next restart",
@@ -255,12 +263,12 @@ impl RestartContext<'_> {
     }
 
     /// Whether the member is in the committed membership. A joining member must not block restarts.
-    fn is_member(self, member: &Member) -> bool {
+    fn is_member(self, member: &ClusterMember) -> bool {
         let membership = self.ensemble.membership.as_ref();
         membership.is_none_or(|membership| membership.roles.contains_key(&member.id))
     }
 
-    pub(super) fn check_every_pod_is_there(self) -> Result<(), Refusal> {
+    pub(super) fn check_every_pod_is_there(self) -> Result<(), FailedPredicate> {
         let members = self.roster.listed_members();
         let absent: Vec<&str> = members
             .filter(|member| self.is_member(member))
@@ -273,7 +281,7 @@ impl RestartContext<'_> {
         if absent.is_empty() {
             return Ok(());
         }
-        Err(Refusal {
+        Err(FailedPredicate {
             predicate: Predicate::EveryPodIsThere,
             message: format!("{} is missing or being deleted", absent.join(", ")),
         })
@@ -281,9 +289,9 @@ impl RestartContext<'_> {
 
     /// A joining member blocks restarts only as a test of the newest template: if it cannot run,
     /// and for up to a minute while it starts. An unschedulable pod does not test the template.
-    fn check_joining_members_run(self) -> Result<(), Refusal> {
+    fn check_joining_members_run(self) -> Result<(), FailedPredicate> {
         let observed = self.observed;
-        let may_run = |member: &&Member| {
+        let may_run = |member: &&ClusterMember| {
             let Some(pod) = observed.pods.get(&member.pod) else {
                 return false;
             };
@@ -299,7 +307,7 @@ impl RestartContext<'_> {
         let mut newcomers = self.roster.listed_members().filter(|m| !self.is_member(m));
         match newcomers.find(|member| !may_run(member)) {
             None => Ok(()),
-            Some(member) => Err(Refusal {
+            Some(member) => Err(FailedPredicate {
                 predicate: Predicate::RestartedMembersAreBack,
                 message: format!(
                     "{} is joining and has not run with the newest pod template yet",
@@ -310,9 +318,9 @@ impl RestartContext<'_> {
     }
 }
 
-pub(super) fn no_quorum_without(ensemble: &Ensemble, member: &Member) -> Refusal {
+pub(super) fn no_quorum_without(ensemble: &Ensemble, member: &ClusterMember) -> FailedPredicate {
     let others = ensemble.synced_voters.iter().filter(|id| **id != member.id).count();
-    Refusal {
+    FailedPredicate {
         predicate: Predicate::OthersAreQuorum,
         message: format!(
             "without {}, {others} of {} voters are in sync with the leader; a quorum is {}",

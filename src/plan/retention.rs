@@ -10,7 +10,7 @@ use super::observed::{ClaimView, Observed};
 use super::quorum::Ensemble;
 use crate::crd::spec::Retention;
 use crate::objects::{Kind, member_of_claim};
-use crate::spec::{Member, ValidCluster};
+use crate::spec::{ClusterMember, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 /// A change of one volume claim, with the preconditions of the request.
@@ -87,7 +87,7 @@ fn was_removed(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
-    member: &Member,
+    member: &ClusterMember,
 ) -> bool {
     let set = observed.objects.get(&Kind::StatefulSet);
     let pods = set.and_then(|set| set["spec"]["replicas"].as_u64());

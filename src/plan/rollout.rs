@@ -12,7 +12,7 @@ use super::stale::RestartReason;
 use crate::crd::names::ANNOTATION_HAND_OVER;
 use crate::objects::Kind;
 use crate::reasons::named_enum;
-use crate::spec::{Member, PeerTls, ServerId};
+use crate::spec::{ClusterMember, PeerTls, ServerId};
 use k8s_openapi::jiff::SignedDuration;
 
 /// While there is no leader, a member is restarted only after it has not served for this long. A
@@ -45,7 +45,7 @@ pub struct Restart {
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct HandOver {
     /// The leader.
-    pub member: Member,
+    pub member: ClusterMember,
     /// Its pod's UID.
     pub uid: String,
     /// Its pod's IP address.
@@ -87,7 +87,7 @@ named_enum! {
 
 /// A failed predicate.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Refusal {
+pub struct FailedPredicate {
     /// The predicate.
     pub predicate: Predicate,
     /// Why it failed.
@@ -109,8 +109,8 @@ pub fn next(
     ensemble: &Ensemble,
     roster: &Roster,
     stale: &[(String, RestartReason)],
-    may_restart: impl Fn(&Member) -> bool,
-    refusals: &mut Vec<Refusal>,
+    may_restart: impl Fn(&ClusterMember) -> bool,
+    refusals: &mut Vec<FailedPredicate>,
 ) -> Option<Step> {
     let situation = RestartContext { observed, ensemble, roster, stale };
     let candidates = stale.iter().filter_map(|(name, why)| {
@@ -151,7 +151,7 @@ pub fn next(
             None => {}
             Some(Some(asking)) => return Some(Step::HandOver(asking)),
             Some(None) => {
-                refusals.push(Refusal {
+                refusals.push(FailedPredicate {
                     predicate: Predicate::LeaderHandsOver,
                     message: format!("{} was asked to hand over and still leads", first.member.pod),
                 });
@@ -172,13 +172,13 @@ pub fn next(
 pub fn required_hand_over(
     observed: &Observed,
     ensemble: &Ensemble,
-    leader: &Member,
+    leader: &ClusterMember,
 ) -> Option<Option<HandOver>> {
     let pod = observed.pods.get(&leader.pod)?;
     // A hand-over needs another synced voter, and the request needs the operator's certificate. A
     // leader without TLS hands over when it stops.
     let reported = observed.reports.get(&leader.id)?.as_ref().ok()?.peer_tls;
-    let has_tls = reported.min(stored_peer_tls(observed)) > Some(PeerTls::Off);
+    let has_tls = Some(reported).min(stored_peer_tls(observed)) > Some(PeerTls::Off);
     if ensemble.synced_voters.len() < 2 || !has_tls {
         return None;
     }

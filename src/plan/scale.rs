@@ -7,8 +7,8 @@
 use super::membership::{Membership, Roster};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
-use super::rollout::{HandOver, Predicate, Refusal, required_hand_over};
-use crate::spec::{Member, Role, ServerId, ValidCluster};
+use super::rollout::{FailedPredicate, HandOver, Predicate, required_hand_over};
+use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
 use std::fmt;
 
 /// A change of one member.
@@ -26,19 +26,19 @@ pub enum Change {
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Reconfig {
     /// The member to change.
-    pub member: Member,
+    pub member: ClusterMember,
     /// The change.
     pub change: Change,
     /// The configuration's version at the decision. The ensemble refuses the request if it has
     /// another version by then.
     pub from_version: i64,
     /// The leader, which gets the request, and its pod's IP address.
-    pub leader: (Member, String),
+    pub leader: (ClusterMember, String),
 }
 
 impl fmt::Display for Reconfig {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Member { pod, id, .. } = &self.member;
+        let ClusterMember { pod, id, .. } = &self.member;
         match self.change {
             Change::SetRole(Role::Participant) => {
                 write!(formatter, "{pod} (server {id}) becomes a voter")
@@ -56,7 +56,7 @@ impl fmt::Display for Reconfig {
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Step {
     /// Create the pod of a new member.
-    Start(Member),
+    Start(ClusterMember),
     /// Change the membership.
     Reconfig(Reconfig),
     /// Ask the leader to hand over before it loses its vote.
@@ -68,7 +68,10 @@ pub enum Step {
 }
 
 /// The changes from the committed membership to the spec's, in order.
-pub fn pending_changes(cluster: &ValidCluster, committed: &Membership) -> Vec<(Member, Change)> {
+pub fn pending_changes(
+    cluster: &ValidCluster,
+    committed: &Membership,
+) -> Vec<(ClusterMember, Change)> {
     let wanted = |id: ServerId| cluster.members.iter().find(|member| member.id == id);
     let comes = |role: Role| {
         cluster
@@ -93,7 +96,7 @@ pub fn pending_changes(cluster: &ValidCluster, committed: &Membership) -> Vec<(M
                 Some(_) => None,
             })
     };
-    let mut all: Vec<(Member, Change)> =
+    let mut all: Vec<(ClusterMember, Change)> =
         comes(Role::Participant).chain(goes(Role::Participant)).collect();
     for (member, change) in comes(Role::Observer).chain(goes(Role::Observer)) {
         if !all.iter().any(|(other, _)| other.id == member.id) {
@@ -110,12 +113,12 @@ pub fn next(
     ensemble: &Ensemble,
     roster: &Roster,
     rolling: bool,
-    refusals: &mut Vec<Refusal>,
+    refusals: &mut Vec<FailedPredicate>,
 ) -> Option<Step> {
     let committed = ensemble.membership.as_ref()?;
     let differing = pending_changes(cluster, committed);
     // During a rollout only members that do not serve are removed.
-    let lost = |(member, change): &&(Member, Change)| {
+    let lost = |(member, change): &&(ClusterMember, Change)| {
         *change == Change::Remove && !ensemble.serving.contains(&member.id)
     };
     let (member, change) =
@@ -133,10 +136,10 @@ pub fn next(
 /// voters might have no majority in between. The leader comes last, since its successor might be
 /// another member that loses its vote.
 fn first_change<'a>(
-    differing: &'a [(Member, Change)],
+    differing: &'a [(ClusterMember, Change)],
     ensemble: &Ensemble,
-) -> Option<&'a (Member, Change)> {
-    let loses_its_vote = |(member, change): &&(Member, Change)| {
+) -> Option<&'a (ClusterMember, Change)> {
+    let loses_its_vote = |(member, change): &&(ClusterMember, Change)| {
         ensemble.voters.contains(&member.id) && *change != Change::SetRole(Role::Participant)
     };
     let first = differing.first()?;
@@ -153,9 +156,9 @@ fn step(
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
-    member: &Member,
+    member: &ClusterMember,
     change: Change,
-) -> Result<Step, Refusal> {
+) -> Result<Step, FailedPredicate> {
     let joins = matches!(change, Change::SetRole(_));
     if joins && !roster.members.iter().any(|other| other.id == member.id) {
         check_volume_is_settled(observed, member)?;
@@ -191,7 +194,7 @@ fn step(
         && leader.id == member.id
         && let Some(asked) = required_hand_over(observed, ensemble, member)
     {
-        return asked.map(Step::HandOver).ok_or_else(|| Refusal {
+        return asked.map(Step::HandOver).ok_or_else(|| FailedPredicate {
             predicate: Predicate::LeaderHandsOver,
             message: format!("{} was asked to hand over and still leads", member.pod),
         });
@@ -206,10 +209,13 @@ fn step(
 }
 
 /// A new pod would reuse a volume that is being deleted, and then lose it.
-fn check_volume_is_settled(observed: &Observed, member: &Member) -> Result<(), Refusal> {
+fn check_volume_is_settled(
+    observed: &Observed,
+    member: &ClusterMember,
+) -> Result<(), FailedPredicate> {
     match observed.terminating_claim(&member.pod) {
         None => Ok(()),
-        Some(name) => Err(Refusal {
+        Some(name) => Err(FailedPredicate {
             predicate: Predicate::VolumeIsSettled,
             message: format!("{} starts once its old volume claim {name} is deleted", member.pod),
         }),
@@ -218,9 +224,9 @@ fn check_volume_is_settled(observed: &Observed, member: &Member) -> Result<(), R
 
 fn check_new_voters_are_quorum(
     ensemble: &Ensemble,
-    member: &Member,
+    member: &ClusterMember,
     change: Change,
-) -> Result<(), Refusal> {
+) -> Result<(), FailedPredicate> {
     let mut voters = ensemble.voters.clone();
     match change {
         Change::SetRole(Role::Participant) => drop(voters.insert(member.id)),
@@ -231,7 +237,7 @@ fn check_new_voters_are_quorum(
     if ensemble.has_quorum() && !voters.is_empty() && synced >= majority(voters.len()) {
         return Ok(());
     }
-    Err(Refusal {
+    Err(FailedPredicate {
         predicate: Predicate::NewVotersAreQuorum,
         message: format!(
             "after the change {} members would vote, {} of them are in sync with the leader, and \

@@ -7,7 +7,7 @@ use super::quorum::Ensemble;
 use super::recovery::Recovery;
 use super::rollout::{IDLE_GRACE, stateful_set_is_observed};
 use crate::objects::{Kind, template_hashes};
-use crate::spec::Member;
+use crate::spec::ClusterMember;
 use std::fmt;
 
 /// Why a pod needs a restart.
@@ -54,13 +54,13 @@ pub fn stale_pods(
     let update_revision =
         set["status"]["updateRevision"].as_str().filter(|_| stateful_set_is_observed(observed));
     let tls = stored_peer_tls(observed);
-    let why = |member: &Member, pod: &PodView| {
+    let why = |member: &ClusterMember, pod: &PodView| {
         // With the newest hash but another setting, it has read an outdated ConfigMap.
         let has_old_tls = observed
             .reports
             .get(&member.id)
             .and_then(|report| report.as_ref().ok())
-            .is_some_and(|report| report.peer_tls.is_some() && report.peer_tls != tls);
+            .is_some_and(|report| Some(report.peer_tls) != tls);
         if pod.config_hash.as_deref() != newest.config || has_old_tls {
             Some(RestartReason::ConfigChanged)
         } else if pod.template_hash.as_deref() != newest.template {
@@ -94,7 +94,7 @@ fn restarts_for_recovery(
     observed: &Observed,
     ensemble: &Ensemble,
     recovery: &Recovery,
-    member: &Member,
+    member: &ClusterMember,
     pod: &PodView,
 ) -> bool {
     // Without this report, the pod may still start or receive a snapshot.
@@ -117,7 +117,7 @@ fn is_idle_long(observed: &Observed, pod: &PodView) -> bool {
 fn has_old_addresses(
     observed: &Observed,
     ensemble: &Ensemble,
-    member: &Member,
+    member: &ClusterMember,
     pod: &PodView,
 ) -> bool {
     let report = observed.reports.get(&member.id).and_then(|report| report.as_ref().ok());

@@ -9,7 +9,7 @@ use super::version::UnsupportedVersion;
 use crate::crd::spec::Updates;
 use crate::crd::status::UpdateState;
 use crate::crd::{RELEASE, ZooKeeperCluster};
-use crate::objects::{Kind, RENDERED_FILE, RenderedConfig, ZOO_CFG_FILE};
+use crate::objects::{Kind, RENDERED_FILE, RenderedConfig, template_hashes};
 use crate::spec::ValidCluster;
 
 /// The stage of an update.
@@ -50,7 +50,7 @@ pub(super) fn choose(
         RenderedConfig::new(cluster)
     };
     // Before the first quorum an update cannot interrupt clients, and may be what the quorum needs.
-    let living = current_rendered(observed, &newest)
+    let living = stored_rendered(observed)
         .or_else(|| render_with_running_image(cluster, observed, &newest))
         .filter(|_| observed.cluster_id.is_some());
     let Some(living) = living else {
@@ -92,15 +92,6 @@ pub(super) fn stored_rendered(observed: &Observed) -> Option<RenderedConfig> {
     RenderedConfig::parse(data[RENDERED_FILE].as_str()?)
 }
 
-fn current_rendered(observed: &Observed, newest: &RenderedConfig) -> Option<RenderedConfig> {
-    let data = &observed.objects.get(&Kind::ConfigMap)?["data"];
-    stored_rendered(observed).or_else(|| {
-        let stateful_set = observed.objects.get(&Kind::StatefulSet)?;
-        let zoo_cfg = data[ZOO_CFG_FILE].as_str()?;
-        Some(RenderedConfig::from_older_release(zoo_cfg, stateful_set, newest))
-    })
-}
-
 /// Replaces a lost ConfigMap, so that at least the new image still waits. None if no image waits.
 fn render_with_running_image(
     cluster: &ValidCluster,
@@ -108,15 +99,13 @@ fn render_with_running_image(
     newest: &RenderedConfig,
 ) -> Option<RenderedConfig> {
     let stateful_set = observed.objects.get(&Kind::StatefulSet)?;
-    let running = RenderedConfig::from_older_release("", stateful_set, newest);
-    let is_current = running.renders_same_pods(newest) || running.image() == newest.image();
+    let image = super::version::server_image(stateful_set)?;
+    let is_current = template_hashes(stateful_set).template == newest.template_hash()
+        || Some(image) == newest.image();
     if is_current || cluster.spec.image.is_some() {
         return None;
     }
-    Some(RenderedConfig::new(&ValidCluster {
-        image: running.image()?.to_owned(),
-        ..cluster.clone()
-    }))
+    Some(RenderedConfig::new(&ValidCluster { image: image.to_owned(), ..cluster.clone() }))
 }
 
 /// Whether one more cluster may be updated beside the `others` of this operator. None may while a

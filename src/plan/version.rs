@@ -86,17 +86,19 @@ fn is_supported(from: Version, to: Version) -> bool {
     from.0 == to.0 && (to.1 == from.1 || to.1 == from.1 + 1)
 }
 
+pub(super) fn server_image(set: &serde_json::Value) -> Option<&str> {
+    let mut containers = set["spec"]["template"]["spec"]["containers"].as_array()?.iter();
+    containers.find(|container| container["name"] == crate::crd::names::SERVER_CONTAINER)?["image"]
+        .as_str()
+}
+
 /// The requested version, if it may not follow the running one.
 pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<UnsupportedVersion> {
     if cluster.any_version_allowed {
         return None;
     }
     let set = observed.objects.get(&Kind::StatefulSet)?;
-    let image = set["spec"]["template"]["spec"]["containers"]
-        .as_array()?
-        .iter()
-        .find(|container| container["name"] == crate::crd::names::SERVER_CONTAINER)?["image"]
-        .as_str()?;
+    let image = server_image(set)?;
     // A webhook may have changed the StatefulSet's image.
     let rendered = super::update::stored_rendered(observed);
     let image = rendered.as_ref().and_then(|rendered| rendered.image()).unwrap_or(image);

@@ -40,7 +40,7 @@ use std::fmt;
 
 /// The operator's settings, the same for all clusters.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct OperatorSettings {
     /// The server's image for clusters that do not set one.
     pub default_image: String,
     /// The DNS domain of the Kubernetes cluster.
@@ -117,7 +117,7 @@ impl PeerTls {
 
 /// A member of the ensemble, whether or not the spec still asks for it.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Member {
+pub struct ClusterMember {
     /// The pod's ordinal in the StatefulSet.
     pub ordinal: u8,
     /// The server id: `firstServerId` + ordinal.
@@ -203,7 +203,7 @@ pub struct ValidCluster {
     /// When the resource was created. Older volumes belonged to an earlier cluster of this name.
     pub created: Option<Timestamp>,
     /// The members that the spec asks for, by ordinal: voters first, then observers.
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
     /// The number of voting members.
     pub voter_count: u8,
     /// The server id of ordinal 0.
@@ -246,8 +246,6 @@ pub struct ValidCluster {
     pub user_namespaces: BTreeSet<String>,
     /// The largest quota of a ZooKeeperUser.
     pub max_user_quota: UserQuota,
-    /// Whether a member's server or pod may be of a release without TLS. The planner sets it.
-    pub has_older_members: bool,
     /// How long the certificates of members and users are valid.
     pub certificate_lifetime: SignedDuration,
     /// How members connect to each other. The planner approaches the spec's value in steps.
@@ -282,7 +280,7 @@ pub struct ValidCluster {
     /// The DNS domain of the members' names, chosen by [`domain`](crate::plan::addresses::domain).
     pub domain: String,
     /// The operator's settings.
-    pub settings: Settings,
+    pub settings: OperatorSettings,
 }
 
 /// An invalid spec. The message tells the resource's author what to change.
@@ -298,7 +296,10 @@ fn invalid(sentence: impl Into<String>) -> InvalidSpec {
 
 impl ValidCluster {
     /// Parses and checks a resource.
-    pub fn parse(cluster: &ZooKeeperCluster, settings: &Settings) -> Result<Self, InvalidSpec> {
+    pub fn parse(
+        cluster: &ZooKeeperCluster,
+        settings: &OperatorSettings,
+    ) -> Result<Self, InvalidSpec> {
         let name = cluster.name_any();
         if name.len() > NAME_LENGTH_MAX
             || !name.starts_with(|c: char| c.is_ascii_lowercase())
@@ -352,7 +353,6 @@ impl ValidCluster {
             users,
             user_namespaces: auth.user_namespaces.into_iter().flatten().collect(),
             max_user_quota: auth.max_user_quota.unwrap_or_default(),
-            has_older_members: false,
             certificate_lifetime: certificate_lifetime(spec.tls.as_ref())?,
             peer_tls: match spec.tls.as_ref().and_then(|tls| tls.members) {
                 Some(MemberTls::Disabled) => PeerTls::Off,
@@ -391,8 +391,8 @@ impl ValidCluster {
 
     /// The member at an ordinal, even if the spec does not ask for it. None if its server id would
     /// exceed 255.
-    pub fn member(&self, ordinal: u8) -> Option<Member> {
-        Some(Member {
+    pub fn member(&self, ordinal: u8) -> Option<ClusterMember> {
+        Some(ClusterMember {
             ordinal,
             id: ServerId(self.first_server_id.0.checked_add(ordinal)?),
             pod: format!("{}-{ordinal}", self.name),
@@ -401,12 +401,12 @@ impl ValidCluster {
     }
 
     /// The member with this id, even if the spec does not ask for it. None below the first id.
-    pub fn member_with_id(&self, id: ServerId) -> Option<Member> {
+    pub fn member_with_id(&self, id: ServerId) -> Option<ClusterMember> {
         self.member(id.0.checked_sub(self.first_server_id.0)?)
     }
 
     /// The member whose pod has this name.
-    pub fn member_of_pod(&self, pod: &str) -> Option<Member> {
+    pub fn member_of_pod(&self, pod: &str) -> Option<ClusterMember> {
         let ordinal = pod.strip_prefix(self.name.as_str())?.strip_prefix('-')?;
         self.member(ordinal.parse().ok()?).filter(|member| member.pod == pod)
     }
@@ -452,18 +452,18 @@ impl ValidCluster {
     }
 
     /// The stable DNS name of a member's pod.
-    pub fn host(&self, member: &Member) -> String {
+    pub fn host(&self, member: &ClusterMember) -> String {
         self.host_in(&self.domain, member)
     }
 
     /// The DNS name of a member's pod in the given domain.
-    pub fn host_in(&self, domain: &str, member: &Member) -> String {
+    pub fn host_in(&self, domain: &str, member: &ClusterMember) -> String {
         let (pod, service) = (&member.pod, self.headless_service());
         format!("{pod}.{service}.{}.svc.{domain}", self.namespace)
     }
 
     /// A member's address as the value of `server.N`.
-    pub fn server_entry(&self, member: &Member, role: Role) -> String {
+    pub fn server_entry(&self, member: &ClusterMember, role: Role) -> String {
         use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
         let host = self.host(member);
         let role = role.as_str();
@@ -522,7 +522,7 @@ fn members(
     replicas: i32,
     observers: i32,
     first: i32,
-) -> Result<Vec<Member>, InvalidSpec> {
+) -> Result<Vec<ClusterMember>, InvalidSpec> {
     if !(1..=REPLICAS_MAX).contains(&replicas) {
         return Err(invalid(format!("set replicas to a number from 1 to {REPLICAS_MAX}")));
     }
@@ -537,7 +537,7 @@ fn members(
         ));
     }
     Ok((0..count)
-        .map(|ordinal| Member {
+        .map(|ordinal| ClusterMember {
             // Both fit: there are at most 65 members, and the last id is at most 255.
             ordinal: ordinal as u8,
             id: ServerId((first + ordinal) as u8),

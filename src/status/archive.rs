@@ -83,7 +83,7 @@ pub(super) fn condition(
 ) -> ConditionState {
     let Some((pod, report)) = archiver(observed, plan) else {
         let message = "no serving member archives. Members can do so after their restart with \
-                       spec.backup, unless their image is of an older release or spec.paused is set";
+                       spec.backup, unless spec.paused is set";
         return condition_state(CONDITION, false, Reason::NoArchiver, message);
     };
     let failed_check = report.verification.as_ref().and_then(|check| check.error.as_ref());

@@ -4,8 +4,8 @@ use super::problems::NAMED_OBJECTS_MAX;
 use crate::certificates::{CertificateFacts, CertificateUse, PROVIDED_AUTHORITY_FILE};
 use crate::crd::names::ANNOTATION_ROTATE_AUTHORITIES;
 use crate::objects::{Kind, certificate_files};
+use crate::plan::Plan;
 use crate::plan::observed::Observed;
-use crate::plan::{Action, Plan};
 use crate::spec::{ClientCertificateSource, ValidCluster};
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
@@ -32,13 +32,6 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
             "no certificate is replaced before {since}, the time in the annotation \
              {ANNOTATION_ROTATE_AUTHORITIES}: check its time zone"
         ));
-    }
-    if plan.has_older_members && plan.update.is_none() && plan.action == Action::Nothing {
-        warnings.push(
-            "the members have no TLS and no audit log, because their server is of an older release: \
-             update or remove spec.image"
-                .to_owned(),
-        );
     }
     for usage in CertificateUse::ALL {
         let Some(pem) = files.certificate(usage) else {

@@ -16,7 +16,6 @@ pub use user::user_status;
 
 use crate::crd::RELEASE;
 use crate::crd::names::ANNOTATION_UPDATE;
-use crate::crd::spec::Plaintext;
 use crate::crd::status::{
     Binding, BlockedBy, MemberStatus, UpdateState, UpdateStatus, ZooKeeperClusterStatus,
 };
@@ -30,7 +29,7 @@ use crate::plan::{
     Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready, runs_newest_template,
 };
 use crate::reasons::Reason;
-use crate::spec::{InvalidSpec, Member, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, InvalidSpec, Role, ServerId, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use problems::{describe_voters_not_serving, worst_problem};
@@ -305,18 +304,6 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
             voters - 1
         ));
     }
-    let ignores_denial = |id: &ServerId| {
-        let report = observed.reports.get(id).and_then(|report| report.as_ref().ok());
-        report.is_some_and(|report| report.plaintext_clients.is_none())
-    };
-    let has_older_server = plan.ensemble.serving.iter().any(ignores_denial);
-    if cluster.plaintext == Plaintext::Denied && (has_older_server || plan.has_older_members) {
-        warnings.push(
-            "tls.plaintext: Denied has no effect on members of an older release: update their image, \
-             and allow any update that status.update names"
-                .to_owned(),
-        );
-    }
     if cluster.ephemeral {
         warnings.push(
             "storage.ephemeral keeps data in the pods: the loss of a majority of them loses all data"
@@ -350,7 +337,7 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
 }
 
 /// The members that the spec asks for, and those that are not removed yet.
-fn all_members(cluster: &ValidCluster, plan: &Plan) -> Vec<Member> {
+fn all_members(cluster: &ValidCluster, plan: &Plan) -> Vec<ClusterMember> {
     let mut all = cluster.members.clone();
     let more = plan.roster.members.iter();
     all.extend(more.filter(|m| usize::from(m.ordinal) >= cluster.members.len()).cloned());
@@ -384,12 +371,12 @@ fn list_not_serving(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
 }
 
 /// The member's entry in the last status.
-fn last_known<'a>(observed: &'a Observed, member: &Member) -> Option<&'a MemberStatus> {
+fn last_known<'a>(observed: &'a Observed, member: &ClusterMember) -> Option<&'a MemberStatus> {
     let members = observed.status.as_ref()?.members.as_ref()?;
     members.iter().find(|known| known.pod == member.pod)
 }
 
-fn member_status(observed: &Observed, plan: &Plan, member: &Member) -> MemberStatus {
+fn member_status(observed: &Observed, plan: &Plan, member: &ClusterMember) -> MemberStatus {
     let report = observed.reports.get(&member.id).and_then(|report| report.as_ref().ok());
     let known = last_known(observed, member);
     let role = match &plan.ensemble.membership {
@@ -417,9 +404,9 @@ fn member_status(observed: &Observed, plan: &Plan, member: &Member) -> MemberSta
 
 /// The number of clients without TLS. Without a report of each member, the last known number.
 fn plaintext_clients(observed: &Observed, plan: &Plan) -> Option<i32> {
-    let count = |member: &Member| {
+    let count = |member: &ClusterMember| {
         let report = observed.reports.get(&member.id)?.as_ref().ok()?;
-        i32::try_from(report.plaintext_clients?).ok()
+        i32::try_from(report.plaintext_clients).ok()
     };
     let counts: Option<Vec<i32>> = plan.roster.members.iter().map(count).collect();
     match counts {

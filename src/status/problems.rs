@@ -15,7 +15,7 @@ use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
 use crate::plan::recovery::Loss;
 use crate::plan::{Plan, Stage, is_ready};
 use crate::reasons::Reason;
-use crate::spec::{Member, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use k8s_openapi::jiff::SignedDuration;
 
 /// How long a member may take to serve before that is reported.
@@ -335,7 +335,7 @@ fn member_cannot_run(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -
 
 /// Reports a crash loop between the kubelet's back-offs.
 fn start_failed(observed: &Observed, plan: &Plan) -> Option<Problem> {
-    plan.roster.members.iter().find_map(|Member { pod, .. }| {
+    plan.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
         let view = observed.pods.get(pod).filter(|view| !view.terminating)?;
         let error = view.failed_start.as_ref()?;
         let message = format!("{pod} does not serve, and its last start failed: {error}");
@@ -360,7 +360,7 @@ fn node_unresponsive(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -
     Some((Reason::NodeUnresponsive, message))
 }
 
-fn describe_lost_node(observed: &Observed, member: &Member) -> Option<String> {
+fn describe_lost_node(observed: &Observed, member: &ClusterMember) -> Option<String> {
     let since = node_lost_since(observed, member)?;
     let node = observed.pods.get(&member.pod)?.node.as_ref()?;
     Some(format!(
@@ -575,7 +575,7 @@ fn sidecar_failed(observed: &Observed, plan: &Plan) -> Option<Problem> {
 
 /// The server is ready and no container fails, but the client Service does not route to the pod.
 fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Problem> {
-    plan.roster.members.iter().find_map(|Member { pod, .. }| {
+    plan.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
         let since = observed.pods.get(pod)?.partly_unready_since?;
         let message = format!(
             "the server of {pod} is ready, but its pod is not, so the client Service does not route to \

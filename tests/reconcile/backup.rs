@@ -274,7 +274,7 @@ async fn a_pending_backup_says_what_is_missing() {
 async fn a_gauge_shows_that_no_member_can_archive() {
     let cluster = archived(1, 0).await;
     assert!(!cluster.sets_gauge("archiver_missing").await);
-    // An older server ignores the key.
+    // The member has not restarted with the archive yet.
     for config in cluster.state().ensemble.initial_config.values_mut() {
         *config = config.replace("archive.url=", "#");
     }

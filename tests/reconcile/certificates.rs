@@ -2,7 +2,7 @@
 //!
 //! After each step, the simulation checks that every two running members can connect.
 
-use crate::reconcile::fake_api::{CONFIG_MAP, STATEFUL_SET, path, pod_path};
+use crate::reconcile::fake_api::{CONFIG_MAP, path, pod_path};
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
@@ -32,60 +32,6 @@ fn assert_warning(cluster: &TestCluster, text: &str) {
     assert!(warnings.contains(text), "{warnings}");
 }
 
-/// Makes the cluster look as an older release, which had no certificates, left it.
-pub(crate) fn remove_tls(cluster: &TestCluster) {
-    let without_tls = |text: &str| {
-        let lines = text.lines().filter(|line| {
-            let mut keys = [
-                "ssl",
-                "secureClientPort",
-                "audit",
-                "X509",
-                "admin.needClientAuth",
-                "admin.portUnification",
-                "admin.superUser",
-                "admin.trustLoopback",
-            ]
-            .iter();
-            !keys.any(|key| line.starts_with(key))
-        });
-        lines.map(|line| format!("{line}\n")).collect::<String>().replace("x509,", "")
-    };
-    let make_older = |template: &mut Value| {
-        let volumes = template["spec"]["volumes"].as_array_mut().expect("volumes");
-        volumes.retain(|volume| volume["name"] != "certificates");
-        for hash in ["config-hash", "template-hash"] {
-            template["metadata"]["annotations"][format!("zookeeper.ensemble.dev/{hash}")] =
-                json!("old");
-        }
-    };
-    cluster.edit_object(CONFIG_MAP, |config| {
-        let files = &mut config["data"];
-        files["zoo.cfg"] = json!(without_tls(files["zoo.cfg"].as_str().expect("a text")));
-        let mut rendered: Value =
-            serde_json::from_str(files["rendered.json"].as_str().expect("a text")).expect("JSON");
-        let request = rendered["request"].as_object_mut().expect("an object");
-        request.remove("peerTls").expect("the setting");
-        rendered["zooCfg"] = json!(without_tls(rendered["zooCfg"].as_str().expect("a text")));
-        make_older(&mut rendered["template"]);
-        files["rendered.json"] = json!(rendered.to_string());
-    });
-    cluster.edit_object(STATEFUL_SET, |set| make_older(&mut set["spec"]["template"]));
-    for ordinal in 0..3 {
-        cluster.edit_object(&pod_path(ordinal), |pod| {
-            make_older(pod);
-            pod["metadata"]["labels"]["controller-revision-hash"] = json!("old");
-        });
-    }
-    let mut state = cluster.state();
-    for secret in ["demo-authorities", "demo-certificates"] {
-        state.objects.remove(&path("secrets", secret));
-    }
-    for config in state.ensemble.initial_config.values_mut() {
-        *config = without_tls(config);
-    }
-}
-
 #[tokio::test]
 async fn a_new_ensemble_accepts_only_members_with_a_certificate() {
     let cluster = TestCluster::ready(size(3, 0)).await;
@@ -93,58 +39,6 @@ async fn a_new_ensemble_accepts_only_members_with_a_certificate() {
     cluster.assert_restarts(0);
     let pod = cluster.object(&pod_path(0)).to_string();
     assert!(pod.contains("demo-certificates") && !pod.contains("demo-authorities"));
-}
-
-#[tokio::test]
-async fn an_ensemble_of_an_older_release_gets_new_pods_and_then_tls_in_three_rolls() {
-    let mut cluster = TestCluster::ready(size(3, 1)).await;
-    cluster.set_spec(size(3, 0));
-    cluster.settle_ready().await;
-    remove_tls(&cluster);
-    cluster.settings.max_concurrent_updates = 0;
-    cluster.replace_operator();
-    cluster.settle_ready().await;
-    assert_eq!(tls(&cluster), (false, true), "it waits for its update");
-    cluster.assert_restarts(0);
-    cluster.settings.max_concurrent_updates = 1;
-    cluster.replace_operator();
-    cluster.touch();
-    for _ in 0..400 {
-        cluster.run(1).await;
-        if cluster.restarts().len() == 11 {
-            break;
-        }
-    }
-    let step = cluster.condition("Progressing").message;
-    assert!(step.contains("last step, members connect to each other with TLS only"), "{step}");
-    cluster.settle_ready().await;
-    assert_eq!(tls(&cluster), (true, false));
-    assert!(cluster.config_file("zoo.cfg").contains("audit.enable=true"));
-    cluster.assert_restarts(12);
-}
-
-#[tokio::test]
-async fn members_with_an_older_server_restart_once_and_stay_without_tls() {
-    let mut cluster = TestCluster::ready(size(3, 0)).await;
-    remove_tls(&cluster);
-    cluster.state().has_older_server = true;
-    cluster.replace_operator();
-    cluster.touch();
-    cluster.settle_ready().await;
-    assert_eq!(tls(&cluster), (false, true));
-    cluster.assert_restarts(3);
-    assert_warning(&cluster, "update or remove spec.image");
-    // Changes of the spec work, and add nothing that the older server cannot start with.
-    let auth = json!({"users": [{"name": "alice"}], "requireAuthentication": true});
-    cluster.set_spec(json!({"replicas": 5, "auth": auth, "tls": {"plaintext": "Denied"}}));
-    cluster.state().objects.remove(CONFIG_MAP);
-    cluster.settle_ready().await;
-    assert_eq!(cluster.secret("demo-binding", "port"), "2181");
-    cluster.state().has_older_server = false;
-    cluster.touch();
-    cluster.settle_ready().await;
-    assert_eq!(tls(&cluster), (true, false));
-    assert_eq!(cluster.secret("demo-binding", "port"), "2281");
 }
 
 #[tokio::test]
@@ -200,7 +94,7 @@ async fn no_step_towards_tls_is_skipped_after_the_loss_of_the_config_map() {
 }
 
 #[tokio::test]
-async fn tls_between_members_can_be_disabled_for_an_older_release() {
+async fn tls_between_members_is_disabled_and_enabled_in_three_rolls_each() {
     let mut cluster = TestCluster::ready(size(3, 0)).await;
     cluster.set("tls", json!({"members": "Disabled"}));
     cluster.settle_ready().await;
@@ -213,8 +107,14 @@ async fn tls_between_members_can_be_disabled_for_an_older_release() {
     assert_eq!(tls(&cluster), (false, true));
     cluster.state().failing_pods.clear();
     cluster.state().objects.remove(&pod_path(0));
+    while cluster.restarts().len() < 9 + 8 {
+        cluster.run(1).await;
+    }
+    let step = cluster.condition("Progressing").message;
+    assert!(step.contains("last step, members connect to each other with TLS only"), "{step}");
     cluster.settle_ready().await;
     assert_eq!(tls(&cluster), (true, false));
+    cluster.assert_restarts(9 + 9);
 }
 
 #[tokio::test]

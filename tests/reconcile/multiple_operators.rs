@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use zookeeper_operator::controller::Operator;
 use zookeeper_operator::metrics::Metrics;
-use zookeeper_operator::spec::Settings;
+use zookeeper_operator::spec::OperatorSettings;
 
 /// An operator in the namespace `others` with another default image, and its metrics.
 fn other_operator(cluster: &TestCluster) -> (Operator, Arc<Metrics>) {
-    let settings = Settings {
+    let settings = OperatorSettings {
         default_image: "ensemble.dev/zookeeper:another".to_owned(),
         operator_namespace: Some("others".to_owned()),
         ..cluster.settings.clone()

@@ -1,7 +1,5 @@
 //! The NetworkPolicy: it opens nothing that the namespace has closed, and closes nothing that is open.
 
-use crate::reconcile::certificates::remove_tls;
-use crate::reconcile::fake_api::STATEFUL_SET;
 use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::{Value, json};
 
@@ -110,55 +108,6 @@ async fn the_ports_of_members_without_certificates_are_always_protected() {
     }
     cluster.settle_ready().await;
     assert_eq!(opened(&cluster), None);
-}
-
-/// A cluster of the last release that waits for its update. Its policy opens 2181 for everybody.
-async fn cluster_of_the_last_release() -> TestCluster {
-    let mut cluster = TestCluster::ready(size(3, 0)).await;
-    let owners = &cluster.object(STATEFUL_SET)["metadata"]["ownerReferences"];
-    let spec = json!({"podSelector": {}, "ingress": [{"ports": [{"port": 2181}]}]});
-    let policy = json!({"metadata": {"name": "demo", "ownerReferences": owners}, "spec": spec});
-    cluster.state().insert(&path("demo"), policy);
-    remove_tls(&cluster);
-    cluster.settings.max_concurrent_updates = 0;
-    cluster.replace_operator();
-    cluster.settle_ready().await;
-    assert_eq!(cluster.object(&path("demo"))["spec"], spec);
-    assert_eq!(opened(&cluster), None);
-    cluster
-}
-
-#[tokio::test]
-async fn an_update_removes_the_policy_of_the_last_release_but_no_foreign_one_of_its_name() {
-    let mut cluster = cluster_of_the_last_release().await;
-    let mut policy = cluster.object(&path("demo"));
-    cluster.settings.max_concurrent_updates = 1;
-    cluster.replace_operator();
-    cluster.settle_ready().await;
-    assert_eq!(cluster.object(&path("demo")), Value::Null);
-    assert_eq!(opened(&cluster), None);
-    policy["metadata"]["ownerReferences"] = json!([]);
-    cluster.state().insert(&path("demo"), policy);
-    cluster.touch();
-    cluster.settle_ready().await;
-    assert!(cluster.object(&path("demo")).is_object());
-    assert_eq!(opened(&cluster), rules(&[MEMBERS, OPERATOR]));
-}
-
-#[tokio::test]
-async fn a_change_of_the_spec_replaces_the_policy_of_the_last_release_at_once() {
-    let operator = ("operator", &[8080, 2281, 2181][..]);
-    let restricted = rules(&[MEMBERS, operator, ("everybody", &[7000])]);
-    for (options, policy) in
-        [(json!({"clients": []}), restricted), (json!({"enabled": false}), None)]
-    {
-        let mut cluster = cluster_of_the_last_release().await;
-        cluster.set("networkPolicy", options);
-        cluster.settle_ready().await;
-        assert_eq!(cluster.object(&path("demo")), Value::Null);
-        assert_eq!(opened(&cluster), policy);
-        cluster.assert_restarts(0);
-    }
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use std::time::Duration;
 use zookeeper_operator::controller::{Operator, ReconcileError};
 use zookeeper_operator::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
 use zookeeper_operator::metrics::Metrics;
-use zookeeper_operator::spec::Settings;
+use zookeeper_operator::spec::OperatorSettings;
 
 pub(crate) const CLUSTER: &str =
     "/apis/zookeeper.ensemble.dev/v1alpha1/namespaces/default/zookeeperclusters/demo";
@@ -25,10 +25,14 @@ pub(crate) struct TestCluster {
     pub(crate) api: FakeApi,
     pub(crate) operator: Operator,
     /// They take effect with `replace_operator`.
-    pub(crate) settings: Settings,
+    pub(crate) settings: OperatorSettings,
 }
 
-pub(crate) fn new_operator(api: &FakeApi, settings: Settings, metrics: Arc<Metrics>) -> Operator {
+pub(crate) fn new_operator(
+    api: &FakeApi,
+    settings: OperatorSettings,
+    metrics: Arc<Metrics>,
+) -> Operator {
     let clock = api.clone();
     Operator::new(
         api.client(),
@@ -53,7 +57,7 @@ impl TestCluster {
             "spec": spec,
         });
         api.state().insert(CLUSTER, resource);
-        let settings = Settings {
+        let settings = OperatorSettings {
             default_image: "ensemble.dev/zookeeper:test".to_owned(),
             cluster_domain: "cluster.local".to_owned(),
             operator_namespace: Some("operators".to_owned()),
@@ -71,7 +75,7 @@ impl TestCluster {
         cluster
     }
 
-    fn with_new_operator(api: FakeApi, settings: Settings) -> Self {
+    fn with_new_operator(api: FakeApi, settings: OperatorSettings) -> Self {
         Self { operator: new_operator(&api, settings.clone(), Arc::default()), api, settings }
     }
 

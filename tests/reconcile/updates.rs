@@ -1,6 +1,6 @@
 //! Updates of the members' pods after an upgrade of the operator.
 
-use crate::reconcile::fake_api::{CONFIG_MAP, STATEFUL_SET, pod_path};
+use crate::reconcile::fake_api::{CONFIG_MAP, pod_path};
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::watcher::Event;
@@ -65,28 +65,6 @@ async fn an_update_waits_for_a_free_slot_and_until_no_updated_cluster_is_degrade
     others.apply_watcher_event(&other_cluster("failed", Some("RollingOut"), "False"));
     others.apply_watcher_event(&other_cluster("another", Some("RollingOut"), "False"));
     cluster.settle().await;
-    assert_eq!(update_state(&cluster), "Waiting");
-    cluster.assert_restarts(0);
-    others.apply_watcher_event(&other_cluster("another", None, "False"));
-    cluster.settle().await;
-    cluster.assert_restarts(3);
-    assert_updated(&cluster);
-}
-
-#[tokio::test]
-async fn pods_of_a_release_that_did_not_store_the_rendered_objects_wait_for_a_slot_too() {
-    let mut cluster = TestCluster::ready(size(3, 0)).await;
-    cluster.edit_object(CONFIG_MAP, |config| {
-        let files = config["data"].as_object_mut().expect("files");
-        files.remove("rendered.json").expect("the rendered objects");
-    });
-    // A default that the API server adds.
-    cluster.edit_object(STATEFUL_SET, |set| {
-        set["spec"]["template"]["spec"]["schedulerName"] = json!("default-scheduler");
-    });
-    let mut others = upgrade(&mut cluster, 1);
-    others.apply_watcher_event(&other_cluster("another", Some("RollingOut"), "False"));
-    cluster.settle_ready().await;
     assert_eq!(update_state(&cluster), "Waiting");
     cluster.assert_restarts(0);
     others.apply_watcher_event(&other_cluster("another", None, "False"));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use local_cluster::command;
 
 /// The parts of the value `monitoring`, which are off by default.
@@ -34,20 +34,9 @@ pub(crate) fn check(helm: &Path, chart: &Path, log: &Path) -> Result<()> {
         "without watchNamespaces, the operator does not watch all namespaces"
     );
     let monitoring = MONITORING.map(|part| format!("monitoring.{part}.enabled=true"));
-    // `watchNamespace` and `watchNamespaces` can be combined.
-    for (values, namespaces) in [
-        (vec![r#"watchNamespace="one""#], vec!["one"]),
-        (vec![r#"watchNamespaces=["two","one"]"#], vec!["one", "two"]),
-        (
-            vec![r#"watchNamespace="one""#, r#"watchNamespaces=["three","one"]"#],
-            vec!["one", "three"],
-        ),
-    ] {
-        let values: Vec<String> =
-            values.into_iter().map(str::to_owned).chain(monitoring.clone()).collect();
-        check_namespaces(&template(&values)?, &namespaces)
-            .with_context(|| format!("with {values:?}"))?;
-    }
+    let mut values = monitoring.to_vec();
+    values.push(r#"watchNamespaces=["two","one","two"]"#.to_owned());
+    check_namespaces(&template(&values)?, &["one", "two"])?;
     let runbooks = r#"monitoring.prometheusRule={"enabled":true,"runbookUrl":"https://docs/page"}"#;
     let rendered = template(&[runbooks.to_owned()])?;
     let count = |text: &str| rendered.matches(text).count();

@@ -106,7 +106,7 @@ groups:
           severity: warning
         annotations:
           summary: "No member of {{ $labels.namespace }}/{{ $labels.name }} writes the archive"
-          description: "Check that the operator runs, that the ensemble is not paused, and that its image is not of an older release."
+          description: "Check that the operator runs, and that the ensemble is not paused."
       - alert: ZooKeeperArchiveFailing
         expr: |-
           max by (namespace, name) (archive_failing{job="zookeeper-members"}) == 1

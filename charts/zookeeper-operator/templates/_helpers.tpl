@@ -92,6 +92,5 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 
 {{- /* The namespaces that the operator manages, separated by commas. Empty: all namespaces. */ -}}
 {{- define "zookeeper-operator.watchNamespaces" -}}
-{{- $one := list .Values.watchNamespace | compact -}}
-{{- concat $one .Values.watchNamespaces | uniq | sortAlpha | join "," -}}
+{{- .Values.watchNamespaces | uniq | sortAlpha | join "," -}}
 {{- end -}}

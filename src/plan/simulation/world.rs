@@ -17,7 +17,7 @@ use crate::plan::observed::{
 use crate::plan::rollout::HandOver;
 use crate::plan::scale::{Change, Reconfig};
 use crate::plan::{Action, Restart, plan};
-use crate::spec::{Role, ServerId, Settings, ValidCluster};
+use crate::spec::{OperatorSettings, Role, ServerId, ValidCluster};
 use k8s_openapi::api::core::v1::{
     self as core, ContainerState, ContainerStateRunning, ContainerStateWaiting, ContainerStatus,
 };
@@ -149,7 +149,7 @@ fn cluster((replicas, observers): (usize, usize), config: u64) -> ValidCluster {
     );
     resource.metadata.namespace = Some("default".to_owned());
     resource.metadata.uid = Some("uid".to_owned());
-    let settings = Settings {
+    let settings = OperatorSettings {
         default_image: "image".to_owned(),
         cluster_domain: "cluster.local".to_owned(),
         operator_namespace: None,
@@ -490,14 +490,18 @@ impl World {
                 fault: None,
                 cluster_id: None,
                 voters: self.voters().into_iter().map(id).collect(),
-                plaintext_clients: None,
+                plaintext_clients: 0,
                 learners: if state == MemberState::Leading {
                     learners.collect()
                 } else {
                     Vec::new()
                 },
-                peer_tls: self.objects.get(&Kind::ConfigMap).and_then(peer_tls_in),
-                certificates: None,
+                peer_tls: self
+                    .objects
+                    .get(&Kind::ConfigMap)
+                    .and_then(peer_tls_in)
+                    .unwrap_or_default(),
+                certificates: Default::default(),
             })
         };
         Observed {

@@ -19,7 +19,7 @@ use zookeeper_operator::plan::observed::{
 };
 use zookeeper_operator::plan::scale::Change;
 use zookeeper_operator::plan::shared_users::UserNodes;
-use zookeeper_operator::spec::{Member, PeerTls, Role};
+use zookeeper_operator::spec::{ClusterMember, PeerTls, Role};
 
 /// The replicated state of the ensemble and the state of its disks. Members are named by server id.
 #[derive(Clone, Debug, Default)]
@@ -321,7 +321,7 @@ impl State {
         stored == Some(&STANDARD.encode(&password.0))
     }
 
-    fn report(&self, member: &Member) -> Result<MemberReport, ReportError> {
+    fn report(&self, member: &ClusterMember) -> Result<MemberReport, ReportError> {
         let (id, ensemble) = (member.id.0, &self.ensemble);
         if self.unreachable.contains(&id) {
             return Err(ReportError::Unreachable("no answer within 2 s".to_owned()));
@@ -365,7 +365,7 @@ impl State {
             fault: is_damaged.then(|| "the log is damaged: run accept-loss".to_owned()),
             cluster_id: None,
             voters: ensemble.voters(),
-            plaintext_clients: (!self.is_older(id)).then_some(self.plaintext_clients),
+            plaintext_clients: self.plaintext_clients,
             learners: learners
                 .map(|other| Learner {
                     id: *other,
@@ -373,8 +373,8 @@ impl State {
                     synced: !ensemble.lagging.contains(other),
                 })
                 .collect(),
-            peer_tls: (!self.is_older(id)).then(|| self.peer_tls(id)),
-            certificates: (!self.is_older(id)).then(|| self.certificates(id)),
+            peer_tls: self.peer_tls(id),
+            certificates: self.certificates(id),
             archive: ensemble.initial_config[&id].contains("archive.url=").then(|| {
                 let report = self.archivers.get(&id).cloned().unwrap_or(json!({}));
                 serde_json::from_value(report).expect("a valid report")
@@ -430,16 +430,9 @@ impl State {
         }
     }
 
-    /// Whether the member's server or pod is of a release without TLS.
-    fn is_older(&self, id: u8) -> bool {
-        let volumes = self.objects[&pod_path(u64::from(id) - 1)]["spec"]["volumes"].as_array();
-        let mut volumes = volumes.into_iter().flatten();
-        self.has_older_server || !volumes.any(|volume| volume["name"] == "certificates")
-    }
-
     fn peer_tls(&self, id: u8) -> PeerTls {
         let config = &self.ensemble.initial_config[&id];
-        let has = |line: &str| !self.is_older(id) && config.lines().any(|found| found == line);
+        let has = |line: &str| config.lines().any(|found| found == line);
         match (has("portUnification=true"), has("sslQuorum=true")) {
             (false, false) => PeerTls::Off,
             (true, false) => PeerTls::Accepted,
@@ -451,19 +444,6 @@ impl State {
     /// Checks that every two members can connect to each other, also after a container's restart.
     pub(crate) fn assert_members_can_connect(&self) {
         let running = self.running();
-        if running.iter().any(|id| self.is_older(*id)) {
-            let config = self.data(CONFIG_MAP, "zoo.cfg").unwrap_or_default();
-            for fatal in [
-                "audit.enable",
-                "/certificates",
-                "secureClientPort",
-                "sslQuorum",
-                "needClientAuth",
-                "x509",
-            ] {
-                assert!(!config.contains(fatal), "an older member cannot start with {fatal}");
-            }
-        }
         let members = running.iter();
         let members: Vec<PeerTls> = members.map(|id| self.peer_tls(*id)).collect();
         let can_connect = |one: &PeerTls| members.iter().all(|other| one.next(*other) == *other);
@@ -544,9 +524,9 @@ impl State {
 impl MemberReader for FakeApi {
     fn read<'a>(
         &'a self,
-        member: &'a Member,
+        member: &'a ClusterMember,
         _: &'a str,
-        _: Option<&'a OperatorTls>,
+        _: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<MemberReport, ReportError>> {
         let mut state = self.state();
         state.member_queries += 1;
@@ -562,7 +542,7 @@ impl EnsembleAdmin for FakeApi {
     fn command_archiver<'a>(
         &'a self,
         ip: &'a str,
-        _: Option<&'a OperatorTls>,
+        _: &'a OperatorTls,
         command: &'a ArchiveCommand,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
         std::future::ready(self.state().command_archiver(ip, command)).boxed()
@@ -571,22 +551,17 @@ impl EnsembleAdmin for FakeApi {
     fn reconfigure<'a>(
         &'a self,
         leader_ip: &'a str,
-        tls: Option<&'a OperatorTls>,
+        _: &'a OperatorTls,
         password: &'a Password,
         change: &'a MembershipChange,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        assert_eq!(
-            tls.is_none(),
-            self.state().has_older_server,
-            "only an older server gets the password in plaintext"
-        );
         std::future::ready(self.state().reconfigure(leader_ip, password, change)).boxed()
     }
 
     fn maintain_nodes<'a>(
         &'a self,
         _: &'a str,
-        _: Option<&'a OperatorTls>,
+        _: &'a OperatorTls,
         _: &'a Password,
         nodes: Option<&'a UserNodes>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {

@@ -60,8 +60,6 @@ pub(crate) struct State {
     pub(crate) has_foreign_shared_root: bool,
     /// Ordinals of the pods whose server cannot start.
     pub(crate) failing_pods: BTreeSet<u64>,
-    /// The members run a server that has no TLS between members.
-    pub(crate) has_older_server: bool,
     /// The number of clients without TLS of each member.
     pub(crate) plaintext_clients: u32,
     /// Server ids of the members that the operator cannot connect to.

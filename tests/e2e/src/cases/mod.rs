@@ -142,8 +142,8 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
 pub(crate) const LONG: &[(&str, Case)] =
     &[("a_thousand_idle_clusters_use_almost_no_cpu_and_memory", Alone(idle_clusters::run))];
 
-/// Runs only if `E2E_PREVIOUS` names the Git revision of a release without TLS between members.
+/// Runs only if `E2E_PREVIOUS` names the Git revision of another build.
 pub(crate) const UPGRADE: (&str, Case) = (
-    "an_ensemble_of_the_previous_release_is_upgraded_and_downgraded_while_writes_continue",
+    "an_ensemble_of_the_previous_build_is_upgraded_and_downgraded_while_writes_continue",
     Alone(upgrade::run),
 );

@@ -1,5 +1,5 @@
-//! An ensemble of a release without TLS is upgraded to this one, and downgraded again.
-//! One session lives through all of it.
+//! An ensemble of another build is upgraded to this one, stops and resumes TLS between members, and
+//! is downgraded again. One session lives through all of it.
 
 use super::encryption::is_write_readable;
 use crate::Outcome;
@@ -25,7 +25,7 @@ pub(super) fn run(shared: &mut Suite) -> Outcome {
     };
     let mut suite = Suite::new(&current, "-upgrade")?;
     suite.create_namespace()?;
-    // The previous release must not manage the ensembles of other cases.
+    // The previous build must not manage the ensembles of other cases.
     let install = |suite: &Suite, release| {
         operator::install_for(&suite.kube, release, &[&suite.kube.namespace])
     };
@@ -35,25 +35,22 @@ pub(super) fn run(shared: &mut Suite) -> Outcome {
 
     let since = now();
     install(&suite, &current)?;
-    let upgraded = wait_for_peer_tls(&suite, Some("required"))?;
+    wait_for_members(&suite, &current, "required")?;
     note!("  upgraded in {:.0} s", now() - since);
-    writer.check_longest_gap(since, GAP_MAX)?;
-    ensure(!is_write_readable(&suite, &upgraded, "/upgraded")?, || {
-        "a value crossed the network in plaintext".to_owned()
-    })?;
 
-    let since = now();
-    let spec = json!({"tls": {"members": "Disabled"}, "config": {"keyedPasswordsDelayMs": "-1"}});
-    suite.kube.patch_spec(NAME, &spec)?;
-    let prepared = wait_for_peer_tls(&suite, Some("off"))?;
-    ensure(is_write_readable(&suite, &prepared, "/prepared")?, || {
-        "the capture misses plaintext between members".to_owned()
-    })?;
+    for (members, reported) in [("Disabled", "off"), ("Required", "required")] {
+        suite.kube.patch_spec(NAME, &json!({"tls": {"members": members}}))?;
+        let ensemble = wait_for_members(&suite, &current, reported)?;
+        let is_readable = is_write_readable(&suite, &ensemble, &format!("/tls-{reported}"))?;
+        ensure(is_readable == (reported == "off"), || {
+            format!("with tls.members: {members}, the capture finds a written value: {is_readable}")
+        })?;
+    }
+
+    let downgrade_start = now();
     install(&suite, &previous)?;
-    wait_until("the newer operator has stopped", READY_TIMEOUT, || operator::pod(&suite.kube))?;
-    suite.kube.patch_spec(NAME, &json!({"tls": null}))?;
-    let downgraded = wait_for_peer_tls(&suite, None)?;
-    note!("  downgraded in {:.0} s", now() - since);
+    let downgraded = wait_for_members(&suite, &previous, "required")?;
+    note!("  downgraded in {:.0} s", now() - downgrade_start);
     writer.wait_for_writes(50)?;
     writer.check_longest_gap(since, GAP_MAX)?;
     downgraded.ensure_same_volumes(&before)?;
@@ -62,13 +59,17 @@ pub(super) fn run(shared: &mut Suite) -> Outcome {
     operator::install(&suite.kube, &current)
 }
 
-/// Waits until the ensemble is Ready and all members report this use of TLS. The previous release reports none.
-fn wait_for_peer_tls(suite: &Suite, wanted: Option<&str>) -> Outcome<Ensemble> {
+/// Waits until the ensemble is Ready, and all members run the build's image and report this use of TLS.
+fn wait_for_members(suite: &Suite, build: &Environment, peer_tls: &str) -> Outcome<Ensemble> {
     wait_until("all members are replaced", 3 * READY_TIMEOUT, || {
         let ensemble = Ensemble::read(&suite.kube, NAME)?;
         for member in &ensemble.members {
-            let found = &member_report(&member.uid)?["peerTls"];
-            ensure(found.as_str() == wanted, || format!("{} has {found}", member.pod))?;
+            let pod = suite.kube.get(&["pod", &member.pod])?;
+            let image = &pod["spec"]["containers"][0]["image"];
+            let tls = &member_report(&member.uid)?["peerTls"];
+            ensure(*image == build.image && tls == peer_tls, || {
+                format!("{} has the image {image} and the use of TLS {tls}", member.pod)
+            })?;
         }
         Ok(ensemble)
     })
