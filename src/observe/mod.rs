@@ -6,7 +6,7 @@
 
 mod guarded;
 mod members;
-pub(crate) mod pods;
+mod pods;
 mod secrets;
 mod shared_users;
 

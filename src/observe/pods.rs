@@ -14,7 +14,7 @@ use kube::ResourceExt;
 
 /// Converts a pod. `leaderless_since` is the time since which there has been no quorum, or the
 /// current time if there is one.
-pub(crate) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
+pub(super) fn view(pod: &Pod, leaderless_since: Timestamp) -> PodView {
     let annotation = |key: &str| pod.annotations().get(key).cloned();
     let created = pod.creation_timestamp().map_or(Timestamp::UNIX_EPOCH, |time| time.0);
     let ready = condition(pod, "Ready");

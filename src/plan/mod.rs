@@ -24,8 +24,6 @@ pub mod rollout;
 pub mod scale;
 pub mod secrets;
 pub mod shared_users;
-#[cfg(test)]
-mod simulation;
 pub mod stale;
 pub mod storage;
 pub mod update;

@@ -20,6 +20,7 @@ mod rollout;
 mod scaling;
 mod server_config;
 mod shared_users;
+mod simulation;
 mod test_cluster;
 mod updates;
 mod users;

@@ -1,6 +1,8 @@
 //! Simulates the StatefulSet controller, the kubelets and the members of the ensemble.
 
-use super::{CONFIG_MAP, CREATED, FakeApi, STATEFUL_SET, State, claim_path, path, pod_path};
+use super::{
+    CONFIG_MAP, CREATED, FakeApi, STATEFUL_SET, State, claim_path, path, pod_path, server_id,
+};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::FutureExt;
@@ -8,6 +10,7 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use zookeeper_operator::certificates::{CertificateFacts, CertificateUse};
+use zookeeper_operator::crd::names::ANNOTATION_TEMPLATE_HASH;
 use zookeeper_operator::members::tls::OperatorTls;
 use zookeeper_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
 use zookeeper_operator::objects::{Password, certificate_files};
@@ -53,7 +56,7 @@ pub(crate) struct Ensemble {
 }
 
 impl Ensemble {
-    fn voters(&self) -> Vec<u8> {
+    pub(crate) fn voters(&self) -> Vec<u8> {
         self.roles
             .iter()
             .filter(|(_, role)| **role == Role::Participant)
@@ -87,7 +90,7 @@ impl State {
     }
 
     /// The members whose server runs.
-    fn running(&self) -> BTreeSet<u8> {
+    pub(super) fn running(&self) -> BTreeSet<u8> {
         let prefix = path("pods", "demo-");
         self.objects
             .iter()
@@ -102,22 +105,26 @@ impl State {
     }
 
     /// The serving members and their leader. Without a quorum there are none.
-    fn serving(&self) -> (BTreeSet<u8>, Option<u8>) {
+    pub(crate) fn serving(&self) -> (BTreeSet<u8>, Option<u8>) {
         let mut running = self.running();
+        if let Some(delays) = &self.delays {
+            running.retain(|id| delays.synced.contains(id));
+        }
         let voters = self.ensemble.voters();
         let synced: Vec<u8> = voters
             .iter()
             .copied()
             .filter(|id| running.contains(id) && !self.ensemble.empty_disks.contains(id))
             .collect();
-        if synced.len() <= voters.len() / 2 {
+        let successor = synced.last().copied().filter(|_| self.delays.is_none());
+        let leader = self.ensemble.leader.filter(|leader| synced.contains(leader)).or(successor);
+        if leader.is_none() || synced.len() <= voters.len() / 2 {
             return (BTreeSet::new(), None);
         }
         // Removed members do not serve, joining members do.
         let listed = self.listed_roles();
         running.retain(|id| self.ensemble.roles.contains_key(id) || listed.contains_key(id));
-        let leader = self.ensemble.leader.filter(|leader| synced.contains(leader));
-        (running, leader.or(synced.last().copied()))
+        (running, leader)
     }
 
     /// The server list in the ConfigMap.
@@ -133,13 +140,24 @@ impl State {
 
     /// Runs the StatefulSet controller, the kubelets and the members once.
     pub(crate) fn run_controllers(&mut self) {
+        if self.delays.is_some() {
+            return self.advance_delays();
+        }
+        if self.objects.contains_key(STATEFUL_SET) {
+            self.run_stateful_set_controller();
+            self.form_ensemble(&self.running());
+            self.sync_members();
+        }
+    }
+
+    pub(super) fn run_stateful_set_controller(&mut self) {
         let Some(set) = self.objects.get_mut(STATEFUL_SET) else {
             return;
         };
         let annotations = &set["spec"]["template"]["metadata"]["annotations"];
         set["status"] = json!({
             "observedGeneration": set["metadata"]["generation"],
-            "updateRevision": annotations["zookeeper.ensemble.dev/template-hash"],
+            "updateRevision": annotations[ANNOTATION_TEMPLATE_HASH],
         });
         let set = set.clone();
         let replicas = set["spec"]["replicas"].as_u64().unwrap_or(0);
@@ -153,20 +171,19 @@ impl State {
         }
         let deletes = set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete";
         for ordinal in replicas..70 {
-            if self.objects.remove(&pod_path(ordinal)).is_some() && deletes {
+            if self.delete_pod(ordinal, 1) && deletes {
                 self.objects.remove(&claim_path(ordinal));
             }
         }
-        if self.ensemble.roles.is_empty() {
-            self.form_ensemble();
-        }
-        self.sync_members();
     }
 
     /// The first election: it succeeds once a majority runs and can resolve all host names.
-    fn form_ensemble(&mut self) {
+    pub(super) fn form_ensemble(&mut self, running: &BTreeSet<u8>) {
+        if !self.ensemble.roles.is_empty() {
+            return;
+        }
         let listed = self.listed_roles();
-        let running = &self.running() - &self.ensemble.empty_disks;
+        let running = running - &self.ensemble.empty_disks;
         let resolves_all_hosts = |id: &u8| {
             let list = Membership::parse(&self.ensemble.initial_config[id]).unwrap_or_default();
             list.hosts.values().all(|host| host.ends_with(&self.dns_domain))
@@ -240,7 +257,7 @@ impl State {
             claim["metadata"]["creationTimestamp"] = json!(CREATED);
             claim["spec"]["storageClassName"] = json!("standard");
             self.insert(&path, claim);
-            let id = u8::try_from(ordinal + 1).expect("a server id");
+            let id = server_id(ordinal);
             if self.ensemble.roles.contains_key(&id) {
                 self.ensemble.empty_disks.insert(id);
             }
@@ -253,7 +270,7 @@ impl State {
         if self.objects.contains_key(&path) {
             return;
         }
-        self.init_member(u8::try_from(ordinal + 1).expect("a server id"));
+        self.init_member(server_id(ordinal));
         let template = &set["spec"]["template"];
         let mut pod = json!({"metadata": template["metadata"], "spec": template["spec"]});
         pod["metadata"]["name"] = json!(format!("demo-{ordinal}"));
@@ -261,28 +278,47 @@ impl State {
         pod["metadata"]["creationTimestamp"] = json!(CREATED);
         pod["metadata"]["labels"]["controller-revision-hash"] =
             set["status"]["updateRevision"].clone();
+        // The server's readiness probe fails before the first quorum.
+        let mut is_ready = !self.ensemble.roles.is_empty();
+        if let Some(delays) = &mut self.delays {
+            delays.start_pod(ordinal);
+            pod["metadata"]["creationTimestamp"] = json!(self.now.to_string());
+            is_ready = false;
+        }
+        pod["status"] = self.pod_status(ordinal, &pod, is_ready);
+        self.insert(&path, pod);
+    }
+
+    /// The kubelet's report about a pod whose server, if it runs, passes or fails its readiness probe.
+    pub(super) fn pod_status(&self, ordinal: u64, pod: &Value, is_ready: bool) -> Value {
+        let is_pending = self.delays.as_ref().is_some_and(|delays| delays.is_pending(ordinal));
         let mut statuses = Vec::new();
         for container in pod["spec"]["containers"].as_array().into_iter().flatten() {
             let is_server = statuses.is_empty();
-            let fails = container["image"] == "crashes"
-                || (is_server && self.failing_pods.contains(&ordinal));
-            let state = if fails {
+            let failing = if is_server { &self.failing_pods } else { &self.failing_sidecars };
+            let state = if is_server && is_pending {
+                json!({"waiting": {"reason": "ContainerCreating"}})
+            } else if container["image"] == "crashes" || failing.contains(&ordinal) {
                 json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off"}})
             } else {
                 json!({"running": {"startedAt": CREATED}})
             };
-            // The server's readiness probe fails before the first quorum.
-            let ready = !fails && (!is_server || !self.ensemble.roles.is_empty());
+            let ready = state["running"].is_object() && (!is_server || is_ready);
             statuses.push(json!({"name": container["name"], "ready": ready, "restartCount": 0,
                 "image": "", "imageID": "", "state": state}));
         }
-        let all_ready = statuses.iter().all(|status| status["ready"] == true);
-        pod["status"] = json!({
+        let ready =
+            if statuses.iter().all(|status| status["ready"] == true) { "True" } else { "False" };
+        let since = match &pod["status"]["conditions"][0] {
+            Value::Null => pod["metadata"]["creationTimestamp"].clone(),
+            old if old["status"] == ready => old["lastTransitionTime"].clone(),
+            _ => json!(self.now.to_string()),
+        };
+        json!({
             "phase": "Running", "podIP": pod_ip(ordinal + 1), "hostIP": "2001:db8::1",
-            "conditions": [{"type": "Ready", "status": if all_ready { "True" } else { "False" }, "lastTransitionTime": CREATED}],
+            "conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": since}],
             "containerStatuses": statuses
-        });
-        self.insert(&path, pod);
+        })
     }
 
     /// `kubectl delete statefulset`: deletes the pods, and the volumes if its policy says so.
@@ -302,18 +338,37 @@ impl State {
         pods.for_each(|(_, pod)| pod["metadata"]["ownerReferences"] = json!([]));
     }
 
-    /// Panics if the deletion of a serving member's pod leaves an ensemble of three or more voters
-    /// without a quorum.
-    pub(super) fn assert_quorum_survives_deletion(&self, pod: &str) {
-        let (serving, _) = self.serving();
-        let ordinal = pod.rsplit('-').next().and_then(|n| n.parse::<u8>().ok());
-        let id = ordinal.expect("a member's pod") + 1;
+    /// Whether the operator has read a state before the last fault. Its decision may be unsafe then.
+    fn has_unseen_fault(&self) -> bool {
+        self.as_read().faults != self.faults
+    }
+
+    /// Panics if the restart of a serving member leaves an ensemble of three or more voters without a
+    /// quorum, or if the leader restarts before a serving member with an old template.
+    pub(super) fn assert_restart_is_safe(&mut self, id: u8) {
+        if self.has_unseen_fault() {
+            return;
+        }
+        self.safety_checks += 1;
+        let (serving, leader) = self.serving();
         let voters = self.ensemble.voters();
         let others = voters.iter().filter(|other| **other != id && serving.contains(other));
         assert!(
             !serving.contains(&id) || voters.len() < 3 || others.count() > voters.len() / 2,
-            "{pod} was deleted while only {serving:?} of the voters {voters:?} served"
+            "server {id} was restarted while only {serving:?} of the voters {voters:?} served"
         );
+        let outdated = serving.iter().find(|other| **other != id && !self.is_up_to_date(**other));
+        assert!(
+            leader != Some(id) || outdated.is_none(),
+            "the leader {id} was restarted before {outdated:?}"
+        );
+    }
+
+    /// Whether the member's pod has the StatefulSet's template.
+    pub(crate) fn is_up_to_date(&self, id: u8) -> bool {
+        let hash = |pod: &Value| pod["metadata"]["annotations"][ANNOTATION_TEMPLATE_HASH].clone();
+        hash(&self.objects[&pod_path(u64::from(id) - 1)])
+            == hash(&self.objects[STATEFUL_SET]["spec"]["template"])
     }
 
     fn is_superuser_password(&self, password: &Password) -> bool {
@@ -346,6 +401,9 @@ impl State {
         Ok(MemberReport {
             server_id: id,
             state: match leader {
+                _ if self.delays.as_ref().is_some_and(|it| it.is_starting(id)) => {
+                    MemberState::Starting
+                }
                 Some(leader) if leader == id => MemberState::Leading,
                 Some(_) if serves && own_role == Role::Observer => MemberState::Observing,
                 Some(_) if serves => MemberState::Following,
@@ -477,27 +535,33 @@ impl State {
         if !self.is_superuser_password(password) {
             return Err(EnsembleError::Refused("NoAuth".to_owned()));
         }
-        let ensemble = &mut self.ensemble;
-        if change.from_version != ensemble.version {
+        if change.from_version != self.ensemble.version {
             return Err(EnsembleError::Outdated);
         }
+        let mut changed = self.ensemble.clone();
         let host = change.address.split(':').next().unwrap_or_default();
-        ensemble.hosts.insert(change.id, host.to_owned());
+        changed.hosts.insert(change.id, host.to_owned());
         match change.change {
             Change::SetRole(role) | Change::SetAddress(role) => {
-                ensemble.roles.insert(change.id, role);
+                changed.roles.insert(change.id, role);
             }
-            Change::Remove => drop(ensemble.roles.remove(&change.id)),
+            Change::Remove => drop(changed.roles.remove(&change.id)),
         }
-        ensemble.version += 1;
-        ensemble.history.push(ensemble.roles.clone());
-        let voters = ensemble.voters();
-        let synced = voters.iter().filter(|id| serving.contains(id)).count();
-        assert!(
-            synced > voters.len() / 2,
-            "the membership {:?} has no quorum among {serving:?}",
-            ensemble.roles
-        );
+        let acknowledges =
+            |id: &&u8| serving.contains(id) && self.ensemble.roles.get(id) != Some(&Role::Observer);
+        let voters = changed.voters();
+        if voters.iter().filter(acknowledges).count() <= voters.len() / 2 {
+            // The leader refuses it, but the operator must not even request it.
+            assert!(
+                self.has_unseen_fault(),
+                "the voters {voters:?} have no quorum among {serving:?}"
+            );
+            return Err(EnsembleError::Refused("NewConfigNoQuorum".to_owned()));
+        }
+        self.safety_checks += 1;
+        changed.version += 1;
+        changed.history.push(changed.roles.clone());
+        self.ensemble = changed;
         Ok(())
     }
 
@@ -530,7 +594,7 @@ impl MemberReader for FakeApi {
     ) -> BoxFuture<'a, Result<MemberReport, ReportError>> {
         let mut state = self.state();
         state.member_queries += 1;
-        std::future::ready(state.report(member)).boxed()
+        std::future::ready(state.as_read().report(member)).boxed()
     }
 
     fn resolves<'a>(&'a self, host: &'a str, _: &'a str) -> BoxFuture<'a, bool> {

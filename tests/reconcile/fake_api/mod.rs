@@ -1,11 +1,14 @@
 //! An API server in memory. It supports the operator's requests: get, list, create, apply, merge
 //! patch and delete with preconditions.
 //!
-//! The module `ensemble` simulates the StatefulSet controller, the kubelets and the members.
+//! The module `ensemble` simulates the StatefulSet controller, the kubelets and the members. They
+//! react at once, unless a test turns on the module `delays`.
 
+mod delays;
 mod ensemble;
 mod role;
 
+use delays::Delays;
 use ensemble::Ensemble;
 use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::BodyExt;
@@ -36,6 +39,10 @@ pub(crate) fn claim_path(ordinal: u64) -> String {
     path("persistentvolumeclaims", &format!("data-demo-{ordinal}"))
 }
 
+fn server_id(ordinal: u64) -> u8 {
+    u8::try_from(ordinal + 1).expect("a server id")
+}
+
 type Mutation = fn(&mut Value);
 
 #[derive(Clone, Default)]
@@ -60,6 +67,16 @@ pub(crate) struct State {
     pub(crate) has_foreign_shared_root: bool,
     /// Ordinals of the pods whose server cannot start.
     pub(crate) failing_pods: BTreeSet<u64>,
+    /// Ordinals of the pods whose other containers crash.
+    pub(crate) failing_sidecars: BTreeSet<u64>,
+    /// What is in progress, if pods and elections take time.
+    pub(crate) delays: Option<Delays>,
+    /// An earlier state that answers all reads of the operator.
+    pub(crate) stale_reads: Option<Arc<State>>,
+    /// The number of crashes and deletions of pods that the operator did not cause.
+    pub(crate) faults: usize,
+    /// The number of restarts and membership changes whose safety was checked.
+    pub(crate) safety_checks: usize,
     /// The number of clients without TLS of each member.
     pub(crate) plaintext_clients: u32,
     /// Server ids of the members that the operator cannot connect to.
@@ -179,7 +196,7 @@ impl State {
         }
         match *method {
             Method::PATCH if query.contains("dryRun=All") => self.clone().apply(path, body),
-            Method::GET => self.get(path, query),
+            Method::GET => self.as_read().get(path, query),
             Method::PATCH if content_type.contains("apply-patch") => self.apply(path, body),
             Method::PATCH => self.merge(path, body),
             Method::DELETE => self.delete(path, body),
@@ -191,6 +208,11 @@ impl State {
             Method::POST => self.create(&new_path, query, body),
             _ => failure(StatusCode::METHOD_NOT_ALLOWED),
         }
+    }
+
+    /// The state that the operator reads.
+    fn as_read(&self) -> &Self {
+        self.stale_reads.as_deref().unwrap_or(self)
     }
 
     /// Counts a request. Returns false if it has to fail because of `writes_left`.
@@ -327,7 +349,12 @@ impl State {
             }
         }
         if path.contains("/pods/") {
-            self.assert_quorum_survives_deletion(path);
+            let (pod, ordinal) =
+                (object.clone(), path.rsplit('-').next().and_then(|n| n.parse().ok()));
+            let ordinal = ordinal.expect("a member's pod");
+            self.assert_restart_is_safe(server_id(ordinal));
+            self.delete_pod(ordinal, 2);
+            return (StatusCode::OK, pod);
         }
         if path.contains("/statefulsets/") {
             assert_eq!(body["propagationPolicy"], "Orphan", "the pods would be deleted, too");
