@@ -81,8 +81,8 @@ impl ApplyError {
         let kube::Error::Api(status) = source.as_ref() else {
             return false;
         };
-        let causes = status.details.iter().flat_map(|details| &details.causes);
-        status.code == 403 && { causes }.any(|cause| cause.reason == "NamespaceTerminating")
+        let mut causes = status.details.iter().flat_map(|details| &details.causes);
+        status.code == 403 && causes.any(|cause| cause.reason == "NamespaceTerminating")
     }
 }
 
@@ -172,9 +172,8 @@ impl Writer {
                 &secret,
             )
             .await;
-        let name = Kind::SuperuserSecret.name(&cluster.name);
-        write_outcome(made.map(drop))
-            .map_err(write_error(format!("create Secret {}/{name}", cluster.namespace)))
+        let what = format!("create {}", Kind::SuperuserSecret.describe(cluster));
+        write_outcome(made.map(drop)).map_err(write_error(what))
     }
 
     /// Writes objects in order, until one has changed since the decision.

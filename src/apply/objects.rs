@@ -4,7 +4,8 @@ use super::{ApplyError, WriteOutcome, Writer, write_error, write_outcome};
 use crate::crd::names::{CREATION_MANAGER, OPERATOR};
 use crate::error_text::describe;
 use crate::objects::{DesiredObject, ObjectVersion};
-use crate::observe::api;
+use crate::observe::{api, live_object};
+use crate::plan::own_objects::LiveObject;
 use kube::ResourceExt;
 use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use serde_json::{Value, json};
@@ -35,7 +36,7 @@ impl Writer {
             (None, None) => return Ok(WriteOutcome::Nothing),
         };
         let name = &object.name;
-        let kind = object.kind.resource().1;
+        let kind = object.kind.resource().kind;
         let done = write_outcome(written)
             .map_err(write_error(format!("{verb} {kind} {namespace}/{name}")))?;
         if done == WriteOutcome::Written {
@@ -45,7 +46,11 @@ impl Writer {
     }
 
     /// The result of applying an object, without storing it. None after an error.
-    pub(crate) async fn dry_run(&self, namespace: &str, object: &DesiredObject) -> Option<Value> {
+    pub(crate) async fn dry_run(
+        &self,
+        namespace: &str,
+        object: &DesiredObject,
+    ) -> Option<LiveObject> {
         let objects = api(&self.client, namespace, object.kind);
         let patch = Patch::Apply(with_type_meta(object, object.body.as_ref()?));
         let params = PatchParams::apply(OPERATOR).force().dry_run();
@@ -58,15 +63,15 @@ impl Writer {
                 "a dry run failed"
             );
         }
-        serde_json::to_value(result.ok()?).ok()
+        Some(live_object(&result.ok()?))
     }
 }
 
 fn with_type_meta(object: &DesiredObject, body: &Value) -> Value {
-    let (api_version, kind, _) = object.kind.resource();
+    let resource = object.kind.resource();
     let mut body = body.clone();
-    body["apiVersion"] = json!(api_version);
-    body["kind"] = json!(kind);
+    body["apiVersion"] = json!(resource.api_version);
+    body["kind"] = json!(resource.kind);
     body
 }
 

@@ -172,7 +172,7 @@ impl Operator {
             plan.roster.members.iter().filter(|member| leads(member) || cluster.backup.is_some());
         let members = watched.filter_map(|member| {
             let address = observed.pods.get(&member.pod)?.ip.clone()?;
-            let report = observed.reports.get(&member.id)?.as_ref().ok()?;
+            let report = observed.report(member.id)?;
             Some((member.clone(), address, without_volatile_fields(report.clone())))
         });
         let members: Vec<_> = members.collect();

@@ -384,13 +384,14 @@ impl Operator {
             };
             let mut has_accepted = false;
             for object in objects {
-                if let (Some(body), Some(live)) = (&object.body, observed.objects.get(&object.kind))
-                    && drift::has_drifted(body, live)
+                if let (Some(body), Some(live)) =
+                    (&object.body, observed.objects.live.get(&object.kind))
+                    && drift::has_drifted(body, &live.json)
                     && let Some(result) = self.writer.dry_run(&cluster.namespace, object).await
-                    && (drift::are_equal_in(body, live, &result)
+                    && (drift::are_equal_in(body, &live.json, &result.json)
                         // Otherwise a webhook's outage would restart all ensembles together.
                         || (object.kind == Kind::StatefulSet
-                            && drift::manages_all_fields(live, &result)))
+                            && drift::manages_all_fields(&live.metadata, &result.metadata)))
                 {
                     has_accepted |= observed.accepted_drift.insert(object.kind);
                 }

@@ -107,8 +107,8 @@ impl Operator {
             Some(credentials) => credentials,
             None => {
                 let password = observed.password.known().cloned();
-                let files = observed.files();
-                issue_credentials(grant.cluster, &grant.user.name, password, &files, now)
+                let files = &observed.objects.certificates;
+                issue_credentials(grant.cluster, &grant.user.name, password, files, now)
                     .map_err(failed)?
             }
         };

@@ -3,28 +3,9 @@
 use super::{DesiredObject, Kind, metadata, to_json};
 use crate::certificates::CertificateFiles;
 use crate::spec::ValidCluster;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use serde_json::Value;
 use std::collections::BTreeMap;
-
-/// Reads the files from the existing Secrets.
-pub fn certificate_files(
-    authorities: Option<&Value>,
-    certificates: Option<&Value>,
-) -> CertificateFiles {
-    let files = |secret: Option<&Value>| {
-        let data = secret.and_then(|secret| secret["data"].as_object());
-        let decoded = data.into_iter().flatten().filter_map(|(file, text)| {
-            let bytes = STANDARD.decode(text.as_str()?).ok()?;
-            Some((file.clone(), String::from_utf8(bytes).ok()?))
-        });
-        decoded.collect()
-    };
-    CertificateFiles { authorities: files(authorities), members: files(certificates) }
-}
 
 /// The Secrets for these files, in the order of writing: members must never have a certificate whose
 /// authority is lost.

@@ -142,6 +142,17 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
     text
 }
 
+/// How members that start with this zoo.cfg connect to each other: the inverse of `tls_settings`.
+pub fn peer_tls_in(zoo_cfg: &str) -> PeerTls {
+    let has = |wanted: &str| zoo_cfg.lines().any(|line| line == wanted);
+    match (has("portUnification=true"), has("sslQuorum=true")) {
+        (false, false) => PeerTls::Off,
+        (true, false) => PeerTls::Accepted,
+        (true, true) => PeerTls::Used,
+        (false, true) => PeerTls::Required,
+    }
+}
+
 fn tls_settings(cluster: &ValidCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
     line("secureClientPort", &PORT_SECURE_CLIENT);
     if cluster.plaintext == Plaintext::Denied {

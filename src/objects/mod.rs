@@ -21,10 +21,10 @@ mod trust_store;
 mod user_secret;
 
 pub use cert_manager::certificate;
-pub use certificates::{certificate_files, certificate_secrets};
+pub use certificates::certificate_secrets;
 pub use config_map::{
     BOOTSTRAP_FILE, EmptyDiskVoters, FORMED_FILE, RECOVERY_FILE, RENDERED_FILE, ZOO_CFG_FILE,
-    zoo_cfg,
+    peer_tls_in, zoo_cfg,
 };
 pub use hash::short_hash;
 pub use network_policy::NetworkAccess;
@@ -32,6 +32,7 @@ pub use pod::{INIT_CONTAINER, READY_PATH};
 pub use rendered::RenderedConfig;
 pub use secrets::{
     ConnectionEntries, Password, connection_entries, is_known_login, known_users, superuser_secret,
+    text_files,
 };
 pub use services::expand_placeholders;
 pub use stateful_set::{DATA_VOLUME, LOG_VOLUME, claim_name, member_of_claim};
@@ -39,11 +40,14 @@ pub use trust_store::trust_store;
 pub use user_secret::{Credentials, shared_user_secret, user_identity, user_secret};
 
 use crate::crd::names::{
-    ANNOTATION_APPLIED_HASH, ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, CREATION_MANAGER,
-    GROUP, LABEL_CLUSTER, OPERATOR,
+    ANNOTATION_APPLIED_HASH, CREATION_MANAGER, GROUP, LABEL_CLUSTER, OPERATOR,
 };
 use crate::spec::{ClusterMember, Role, ValidCluster, user_secret_prefix};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
+    LabelSelector, ManagedFieldsEntry, ObjectMeta,
+};
+use kube::core::{ApiResource, GroupVersionKind};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -103,27 +107,31 @@ impl Kind {
         Self::StatefulSet,
     ];
 
-    /// apiVersion, kind and plural name of the resource.
-    pub fn resource(self) -> (&'static str, &'static str, &'static str) {
-        match self {
-            Self::ServiceAccount => ("v1", "ServiceAccount", "serviceaccounts"),
+    /// The object's type in Kubernetes' API.
+    pub fn resource(self) -> ApiResource {
+        let (group, kind, plural) = match self {
+            Self::ServiceAccount => ("", "ServiceAccount", "serviceaccounts"),
             Self::SuperuserSecret
             | Self::AuthSecret
             | Self::AuthoritySecret
             | Self::CertificateSecret
             | Self::BindingSecret
-            | Self::UserSecret => ("v1", "Secret", "secrets"),
-            Self::ConfigMap | Self::DiscoveryConfigMap => ("v1", "ConfigMap", "configmaps"),
+            | Self::UserSecret => ("", "Secret", "secrets"),
+            Self::ConfigMap | Self::DiscoveryConfigMap => ("", "ConfigMap", "configmaps"),
             Self::HeadlessService | Self::ClientService | Self::MemberService(_) => {
-                ("v1", "Service", "services")
+                ("", "Service", "services")
             }
-            Self::PodDisruptionBudget => {
-                ("policy/v1", "PodDisruptionBudget", "poddisruptionbudgets")
-            }
-            Self::NetworkPolicy => ("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies"),
-            Self::StatefulSet => ("apps/v1", "StatefulSet", "statefulsets"),
-            Self::Certificate => ("cert-manager.io/v1", "Certificate", "certificates"),
-        }
+            Self::PodDisruptionBudget => ("policy", "PodDisruptionBudget", "poddisruptionbudgets"),
+            Self::NetworkPolicy => ("networking.k8s.io", "NetworkPolicy", "networkpolicies"),
+            Self::StatefulSet => ("apps", "StatefulSet", "statefulsets"),
+            Self::Certificate => ("cert-manager.io", "Certificate", "certificates"),
+        };
+        ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, "v1", kind), plural)
+    }
+
+    /// The object for messages, such as `Secret default/demo-auth`.
+    pub fn describe(self, cluster: &ValidCluster) -> String {
+        format!("{} {}/{}", self.resource().kind, cluster.namespace, self.name(&cluster.name))
     }
 
     /// The object's name in the cluster named `cluster`. The user's name follows that of a
@@ -173,35 +181,32 @@ pub struct ObjectVersion {
     /// metadata.resourceVersion.
     pub resource_version: String,
     /// The field managers to set before the first apply. None after the first apply.
-    pub managed_fields: Option<Value>,
+    pub managed_fields: Option<Vec<ManagedFieldsEntry>>,
 }
 
 impl ObjectVersion {
-    /// Reads the version of an existing object.
-    pub fn from_object(living: &Value) -> Self {
-        let text = |key: &str| {
-            let value = living["metadata"][key].as_str();
-            value.unwrap_or_default().to_owned()
-        };
+    /// The version of the existing object with this metadata.
+    pub fn of(metadata: &ObjectMeta) -> Self {
         Self {
-            uid: text("uid"),
-            resource_version: text("resourceVersion"),
-            managed_fields: transfer_created_fields(&living["metadata"]["managedFields"]),
+            uid: metadata.uid.clone().unwrap_or_default(),
+            resource_version: metadata.resource_version.clone().unwrap_or_default(),
+            managed_fields: metadata.managed_fields.clone().and_then(transfer_created_fields),
         }
     }
 }
 
 /// Transfers the fields that were set at the object's creation to the operator's applies. None if
 /// that is already done. Source: client-go's `csaupgrade`, which does the same for kubectl.
-fn transfer_created_fields(managed: &Value) -> Option<Value> {
-    let mut managed = managed.clone();
-    let created = managed.as_array_mut()?.iter_mut().find(|entry| {
-        entry["manager"] == CREATION_MANAGER
-            && entry["operation"] == "Update"
-            && entry["subresource"].is_null()
+fn transfer_created_fields(
+    mut managed: Vec<ManagedFieldsEntry>,
+) -> Option<Vec<ManagedFieldsEntry>> {
+    let created = managed.iter_mut().find(|entry| {
+        entry.manager.as_deref() == Some(CREATION_MANAGER)
+            && entry.operation.as_deref() == Some("Update")
+            && entry.subresource.is_none()
     })?;
-    created["manager"] = OPERATOR.into();
-    created["operation"] = "Apply".into();
+    created.manager = Some(OPERATOR.to_owned());
+    created.operation = Some("Apply".to_owned());
     Some(managed)
 }
 
@@ -220,14 +225,14 @@ pub struct BuildContext<'a> {
     pub pod_count: u8,
     /// The server list for members that have none on their disks.
     pub server_list: &'a [(ClusterMember, Role)],
-    /// The existing StatefulSet, whose volume claim templates cannot be changed.
-    pub current_stateful_set: Option<&'a Value>,
+    /// The volume claim templates of the existing StatefulSet, which cannot be changed.
+    pub current_claim_templates: &'a [PersistentVolumeClaim],
     /// The superuser's password, if known.
     pub password: Option<&'a Password>,
     /// The known passwords of users, by name.
     pub users: BTreeMap<&'a str, &'a Password>,
     /// The members' existing Secret. It provides passwords that cannot be read elsewhere.
-    pub current_auth_secret: Option<&'a Value>,
+    pub current_auth_secret: Option<&'a Secret>,
     /// The certificates that clients trust, in PEM.
     pub client_authorities: String,
     /// Addresses for clients outside of Kubernetes, by ordinal.
@@ -291,25 +296,7 @@ pub fn desired_objects(cluster: &ValidCluster, context: &BuildContext<'_>) -> Ve
     all
 }
 
-/// The hashes in the annotations of a pod template.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct TemplateHashes<'a> {
-    /// The hash of zoo.cfg.
-    pub config: Option<&'a str>,
-    /// The hash of the template.
-    pub template: Option<&'a str>,
-}
-
-/// The hashes of the StatefulSet's template.
-pub fn template_hashes(stateful_set: &Value) -> TemplateHashes<'_> {
-    let annotations = &stateful_set["spec"]["template"]["metadata"]["annotations"];
-    TemplateHashes {
-        config: annotations[ANNOTATION_CONFIG_HASH].as_str(),
-        template: annotations[ANNOTATION_TEMPLATE_HASH].as_str(),
-    }
-}
-
-fn to_json(object: &impl Serialize) -> Value {
+pub(crate) fn to_json(object: &impl Serialize) -> Value {
     serde_json::to_value(object).expect("Kubernetes types have string keys only, so they serialize")
 }
 

@@ -8,7 +8,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use serde_json::Value;
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -67,20 +66,25 @@ fn current_file(context: &BuildContext<'_>, file: &str) -> Option<String> {
 }
 
 /// A file of a Secret. None if there is no such text.
-pub(super) fn secret_file(secret: &Value, file: &str) -> Option<String> {
-    let text = secret["data"][file].as_str()?;
-    String::from_utf8(STANDARD.decode(text).ok()?).ok()
+pub(super) fn secret_file(secret: &Secret, file: &str) -> Option<String> {
+    String::from_utf8(secret.data.as_ref()?.get(file)?.0.clone()).ok()
+}
+
+/// The files of a Secret that are text, by name.
+pub fn text_files(secret: &Secret) -> BTreeMap<String, String> {
+    let names = secret.data.iter().flat_map(BTreeMap::keys);
+    names.filter_map(|name| Some((name.clone(), secret_file(secret, name)?))).collect()
 }
 
 /// The users who can log in, according to the members' Secret.
-pub fn known_users(auth_secret: &Value) -> BTreeSet<String> {
+pub fn known_users(auth_secret: &Secret) -> BTreeSet<String> {
     let text = secret_file(auth_secret, USERS_FILE).unwrap_or_default();
     let names = text.lines().filter_map(|line| Some(line.split_once('=')?.0.to_owned()));
     names.collect()
 }
 
 /// Whether the user can log in with this password, according to the members' Secret.
-pub fn is_known_login(auth_secret: &Value, user: &str, password: &Password) -> bool {
+pub fn is_known_login(auth_secret: &Secret, user: &str, password: &Password) -> bool {
     let text = secret_file(auth_secret, USERS_FILE).unwrap_or_default();
     let login = login_line(user, password);
     text.lines().any(|line| line == login)

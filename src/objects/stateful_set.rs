@@ -12,7 +12,6 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize;
 use serde_json::Value;
 
 /// The volume for snapshots, mounted at /data.
@@ -34,12 +33,12 @@ pub fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<ClusterMem
 }
 
 pub(super) fn stateful_set(cluster: &ValidCluster, context: &BuildContext<'_>) -> Value {
-    let living = context.current_stateful_set;
+    let current = context.current_claim_templates;
     let mut claims = Vec::new();
     if !cluster.ephemeral {
-        claims.push(claim_template(cluster, DATA_VOLUME, &cluster.data, living));
+        claims.push(claim_template(cluster, DATA_VOLUME, &cluster.data, current));
         if let Some(log) = &cluster.log {
-            claims.push(claim_template(cluster, LOG_VOLUME, log, living));
+            claims.push(claim_template(cluster, LOG_VOLUME, log, current));
         }
     }
     let set = StatefulSet {
@@ -79,12 +78,10 @@ fn claim_template(
     cluster: &ValidCluster,
     name: &str,
     volume: &ValidVolume,
-    living: Option<&Value>,
+    current: &[PersistentVolumeClaim],
 ) -> PersistentVolumeClaim {
-    let living = living
-        .and_then(|set| set["spec"]["volumeClaimTemplates"].as_array())
-        .and_then(|claims| claims.iter().find(|claim| claim["metadata"]["name"] == name));
-    if let Some(Ok(mut claim)) = living.map(PersistentVolumeClaim::deserialize) {
+    if let Some(claim) = current.iter().find(|claim| claim.metadata.name.as_deref() == Some(name)) {
+        let mut claim = claim.clone();
         // Without the API server's defaults, the applied hash stays that of the creation.
         claim.status = None;
         if let Some(spec) = &mut claim.spec {

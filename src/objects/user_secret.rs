@@ -9,7 +9,6 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -32,7 +31,7 @@ impl fmt::Debug for Credentials {
 }
 
 /// The private key and the certificate in a user's Secret.
-pub fn user_identity(secret: &Value) -> Option<String> {
+pub fn user_identity(secret: &Secret) -> Option<String> {
     Some(secret_file(secret, KEY_FILE)? + &secret_file(secret, CERTIFICATE_FILE)?)
 }
 
@@ -55,13 +54,11 @@ pub fn shared_user_secret(
     resource: &ZooKeeperUser,
     user: &ValidUser,
     path: &str,
-    binding: &Value,
+    binding: &Secret,
     credentials: &Credentials,
 ) -> DesiredObject {
-    let connection: BTreeMap<String, ByteString> =
-        serde_json::from_value(binding["data"].clone()).unwrap_or_default();
     let mut files = data(&login_entries(&user.name, credentials)).unwrap_or_default();
-    for (file, mut content) in connection {
+    for (file, mut content) in binding.data.clone().unwrap_or_default() {
         if file == "uri" || file.to_lowercase().ends_with("connectstring") {
             content.0.extend(path.as_bytes());
         }

@@ -6,12 +6,14 @@
 
 mod guarded;
 mod members;
+mod own_objects;
 mod pods;
 mod secrets;
 mod shared_users;
 
 pub use guarded::Guarded;
 pub use members::{HttpMemberReader, MemberReader};
+pub(crate) use own_objects::live_object;
 pub use secrets::read_secrets;
 pub use shared_users::{
     LeaderAccess, has_deleted_user, observe_access, read_cluster, read_requested_cluster,
@@ -21,14 +23,13 @@ pub use shared_users::{
 use crate::crd::ZooKeeperClusterStatus;
 use crate::error_text::describe;
 use crate::members::tls::OperatorTls;
-use crate::objects::{
-    DATA_VOLUME, Kind, LOG_VOLUME, certificate_files, claim_name, member_of_claim,
-};
+use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, claim_name, member_of_claim};
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
 use crate::plan::bootstrap::has_formed;
-use crate::plan::certificates::peer_tls_in;
 use crate::plan::observed::{CertManager, ClaimView, MemberReport, Observed, PodView, ReportError};
+use crate::plan::own_objects::{LiveObject, OwnObjects};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner};
+use crate::plan::storage::requested_size;
 use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use futures::TryFutureExt;
 use futures::future::{join_all, try_join_all};
@@ -36,16 +37,14 @@ use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicySpec};
 use k8s_openapi::api::storage::v1::StorageClass;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{Api, ApiResource, DynamicObject, ListParams};
+use kube::api::{Api, DynamicObject, ListParams};
 use kube::core::Selector;
 use kube::{Client, ResourceExt};
 use members::check_identity;
+use own_objects::{last_change, split_by_owner};
 use secrets::read_secrets_of_former_users;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -68,16 +67,7 @@ pub enum ObserveError {
 
 /// Access to objects of one kind.
 pub fn api(client: &Client, namespace: &str, kind: Kind) -> Api<DynamicObject> {
-    let (api_version, kind, plural) = kind.resource();
-    let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-    let resource = ApiResource {
-        group: group.to_owned(),
-        version: version.to_owned(),
-        api_version: api_version.to_owned(),
-        kind: kind.to_owned(),
-        plural: plural.to_owned(),
-    };
-    Api::namespaced_with(client.clone(), namespace, &resource)
+    Api::namespaced_with(client.clone(), namespace, &kind.resource())
 }
 
 /// Observes one cluster, whose last status is `status`. Returns also how to connect to its members.
@@ -92,15 +82,14 @@ pub async fn observe(
     let stateful_set = read_object(client, cluster, Kind::StatefulSet).await?;
     let set_uid = stateful_set
         .as_ref()
-        .filter(|(_, set)| foreign_owner(cluster, &metadata(set)).is_none())
-        .and_then(|(_, set)| metadata(set).uid);
+        .filter(|(_, set)| foreign_owner(cluster, &set.metadata).is_none())
+        .and_then(|(_, set)| set.metadata.uid.clone());
     let others = Kind::SINGLE
         .into_iter()
         .filter(|kind| !matches!(kind, Kind::StatefulSet | Kind::SuperuserSecret))
         .filter(|kind| !matches!(kind, Kind::HeadlessService | Kind::ClientService));
-    let leaderless_since = { status }
-        .and_then(|status| status.false_since("QuorumAvailable"))
-        .unwrap_or_else(|| clock());
+    let leaderless_since =
+        status.and_then(|status| status.false_since("QuorumAvailable")).unwrap_or_else(|| clock());
     let (
         others,
         services,
@@ -119,8 +108,9 @@ pub async fn observe(
         read_policies(client, cluster),
     )?;
     check_expansion(client, cluster, &mut claims).await;
-    let others: Vec<(Kind, Value)> = others.into_iter().flatten().collect();
-    let mut operator_tls = operator_tls(cluster, &others, clock());
+    let all = others.into_iter().flatten().chain(services).chain(certificate).chain(stateful_set);
+    let (objects, foreign) = split_by_owner(cluster, all)?;
+    let mut operator_tls = operator_tls(&objects, clock());
     // Members that the spec asks for, and members that still have a pod.
     let mut asked: BTreeMap<ServerId, ClusterMember> = pods
         .keys()
@@ -143,15 +133,7 @@ pub async fn observe(
     .await;
     operator_tls.accept_reported(reports.iter().filter_map(|(_, report)| report.as_ref().ok()));
     let resolved = resolve_names(cluster, members, &pods, &reports).await;
-    let (mut objects, mut foreign) = (BTreeMap::new(), BTreeMap::new());
-    let all = others.into_iter().chain(services).chain(certificate);
-    for (kind, object) in all.chain(stateful_set) {
-        match foreign_owner(cluster, &metadata(&object)) {
-            None => drop(objects.insert(kind, object)),
-            Some(holder) => drop(foreign.insert(kind, holder)),
-        }
-    }
-    if let Some(auth_secret) = objects.get(&Kind::AuthSecret) {
+    if let Some(auth_secret) = &objects.auth_secret {
         let former = read_secrets_of_former_users(client, cluster, auth_secret).await?;
         secrets.generated.extend(former);
     }
@@ -179,14 +161,8 @@ pub async fn observe(
     Ok((observed, operator_tls))
 }
 
-/// How to connect to the members, according to the cluster's own objects.
-fn operator_tls(cluster: &ValidCluster, objects: &[(Kind, Value)], now: Timestamp) -> OperatorTls {
-    let own = |wanted: Kind| {
-        let (_, object) = objects.iter().find(|(kind, _)| *kind == wanted)?;
-        foreign_owner(cluster, &metadata(object)).is_none().then_some(object)
-    };
-    let files = certificate_files(own(Kind::AuthoritySecret), own(Kind::CertificateSecret));
-    OperatorTls::new(&files, own(Kind::ConfigMap).and_then(peer_tls_in).unwrap_or_default(), now)
+fn operator_tls(objects: &OwnObjects, now: Timestamp) -> OperatorTls {
+    OperatorTls::new(&objects.certificates, objects.config.peer_tls.unwrap_or_default(), now)
 }
 
 /// Returns the members whose new host names resolve to their pods. Only names that differ from
@@ -215,13 +191,13 @@ async fn read_object(
     client: &Client,
     cluster: &ValidCluster,
     kind: Kind,
-) -> Result<Option<(Kind, Value)>, ObserveError> {
+) -> Result<Option<(Kind, LiveObject)>, ObserveError> {
     let name = kind.name(&cluster.name);
     let object = api(client, &cluster.namespace, kind)
         .get_opt(&name)
         .await
-        .map_err(read_error(format!("{} {}/{name}", kind.resource().1, cluster.namespace)))?;
-    Ok(object.map(|object| (kind, object_to_json(&object))))
+        .map_err(read_error(kind.describe(cluster)))?;
+    Ok(object.map(|object| (kind, live_object(&object))))
 }
 
 /// Reads the Certificate that the operator requests from cert-manager. Most clusters need none, so
@@ -229,12 +205,12 @@ async fn read_object(
 async fn read_certificate(
     client: &Client,
     cluster: &ValidCluster,
-) -> Result<(Option<(Kind, Value)>, CertManager), ObserveError> {
+) -> Result<(Option<(Kind, LiveObject)>, CertManager), ObserveError> {
     let name = Kind::Certificate.name(&cluster.name);
     let certificates = api(client, &cluster.namespace, Kind::Certificate);
     match certificates.get(&name).await {
         Ok(certificate) => {
-            let certificate = (Kind::Certificate, object_to_json(&certificate));
+            let certificate = (Kind::Certificate, live_object(&certificate));
             Ok((Some(certificate), CertManager::Installed))
         }
         Err(kube::Error::Api(status)) if status.reason == "NotFound" => {
@@ -243,16 +219,8 @@ async fn read_certificate(
         // The API server does not know the path, so it answers without a reason.
         Err(kube::Error::Api(status)) if status.code == 404 => Ok((None, CertManager::Missing)),
         Err(kube::Error::Api(status)) if status.code == 403 => Ok((None, CertManager::Forbidden)),
-        Err(error) => Err(read_error(format!("Certificate {}/{name}", cluster.namespace))(error)),
+        Err(error) => Err(read_error(Kind::Certificate.describe(cluster))(error)),
     }
-}
-
-fn object_to_json(object: &impl Serialize) -> Value {
-    serde_json::to_value(object).expect("what was parsed from JSON serializes")
-}
-
-fn metadata(object: &Value) -> ObjectMeta {
-    serde_json::from_value(object["metadata"].clone()).unwrap_or_default()
 }
 
 /// Selects objects with the cluster's label.
@@ -369,11 +337,7 @@ async fn read_claims(
             .spec
             .as_ref()
             .is_some_and(|spec| spec.data_source.is_some() || spec.data_source_ref.is_some()),
-        requested: claim
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage"))
-            .map(|quantity| quantity.0.clone()),
+        requested: requested_size(claim).map(str::to_owned),
         pending: claim
             .status
             .as_ref()
@@ -383,12 +347,7 @@ async fn read_claims(
             .as_ref()
             .and_then(|status| status.capacity.as_ref()?.get("storage"))
             .map(|quantity| quantity.0.clone()),
-        changed: claim
-            .managed_fields()
-            .iter()
-            .filter(|manager| manager.subresource.is_none())
-            .filter_map(|manager| Some(manager.time.as_ref()?.0))
-            .max(),
+        changed: last_change(&claim.metadata),
         terminating: claim.metadata.deletion_timestamp.is_some(),
         expandable: None,
         storage_class: claim.spec.as_ref().and_then(|spec| spec.storage_class_name.clone()),
@@ -443,7 +402,7 @@ async fn check_expansion(
 async fn read_services(
     client: &Client,
     cluster: &ValidCluster,
-) -> Result<Vec<(Kind, Value)>, ObserveError> {
+) -> Result<Vec<(Kind, LiveObject)>, ObserveError> {
     let mut services: Vec<Service> =
         list(client, cluster, &label_selection(cluster), "services").await?;
     let members = cluster.members.iter().filter(|_| cluster.member_services.is_some());
@@ -463,11 +422,6 @@ async fn read_services(
                 Some(Kind::MemberService(member.ordinal))
             })
     };
-    Ok(services
-        .iter()
-        .filter_map(|service| {
-            let json = serde_json::to_value(service).expect("what was parsed serializes");
-            Some((kind(&service.name_any())?, json))
-        })
-        .collect())
+    let with_kind = |service: &Service| Some((kind(&service.name_any())?, live_object(service)));
+    Ok(services.iter().filter_map(with_kind).collect())
 }

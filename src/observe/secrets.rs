@@ -10,7 +10,6 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::Api;
 use kube::{Client, ResourceExt};
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Reads the passwords of the superuser and the users, and the certificate for clients' connections.
@@ -114,8 +113,8 @@ pub async fn read_secrets(
 
 /// Whether the object belongs to the owner with this UID.
 fn is_owned_by(object: &ObjectMeta, owner: Option<&str>) -> bool {
-    let owners = object.owner_references.iter().flatten();
-    owner.is_some_and(|uid| { owners }.any(|owner| owner.uid == uid))
+    let mut owners = object.owner_references.iter().flatten();
+    owner.is_some_and(|uid| owners.any(|owner| owner.uid == uid))
 }
 
 /// Why the operator does not use a Secret that has the name of a user's.
@@ -126,8 +125,8 @@ const FOREIGN: &str = "the operator did not create this Secret; to use it, name 
 pub(super) async fn read_secrets_of_former_users(
     client: &Client,
     cluster: &ValidCluster,
-    auth_secret: &Value,
-) -> Result<BTreeMap<String, Value>, ObserveError> {
+    auth_secret: &Secret,
+) -> Result<BTreeMap<String, Secret>, ObserveError> {
     let is_in_use = |secret: &String| cluster.users.iter().any(|user| user.secret == *secret);
     let shared: BTreeSet<&str> = cluster
         .users
@@ -146,11 +145,9 @@ pub(super) async fn read_secrets_of_former_users(
     Ok(own.collect())
 }
 
-/// The name and the JSON of a Secret that the cluster owns.
-fn own_secret(cluster: &ValidCluster, secret: &Secret) -> Option<(String, Value)> {
-    let json = serde_json::to_value(secret).expect("what was parsed from JSON serializes");
-    let is_own = foreign_owner(cluster, &secret.metadata).is_none();
-    is_own.then(|| (secret.name_any(), json))
+/// The Secret with its name, if the cluster owns it.
+fn own_secret(cluster: &ValidCluster, secret: &Secret) -> Option<(String, Secret)> {
+    foreign_owner(cluster, &secret.metadata).is_none().then(|| (secret.name_any(), secret.clone()))
 }
 
 fn tls_secret(secret: &Secret) -> TlsSecret {

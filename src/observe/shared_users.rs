@@ -1,16 +1,16 @@
 //! Reads what the operator needs to serve a ZooKeeperUser.
 
+use super::own_objects::split_by_owner;
 use super::secrets::check_shared_password;
 use super::{
-    Guarded, ObserveError, label_selection, list, metadata, operator_tls, read_error, read_object,
-    read_secrets,
+    Guarded, ObserveError, get_existing, label_selection, list, operator_tls, read_error,
+    read_object, read_secrets,
 };
 use crate::crd::names::ANNOTATION_CONFIG_HASH;
 use crate::crd::{ZooKeeperCluster, ZooKeeperUser};
 use crate::members::tls::OperatorTls;
 use crate::objects::{Kind, known_users};
 use crate::plan::observed::{SuperuserPassword, UserPassword};
-use crate::plan::ownership::foreign_owner;
 use crate::plan::shared_users::{ObservedAccess, SharedUsers, requested_cluster};
 use crate::spec::{PasswordSource, ValidCluster, ValidUser, is_object_name};
 use futures::TryFutureExt;
@@ -19,7 +19,6 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
-use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// Reads the ZooKeeperUsers of each namespace that the cluster's spec allows, and the logins that the
@@ -33,11 +32,12 @@ pub async fn read_shared_users(
     }
     let list =
         async |namespace: &String| Ok((namespace.clone(), list_users(client, namespace).await?));
+    let names = [Kind::AuthSecret.name(&cluster.name)];
     let (auth_secret, resources) = futures::try_join!(
-        read_object(client, cluster, Kind::AuthSecret),
+        get_existing(client, cluster, &names, "Secret"),
         try_join_all(cluster.user_namespaces.iter().map(list)),
     )?;
-    let known = auth_secret.map(|(_, secret)| known_users(&secret));
+    let known = auth_secret.first().map(known_users);
     Ok(SharedUsers { resources: resources.into_iter().collect(), known: known.unwrap_or_default() })
 }
 
@@ -139,17 +139,15 @@ pub async fn observe_access(
     )?;
     // An unreadable Secret counts as a foreign one, so that the user's quota still applies.
     let secret = secret.map(|secret| secret.0.unwrap_or_default());
-    let objects: Vec<_> = objects.into_iter().flatten().collect();
-    let tls = operator_tls(cluster, &objects, now);
+    let (objects, _) = split_by_owner(cluster, objects.into_iter().flatten())?;
+    let tls = operator_tls(&objects, now);
     let password = secret
         .as_ref()
         .and_then(|secret| Some(check_shared_password(&secret.data.as_ref()?.get(&user.key)?.0)));
-    let is_own = |object: &Value| foreign_owner(cluster, &metadata(object)).is_none();
     let access = ObservedAccess {
         now,
-        objects: objects.into_iter().filter(|(_, object)| is_own(object)).collect(),
-        secret: secret
-            .map(|secret| serde_json::to_value(secret).expect("what was parsed serializes")),
+        objects,
+        secret,
         password: password.unwrap_or(UserPassword::Missing),
         config_hashes: pods
             .iter()

@@ -4,7 +4,7 @@
 //! Once these no longer resolve, a restarted member cannot find the others. So the operator changes
 //! each member's address by `reconfig` as soon as the new name resolves to its pod.
 
-use super::membership::{Membership, stored_membership};
+use super::membership::Membership;
 use super::observed::{MemberReport, Observed};
 use super::quorum::Ensemble;
 use super::restart_permit::no_quorum_without;
@@ -12,7 +12,6 @@ use super::rollout::{FailedPredicate, Predicate, required_hand_over};
 use super::scale::{Change, Reconfig};
 use super::{Action, Waiting};
 use crate::spec::{ClusterMember, Role, ValidCluster};
-use std::collections::BTreeMap;
 
 /// A member whose host name in the ensemble's configuration is outdated.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -60,12 +59,11 @@ pub fn domain_of(host: &str) -> Option<&str> {
 /// it resolves to a member. Until then the domain in the ensemble's configuration is used.
 pub fn domain(cluster: &ValidCluster, observed: &Observed) -> String {
     let wanted = &cluster.settings.cluster_domain;
-    let reports = observed.reports.values().filter_map(|report| report.as_ref().ok());
-    let known = reported_membership(reports)
-        .or_else(|| stored_membership(observed))
-        .filter(|_| observed.cluster_id.is_some() && observed.resolved.is_empty());
-    let known = known.map_or(BTreeMap::new(), |known| known.hosts);
-    let mut domains = known.values().filter_map(|host| domain_of(host));
+    let reported = reported_membership(observed.reports.values().flatten());
+    let known = reported.as_ref().or(observed.stored_membership());
+    let known = known.filter(|_| observed.cluster_id.is_some() && observed.resolved.is_empty());
+    let hosts = known.into_iter().flat_map(|known| known.hosts.values());
+    let mut domains = hosts.filter_map(|host| domain_of(host));
     let first = domains.next().unwrap_or(wanted);
     // A member that already has an address in the new domain shows that the domain works.
     let has_moved = domains.any(|domain| domain == wanted);

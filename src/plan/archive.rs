@@ -116,7 +116,7 @@ fn choose<'a>(
     };
     // A member with a new disk may be unable to recognise the archive. A gap is better than no archive.
     let is_foreign = report.error.as_ref().is_some_and(|error| error.reason == "ForeignArchive");
-    let successors = candidates.filter(|(other, standby)| {
+    let mut successors = candidates.filter(|(other, standby)| {
         let continues = if is_foreign {
             standby.can_continue
         } else {
@@ -130,7 +130,7 @@ fn choose<'a>(
         // In turn, so that two failing members do not alternate.
         successors.min_by_key(|(other, _)| (leads(other), other.id < member.id))
     } else {
-        { successors }.find(|(other, _)| {
+        successors.find(|(other, _)| {
             was_chosen(member) && !leads(other) && covers_new_gap(observed, report, other)
         })
     };

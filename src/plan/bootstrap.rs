@@ -5,44 +5,29 @@ use super::membership::{self, Roster};
 use super::observed::{ContainerView, Observed, ReportError};
 use super::quorum::{Ensemble, majority};
 use super::recovery::Recovery;
-use super::rollout::stateful_set_is_observed;
-use crate::crd::names::SERVER_CONTAINER;
-use crate::objects::{EmptyDiskVoters, FORMED_FILE, Kind, READY_PATH};
+use crate::objects::EmptyDiskVoters;
 use crate::spec::{Role, ServerId, ValidCluster};
-use serde_json::Value;
 
 /// Whether a quorum has ever served. Status does not count: it may be lost or not written yet.
 ///
 /// One serving member is proof, since members serve only with a quorum. If the operator cannot
 /// reach the members, their readiness probe is proof, too: it passes only while they serve.
 pub fn has_formed(cluster: &ValidCluster, observed: &Observed) -> bool {
-    let own = |kind| observed.objects.get(&kind);
-    let noted = own(Kind::ConfigMap).is_some_and(|map| map["data"][FORMED_FILE].is_string());
-    noted
-        || own(Kind::StatefulSet).is_some_and(|set| {
-            let mut pods = observed.pods.iter();
-            pods.any(|(name, pod)| {
-                pod.controller.as_deref() == set["metadata"]["uid"].as_str()
+    observed.objects.config.had_quorum
+        || observed.objects.stateful_set.as_ref().is_some_and(|set| {
+            observed.pods.iter().any(|(name, pod)| {
+                let is_ready = pod.container == ContainerView::Running { ready: true };
+                pod.controller.as_ref() == Some(&set.uid)
                     && (reports_serving(cluster, observed, name)
-                        || (pod.container == ContainerView::Running { ready: true }
-                            && has_operator_probe(set)))
+                        || (is_ready && set.has_operator_probe))
             })
         })
 }
 
 fn reports_serving(cluster: &ValidCluster, observed: &Observed, pod: &str) -> bool {
     let member = cluster.member_of_pod(pod);
-    let report = member.and_then(|member| observed.reports.get(&member.id)?.as_ref().ok());
+    let report = member.and_then(|member| observed.report(member.id));
     report.is_some_and(|report| report.serving)
-}
-
-/// Whether the readiness probe is the operator's. One from an override may pass without a quorum.
-fn has_operator_probe(stateful_set: &Value) -> bool {
-    let containers = stateful_set["spec"]["template"]["spec"]["containers"].as_array();
-    containers.into_iter().flatten().any(|container| {
-        container["name"] == SERVER_CONTAINER
-            && container["readinessProbe"]["httpGet"]["path"] == READY_PATH
-    })
 }
 
 /// Whether members with empty disks may vote to form a new ensemble.
@@ -97,8 +82,8 @@ pub fn rebootstrap(
     observed: &Observed,
     ensemble: &Ensemble,
 ) -> Option<Rebootstrap> {
-    let old = membership::stored_membership(observed)?;
-    let set = observed.objects.get(&Kind::StatefulSet)?;
+    let old = observed.stored_membership()?;
+    let set = observed.objects.stateful_set.as_ref()?;
     let is_as_wanted = old.roles == membership::initial_roles(cluster, observed);
     if ensemble.leader.is_some() || is_as_wanted || !may_bootstrap(cluster, observed) {
         return None;
@@ -118,13 +103,14 @@ pub fn rebootstrap(
     let voters = old.voters();
     let able: Vec<&ServerId> = voters.iter().filter(may_run).collect();
     // With 0 replicas no pod is created again, so terminating pods cannot form a quorum later.
-    let is_stopping = set["spec"]["replicas"] == 0;
+    let is_stopping = set.replicas == Some(0);
     // With an archive to restore, `init` gives no empty disk a vote.
     let may_elect = !is_stopping && !is_restoring(cluster, observed);
     if (may_elect && able.len() >= majority(voters.len())) || able.into_iter().any(has_data) {
         return None;
     }
-    let has_stopped = is_stopping && stateful_set_is_observed(observed) && observed.pods.is_empty();
+    let has_stopped =
+        is_stopping && observed.is_stateful_set_observed() && observed.pods.is_empty();
     Some(if has_stopped { Rebootstrap::Starting } else { Rebootstrap::Stopping })
 }
 

@@ -5,7 +5,7 @@
 
 use super::addresses::reported_membership;
 use super::client_certificate::{ProvidedCertificate, UnavailableCertificate};
-use super::membership::{Membership, Roster, stored_membership};
+use super::membership::{Membership, Roster};
 use super::observed::{CertificateReport, Observed};
 use super::quorum::Ensemble;
 use crate::certificates::{
@@ -13,13 +13,10 @@ use crate::certificates::{
     Renewal, Subject, renew,
 };
 use crate::crd::spec::ServiceType;
-use crate::objects::{
-    DesiredObject, Kind, ObjectVersion, ZOO_CFG_FILE, certificate_files, certificate_secrets,
-};
+use crate::objects::{DesiredObject, Kind, ObjectVersion, certificate_secrets};
 use crate::spec::{ClusterMember, PeerTls, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use rustls::pki_types::ServerName;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -88,10 +85,7 @@ pub(super) fn change(
         ]
         .into(),
     };
-    let files = certificate_files(
-        observed.objects.get(&Kind::AuthoritySecret),
-        observed.objects.get(&Kind::CertificateSecret),
-    );
+    let files = &observed.objects.certificates;
     let members = Members { cluster, observed, roster };
     // Until the first certificate from elsewhere is available, members use one of the operator.
     let is_provided = match provided {
@@ -101,12 +95,12 @@ pub(super) fn change(
     };
     let provided = provided
         .and_then(|provided| provided.as_ref().ok())
-        .filter(|provided| !provided.is_in(&files))
+        .filter(|provided| !provided.is_in(files))
         .cloned();
     let (mut renewals, mut lagging) = (Vec::new(), Vec::new());
     for usage in CertificateUse::ALL {
         let is_provided = is_provided && usage == CertificateUse::Clients;
-        match due(&members, &files, &subject, usage, is_provided) {
+        match due(&members, files, &subject, usage, is_provided) {
             Due::Now(mut now) => {
                 now.retain(|renewal| !is_provided || *renewal != Renewal::Issue(usage));
                 renewals.extend(now);
@@ -119,14 +113,11 @@ pub(super) fn change(
     let change = is_due.then(|| CertificateChange {
         renewals,
         subject,
-        files,
+        files: files.clone(),
         provided,
         existing: [Kind::AuthoritySecret, Kind::CertificateSecret]
             .into_iter()
-            .filter_map(|kind| {
-                let secret = observed.objects.get(&kind)?;
-                Some((kind, ObjectVersion::from_object(secret)))
-            })
+            .filter_map(|kind| Some((kind, observed.objects.version(kind)?)))
             .collect(),
     });
     (change, lagging)
@@ -288,10 +279,10 @@ fn member_hosts(
     observed: &Observed,
     ensemble: &Ensemble,
 ) -> BTreeSet<String> {
-    let stored = stored_membership(observed);
+    let stored = observed.stored_membership();
     // Without a leader, the members' disks may have other names than the ConfigMap.
-    let reported = reported_membership(observed.reports.values().filter_map(|r| r.as_ref().ok()));
-    let known = ensemble.membership.iter().chain(&stored).chain(&reported);
+    let reported = reported_membership(observed.reports.values().flatten());
+    let known = ensemble.membership.iter().chain(stored).chain(&reported);
     let known = known.flat_map(|Membership { hosts, .. }| hosts.values().cloned());
     let own = cluster.members.iter().map(|member| cluster.host(member));
     known.chain(own).filter_map(|host| Some(format!("*.{}", host.split_once('.')?.1))).collect()
@@ -317,14 +308,8 @@ pub(super) fn client_hosts(
     ]);
     let addresses = client_addresses.values().filter_map(|address| address.rsplit_once(':'));
     let addresses = addresses.map(|(host, _)| host.trim_matches(['[', ']']));
-    let service = observed.objects.get(&Kind::ClientService);
-    let (spec, status) = service
-        .map_or((&Value::Null, &Value::Null), |service| (&service["spec"], &service["status"]));
-    let balancers = status["loadBalancer"]["ingress"].as_array().into_iter().flatten();
-    let assigned = balancers
-        .flat_map(|ingress| [&ingress["hostname"], &ingress["ip"]])
-        .chain(spec["clusterIPs"].as_array().into_iter().flatten())
-        .filter_map(Value::as_str);
+    let service = observed.objects.services.get(&Kind::ClientService);
+    let assigned = service.into_iter().flat_map(|service| &service.hosts).map(String::as_str);
     let nodes = observed
         .pods
         .values()
@@ -346,20 +331,20 @@ fn host_in_certificate(host: &str) -> Option<String> {
 
 /// The certificates by which clients trust the members, in PEM.
 pub(super) fn client_authorities(observed: &Observed) -> String {
-    let mut files = certificate_files(None, observed.objects.get(&Kind::CertificateSecret));
-    let provided = files.members.remove(PROVIDED_AUTHORITY_FILE);
+    let files = &observed.objects.certificates;
+    let provided = files.members.get(PROVIDED_AUTHORITY_FILE).cloned();
     provided.unwrap_or_else(|| files.trusted(CertificateUse::Clients).concat())
 }
 
 /// Whether a member still uses an older certificate than the newest one. Host names must not change
 /// meanwhile, because the others could refuse it.
 pub(super) fn has_old_certificate(observed: &Observed) -> bool {
-    let files = certificate_files(None, observed.objects.get(&Kind::CertificateSecret));
+    let files = &observed.objects.certificates;
     let newest = files.certificate(CertificateUse::Members).and_then(CertificateFacts::of);
     let Some(newest) = newest else {
         return false;
     };
-    let reports = observed.reports.values().filter_map(|report| report.as_ref().ok());
+    let reports = observed.reports.values().flatten();
     reports
         .filter_map(|report| report.certificates.members.as_ref())
         .any(|report| report.fingerprint != newest.fingerprint)
@@ -377,9 +362,9 @@ pub(super) fn peer_tls(
     if observed.cluster_id.is_none() {
         return wanted;
     }
-    let now = stored_peer_tls(observed).unwrap_or(wanted);
+    let now = observed.objects.config.peer_tls.unwrap_or(wanted);
     let reported = |member: &ClusterMember| {
-        let report = { observed.reports.get(&member.id) }?.as_ref().ok()?;
+        let report = observed.report(member.id)?;
         let serves = ensemble.serving.contains(&member.id);
         serves.then_some(report.peer_tls)
     };
@@ -391,21 +376,4 @@ pub(super) fn peer_tls(
     }
     let is_complete = roster.members.iter().all(|member| reported(member) == Some(now));
     if is_complete { now.next(wanted) } else { now }
-}
-
-/// How members that start now connect to each other, according to the ConfigMap.
-pub(super) fn stored_peer_tls(observed: &Observed) -> Option<PeerTls> {
-    peer_tls_in(observed.objects.get(&Kind::ConfigMap)?)
-}
-
-/// How members that start with this ConfigMap connect to each other.
-pub fn peer_tls_in(config_map: &Value) -> Option<PeerTls> {
-    let zoo_cfg = config_map["data"][ZOO_CFG_FILE].as_str()?;
-    let has = |wanted: &str| zoo_cfg.lines().any(|line| line == wanted);
-    Some(match (has("portUnification=true"), has("sslQuorum=true")) {
-        (false, false) => PeerTls::Off,
-        (true, false) => PeerTls::Accepted,
-        (true, true) => PeerTls::Used,
-        (false, true) => PeerTls::Required,
-    })
 }

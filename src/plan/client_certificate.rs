@@ -9,7 +9,7 @@ use super::ownership::ForeignOwner;
 use crate::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, PROVIDED_AUTHORITY_FILE,
 };
-use crate::objects::{DesiredObject, Kind, ObjectVersion, certificate};
+use crate::objects::{DesiredObject, Kind, certificate};
 use crate::spec::{ClientCertificateSource, ValidCluster};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use rustls::crypto::ring;
@@ -17,7 +17,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys};
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -132,38 +131,18 @@ fn issued<'a>(
             "the {occupied} {name} was not created for this cluster: delete or rename it"
         ));
     }
-    let Some(certificate) = observed.objects.get(&Kind::Certificate) else {
+    let Some(certificate) = &observed.objects.certificate_request else {
         return Err(UnavailableCertificate::Pending);
     };
-    let condition = |wanted: &str| {
-        let mut all = certificate["status"]["conditions"].as_array().into_iter().flatten();
-        all.find(|condition| condition["type"] == wanted)
-    };
-    let ready = condition("Ready");
-    let is_current = |condition: &&Value| {
-        condition["observedGeneration"] == certificate["metadata"]["generation"]
-    };
-    if ready.filter(is_current).is_some_and(|ready| ready["status"] == "True")
+    if certificate.is_ready
         && let Some(secret) = &observed.secrets.client_certificate
     {
         return Ok(secret);
     }
-    let managers = certificate["metadata"]["managedFields"].as_array();
-    let changes = managers
-        .into_iter()
-        .flatten()
-        .filter(|manager| manager["subresource"].is_null())
-        .map(|manager| &manager["time"]);
-    let times = changes
-        .chain([&certificate["metadata"]["creationTimestamp"]])
-        .chain(ready.map(|ready| &ready["lastTransitionTime"]));
-    let since = times.filter_map(|time| time.as_str()?.parse::<Timestamp>().ok()).max();
-    if since.is_none_or(|since| observed.now.duration_since(since) < ISSUE_TIMEOUT) {
+    if certificate.changed.is_none_or(|since| observed.now.duration_since(since) < ISSUE_TIMEOUT) {
         return Err(UnavailableCertificate::Pending);
     }
-    let failure = condition("Issuing").filter(|issuing| issuing["status"] == "False");
-    let message = failure.or(ready).and_then(|condition| condition["message"].as_str());
-    let message = message.unwrap_or("it does not answer");
+    let message = certificate.message.as_deref().unwrap_or("it does not answer");
     problem(format!(
         "cert-manager has not issued the Certificate {name} ({}). `kubectl describe certificate {name}` \
          and `kubectl describe {issuer}` show why",
@@ -195,7 +174,7 @@ pub(super) fn request(
         && (desired.body.is_none() || foreign_object(observed, &desired.name).is_none());
     let mut differing = drift::differing(vec![desired], observed);
     let mut request = differing.pop().filter(|_| is_possible)?;
-    request.existing = observed.objects.get(&Kind::Certificate).map(ObjectVersion::from_object);
+    request.existing = observed.objects.version(Kind::Certificate);
     Some(request)
 }
 

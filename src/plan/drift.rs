@@ -2,20 +2,22 @@
 
 use super::Observed;
 use crate::crd::names::{ANNOTATION_APPLIED_HASH, CREATION_MANAGER, OPERATOR};
-use crate::objects::DesiredObject;
+use crate::objects::{DesiredObject, to_json};
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 /// The objects to create, update or delete, in order.
 pub(super) fn differing(desired: Vec<DesiredObject>, observed: &Observed) -> Vec<DesiredObject> {
     desired
         .into_iter()
-        .filter(|want| match (&want.body, observed.objects.get(&want.kind)) {
+        .filter(|want| match (&want.body, observed.objects.live.get(&want.kind)) {
             (Some(_), None) | (None, Some(_)) => true,
             (None, None) => false,
             (Some(body), Some(live)) if observed.accepted_drift.contains(&want.kind) => {
-                !was_applied(body, live)
+                !was_applied(body, &live.json)
             }
-            (Some(body), Some(live)) => differs(body, live),
+            (Some(body), Some(live)) => differs(body, &live.json),
         })
         .collect()
 }
@@ -28,10 +30,10 @@ fn differs(body: &Value, live: &Value) -> bool {
 
 /// As [`differs`], but accepts changed labels. A mutating webhook would repeat such a change forever,
 /// and the operator finds users' Secrets by their names.
-pub(super) fn user_secret_differs(body: &Value, live: &Value) -> bool {
+pub(super) fn user_secret_differs(body: &Value, live: &Secret) -> bool {
     let mut body = body.clone();
     body["metadata"]["labels"] = json!({});
-    differs(&body, live)
+    differs(&body, &to_json(live))
 }
 
 /// Whether `live` differs from `body`, although `body` is what the operator wrote last.
@@ -57,14 +59,14 @@ pub(crate) fn are_equal_in(body: &Value, one: &Value, other: &Value) -> bool {
 /// Whether the operator still manages every field that it manages in `applied`, the result of a dry
 /// run. An edit takes a field from its manager, but a mutating webhook's change does not. So this
 /// recognises such a change while its webhook is down.
-pub(crate) fn manages_all_fields(live: &Value, applied: &Value) -> bool {
-    fn fields<'a>(object: &'a Value, manager: &str) -> impl Iterator<Item = &'a Value> {
-        let entries = object["metadata"]["managedFields"].as_array();
-        entries
-            .into_iter()
+pub(crate) fn manages_all_fields(live: &ObjectMeta, applied: &ObjectMeta) -> bool {
+    fn fields<'a>(object: &'a ObjectMeta, manager: &str) -> impl Iterator<Item = &'a Value> {
+        object
+            .managed_fields
+            .iter()
             .flatten()
-            .filter(move |entry| entry["manager"] == manager)
-            .filter_map(|entry| entry.get("fieldsV1"))
+            .filter(move |entry| entry.manager.as_deref() == Some(manager))
+            .filter_map(|entry| Some(&entry.fields_v1.as_ref()?.0))
             .filter(|fields| fields.get("f:spec").is_some())
     }
     fn contains(all: &Value, some: &Value) -> bool {
@@ -206,7 +208,7 @@ mod tests {
     fn a_field_that_somebody_edited_is_no_longer_managed() {
         let object = |manager: &str, spec: &Value| {
             let entry = json!({"manager": manager, "fieldsV1": {"f:spec": spec}});
-            json!({"metadata": {"managedFields": [entry]}})
+            serde_json::from_value::<ObjectMeta>(json!({"managedFields": [entry]})).unwrap()
         };
         let all = json!({"f:replicas": {}, "f:updateStrategy": {"f:type": {}}});
         let edited = json!({"f:replicas": {}, "f:updateStrategy": {}});
@@ -215,6 +217,6 @@ mod tests {
         assert!(manages_all_fields(&object(CREATION_MANAGER, &all), &applied));
         assert!(!manages_all_fields(&object(OPERATOR, &edited), &applied));
         assert!(!manages_all_fields(&object("kubectl", &all), &applied));
-        assert!(!manages_all_fields(&applied, &json!({})));
+        assert!(!manages_all_fields(&applied, &ObjectMeta::default()));
     }
 }

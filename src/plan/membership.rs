@@ -7,7 +7,6 @@ use super::addresses::reported_membership;
 use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, rebootstrap};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
-use crate::objects::{Kind, ZOO_CFG_FILE};
 use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,12 +55,6 @@ impl Membership {
     }
 }
 
-/// The server list in the ConfigMap. A member whose disk has no configuration starts with it.
-pub fn stored_membership(observed: &Observed) -> Option<Membership> {
-    let config_map = observed.objects.get(&Kind::ConfigMap)?;
-    Membership::parse(config_map["data"][ZOO_CFG_FILE].as_str()?)
-}
-
 /// The members that form the ensemble. A restored ensemble begins with one, so that the archive is
 /// read once and no empty disk can outvote its data.
 pub(super) fn initial_roles(
@@ -90,14 +83,10 @@ impl Roster {
         ensemble: &Ensemble,
         starting: Option<&ClusterMember>,
     ) -> Self {
-        let living_pods = observed
-            .objects
-            .get(&Kind::StatefulSet)
-            .and_then(|set| set["spec"]["replicas"].as_u64())
-            .and_then(|count| u8::try_from(count).ok());
+        let pod_count = observed.objects.stateful_set.as_ref().and_then(|set| set.replicas);
         let Some(committed) = &ensemble.membership else {
             return match rebootstrap(cluster, observed, ensemble) {
-                None => Self::from_config_map(cluster, observed, living_pods),
+                None => Self::from_config_map(cluster, observed, pod_count),
                 Some(Rebootstrap::Stopping) => {
                     Self { members: Vec::new(), ..Self::from_config_map(cluster, observed, None) }
                 }
@@ -108,24 +97,22 @@ impl Roster {
         };
         // A joining member is written to the server list before it gets its pod. Without the list,
         // an operator that restarts between these two writes would remove the member again.
-        let listed = stored_membership(observed).unwrap_or_default().roles;
+        let listed = observed.stored_membership();
         let mut roles = committed.roles.clone();
         for member in &cluster.members {
-            let has_pod = living_pods.is_some_and(|pods| member.ordinal < pods);
-            if has_pod || listed.contains_key(&member.id) || starting == Some(member) {
+            let has_pod = pod_count.is_some_and(|pods| member.ordinal < pods);
+            let is_listed = listed.is_some_and(|listed| listed.roles.contains_key(&member.id));
+            if has_pod || is_listed || starting == Some(member) {
                 roles.entry(member.id).or_insert(member.role);
             }
         }
         Self::from_roles(cluster, &roles, 0)
     }
 
-    fn from_config_map(
-        cluster: &ValidCluster,
-        observed: &Observed,
-        living_pods: Option<u8>,
-    ) -> Self {
-        let mut written = stored_membership(observed)
-            .map_or_else(|| initial_roles(cluster, observed), |written| written.roles);
+    fn from_config_map(cluster: &ValidCluster, observed: &Observed, pod_count: Option<u8>) -> Self {
+        let mut written = observed
+            .stored_membership()
+            .map_or_else(|| initial_roles(cluster, observed), |written| written.roles.clone());
         // The volumes of an earlier cluster need a quorum of its members, whatever the spec says. So
         // do volumes that are newer than a restored ConfigMap.
         let reported = reported_membership(observed.reports.values().flatten()).unwrap_or_default();
@@ -138,7 +125,7 @@ impl Roster {
                 written.entry(id).or_insert(role);
             }
         }
-        Self::from_roles(cluster, &written, living_pods.unwrap_or(0))
+        Self::from_roles(cluster, &written, pod_count.unwrap_or(0))
     }
 
     /// A StatefulSet's ordinals have no gaps, so every member below the highest one has a pod, too.

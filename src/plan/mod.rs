@@ -14,6 +14,7 @@ pub(crate) mod drift;
 pub mod membership;
 mod network;
 pub mod observed;
+pub mod own_objects;
 pub mod ownership;
 pub mod quorum;
 pub mod recovery;
@@ -44,8 +45,7 @@ pub use users::CredentialChange;
 use crate::certificates::MEMBER_NAME;
 use crate::crd::spec::{Retention, ServiceType};
 use crate::objects::{
-    BuildContext, DesiredObject, Kind, ObjectVersion, RenderedConfig, desired_objects,
-    expand_placeholders, template_hashes,
+    BuildContext, DesiredObject, Kind, RenderedConfig, desired_objects, expand_placeholders,
 };
 use crate::spec::{ClusterMember, PeerTls, ValidCluster};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
@@ -259,7 +259,7 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
     if !claims.is_empty() {
         return Action::ChangeClaims(claims);
     }
-    if !rollout::stateful_set_is_observed(observed) {
+    if !observed.is_stateful_set_observed() {
         // Until then a deleted pod would be created from the old template.
         return Action::Wait(Waiting::StatefulSetNotObserved);
     }
@@ -365,9 +365,8 @@ fn is_update_complete(observed: &Observed, plan: &Plan) -> bool {
 
 /// Whether every pod was created from the newest template.
 pub(crate) fn runs_newest_template(observed: &Observed, plan: &Plan) -> bool {
-    let has_newest = observed.objects.get(&Kind::StatefulSet).is_some_and(|set| {
-        template_hashes(set).template == plan.rendered.template_hash()
-            && rollout::stateful_set_is_observed(observed)
+    let has_newest = observed.objects.stateful_set.as_ref().is_some_and(|set| {
+        set.template_hash.as_deref() == plan.rendered.template_hash() && set.is_observed
     });
     has_newest && plan.stale.is_empty()
 }
@@ -388,14 +387,14 @@ fn objects_to_write(
     let has = |differing: &[DesiredObject], kind| differing.iter().position(|d| d.kind == kind);
     // A StatefulSet that does not exist has no resourceVersion to check. So the ConfigMap is
     // written first: that write fails if another operator has changed it.
-    if !observed.objects.contains_key(&Kind::StatefulSet)
+    if !observed.objects.contains(Kind::StatefulSet)
         && has(&differing, Kind::ConfigMap).is_none()
         && let Some(index) = has(&differing, Kind::StatefulSet)
     {
         differing.splice(index..index, config_map);
     }
     for desired in &mut differing {
-        desired.existing = observed.objects.get(&desired.kind).map(ObjectVersion::from_object);
+        desired.existing = observed.objects.version(desired.kind);
     }
     // Before the members' Secret, which names the former users.
     let mut all = users::secrets_to_write(cluster, observed, &context);
@@ -421,7 +420,11 @@ fn build_context<'a>(
         recovery: plan.recovery.as_ref().map(Recovery::text),
         pod_count: roster.pods(),
         server_list: &roster.server_list,
-        current_stateful_set: observed.objects.get(&Kind::StatefulSet),
+        current_claim_templates: observed
+            .objects
+            .stateful_set
+            .as_ref()
+            .map_or(&[], |set| &set.claim_templates),
         password: observed.secrets.superuser.known(),
         users: observed
             .secrets
@@ -429,12 +432,13 @@ fn build_context<'a>(
             .iter()
             .filter_map(|(name, password)| Some((name.as_str(), password.known()?)))
             .collect(),
-        current_auth_secret: observed.objects.get(&Kind::AuthSecret),
+        current_auth_secret: observed.objects.auth_secret.as_ref(),
         client_authorities: certificates::client_authorities(observed),
         client_addresses: plan.client_addresses.clone(),
         network_access: network::access(cluster, observed, plan),
         current_member_services: observed
             .objects
+            .services
             .keys()
             .filter_map(|kind| match kind {
                 Kind::MemberService(ordinal) => Some(*ordinal),
@@ -461,24 +465,20 @@ fn client_addresses(
         return BTreeMap::new();
     };
     let address = |member: &ClusterMember| {
-        let service = observed.objects.get(&Kind::MemberService(member.ordinal))?;
-        let port = &service["spec"]["ports"][0];
-        let given = &service["status"]["loadBalancer"]["ingress"][0];
+        let service = observed.objects.services.get(&Kind::MemberService(member.ordinal))?;
         let (own_host, port) = match options.type_.unwrap_or_default() {
-            ServiceType::ClusterIP => (service["spec"]["clusterIP"].as_str(), None),
+            ServiceType::ClusterIP => (service.cluster_ip.as_ref(), None),
             ServiceType::NodePort => (
-                observed.pods.get(&member.pod).and_then(|pod| pod.node_ip.as_deref()),
-                port["nodePort"].as_i64(),
+                observed.pods.get(&member.pod).and_then(|pod| pod.node_ip.as_ref()),
+                service.node_port,
             ),
-            ServiceType::LoadBalancer => {
-                (given["hostname"].as_str().or(given["ip"].as_str()), None)
-            }
+            ServiceType::LoadBalancer => (service.load_balancer.as_ref(), None),
         };
         let host = match &options.host {
             Some(host) => expand_placeholders(host, member),
             None => own_host?.to_owned(),
         };
-        let port = port.unwrap_or(i64::from(cluster.client_port()));
+        let port = port.unwrap_or(cluster.client_port());
         let address = match host.parse::<Ipv6Addr>() {
             Ok(host) => format!("[{host}]:{port}"),
             Err(_) => format!("{host}:{port}"),

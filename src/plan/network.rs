@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 pub(super) fn access(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> NetworkAccess {
     let requires_certificates = plan.rendered.requires_certificates();
     // Members that still run with an older configuration need a policy that exists.
-    let is_changing = observed.objects.contains_key(&Kind::NetworkPolicy)
-        && !runs_newest_template(observed, plan);
+    let is_changing =
+        observed.objects.contains(Kind::NetworkPolicy) && !runs_newest_template(observed, plan);
     NetworkAccess {
         is_isolated: cluster.members.iter().any(|member| is_isolated(observed, plan, member)),
         needs_protection: !requires_certificates || is_changing,

@@ -2,22 +2,22 @@
 //!
 //! The module `observe` reads it from the API server and the members; tests construct it.
 
+use super::membership::Membership;
+use super::own_objects::OwnObjects;
 use super::ownership::ForeignOwner;
 use super::reports::{ArchiveReport, DiskReport};
 use crate::crd::ZooKeeperClusterStatus;
 use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
 use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, Password, claim_name};
-use crate::spec::{ClusterMember, PeerTls, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, PeerTls, Role, ServerId, ValidCluster};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::core::Selector;
 use serde::Deserialize;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-
-pub use crate::spec::Role;
 
 /// The observed state of one cluster.
 #[derive(Clone, Debug)]
@@ -31,8 +31,8 @@ pub struct Observed {
     pub status: Option<ZooKeeperClusterStatus>,
     /// Whether the operator's limit of concurrent updates lets this cluster begin its update.
     pub may_update: bool,
-    /// The cluster's own objects that exist, as JSON.
-    pub objects: BTreeMap<Kind, Value>,
+    /// The cluster's own objects that exist.
+    pub objects: OwnObjects,
     /// Objects that differ from what the operator wrote, and that the same write would not change.
     pub accepted_drift: BTreeSet<Kind>,
     /// Objects that have the name of one of the cluster's objects and belong to somebody else.
@@ -81,26 +81,19 @@ impl Observed {
         self.claim_kept_by(&member.pod).filter(|_| !is_empty)
     }
 
-    /// An observation of a cluster that has no objects.
-    pub fn nothing() -> Self {
-        Self {
-            now: Timestamp::UNIX_EPOCH,
-            cluster_id: None,
-            status: None,
-            may_update: false,
-            accepted_drift: BTreeSet::new(),
-            objects: BTreeMap::new(),
-            foreign: BTreeMap::new(),
-            isolated_pods: Vec::new(),
-            pods: BTreeMap::new(),
-            claims: BTreeMap::new(),
-            foreign_claims: BTreeMap::new(),
-            reports: BTreeMap::new(),
-            resolved: BTreeSet::new(),
-            secrets: Secrets::default(),
-            cert_manager: CertManager::default(),
-            unreadable_namespaces: Vec::new(),
-        }
+    /// A member's report, if it has answered.
+    pub fn report(&self, id: ServerId) -> Option<&MemberReport> {
+        self.reports.get(&id)?.as_ref().ok()
+    }
+
+    /// The server list in the ConfigMap. A member whose disk has no configuration starts with it.
+    pub fn stored_membership(&self) -> Option<&Membership> {
+        self.objects.config.membership.as_ref()
+    }
+
+    /// Whether the StatefulSet controller has processed the newest StatefulSet.
+    pub fn is_stateful_set_observed(&self) -> bool {
+        self.objects.stateful_set.as_ref().is_some_and(|set| set.is_observed)
     }
 
     /// The release of the operator that the members are being updated to.
@@ -111,7 +104,7 @@ impl Observed {
 
     /// A member's report about its archiver.
     pub fn archive(&self, id: ServerId) -> Option<&ArchiveReport> {
-        self.reports.get(&id)?.as_ref().ok()?.archive.as_ref()
+        self.report(id)?.archive.as_ref()
     }
 
     /// Whether a pod has the spec's destination. After a change, it keeps the old one until it restarts.
@@ -121,7 +114,7 @@ impl Observed {
 
     /// A member's report about its disk.
     pub fn disk(&self, id: ServerId) -> Option<&DiskReport> {
-        self.reports.get(&id)?.as_ref().ok()?.disk.as_ref()
+        self.report(id)?.disk.as_ref()
     }
 
     /// The archive in the resource's last status.
@@ -148,14 +141,14 @@ pub enum CertManager {
 }
 
 /// The passwords and the certificate that were read from Secrets.
-#[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Secrets {
     /// The superuser's.
     pub superuser: SuperuserPassword,
     /// The password of each user in the spec, by user name.
     pub users: BTreeMap<String, UserPassword>,
-    /// The Secrets that the operator created for users, as JSON, by name.
-    pub generated: BTreeMap<String, Value>,
+    /// The Secrets that the operator created for users, by name.
+    pub generated: BTreeMap<String, Secret>,
     /// The certificate for connections of clients, if the spec names an issuer or a Secret. None if
     /// that Secret does not exist.
     pub client_certificate: Option<TlsSecret>,

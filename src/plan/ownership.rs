@@ -25,7 +25,7 @@ pub enum ForeignOwner {
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct ForeignObject {
     /// Its kind, such as Service.
-    pub kind: &'static str,
+    pub kind: String,
     /// Its name.
     pub name: String,
     /// Its owner.
@@ -101,19 +101,19 @@ pub fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<ForeignObject
     };
     let objects = observed.foreign.iter().filter(|(kind, holder)| is_needed(**kind, holder)).map(
         |(kind, holder)| ForeignObject {
-            kind: kind.resource().1,
+            kind: kind.resource().kind,
             name: kind.name(&cluster.name),
             owner: holder.clone(),
         },
     );
     let claims = observed.foreign_claims.iter().map(|(name, holder)| ForeignObject {
-        kind: CLAIM_KIND,
+        kind: CLAIM_KIND.to_owned(),
         name: name.clone(),
         owner: holder.clone(),
     });
     let password = (observed.secrets.superuser == SuperuserPassword::OfDeletedCluster).then(|| {
         ForeignObject {
-            kind: Kind::SuperuserSecret.resource().1,
+            kind: Kind::SuperuserSecret.resource().kind,
             name: Kind::SuperuserSecret.name(&cluster.name),
             owner: ForeignOwner::DeletedCluster,
         }

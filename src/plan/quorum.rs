@@ -1,6 +1,6 @@
 //! Derives the state of the quorum from the reports of the leader and of each member.
 
-use super::membership::{Membership, stored_membership};
+use super::membership::Membership;
 use super::observed::{MemberReport, MemberState, Observed, ReportError};
 use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
@@ -34,7 +34,7 @@ impl Ensemble {
     /// The ensemble as its members report it.
     pub fn from_reports(cluster: &ValidCluster, observed: &Observed) -> Self {
         let expected = || {
-            stored_membership(observed).map_or_else(
+            observed.stored_membership().map_or_else(
                 || {
                     let voters = cluster.members.iter().take(usize::from(cluster.voter_count));
                     voters.map(|member| member.id).collect()
@@ -142,7 +142,7 @@ fn is_terminating(observed: &Observed, id: ServerId) -> bool {
 /// Whether a voter serves as the follower of a leader whose pod is terminating. A follower serves
 /// only while its leader has a quorum.
 fn has_terminating_leader(observed: &Observed, voters: &BTreeSet<ServerId>) -> bool {
-    let reports = voters.iter().filter_map(|id| observed.reports.get(id)?.as_ref().ok());
+    let reports = voters.iter().filter_map(|id| observed.report(*id));
     reports
         .filter(|report| report.serving && report.state == MemberState::Following)
         .filter_map(|report| report.leader_id)

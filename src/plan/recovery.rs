@@ -5,7 +5,6 @@ use super::bootstrap::may_bootstrap;
 use super::observed::{MemberReport, MemberState, Observed};
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
-use crate::objects::{BOOTSTRAP_FILE, Kind, RECOVERY_FILE};
 use crate::spec::{ClusterMember, ServerId, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::Timestamp;
 
@@ -42,7 +41,7 @@ fn looking<'a>(
     ensemble: &'a Ensemble,
 ) -> impl Iterator<Item = (ServerId, &'a MemberReport)> {
     ensemble.voters.iter().filter_map(|id| {
-        let report = observed.reports.get(id)?.as_ref().ok()?;
+        let report = observed.report(*id)?;
         (report.state == MemberState::Looking).then_some((*id, report))
     })
 }
@@ -74,7 +73,7 @@ pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) ->
         .iter()
         .filter(|id| !looking(observed, ensemble).any(|(other, _)| other == **id));
     let is_starting = |id: &ServerId| {
-        let report = observed.reports.get(id).and_then(|report| report.as_ref().ok());
+        let report = observed.report(*id);
         report.is_some_and(|report| report.state == MemberState::Starting)
     };
     let missing = ensemble.majority().saturating_sub(survivors.len());
@@ -129,18 +128,17 @@ impl Recovery {
     pub fn text(&self) -> String {
         format!("{}\n{}\n", self.consent, self.since)
     }
-}
 
-/// The last recovery in the ConfigMap, running or complete.
-fn stored_recovery(observed: &Observed) -> Option<Recovery> {
-    let data = &observed.objects.get(&Kind::ConfigMap)?["data"];
-    let (consent, since) = data[RECOVERY_FILE].as_str()?.trim_end().split_once('\n')?;
-    let voting = data[BOOTSTRAP_FILE].as_str().unwrap_or_default().trim();
-    Some(Recovery {
-        consent: consent.to_owned(),
-        since: since.parse().ok()?,
-        voting: voting.split(',').filter_map(|id| id.parse().ok().map(ServerId)).collect(),
-    })
+    /// Reads that text, and the ConfigMap's list of the members that may vote with empty disks.
+    pub fn parse(text: &str, empty_disk_voters: &str) -> Option<Self> {
+        let (consent, since) = text.trim_end().split_once('\n')?;
+        let ids = empty_disk_voters.trim().split(',');
+        Some(Self {
+            consent: consent.to_owned(),
+            since: since.parse().ok()?,
+            voting: ids.filter_map(|id| id.parse().ok().map(ServerId)).collect(),
+        })
+    }
 }
 
 /// The recovery to store in the ConfigMap, whether it begins, continues or is complete.
@@ -153,7 +151,7 @@ pub fn recovery(
     ensemble: &Ensemble,
     loss: Option<&Loss>,
 ) -> Option<Recovery> {
-    let last = stored_recovery(observed);
+    let last = observed.objects.config.recovery.clone();
     if let Some(last) = last.as_ref().filter(|last| !last.voting.is_empty()) {
         // The disks that may vote are chosen once: a second choice could let too many vote. The
         // recovery ends with a quorum. The next loss has another time and needs another consent.

@@ -5,13 +5,11 @@
 
 use super::membership::Roster;
 use super::observed::{ContainerView, Observed, PodView};
+use super::own_objects::Announcement;
 use super::quorum::Ensemble;
 use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE, Predicate};
 use super::stale::RestartReason;
-use crate::crd::names::ANNOTATION_RESTARTING;
-use crate::objects::Kind;
 use crate::spec::ClusterMember;
-use k8s_openapi::jiff::Timestamp;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.
 const UNSCHEDULABLE: &str = "Unschedulable";
@@ -68,12 +66,7 @@ pub(super) fn check(
     situation: RestartContext<'_>,
     candidate: Candidate<'_>,
 ) -> Result<RestartPermit, Vec<FailedPredicate>> {
-    let Some(stateful_set_version) = situation
-        .observed
-        .objects
-        .get(&Kind::StatefulSet)
-        .and_then(|set| set["metadata"]["resourceVersion"].as_str())
-    else {
+    let Some(set) = &situation.observed.objects.stateful_set else {
         return Err(Vec::new());
     };
     situation.check_volume_is_settled(candidate.member).map_err(|refusal| vec![refusal])?;
@@ -92,7 +85,7 @@ pub(super) fn check(
             pod: candidate.member.pod.clone(),
             uid: candidate.pod.uid.clone(),
             resource_version: candidate.pod.resource_version.clone(),
-            stateful_set_version: stateful_set_version.to_owned(),
+            stateful_set_version: set.resource_version.clone(),
         },
         because,
     })
@@ -111,8 +104,7 @@ impl RestartContext<'_> {
 
     /// Whether the server serves by its own report, by the leader's or by its readiness probe.
     fn may_serve(self, candidate: Candidate<'_>) -> bool {
-        let own_report =
-            self.observed.reports.get(&candidate.member.id).and_then(|report| report.as_ref().ok());
+        let own_report = self.observed.report(candidate.member.id);
         self.ensemble.serving.contains(&candidate.member.id)
             || own_report.is_some_and(|report| report.serving)
             || candidate.pod.container == ContainerView::Running { ready: true }
@@ -138,13 +130,14 @@ impl RestartContext<'_> {
     /// the deletion or deletes the same pod, which can be deleted only once.
     fn check_no_restart_under_way(self, candidate: Candidate<'_>) -> Result<(), FailedPredicate> {
         let observed = self.observed;
-        let Some((uid, at)) = last_restart(observed).filter(|(uid, _)| *uid != candidate.pod.uid)
+        let last = observed.objects.stateful_set.as_ref().and_then(|set| set.last_restart.as_ref());
+        let Some(Announcement { pod_uid, at }) = last.filter(|it| it.pod_uid != candidate.pod.uid)
         else {
             return Ok(());
         };
         let mut pods = observed.pods.iter();
-        match pods.find(|(_, pod)| pod.uid == uid && !pod.terminating) {
-            Some((name, _)) if observed.now.duration_since(at) < ANNOUNCEMENT_TTL => {
+        match pods.find(|(_, pod)| pod.uid == *pod_uid && !pod.terminating) {
+            Some((name, _)) if observed.now.duration_since(*at) < ANNOUNCEMENT_TTL => {
                 Err(FailedPredicate {
                     predicate: Predicate::NoRestartUnderWay,
                     message: format!(
@@ -329,12 +322,4 @@ pub(super) fn no_quorum_without(ensemble: &Ensemble, member: &ClusterMember) -> 
             ensemble.majority()
         ),
     }
-}
-
-/// The last restart that an operator announced: the pod's UID, and when.
-fn last_restart(observed: &Observed) -> Option<(&str, Timestamp)> {
-    let set = observed.objects.get(&Kind::StatefulSet)?;
-    let annotation = &set["metadata"]["annotations"][ANNOTATION_RESTARTING];
-    let (uid, at) = annotation.as_str()?.split_once(' ')?;
-    Some((uid, at.parse().ok()?))
 }

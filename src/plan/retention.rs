@@ -9,7 +9,7 @@ use super::membership::Roster;
 use super::observed::{ClaimView, Observed};
 use super::quorum::Ensemble;
 use crate::crd::spec::Retention;
-use crate::objects::{Kind, member_of_claim};
+use crate::objects::member_of_claim;
 use crate::spec::{ClusterMember, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
@@ -89,10 +89,10 @@ fn was_removed(
     ensemble: &Ensemble,
     member: &ClusterMember,
 ) -> bool {
-    let set = observed.objects.get(&Kind::StatefulSet);
-    let pods = set.and_then(|set| set["spec"]["replicas"].as_u64());
+    let set = observed.objects.stateful_set.as_ref();
+    let pods = set.and_then(|set| set.replicas);
     usize::from(member.ordinal) >= cluster.members.len()
-        && pods.is_some_and(|pods| pods <= u64::from(member.ordinal))
+        && pods.is_some_and(|pods| pods <= member.ordinal)
         && !observed.pods.contains_key(&member.pod)
         && ensemble.membership.as_ref().is_some_and(|m| !m.roles.contains_key(&member.id))
 }

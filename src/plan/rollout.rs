@@ -3,14 +3,11 @@
 //! Pods that cannot run come first, then those that run without serving, then members that serve,
 //! the leader last. `restart_permit` checks whether the chosen pod may be deleted.
 
-use super::certificates::stored_peer_tls;
 use super::membership::Roster;
 use super::observed::Observed;
 use super::quorum::Ensemble;
 use super::restart_permit::{self, Candidate, RestartContext, RestartPermit};
 use super::stale::RestartReason;
-use crate::crd::names::ANNOTATION_HAND_OVER;
-use crate::objects::Kind;
 use crate::reasons::named_enum;
 use crate::spec::{ClusterMember, PeerTls, ServerId};
 use k8s_openapi::jiff::SignedDuration;
@@ -94,14 +91,6 @@ pub struct FailedPredicate {
     pub message: String,
 }
 
-/// Whether the StatefulSet controller has processed the newest StatefulSet.
-pub fn stateful_set_is_observed(observed: &Observed) -> bool {
-    observed.objects.get(&Kind::StatefulSet).is_some_and(|set| {
-        let generation = set["metadata"]["generation"].as_i64();
-        generation.is_some() && set["status"]["observedGeneration"].as_i64() >= generation
-    })
-}
-
 /// The next step of the rollout, among the members that `may_restart` accepts. Failed predicates
 /// are added to `refusals`.
 pub fn next(
@@ -177,18 +166,17 @@ pub fn required_hand_over(
     let pod = observed.pods.get(&leader.pod)?;
     // A hand-over needs another synced voter, and the request needs the operator's certificate. A
     // leader without TLS hands over when it stops.
-    let reported = observed.reports.get(&leader.id)?.as_ref().ok()?.peer_tls;
-    let has_tls = Some(reported).min(stored_peer_tls(observed)) > Some(PeerTls::Off);
+    let reported = observed.report(leader.id)?.peer_tls;
+    let has_tls = Some(reported).min(observed.objects.config.peer_tls) > Some(PeerTls::Off);
     if ensemble.synced_voters.len() < 2 || !has_tls {
         return None;
     }
-    let set = observed.objects.get(&Kind::StatefulSet)?;
-    let asked = set["metadata"]["annotations"][ANNOTATION_HAND_OVER]
-        .as_str()
-        .and_then(|text| text.split_once(' '))
-        .filter(|(uid, _)| *uid == pod.uid)
-        .and_then(|(_, at)| at.parse::<k8s_openapi::jiff::Timestamp>().ok())
-        .map(|at| observed.now.duration_since(at))
+    let set = observed.objects.stateful_set.as_ref()?;
+    let asked = set
+        .last_hand_over
+        .as_ref()
+        .filter(|asked| asked.pod_uid == pod.uid)
+        .map(|asked| observed.now.duration_since(asked.at))
         .filter(|ago| *ago < HAND_OVER_REQUEST_TTL);
     match asked {
         Some(ago) if ago < HAND_OVER_GRACE => Some(None),
@@ -197,7 +185,7 @@ pub fn required_hand_over(
             member: leader.clone(),
             uid: pod.uid.clone(),
             address: pod.ip.clone()?,
-            stateful_set_version: set["metadata"]["resourceVersion"].as_str()?.to_owned(),
+            stateful_set_version: set.resource_version.clone(),
         })),
     }
 }

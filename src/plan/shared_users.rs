@@ -2,19 +2,19 @@
 
 use super::drift::{parse_quantity, user_secret_differs};
 use super::observed::UserPassword;
+use super::own_objects::OwnObjects;
 use super::users::needs_certificate;
-use crate::certificates::CertificateFiles;
 use crate::crd::ZooKeeperUser;
 use crate::crd::names::SHARED_ROOT;
 use crate::objects::{
-    Credentials, DesiredObject, Kind, ObjectVersion, Password, RENDERED_FILE, RenderedConfig,
-    certificate_files, is_known_login, known_users, shared_user_secret, user_identity,
+    Credentials, DesiredObject, ObjectVersion, Password, is_known_login, known_users,
+    shared_user_secret, user_identity,
 };
 use crate::reasons::UserReason;
 use crate::spec::{PasswordSource, ValidCluster, ValidUser, is_object_name};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Bounds the file that the members read at each login, and the Secret that contains it. All
@@ -222,9 +222,9 @@ pub struct ObservedAccess {
     /// When they were read.
     pub now: Timestamp,
     /// The cluster's own objects.
-    pub objects: BTreeMap<Kind, Value>,
+    pub objects: OwnObjects,
     /// The Secret with the name of the user's.
-    pub secret: Option<Value>,
+    pub secret: Option<Secret>,
     /// The password in it.
     pub password: UserPassword,
     /// The hash of the zoo.cfg that each member runs with.
@@ -232,15 +232,10 @@ pub struct ObservedAccess {
 }
 
 impl ObservedAccess {
-    /// The certificates of the cluster.
-    pub fn files(&self) -> CertificateFiles {
-        certificate_files(self.objects.get(&Kind::AuthoritySecret), None)
-    }
-
     /// The credentials in the user's Secret. None if they are missing or have to be renewed.
     pub fn credentials(&self, cluster: &ValidCluster) -> Option<Credentials> {
         let secret = self.secret.as_ref();
-        (!needs_certificate(cluster, secret, &self.files(), self.now)).then_some(())?;
+        (!needs_certificate(cluster, secret, &self.objects.certificates, self.now)).then_some(())?;
         Some(Credentials {
             password: self.password.known()?.clone(),
             identity: secret.and_then(user_identity),
@@ -257,7 +252,7 @@ pub fn check_members(
     grant: &Grant<'_>,
     observed: &ObservedAccess,
 ) -> Result<(), UserProblem> {
-    let auth_secret = observed.objects.get(&Kind::AuthSecret);
+    let auth_secret = observed.objects.auth_secret.as_ref();
     let known = auth_secret.map(known_users).unwrap_or_default();
     let names = known.iter().map(String::as_str);
     if !known.contains(&grant.user.name)
@@ -284,9 +279,7 @@ pub fn check_members(
 
 /// Whether all members run with the settings by which logins work, and end when they are removed.
 fn accept_shared_users(observed: &ObservedAccess) -> bool {
-    let config_map = observed.objects.get(&Kind::ConfigMap);
-    let rendered = config_map.and_then(|map| map["data"][RENDERED_FILE].as_str());
-    let Some(rendered) = rendered.and_then(RenderedConfig::parse) else {
+    let Some(rendered) = &observed.objects.config.rendered else {
         return false;
     };
     let mut hashes = observed.config_hashes.iter();
@@ -303,7 +296,7 @@ pub fn secret_to_write(
     observed: &ObservedAccess,
     credentials: &Credentials,
 ) -> Result<Option<DesiredObject>, UserProblem> {
-    let binding = observed.objects.get(&Kind::BindingSecret).ok_or_else(|| {
+    let binding = observed.objects.binding_secret.as_ref().ok_or_else(|| {
         UserProblem::new(UserReason::WaitingForCluster, "the ensemble is being created")
     })?;
     let mut desired =
@@ -311,11 +304,10 @@ pub fn secret_to_write(
     let Some(existing) = &observed.secret else {
         return Ok(Some(desired));
     };
-    let owners = existing["metadata"]["ownerReferences"].as_array();
-    let owner = owners.into_iter().flatten().find(|owner| {
-        owner["kind"] == ZooKeeperUser::kind(&()).as_ref() && owner["name"] == resource.name_any()
-    });
-    if owner.is_some_and(|owner| owner["uid"].as_str() != resource.meta().uid.as_deref()) {
+    let mut owners = existing.owner_references().iter();
+    let owner = owners
+        .find(|owner| owner.kind == ZooKeeperUser::kind(&()) && owner.name == resource.name_any());
+    if owner.is_some_and(|owner| Some(&owner.uid) != resource.meta().uid.as_ref()) {
         return Err(UserProblem::new(
             UserReason::WaitingForCluster,
             "Kubernetes has not deleted the Secret of a former ZooKeeperUser of this name yet",
@@ -328,7 +320,7 @@ pub fn secret_to_write(
         );
         return Err(UserProblem::new(UserReason::SecretExists, message));
     }
-    desired.existing = Some(ObjectVersion::from_object(existing));
+    desired.existing = Some(ObjectVersion::of(&existing.metadata));
     let body = desired.body.as_ref();
     Ok(body.is_some_and(|body| user_secret_differs(body, existing)).then_some(desired))
 }
@@ -339,6 +331,6 @@ pub fn is_known_to_members(
     observed: &ObservedAccess,
     password: &Password,
 ) -> bool {
-    let auth_secret = observed.objects.get(&Kind::AuthSecret);
+    let auth_secret = observed.objects.auth_secret.as_ref();
     auth_secret.is_some_and(|secret| is_known_login(secret, &grant.user.name, password))
 }

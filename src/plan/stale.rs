@@ -1,12 +1,10 @@
 //! Finds the pods that need a restart, with the reasons.
 
-use super::certificates::stored_peer_tls;
-use super::membership::{Membership, Roster, stored_membership};
+use super::membership::{Membership, Roster};
 use super::observed::{MemberState, Observed, PodView};
 use super::quorum::Ensemble;
 use super::recovery::Recovery;
-use super::rollout::{IDLE_GRACE, stateful_set_is_observed};
-use crate::objects::{Kind, template_hashes};
+use super::rollout::IDLE_GRACE;
 use crate::spec::ClusterMember;
 use std::fmt;
 
@@ -47,25 +45,19 @@ pub fn stale_pods(
     ensemble: &Ensemble,
     recovery: Option<&Recovery>,
 ) -> Vec<(String, RestartReason)> {
-    let Some(set) = observed.objects.get(&Kind::StatefulSet) else {
+    let Some(set) = &observed.objects.stateful_set else {
         return Vec::new();
     };
-    let newest = template_hashes(set);
-    let update_revision =
-        set["status"]["updateRevision"].as_str().filter(|_| stateful_set_is_observed(observed));
-    let tls = stored_peer_tls(observed);
+    let tls = observed.objects.config.peer_tls;
     let why = |member: &ClusterMember, pod: &PodView| {
         // With the newest hash but another setting, it has read an outdated ConfigMap.
-        let has_old_tls = observed
-            .reports
-            .get(&member.id)
-            .and_then(|report| report.as_ref().ok())
-            .is_some_and(|report| Some(report.peer_tls) != tls);
-        if pod.config_hash.as_deref() != newest.config || has_old_tls {
+        let has_old_tls =
+            observed.report(member.id).is_some_and(|report| Some(report.peer_tls) != tls);
+        if pod.config_hash != set.config_hash || has_old_tls {
             Some(RestartReason::ConfigChanged)
-        } else if pod.template_hash.as_deref() != newest.template {
+        } else if pod.template_hash != set.template_hash {
             Some(RestartReason::TemplateChanged)
-        } else if update_revision.is_some() && pod.revision.as_deref() != update_revision {
+        } else if set.update_revision.is_some() && pod.revision != set.update_revision {
             Some(RestartReason::RevisionChanged)
         } else if pod.restart_requested {
             Some(RestartReason::Requested)
@@ -99,9 +91,7 @@ fn restarts_for_recovery(
 ) -> bool {
     // Without this report, the pod may still start or receive a snapshot.
     let still_has_no_vote = observed
-        .reports
-        .get(&member.id)
-        .and_then(|report| report.as_ref().ok())
+        .report(member.id)
         .is_some_and(|report| report.state == MemberState::Looking && report.has_no_vote());
     ensemble.leader.is_none()
         && recovery.voting.contains(&member.id)
@@ -120,9 +110,9 @@ fn has_old_addresses(
     member: &ClusterMember,
     pod: &PodView,
 ) -> bool {
-    let report = observed.reports.get(&member.id).and_then(|report| report.as_ref().ok());
+    let report = observed.report(member.id);
     let known = report.and_then(|report| Membership::parse(report.config.as_deref()?));
-    let (Some(known), Some(newest)) = (known, stored_membership(observed)) else {
+    let (Some(known), Some(newest)) = (known, observed.stored_membership()) else {
         return false;
     };
     let has_changed = |(id, host)| newest.hosts.get(id).is_some_and(|newest| newest != host);

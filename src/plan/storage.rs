@@ -3,8 +3,9 @@
 use super::drift::parse_quantity;
 use super::membership::Roster;
 use super::observed::Observed;
-use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, claim_name};
+use crate::objects::{DATA_VOLUME, LOG_VOLUME, claim_name};
 use crate::spec::{ValidCluster, ValidVolume};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::jiff::SignedDuration;
 use std::fmt;
 
@@ -59,6 +60,11 @@ pub struct Recreation {
     pub volume: String,
     /// The size for new members.
     pub to: String,
+}
+
+/// The size that a claim requests.
+pub(crate) fn requested_size(claim: &PersistentVolumeClaim) -> Option<&str> {
+    Some(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
 }
 
 fn volumes(cluster: &ValidCluster) -> impl Iterator<Item = (&'static str, &ValidVolume)> {
@@ -166,23 +172,21 @@ pub(super) fn recreation(
     observed: &Observed,
     roster: &Roster,
 ) -> Option<Recreation> {
-    let set = observed.objects.get(&Kind::StatefulSet)?;
+    let set = observed.objects.stateful_set.as_ref()?;
     let (growing, fixed) = too_small(cluster, observed, roster);
     if !growing.is_empty() || !fixed.is_empty() {
         return None;
     }
     volumes(cluster).find_map(|(name, volume)| {
-        let templates = set["spec"]["volumeClaimTemplates"].as_array()?;
-        let template = templates.iter().find(|t| t["metadata"]["name"] == name)?;
-        let is = template["spec"]["resources"]["requests"]["storage"].as_str()?;
-        (parse_quantity(is)? < parse_quantity(&volume.size)?).then(|| Recreation {
-            uid: set["metadata"]["uid"].as_str().unwrap_or_default().to_owned(),
-            resource_version: set["metadata"]["resourceVersion"]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned(),
-            volume: name.to_owned(),
-            to: volume.size.clone(),
+        let template =
+            set.claim_templates.iter().find(|it| it.metadata.name.as_deref() == Some(name))?;
+        (parse_quantity(requested_size(template)?)? < parse_quantity(&volume.size)?).then(|| {
+            Recreation {
+                uid: set.uid.clone(),
+                resource_version: set.resource_version.clone(),
+                volume: name.to_owned(),
+                to: volume.size.clone(),
+            }
         })
     })
 }

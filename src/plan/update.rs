@@ -9,7 +9,7 @@ use super::version::UnsupportedVersion;
 use crate::crd::spec::Updates;
 use crate::crd::status::UpdateState;
 use crate::crd::{RELEASE, ZooKeeperCluster};
-use crate::objects::{Kind, RENDERED_FILE, RenderedConfig, template_hashes};
+use crate::objects::RenderedConfig;
 use crate::spec::ValidCluster;
 
 /// The stage of an update.
@@ -50,7 +50,11 @@ pub(super) fn choose(
         RenderedConfig::new(cluster)
     };
     // Before the first quorum an update cannot interrupt clients, and may be what the quorum needs.
-    let living = stored_rendered(observed)
+    let living = observed
+        .objects
+        .config
+        .rendered
+        .clone()
         .or_else(|| render_with_running_image(cluster, observed, &newest))
         .filter(|_| observed.cluster_id.is_some());
     let Some(living) = living else {
@@ -86,21 +90,15 @@ pub(super) fn choose(
     (chosen, Some(Update { stage, images }))
 }
 
-/// The zoo.cfg and pod template that the operator wrote last.
-pub(super) fn stored_rendered(observed: &Observed) -> Option<RenderedConfig> {
-    let data = &observed.objects.get(&Kind::ConfigMap)?["data"];
-    RenderedConfig::parse(data[RENDERED_FILE].as_str()?)
-}
-
 /// Replaces a lost ConfigMap, so that at least the new image still waits. None if no image waits.
 fn render_with_running_image(
     cluster: &ValidCluster,
     observed: &Observed,
     newest: &RenderedConfig,
 ) -> Option<RenderedConfig> {
-    let stateful_set = observed.objects.get(&Kind::StatefulSet)?;
-    let image = super::version::server_image(stateful_set)?;
-    let is_current = template_hashes(stateful_set).template == newest.template_hash()
+    let stateful_set = observed.objects.stateful_set.as_ref()?;
+    let image = stateful_set.image.as_deref()?;
+    let is_current = stateful_set.template_hash.as_deref() == newest.template_hash()
         || Some(image) == newest.image();
     if is_current || cluster.spec.image.is_some() {
         return None;

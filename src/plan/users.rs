@@ -5,11 +5,11 @@ use super::observed::{Observed, UserPassword};
 use crate::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
 use crate::objects::{
     BuildContext, ConnectionEntries, Credentials, DesiredObject, Kind, ObjectVersion, Password,
-    certificate_files, connection_entries, user_identity, user_secret,
+    connection_entries, user_identity, user_secret,
 };
 use crate::spec::{PasswordSource, ValidCluster, ValidUser};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
-use serde_json::Value;
 
 /// Passwords and certificates to issue.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,7 +51,7 @@ impl CredentialChange {
 /// Whether the certificate in a user's Secret is missing, old, or from a former authority.
 pub(super) fn needs_certificate(
     cluster: &ValidCluster,
-    secret: Option<&Value>,
+    secret: Option<&Secret>,
     files: &CertificateFiles,
     now: Timestamp,
 ) -> bool {
@@ -71,7 +71,7 @@ pub(super) fn due(
     observed: &Observed,
     context: &BuildContext<'_>,
 ) -> Option<CredentialChange> {
-    let files = certificate_files(observed.objects.get(&Kind::AuthoritySecret), None);
+    let files = &observed.objects.certificates;
     let without_credentials = |user: &ValidUser| {
         let secret = observed.secrets.generated.get(&user.secret);
         let password = match observed.secrets.users.get(&user.name)? {
@@ -79,13 +79,13 @@ pub(super) fn due(
             UserPassword::NotGenerated => None,
             UserPassword::Missing | UserPassword::Unusable(_) => return None,
         };
-        (password.is_none() || needs_certificate(cluster, secret, &files, observed.now)).then(
-            || UserWithoutCredentials {
+        (password.is_none() || needs_certificate(cluster, secret, files, observed.now)).then(|| {
+            UserWithoutCredentials {
                 user: user.clone(),
                 password,
-                existing: secret.map(ObjectVersion::from_object),
-            },
-        )
+                existing: secret.map(|secret| ObjectVersion::of(&secret.metadata)),
+            }
+        })
     };
     let users: Vec<_> = cluster
         .users
@@ -96,7 +96,7 @@ pub(super) fn due(
     (!users.is_empty()).then(|| CredentialChange {
         users,
         connection: connection_entries(cluster, context),
-        files,
+        files: files.clone(),
     })
 }
 
@@ -107,7 +107,7 @@ pub(super) fn secrets_to_write(
     context: &BuildContext<'_>,
 ) -> Vec<DesiredObject> {
     let connection = connection_entries(cluster, context);
-    let desired = |(name, secret): (&String, &Value)| {
+    let desired = |(name, secret): (&String, &Secret)| {
         let user = cluster
             .users
             .iter()
@@ -127,7 +127,7 @@ pub(super) fn secrets_to_write(
                 existing: None,
             },
         };
-        desired.existing = Some(ObjectVersion::from_object(secret));
+        desired.existing = Some(ObjectVersion::of(&secret.metadata));
         let differs =
             desired.body.as_ref().is_none_or(|body| drift::user_secret_differs(body, secret));
         differs.then_some(desired)

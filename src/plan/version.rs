@@ -4,7 +4,6 @@
 //! after the dash in a member's report: `3.9.5-0.1.0` has the protocol's version and ours.
 
 use super::observed::{Observed, ReportError};
-use crate::objects::Kind;
 use crate::spec::ValidCluster;
 use std::fmt;
 
@@ -86,21 +85,15 @@ fn is_supported(from: Version, to: Version) -> bool {
     from.0 == to.0 && (to.1 == from.1 || to.1 == from.1 + 1)
 }
 
-pub(super) fn server_image(set: &serde_json::Value) -> Option<&str> {
-    let mut containers = set["spec"]["template"]["spec"]["containers"].as_array()?.iter();
-    containers.find(|container| container["name"] == crate::crd::names::SERVER_CONTAINER)?["image"]
-        .as_str()
-}
-
 /// The requested version, if it may not follow the running one.
 pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<UnsupportedVersion> {
     if cluster.any_version_allowed {
         return None;
     }
-    let set = observed.objects.get(&Kind::StatefulSet)?;
-    let image = server_image(set)?;
+    let set = observed.objects.stateful_set.as_ref()?;
+    let image = set.image.as_deref()?;
     // A webhook may have changed the StatefulSet's image.
-    let rendered = super::update::stored_rendered(observed);
+    let rendered = &observed.objects.config.rendered;
     let image = rendered.as_ref().and_then(|rendered| rendered.image()).unwrap_or(image);
     if image == cluster.image {
         return None;
@@ -110,7 +103,7 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
     let mut running = observed
         .reports
         .values()
-        .filter_map(|report| report.as_ref().ok())
+        .flatten()
         .filter_map(|report| parse(report.version.rsplit('-').next()?));
     // During a rolling restart, both running versions have to allow the change.
     let serving = running.clone().max_by_key(|from| (!is_supported(*from, to), *from));

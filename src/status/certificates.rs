@@ -3,7 +3,7 @@
 use super::problems::NAMED_OBJECTS_MAX;
 use crate::certificates::{CertificateFacts, CertificateUse, PROVIDED_AUTHORITY_FILE};
 use crate::crd::names::ANNOTATION_ROTATE_AUTHORITIES;
-use crate::objects::{Kind, certificate_files};
+use crate::objects::Kind;
 use crate::plan::Plan;
 use crate::plan::observed::Observed;
 use crate::spec::{ClientCertificateSource, ValidCluster};
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 /// Certificates that are not used, replaced or renewed, and hosts that the certificate for clients lacks.
 pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Vec<String> {
-    let files = certificate_files(None, observed.objects.get(&Kind::CertificateSecret));
+    let files = &observed.objects.certificates;
     let is_provided = files.members.contains_key(PROVIDED_AUTHORITY_FILE);
     let mut warnings = Vec::new();
     if let Some(Err(value)) = &cluster.authorities_since {

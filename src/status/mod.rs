@@ -208,8 +208,7 @@ fn observed_fields(
     plan: &Plan,
 ) -> ZooKeeperClusterStatus {
     let name_of = |id: ServerId| cluster.member_with_id(id).map(|member| member.pod);
-    let leader_report =
-        plan.ensemble.leader.and_then(|id| observed.reports.get(&id)?.as_ref().ok());
+    let leader_report = plan.ensemble.leader.and_then(|id| observed.report(id));
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
     let (ready, wanted) = count_serving(cluster, observed, plan);
     let voters = &plan.ensemble.voters;
@@ -235,7 +234,7 @@ fn observed_fields(
         plaintext_clients: plaintext_clients(observed, plan),
         binding: observed
             .objects
-            .contains_key(&Kind::BindingSecret)
+            .contains(Kind::BindingSecret)
             .then(|| Binding { name: Kind::BindingSecret.name(&cluster.name) }),
         config_version: leader_report.map(|report| report.config_version.clone()),
         cluster_id: observed.cluster_id.clone(),
@@ -377,7 +376,7 @@ fn last_known<'a>(observed: &'a Observed, member: &ClusterMember) -> Option<&'a 
 }
 
 fn member_status(observed: &Observed, plan: &Plan, member: &ClusterMember) -> MemberStatus {
-    let report = observed.reports.get(&member.id).and_then(|report| report.as_ref().ok());
+    let report = observed.report(member.id);
     let known = last_known(observed, member);
     let role = match &plan.ensemble.membership {
         Some(membership) => membership.roles.get(&member.id).copied(),
@@ -405,7 +404,7 @@ fn member_status(observed: &Observed, plan: &Plan, member: &ClusterMember) -> Me
 /// The number of clients without TLS. Without a report of each member, the last known number.
 fn plaintext_clients(observed: &Observed, plan: &Plan) -> Option<i32> {
     let count = |member: &ClusterMember| {
-        let report = observed.reports.get(&member.id)?.as_ref().ok()?;
+        let report = observed.report(member.id)?;
         i32::try_from(report.plaintext_clients).ok()
     };
     let counts: Option<Vec<i32>> = plan.roster.members.iter().map(count).collect();
@@ -422,7 +421,7 @@ fn oldest_version(observed: &Observed) -> Option<String> {
     observed
         .reports
         .values()
-        .filter_map(|report| report.as_ref().ok())
+        .flatten()
         .filter(|report| report.serving)
         .map(|report| report.version.clone())
         .min_by_key(|version| numbers(version))

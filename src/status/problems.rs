@@ -5,7 +5,6 @@ use crate::crd::names::{
     ANNOTATION_ADOPT, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, LABEL_CLUSTER, PORT_ADMIN,
     PORT_SECURE_CLIENT,
 };
-use crate::objects::Kind;
 use crate::plan::addresses::{domain_of, renamed_members, reported_membership};
 use crate::plan::bootstrap::{is_restoring, may_bootstrap, older_claims};
 use crate::plan::client_certificate::UnavailableCertificate;
@@ -160,8 +159,7 @@ fn quorum_lost(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Opti
         describe_loss(cluster, observed, loss)
     } else {
         let serve = ensemble.synced_voters.len();
-        let reports =
-            ensemble.voters.iter().filter_map(|id| observed.reports.get(id)?.as_ref().ok());
+        let reports = ensemble.voters.iter().filter_map(|id| observed.report(*id));
         let (damaged, emptied): (Vec<_>, Vec<_>) = reports
             .filter(|report| report.has_no_vote())
             .partition(|report| report.fault.is_some());
@@ -242,15 +240,9 @@ fn describe_loss(cluster: &ValidCluster, observed: &Observed, loss: &Loss) -> St
 /// Whether the cluster has not been ready for [`SERVE_TIMEOUT`], and the StatefulSet has not changed
 /// since. It changes before each pod that restarts or joins, and those are missing for a moment.
 fn is_undisturbed_and_unready(observed: &Observed) -> bool {
-    let set = observed.objects.get(&Kind::StatefulSet);
-    let managers = set.and_then(|set| set["metadata"]["managedFields"].as_array());
-    let mut changes = managers
-        .into_iter()
-        .flatten()
-        .filter(|manager| manager["subresource"].is_null())
-        .filter_map(|manager| manager["time"].as_str()?.parse().ok());
+    let changed = observed.objects.stateful_set.as_ref().and_then(|set| set.changed);
     let is_long_ago = |time| observed.now.duration_since(time) > SERVE_TIMEOUT;
-    observed.false_since("Ready").is_some_and(is_long_ago) && changes.all(is_long_ago)
+    observed.false_since("Ready").is_some_and(is_long_ago) && changed.is_none_or(is_long_ago)
 }
 
 fn restore_failed(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
@@ -588,7 +580,7 @@ fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Problem> {
 
 /// The DNS domain of the members' names, if it is not the operator's cluster domain.
 fn members_domain(cluster: &ValidCluster, observed: &Observed) -> Option<String> {
-    let reports = observed.reports.values().filter_map(|report| report.as_ref().ok());
+    let reports = observed.reports.values().flatten();
     let known = reported_membership(reports)?;
     let renamed = renamed_members(cluster, &known).next()?;
     domain_of(&renamed.old_host).map(str::to_owned)

@@ -48,7 +48,7 @@ pub(super) fn progress(plan: &Plan) -> (bool, Reason, String) {
         Action::Apply(objects) => {
             let names: Vec<String> = objects
                 .iter()
-                .map(|object| format!("{} {}", object.kind.resource().1, object.name))
+                .map(|object| format!("{} {}", object.kind.resource().kind, object.name))
                 .collect();
             (
                 true,

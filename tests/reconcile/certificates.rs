@@ -9,13 +9,11 @@ use serde_json::{Value, json};
 use zookeeper_operator::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, issue_for_operator,
 };
-use zookeeper_operator::objects::certificate_files;
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 
 fn files(cluster: &TestCluster) -> CertificateFiles {
-    let secret = |name: &str| cluster.object(&path("secrets", name));
-    certificate_files(Some(&secret("demo-authorities")), Some(&secret("demo-certificates")))
+    cluster.state().certificate_files()
 }
 
 /// Whether members connect with TLS, and whether they accept plaintext.

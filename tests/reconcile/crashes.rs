@@ -96,7 +96,7 @@ impl Phase {
         assert_eq!(cluster.state().ensemble.roles.len() as u64, pods);
         assert_eq!(cluster.empty_disk_voters(), "false");
         let set = cluster.object(STATEFUL_SET);
-        let pods = (0..pods).map(|ordinal| cluster.object(&pod_path(ordinal)));
+        let mut pods = (0..pods).map(|ordinal| cluster.object(&pod_path(ordinal)));
         match self {
             Self::Bootstrap | Self::ScaleUp | Self::ScaleDown => {}
             Self::Roll | Self::AddUsers => {
@@ -104,7 +104,7 @@ impl Phase {
                     object["metadata"]["annotations"]["zookeeper.ensemble.dev/config-hash"].clone()
                 };
                 let newest = config_hash(&set["spec"]["template"]);
-                assert!({ pods }.all(|pod| config_hash(&pod) == newest));
+                assert!(pods.all(|pod| config_hash(&pod) == newest));
             }
             Self::GrowVolumes => {
                 let template = set["spec"]["volumeClaimTemplates"][0].clone();

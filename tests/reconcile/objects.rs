@@ -4,7 +4,6 @@ use crate::reconcile::fake_api::{STATEFUL_SET, path};
 use crate::reconcile::test_cluster::{CLUSTER, TestCluster, size};
 use serde_json::{Value, json};
 use zookeeper_operator::certificates::{CertificateFacts, CertificateUse};
-use zookeeper_operator::objects::certificate_files;
 use zookeeper_operator::platform::assigns_user_ids;
 
 #[tokio::test]
@@ -109,8 +108,7 @@ async fn addresses_for_clients_outside_of_kubernetes_can_be_ipv6() {
         cluster.secret("demo-binding", "externalConnectString"),
         "[2001:db8::]:2181,[2001:db8::1]:2181,[2001:db8::2]:2181"
     );
-    let files =
-        certificate_files(None, Some(&cluster.object(&path("secrets", "demo-certificates"))));
+    let files = cluster.state().certificate_files();
     let certificate = files.certificate(CertificateUse::Clients);
     let facts = certificate.and_then(CertificateFacts::of).expect("a certificate");
     assert!(facts.hosts.contains("2001:db8::2"), "{:?}", facts.hosts);

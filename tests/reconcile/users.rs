@@ -7,7 +7,6 @@ use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 use zookeeper_operator::certificates::{CertificateFacts, CertificateUse};
-use zookeeper_operator::objects::certificate_files;
 
 const SECRET: &str = "demo-user-alice";
 
@@ -20,8 +19,7 @@ fn certificate(cluster: &TestCluster) -> CertificateFacts {
 }
 
 fn issuer(cluster: &TestCluster) -> CertificateFacts {
-    let authorities = cluster.object(&path("secrets", "demo-authorities"));
-    let files = certificate_files(Some(&authorities), None);
+    let files = cluster.state().certificate_files();
     let issuer = files.issuer(CertificateUse::Clients).expect("an authority");
     CertificateFacts::of(issuer).expect("a certificate")
 }

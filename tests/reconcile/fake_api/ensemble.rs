@@ -7,13 +7,15 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use k8s_openapi::api::core::v1::Secret;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use zookeeper_operator::certificates::{CertificateFacts, CertificateUse};
+use zookeeper_operator::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
 use zookeeper_operator::crd::names::ANNOTATION_TEMPLATE_HASH;
 use zookeeper_operator::members::tls::OperatorTls;
 use zookeeper_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
-use zookeeper_operator::objects::{Password, certificate_files};
+use zookeeper_operator::objects::{Password, text_files};
 use zookeeper_operator::observe::MemberReader;
 use zookeeper_operator::plan::archive::ArchiveCommand;
 use zookeeper_operator::plan::membership::Membership;
@@ -472,10 +474,23 @@ impl State {
         Ok(())
     }
 
+    /// The content of the Secrets with the authorities and the members' certificates.
+    pub(crate) fn certificate_files(&self) -> CertificateFiles {
+        let files = |name| {
+            let secret = self.objects.get(&path("secrets", name));
+            secret
+                .map(|secret| text_files(&Secret::deserialize(secret).expect("a Secret")))
+                .unwrap_or_default()
+        };
+        CertificateFiles {
+            authorities: files("demo-authorities"),
+            members: files("demo-certificates"),
+        }
+    }
+
     /// The certificates in the Secret, which members read again when it changes.
     fn certificates(&self, id: u8) -> CertificateReports {
-        let secret = self.objects.get(&path("secrets", "demo-certificates"));
-        let files = certificate_files(None, secret);
+        let files = self.certificate_files();
         let fingerprint = |pem: &str| CertificateFacts::of(pem).expect("valid").fingerprint;
         let report = |usage| CertificateReport {
             fingerprint: files.certificate(usage).map(fingerprint).unwrap_or_default(),
@@ -573,8 +588,13 @@ impl State {
             .ok_or_else(|| EnsembleError::Refused("not the leader".to_owned()))?;
         let config = &self.ensemble.initial_config[&leader];
         assert!(config.contains("admin.superUser="), "the leader cannot identify the operator");
-        let voters = self.ensemble.voters().into_iter();
-        self.ensemble.leader = { voters }.find(|id| serving.contains(id) && *id != leader);
+        if self.delays.is_some() && self.last_version.is_multiple_of(4) {
+            // Some leaders accept the request, and keep leading.
+            return Ok(());
+        }
+        let mut voters = self.ensemble.voters().into_iter();
+        self.ensemble.leader =
+            voters.find(|id| serving.contains(id) && *id != leader).or(Some(leader));
         self.ensemble.handed_over.push(leader);
         Ok(())
     }

@@ -1,0 +1,133 @@
+//! The cluster's own objects as the planner reads them. `observe::own_objects` parses them.
+
+use super::membership::Membership;
+use super::recovery::Recovery;
+use crate::certificates::CertificateFiles;
+use crate::objects::{Kind, ObjectVersion, RenderedConfig};
+use crate::spec::PeerTls;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::jiff::Timestamp;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// The cluster's own objects that exist.
+#[derive(Clone, Debug, Default)]
+pub struct OwnObjects {
+    /// All of them, for the comparison with their desired state. Decisions use the other fields.
+    pub live: BTreeMap<Kind, LiveObject>,
+    /// The StatefulSet.
+    pub stateful_set: Option<StatefulSetView>,
+    /// The content of the ConfigMap. Empty if there is none.
+    pub config: StoredConfig,
+    /// The content of the Secrets with the authorities and the members' certificates.
+    pub certificates: CertificateFiles,
+    /// The Secret with the passwords that the members know.
+    pub auth_secret: Option<Secret>,
+    /// The Secret with the connection details.
+    pub binding_secret: Option<Secret>,
+    /// The Services for clients.
+    pub services: BTreeMap<Kind, ServiceView>,
+    /// The request to cert-manager.
+    pub certificate_request: Option<CertificateView>,
+}
+
+impl OwnObjects {
+    /// Whether the object exists.
+    pub fn contains(&self, kind: Kind) -> bool {
+        self.live.contains_key(&kind)
+    }
+
+    /// The version that a write of the object has to name.
+    pub fn version(&self, kind: Kind) -> Option<ObjectVersion> {
+        Some(ObjectVersion::of(&self.live.get(&kind)?.metadata))
+    }
+}
+
+/// An object of any kind, as the API server has it.
+#[derive(Clone, Debug)]
+pub struct LiveObject {
+    /// Its metadata.
+    pub metadata: ObjectMeta,
+    /// All its fields.
+    pub json: Value,
+}
+
+/// The properties of the StatefulSet that the planner uses.
+#[derive(Clone, Debug)]
+pub struct StatefulSetView {
+    /// metadata.uid.
+    pub uid: String,
+    /// metadata.resourceVersion.
+    pub resource_version: String,
+    /// The last change of anything but the status.
+    pub changed: Option<Timestamp>,
+    /// The number of pods that it asks for.
+    pub replicas: Option<u8>,
+    /// Whether the StatefulSet controller has processed this generation.
+    pub is_observed: bool,
+    /// The revision of new pods. None while the controller has not processed this generation.
+    pub update_revision: Option<String>,
+    /// The hash of zoo.cfg in the pod template.
+    pub config_hash: Option<String>,
+    /// The hash of the pod template.
+    pub template_hash: Option<String>,
+    /// The server's image in the pod template.
+    pub image: Option<String>,
+    /// Whether the readiness probe is the operator's. One from an override may pass without a quorum.
+    pub has_operator_probe: bool,
+    /// The templates of the volume claims.
+    pub claim_templates: Vec<PersistentVolumeClaim>,
+    /// The last restart that an operator announced.
+    pub last_restart: Option<Announcement>,
+    /// The last request to a leader to hand over.
+    pub last_hand_over: Option<Announcement>,
+}
+
+/// What an operator wrote on the StatefulSet before it acted on a pod.
+#[derive(Clone, Debug)]
+pub struct Announcement {
+    /// The pod's UID.
+    pub pod_uid: String,
+    /// The time of the announcement.
+    pub at: Timestamp,
+}
+
+/// What the operator wrote last to the ConfigMap, which members start with.
+#[derive(Clone, Debug, Default)]
+pub struct StoredConfig {
+    /// The server list for members whose disks have no configuration.
+    pub membership: Option<Membership>,
+    /// How members connect to each other.
+    pub peer_tls: Option<PeerTls>,
+    /// Whether a quorum has ever served.
+    pub had_quorum: bool,
+    /// zoo.cfg and the pod template.
+    pub rendered: Option<RenderedConfig>,
+    /// The last recovery of the quorum, running or complete.
+    pub recovery: Option<Recovery>,
+}
+
+/// The addresses that Kubernetes assigned to a Service.
+#[derive(Clone, Debug)]
+pub struct ServiceView {
+    /// The primary address inside Kubernetes.
+    pub cluster_ip: Option<String>,
+    /// The node port of the first port.
+    pub node_port: Option<i32>,
+    /// The first name or address of the load balancer.
+    pub load_balancer: Option<String>,
+    /// All names and addresses.
+    pub hosts: Vec<String>,
+}
+
+/// The state of a Certificate of cert-manager.
+#[derive(Clone, Debug)]
+pub struct CertificateView {
+    /// Whether cert-manager has issued the certificate for this generation.
+    pub is_ready: bool,
+    /// The last change of the request or of its readiness.
+    pub changed: Option<Timestamp>,
+    /// What cert-manager reports, preferably about a failure.
+    pub message: Option<String>,
+}
