@@ -24,7 +24,7 @@ use crate::plan::{
     Action, CertificateChange, CredentialChange, HandOver, Reconfig, Recreation, Restart,
 };
 use crate::reasons::EventReason;
-use crate::spec::{ValidCluster, hexadecimal};
+use crate::spec::{EffectiveCluster, ValidCluster, hexadecimal};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
@@ -134,7 +134,7 @@ impl Writer {
     pub async fn execute(
         &self,
         resource: &ZooKeeperCluster,
-        cluster: &ValidCluster,
+        cluster: &EffectiveCluster,
         superuser: &SuperuserPassword,
         tls: &OperatorTls,
         action: &Action,
@@ -333,7 +333,7 @@ impl Writer {
     async fn reconfigure(
         &self,
         resource: &ZooKeeperCluster,
-        cluster: &ValidCluster,
+        cluster: &EffectiveCluster,
         tls: &OperatorTls,
         password: Option<&Password>,
         reconfig: &Reconfig,

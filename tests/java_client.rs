@@ -16,9 +16,9 @@ use zookeeper_operator::certificates::{
 };
 use zookeeper_operator::crd::ZooKeeperCluster;
 use zookeeper_operator::objects::{Credentials, Password, trust_store, user_secret, zoo_cfg};
-use zookeeper_operator::spec::{OperatorSettings, ValidCluster};
+use zookeeper_operator::spec::{EffectiveCluster, OperatorSettings, RequestedCluster};
 
-fn cluster() -> ValidCluster {
+fn cluster() -> EffectiveCluster {
     let resource: ZooKeeperCluster = serde_json::from_value(json!({
         "apiVersion": "zookeeper.ensemble.dev/v1alpha1", "kind": "ZooKeeperCluster",
         "metadata": {"name": "demo", "namespace": "default", "uid": "1"},
@@ -35,7 +35,9 @@ fn cluster() -> ValidCluster {
         max_concurrent_updates: 1,
         assigns_user_ids: false,
     };
-    ValidCluster::parse(&resource, &settings).expect("a valid spec")
+    EffectiveCluster::as_requested(
+        RequestedCluster::parse(&resource, &settings).expect("a valid spec"),
+    )
 }
 
 /// The authority for clients, and the server's certificate for the loopback interface.
@@ -51,7 +53,7 @@ fn certificates(now: Timestamp) -> CertificateFiles {
 }
 
 /// The lines about clients in the operator's `zoo.cfg`, with other directories and another port.
-fn client_settings(cluster: &ValidCluster, secure_port: u16) -> String {
+fn client_settings(cluster: &EffectiveCluster, secure_port: u16) -> String {
     const PREFIXES: [&str; 6] =
         ["secureClientPort=", "ssl.", "sasl.", "enforce.", "X509", "Digest"];
     let is_wanted = |line: &&str| {
@@ -65,7 +67,7 @@ fn client_settings(cluster: &ValidCluster, secure_port: u16) -> String {
 }
 
 /// Writes the Secrets of all users as the kubelet does, and the members' file of passwords.
-fn write_users(cluster: &ValidCluster, files: &CertificateFiles, dir: &Path, now: Timestamp) {
+fn write_users(cluster: &EffectiveCluster, files: &CertificateFiles, dir: &Path, now: Timestamp) {
     let authority = files.issuer(CertificateUse::Clients).expect("an authority");
     let trusted = files.trusted(CertificateUse::Clients).concat();
     let connection = vec![("truststore.jks", trust_store(&trusted))];

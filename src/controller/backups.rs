@@ -6,7 +6,7 @@ use crate::crd::{ZooKeeperBackup, ZooKeeperBackupStatus, ZooKeeperCluster};
 use crate::observe::{ObserveError, observe, read_cluster};
 use crate::plan::archive::ArchiveCommand;
 use crate::plan::reports::{BackupReport, BackupState};
-use crate::spec::ValidCluster;
+use crate::spec::RequestedCluster;
 use crate::status::backup_status;
 use kube::ResourceExt;
 use std::time::Duration;
@@ -57,7 +57,7 @@ impl Operator {
         resource: &ZooKeeperCluster,
         name: String,
     ) -> Result<ZooKeeperBackupStatus, ObserveError> {
-        let cluster = match ValidCluster::parse(resource, &self.settings) {
+        let cluster = match RequestedCluster::parse(resource, &self.settings) {
             Ok(cluster) if cluster.backup.is_some() => cluster,
             Ok(_) => return Ok(pending("set spec.backup in the ZooKeeperCluster")),
             Err(error) => return Ok(pending(format!("the ZooKeeperCluster is invalid: {error}"))),

@@ -17,12 +17,11 @@ use crate::metrics::Metrics;
 use crate::objects::Kind;
 use crate::observe::{Clock, MemberReader, ObserveError, observe, read_shared_users};
 use crate::other_operators::OtherOperators;
-use crate::plan::addresses::domain;
 use crate::plan::bootstrap::is_restoring;
 use crate::plan::update::update_state;
 use crate::plan::{Action, Observed, Plan, Stage, Waiting, drift, plan};
 use crate::reasons::{EventReason, Reason};
-use crate::spec::{OperatorSettings, ValidCluster};
+use crate::spec::{OperatorSettings, RequestedCluster};
 use crate::status::{Outcome, has_failed, is_worth_writing, status};
 use idle::{CHECK_INTERVAL, IdleCluster, differ_only_in_status};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -181,7 +180,7 @@ impl Operator {
         // If this reconciliation fails, the next one has to read everything.
         lock(&self.idle).remove(&key);
         let mut told = LastReport::from_resource(resource);
-        let cluster = match ValidCluster::parse(resource, &self.settings) {
+        let cluster = match RequestedCluster::parse(resource, &self.settings) {
             Ok(cluster) => cluster,
             Err(error) => {
                 self.report_status(resource, &mut told, &Outcome::Invalid(&error)).await?;
@@ -288,11 +287,12 @@ impl Operator {
     async fn reconcile_valid_cluster(
         &self,
         resource: &ZooKeeperCluster,
-        mut cluster: ValidCluster,
+        mut cluster: RequestedCluster,
         told: &mut LastReport,
     ) -> Result<Duration, ReconcileError> {
         let shared = read_shared_users(&self.client, &cluster).await?;
-        cluster.users.extend(shared.logins(&cluster));
+        let logins = shared.logins(&cluster);
+        cluster.valid.users.extend(logins);
         let (mut observed, operator_tls) = observe(
             &self.client,
             &cluster,
@@ -302,7 +302,6 @@ impl Operator {
         )
         .await?;
         observed.unreadable_namespaces = shared.unreadable_namespaces();
-        cluster.domain = domain(&cluster, &observed);
         let cluster = &cluster;
         let mut plan = self.plan_with_accepted_drift(cluster, &mut observed).await;
         let key = ObjectRef::from_obj(resource);
@@ -341,12 +340,12 @@ impl Operator {
             self.report_status(resource, told, &planned).await?
         };
         let version = told.resource_version.clone();
-        let decision = (cluster, &observed, &plan);
+        let decision = (&cluster.valid, &observed, &plan);
         self.record_if_idle(resource, version, decision, operator_tls.clone(), degraded);
         let (tls, superuser) = (&operator_tls, &observed.secrets.superuser);
         let (commanded, done) = futures::join!(
             self.writer.command_archivers(resource, &observed, tls, &plan.archiving.commands),
-            self.writer.execute(resource, cluster, superuser, tls, &plan.action),
+            self.writer.execute(resource, &plan.effective, superuser, tls, &plan.action),
         );
         let done = done?;
         if retries {
@@ -374,7 +373,7 @@ impl Operator {
     /// change. Such a write would stay the next action forever.
     async fn plan_with_accepted_drift(
         &self,
-        cluster: &ValidCluster,
+        cluster: &RequestedCluster,
         observed: &mut Observed,
     ) -> Plan {
         loop {

@@ -10,7 +10,7 @@ use crate::plan::shared_users::{
 };
 use crate::plan::{Observed, Plan};
 use crate::reasons::UserReason;
-use crate::spec::ValidCluster;
+use crate::spec::{RequestedCluster, ValidCluster};
 use crate::status::user_status;
 use kube::runtime::reflector::ObjectRef;
 use std::fmt::Display;
@@ -47,9 +47,10 @@ impl Operator {
         {
             return Ok(CHECK_INTERVAL);
         }
-        let parse = |cluster: &ZooKeeperCluster| ValidCluster::parse(cluster, &self.settings).ok();
+        let parse =
+            |cluster: &ZooKeeperCluster| RequestedCluster::parse(cluster, &self.settings).ok();
         let valid = cluster.as_ref().ok().and_then(|cluster| parse(cluster.as_ref()?));
-        let result = match (&cluster, grant(resource, valid.as_ref())) {
+        let result = match (&cluster, grant(resource, valid.as_deref())) {
             (Err(error), _) => Err(failed(error)),
             (Ok(Some(cluster)), Ok(grant)) => self.provide_login(resource, cluster, grant).await,
             (Ok(_), refused) => refused,

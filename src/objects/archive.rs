@@ -1,7 +1,7 @@
 //! How a pod reaches archives: volumes, keys of zoo.cfg, and arguments of `init`.
 
 use crate::crd::backup::{ArchiveLocation, RestoreFrom};
-use crate::spec::{ValidBackup, ValidCluster};
+use crate::spec::{EffectiveCluster, ValidBackup};
 use k8s_openapi::api::core::v1::{
     Container, PersistentVolumeClaimVolumeSource, SecretVolumeSource, Volume, VolumeMount,
 };
@@ -43,7 +43,7 @@ pub(super) fn write_settings(backup: &ValidBackup, mut line: impl FnMut(&str, &d
 
 /// Gives `init` the archive to restore, and the server the archive to write. Returns their volumes.
 pub(super) fn attach(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     init: &mut Container,
     server: &mut Container,
 ) -> Vec<Volume> {

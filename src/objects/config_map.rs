@@ -6,7 +6,7 @@ use super::{BuildContext, Kind, archive, metadata};
 use crate::certificates::CertificateUse;
 use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT, SHARED_ROOT};
 use crate::crd::spec::Plaintext;
-use crate::spec::{PeerTls, ServerId, ValidCluster};
+use crate::spec::{EffectiveCluster, PeerTls, ServerId};
 use k8s_openapi::api::core::v1::ConfigMap;
 use std::fmt;
 use std::fmt::Write;
@@ -51,7 +51,7 @@ impl fmt::Display for EmptyDiskVoters {
     }
 }
 
-pub(super) fn config_map(cluster: &ValidCluster, context: &BuildContext<'_>) -> ConfigMap {
+pub(super) fn config_map(cluster: &EffectiveCluster, context: &BuildContext<'_>) -> ConfigMap {
     let recovery = context.recovery.as_ref().map(|text| (RECOVERY_FILE, text.clone()));
     let formed = context.had_quorum.then(|| (FORMED_FILE, "true\n".to_owned()));
     ConfigMap {
@@ -74,7 +74,7 @@ pub(super) fn config_map(cluster: &ValidCluster, context: &BuildContext<'_>) -> 
 
 /// The server list for members that have none on their disks. It is not part of the config hash, so
 /// a new member causes no restarts.
-fn server_list(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
+fn server_list(cluster: &EffectiveCluster, context: &BuildContext<'_>) -> String {
     let mut text = String::new();
     for (member, role) in context.server_list {
         let address = cluster.server_entry(member, *role);
@@ -86,7 +86,7 @@ fn server_list(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
 /// zoo.cfg without the server list. It is the same for all members, so one hash covers them.
 ///
 /// Source of the keys: `QuorumPeerConfig.java`, `parseProperties`.
-pub fn zoo_cfg(cluster: &ValidCluster) -> String {
+pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     let mut text = String::from(
         "# Written by the operator from spec.config; edit the ZooKeeperCluster instead.\n",
     );
@@ -153,7 +153,7 @@ pub fn peer_tls_in(zoo_cfg: &str) -> PeerTls {
     }
 }
 
-fn tls_settings(cluster: &ValidCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
+fn tls_settings(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
     line("secureClientPort", &PORT_SECURE_CLIENT);
     if cluster.plaintext == Plaintext::Denied {
         line("client.requireTls", &true);

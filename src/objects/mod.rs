@@ -42,7 +42,7 @@ pub use user_secret::{Credentials, shared_user_secret, user_identity, user_secre
 use crate::crd::names::{
     ANNOTATION_APPLIED_HASH, CREATION_MANAGER, GROUP, LABEL_CLUSTER, OPERATOR,
 };
-use crate::spec::{ClusterMember, Role, ValidCluster, user_secret_prefix};
+use crate::spec::{ClusterMember, EffectiveCluster, Role, ValidCluster, user_secret_prefix};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
     LabelSelector, ManagedFieldsEntry, ObjectMeta,
@@ -244,7 +244,10 @@ pub struct BuildContext<'a> {
 }
 
 /// All objects of the cluster, in the order of writing.
-pub fn desired_objects(cluster: &ValidCluster, context: &BuildContext<'_>) -> Vec<DesiredObject> {
+pub fn desired_objects(
+    cluster: &EffectiveCluster,
+    context: &BuildContext<'_>,
+) -> Vec<DesiredObject> {
     let mut all = Vec::new();
     let mut add = |kind: Kind, body: Option<Value>| {
         all.push(DesiredObject {
@@ -307,7 +310,7 @@ fn with_applied_hash(mut body: Value) -> Value {
 }
 
 /// All members as host:port, so that clients can switch between them.
-fn connect_string(cluster: &ValidCluster, context: &BuildContext<'_>, port: i32) -> String {
+fn connect_string(cluster: &EffectiveCluster, context: &BuildContext<'_>, port: i32) -> String {
     let hosts: Vec<String> = context
         .server_list
         .iter()

@@ -8,7 +8,7 @@ use crate::crd::names::{
     PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT, SERVER_CONTAINER,
 };
 use crate::crd::spec::ImagePullPolicy;
-use crate::spec::ValidCluster;
+use crate::spec::{EffectiveCluster, ValidCluster};
 use k8s_openapi::api::core::v1::{
     Affinity, Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource,
     ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler, PodAffinityTerm, PodAntiAffinity,
@@ -42,7 +42,7 @@ pub const READY_PATH: &str = "/ready";
 pub const INIT_CONTAINER: &str = "init";
 
 /// The pod template without the hashes that [`RenderedConfig`](super::RenderedConfig) adds.
-pub(super) fn template(cluster: &ValidCluster) -> Value {
+pub(super) fn template(cluster: &EffectiveCluster) -> Value {
     let mut pod_labels = cluster.pod.labels.clone().unwrap_or_default();
     pod_labels.extend(labels(cluster));
     let mut annotations = cluster.pod.annotations.clone().unwrap_or_default();
@@ -76,7 +76,7 @@ pub(super) fn template(cluster: &ValidCluster) -> Value {
     template
 }
 
-fn spec(cluster: &ValidCluster) -> PodSpec {
+fn spec(cluster: &EffectiveCluster) -> PodSpec {
     let options = &cluster.pod;
     let user = (!cluster.settings.assigns_user_ids).then_some(USER);
     let (mut init, mut server, mut volumes) = (init(cluster), server(cluster), volumes(cluster));
@@ -155,7 +155,7 @@ fn volumes(cluster: &ValidCluster) -> Vec<Volume> {
 
 /// Prepares the disk: writes myid and the cluster id. If the bootstrap file allows it, `init` also
 /// writes the marker that lets an empty disk vote.
-fn init(cluster: &ValidCluster) -> Container {
+fn init(cluster: &EffectiveCluster) -> Container {
     let arguments = [
         "/zookeeper-server",
         "init",
@@ -176,7 +176,7 @@ fn init(cluster: &ValidCluster) -> Container {
     }
 }
 
-fn server(cluster: &ValidCluster) -> Container {
+fn server(cluster: &EffectiveCluster) -> Container {
     let arguments =
         ["/zookeeper-server", "run", "/conf/zoo.cfg", "--log-format", "json"].map(str::to_owned);
     let port = |name: &str, number: i32| ContainerPort {
@@ -253,7 +253,7 @@ fn probe(path: &str, period_seconds: i32, failure_threshold: i32, timeout_second
 }
 
 /// What the init container and the server have in common.
-fn base_container(cluster: &ValidCluster) -> Container {
+fn base_container(cluster: &EffectiveCluster) -> Container {
     let mount = |name: &str, path: &str, read_only: bool| VolumeMount {
         name: name.to_owned(),
         mount_path: path.to_owned(),

@@ -7,7 +7,7 @@ use super::merge::{three_way_merge, three_way_merge_lines};
 use super::{pod, short_hash, zoo_cfg};
 use crate::crd::names::{ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, SERVER_CONTAINER};
 use crate::crd::spec::{Plaintext, Tls, ZooKeeperClusterSpec};
-use crate::spec::{PeerTls, ValidCluster};
+use crate::spec::{EffectiveCluster, PeerTls, ValidCluster};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -32,7 +32,7 @@ struct Request {
 }
 
 impl Request {
-    fn from_cluster(cluster: &ValidCluster) -> Self {
+    fn from_cluster(cluster: &EffectiveCluster) -> Self {
         Self {
             // Fields that do not affect the pods get fixed values.
             spec: ZooKeeperClusterSpec {
@@ -55,9 +55,9 @@ impl Request {
 
     /// Renders this request with the current release. None if this release rejects the request.
     fn render(self, cluster: &ValidCluster) -> Option<RenderedConfig> {
-        let mut cluster = cluster.with_spec(self.spec).ok()?;
-        cluster.restart_annotation = self.restart;
-        cluster.bootstrap_allowed = self.bootstrap;
+        let mut cluster = EffectiveCluster::as_requested(cluster.with_spec(self.spec).ok()?);
+        cluster.valid.restart_annotation = self.restart;
+        cluster.valid.bootstrap_allowed = self.bootstrap;
         cluster.peer_tls = self.peer_tls;
         Some(RenderedConfig::new(&cluster))
     }
@@ -65,7 +65,7 @@ impl Request {
 
 impl RenderedConfig {
     /// Renders zoo.cfg and the pod template for a cluster.
-    pub fn new(cluster: &ValidCluster) -> Self {
+    pub fn new(cluster: &EffectiveCluster) -> Self {
         let zoo_cfg = zoo_cfg(cluster);
         Self {
             request: Request::from_cluster(cluster),

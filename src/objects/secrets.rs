@@ -3,7 +3,7 @@
 use super::trust_store::trust_store;
 use super::{BuildContext, Kind, connect_string, metadata};
 use crate::crd::names::{OPERATOR, PORT_SECURE_CLIENT};
-use crate::spec::ValidCluster;
+use crate::spec::{EffectiveCluster, ValidCluster};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::ByteString;
@@ -127,7 +127,7 @@ pub fn superuser_secret(cluster: &ValidCluster, password: &Password) -> Secret {
 }
 
 /// The Secret for applications.
-pub(super) fn binding_secret(cluster: &ValidCluster, context: &BuildContext<'_>) -> Secret {
+pub(super) fn binding_secret(cluster: &EffectiveCluster, context: &BuildContext<'_>) -> Secret {
     Secret {
         metadata: metadata(cluster, Kind::BindingSecret),
         type_: Some("servicebinding.io/zookeeper".to_owned()),
@@ -141,7 +141,10 @@ pub type ConnectionEntries = Vec<(&'static str, Vec<u8>)>;
 
 /// How clients connect to the cluster. Source: the Service Binding Specification for Kubernetes 1.1,
 /// "Provisioned Service" and "Well-known Secret Entries".
-pub fn connection_entries(cluster: &ValidCluster, context: &BuildContext<'_>) -> ConnectionEntries {
+pub fn connection_entries(
+    cluster: &EffectiveCluster,
+    context: &BuildContext<'_>,
+) -> ConnectionEntries {
     let endpoint = cluster.client_endpoint();
     let host = endpoint.rsplit_once(':').map_or(endpoint.as_str(), |(host, _)| host);
     let mut entries = vec![

@@ -175,9 +175,9 @@ async fn resolve_names(
 ) -> BTreeSet<ServerId> {
     let known = reported_membership(reports.iter().filter_map(|(_, report)| report.as_ref().ok()));
     let renamed = known.iter().flat_map(|known| renamed_members(cluster, known));
-    let asked = renamed.map(|RenamedMember { member, .. }| async move {
+    let asked = renamed.map(|RenamedMember { member, new_host, .. }| async move {
         let ip = pods.get(&member.pod)?.ip.as_ref()?;
-        let resolves = members.resolves(&cluster.host(&member), ip).await;
+        let resolves = members.resolves(&new_host, ip).await;
         resolves.then_some(member.id)
     });
     join_all(asked).await.into_iter().flatten().collect()

@@ -22,6 +22,8 @@ pub struct RenamedMember {
     pub role: Role,
     /// The host name in the ensemble's configuration.
     pub old_host: String,
+    /// Its host name in the operator's cluster domain.
+    pub new_host: String,
 }
 
 /// The members whose host names in a membership are outdated.
@@ -31,10 +33,11 @@ pub fn renamed_members<'a>(
 ) -> impl Iterator<Item = RenamedMember> + 'a {
     membership.hosts.iter().filter_map(move |(id, host)| {
         let member = cluster.member_with_id(*id)?;
-        let present = cluster.host_in(&cluster.settings.cluster_domain, &member);
-        (present != *host).then(|| RenamedMember {
+        let new_host = cluster.host_in(&cluster.settings.cluster_domain, &member);
+        (new_host != *host).then(|| RenamedMember {
             role: membership.roles[id],
             old_host: host.clone(),
+            new_host,
             member,
         })
     })

@@ -6,7 +6,7 @@ use super::observed::{ContainerView, Observed, ReportError};
 use super::quorum::{Ensemble, majority};
 use super::recovery::Recovery;
 use crate::objects::EmptyDiskVoters;
-use crate::spec::{Role, ServerId, ValidCluster};
+use crate::spec::{RequestedCluster, Role, ServerId, ValidCluster};
 
 /// Whether a quorum has ever served. Status does not count: it may be lost or not written yet.
 ///
@@ -35,25 +35,23 @@ fn reports_serving(cluster: &ValidCluster, observed: &Observed, pod: &str) -> bo
 /// They may only before the first quorum, and only if no volume is older than the resource: it may
 /// hold data that a majority of empty disks would outvote. An annotation skips the second check,
 /// except for a restore: members with old volumes could form a quorum beside the restored member.
-pub fn may_bootstrap(cluster: &ValidCluster, observed: &Observed) -> bool {
+pub fn may_bootstrap(cluster: &RequestedCluster, observed: &Observed) -> bool {
     let ignores_volumes = cluster.bootstrap_allowed && cluster.restore_from.is_none();
     observed.cluster_id.is_none() && (ignores_volumes || older_claims(cluster, observed).is_empty())
 }
 
 /// Whether the first member has yet to restore an archive and serve its data.
-pub fn is_restoring(cluster: &ValidCluster, observed: &Observed) -> bool {
+pub fn is_restoring(cluster: &RequestedCluster, observed: &Observed) -> bool {
     cluster.restore_from.is_some() && may_bootstrap(cluster, observed)
 }
 
-/// Removes a restored archive's volume from the pods: further members may be unable to mount it, and
-/// its deletion would stop them all. The first member restarts once, which ephemeral data would not
-/// survive. Secrets are optional mounts, so they stay.
-pub(super) fn release_restore_volume(cluster: &mut ValidCluster, observed: &Observed) {
+/// Whether a restored archive's volume is removed from the pods: further members may be unable to
+/// mount it, and its deletion would stop them all. The first member restarts once, which ephemeral
+/// data would not survive. Secrets are optional mounts, so they stay.
+pub(super) fn releases_restore_volume(cluster: &RequestedCluster, observed: &Observed) -> bool {
     let restore = cluster.restore_from.as_ref();
     let has_volume = restore.is_some_and(|restore| restore.archive.volume_claim.is_some());
-    if has_volume && observed.cluster_id.is_some() && !cluster.ephemeral {
-        (cluster.restore_from, cluster.spec.restore_from) = (None, None);
-    }
+    has_volume && observed.cluster_id.is_some() && !cluster.ephemeral
 }
 
 /// The cluster's volume claims that are older than the resource. Claims of members that the spec no
@@ -78,7 +76,7 @@ pub enum Rebootstrap {
 /// It is safe only if fewer old members than a quorum can run and none of them has data: then no
 /// client's write is lost. Otherwise the first quorum may still form, and the size changes later.
 pub fn rebootstrap(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     ensemble: &Ensemble,
 ) -> Option<Rebootstrap> {
@@ -116,7 +114,7 @@ pub fn rebootstrap(
 
 /// The members that may vote with empty disks.
 pub fn disks_to_initialize(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     roster: &Roster,
     recovery: Option<&Recovery>,

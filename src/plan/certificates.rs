@@ -14,7 +14,7 @@ use crate::certificates::{
 };
 use crate::crd::spec::ServiceType;
 use crate::objects::{DesiredObject, Kind, ObjectVersion, certificate_secrets};
-use crate::spec::{ClusterMember, PeerTls, ValidCluster};
+use crate::spec::{ClusterMember, EffectiveCluster, PeerTls, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use rustls::pki_types::ServerName;
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,7 +63,7 @@ impl CertificateChange {
 
 /// The certificates to renew now. Returns also the members that a renewal waits for.
 pub(super) fn change(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
@@ -139,7 +139,7 @@ impl Due {
 
 /// The members, whose reports decide whether the next step is safe.
 struct Members<'a> {
-    cluster: &'a ValidCluster,
+    cluster: &'a EffectiveCluster,
     observed: &'a Observed,
     roster: &'a Roster,
 }
@@ -275,7 +275,7 @@ impl Members<'_> {
 /// The members' host names with `*` in place of the pod. While the cluster domain changes, members
 /// have names in both.
 fn member_hosts(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     ensemble: &Ensemble,
 ) -> BTreeSet<String> {
@@ -290,7 +290,7 @@ fn member_hosts(
 
 /// All names by which clients reach the members.
 pub(super) fn client_hosts(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     ensemble: &Ensemble,
     client_addresses: &BTreeMap<u8, String>,
@@ -353,12 +353,11 @@ pub(super) fn has_old_certificate(observed: &Observed) -> bool {
 /// How members are to connect to each other now. A running ensemble changes in steps. A step begins
 /// once every member reports the one before, because only neighbouring steps understand each other.
 pub(super) fn peer_tls(
-    cluster: &ValidCluster,
+    wanted: PeerTls,
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
 ) -> PeerTls {
-    let wanted = cluster.peer_tls;
     if observed.cluster_id.is_none() {
         return wanted;
     }

@@ -7,7 +7,7 @@ use super::addresses::reported_membership;
 use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, rebootstrap};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
-use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, RequestedCluster, Role, ServerId, ValidCluster};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A membership in the format of `/zookeeper/config`.
@@ -58,7 +58,7 @@ impl Membership {
 /// The members that form the ensemble. A restored ensemble begins with one, so that the archive is
 /// read once and no empty disk can outvote its data.
 pub(super) fn initial_roles(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
 ) -> BTreeMap<ServerId, Role> {
     let is_restoring = is_restoring(cluster, observed);
@@ -78,7 +78,7 @@ pub struct Roster {
 impl Roster {
     /// The roster to write now. `starting` is a joining member that gets its pod.
     pub fn new(
-        cluster: &ValidCluster,
+        cluster: &RequestedCluster,
         observed: &Observed,
         ensemble: &Ensemble,
         starting: Option<&ClusterMember>,
@@ -109,7 +109,11 @@ impl Roster {
         Self::from_roles(cluster, &roles, 0)
     }
 
-    fn from_config_map(cluster: &ValidCluster, observed: &Observed, pod_count: Option<u8>) -> Self {
+    fn from_config_map(
+        cluster: &RequestedCluster,
+        observed: &Observed,
+        pod_count: Option<u8>,
+    ) -> Self {
         let mut written = observed
             .stored_membership()
             .map_or_else(|| initial_roles(cluster, observed), |written| written.roles.clone());

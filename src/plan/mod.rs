@@ -47,14 +47,13 @@ use crate::crd::spec::{Retention, ServiceType};
 use crate::objects::{
     BuildContext, DesiredObject, Kind, RenderedConfig, desired_objects, expand_placeholders,
 };
-use crate::spec::{ClusterMember, PeerTls, ValidCluster};
+use crate::spec::{ClusterMember, EffectiveCluster, PeerTls, RequestedCluster, ValidCluster};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use observed::SuperuserPassword;
 use ownership::ForeignObject;
 use quorum::Ensemble;
 use recovery::{Loss, Recovery};
 use secrets::UnavailablePassword;
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
@@ -120,8 +119,10 @@ pub enum Waiting {
 }
 
 /// The next step and what explains it.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Plan {
+    /// The settings that take effect now.
+    pub effective: EffectiveCluster,
     /// The next step.
     pub action: Action,
     /// The member that archives, and the commands that are sent beside the action.
@@ -152,46 +153,38 @@ pub struct Plan {
     pub loss: Option<Loss>,
     /// Foreign objects whose names the cluster needs.
     pub foreign: Vec<ForeignObject>,
-    /// How members connect to each other from now on, and how they will in the end. None if
-    /// that does not change.
-    pub tls_step: Option<(PeerTls, PeerTls)>,
+    /// The step of a change between plaintext and TLS. None if there is no such change.
+    pub tls_step: Option<TlsStep>,
     /// The last recovery of a lost quorum, running or complete.
     pub recovery: Option<Recovery>,
     /// The address of each ordinal's member for clients outside Kubernetes.
     pub client_addresses: BTreeMap<u8, String>,
 }
 
+/// How members connect to each other during a change between plaintext and TLS.
+#[derive(Clone, Copy, Debug)]
+pub struct TlsStep {
+    /// From now on.
+    pub now: PeerTls,
+    /// In the end.
+    pub wanted: PeerTls,
+}
+
 /// Decides the next step.
-pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
-    let unsupported = version::unsupported(asked, observed);
-    let cluster = match &unsupported {
-        Some(unsupported) => {
-            let mut cluster = asked.clone();
-            cluster.image.clone_from(&unsupported.image);
-            if unsupported.by_spec {
-                // Otherwise the stored request would record the refused image as applied.
-                cluster.spec.image = Some(unsupported.image.clone());
-            }
-            Cow::Owned(cluster)
-        }
-        None => Cow::Borrowed(asked),
-    };
-    let mut cluster = cluster.into_owned();
-    bootstrap::release_restore_volume(&mut cluster, observed);
-    let ensemble = Ensemble::from_reports(&cluster, observed);
-    let roster = Roster::new(&cluster, observed, &ensemble, None);
-    let wanted_tls = cluster.peer_tls;
-    cluster.peer_tls = certificates::peer_tls(&cluster, observed, &ensemble, &roster);
+pub fn plan(cluster: &RequestedCluster, observed: &Observed) -> Plan {
+    let unsupported = version::unsupported(cluster, observed);
+    let ensemble = Ensemble::from_reports(cluster, observed);
+    let roster = Roster::new(cluster, observed, &ensemble, None);
+    let effective = effective(cluster, observed, &ensemble, &roster, unsupported.as_ref());
     let reported = observed.reports.values().flatten().map(|report| report.peer_tls);
-    let changes_tls = reported.chain([cluster.peer_tls]).any(|tls| tls != wanted_tls);
-    let cluster = &cluster;
+    let changes_tls = reported.chain([effective.peer_tls]).any(|tls| tls != cluster.peer_tls);
     let loss = recovery::loss(cluster, observed, &ensemble);
     let recovery = recovery::recovery(cluster, observed, &ensemble, loss.as_ref());
     let sizes = ensemble.membership.iter().flat_map(|now| scale::pending_changes(cluster, now));
     let membership_changes =
         addresses::address_changes(cluster, observed, &ensemble).chain(sizes).collect();
     let stale = stale::stale_pods(&roster, observed, &ensemble, recovery.as_ref());
-    let (rendered, update) = update::choose(asked, cluster, observed, unsupported.as_ref());
+    let (rendered, update) = update::choose(cluster, &effective, observed, unsupported.as_ref());
     let mut plan = Plan {
         action: Action::Nothing,
         archiving: archive::plan(cluster, observed, &ensemble),
@@ -210,7 +203,9 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
         unsupported,
         loss,
         recovery,
-        tls_step: changes_tls.then_some((cluster.peer_tls, wanted_tls)),
+        tls_step: changes_tls
+            .then_some(TlsStep { now: effective.peer_tls, wanted: cluster.peer_tls }),
+        effective,
     };
     plan.action = decide(cluster, observed, &mut plan);
     if is_update_complete(observed, &plan) {
@@ -219,7 +214,33 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
     plan
 }
 
-fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Action {
+/// Decides which of the requested settings take effect now.
+fn effective(
+    requested: &RequestedCluster,
+    observed: &Observed,
+    ensemble: &Ensemble,
+    roster: &Roster,
+    unsupported: Option<&version::UnsupportedVersion>,
+) -> EffectiveCluster {
+    let mut cluster = EffectiveCluster {
+        peer_tls: certificates::peer_tls(requested.peer_tls, observed, ensemble, roster),
+        domain: addresses::domain(requested, observed),
+        ..EffectiveCluster::as_requested(requested.clone())
+    };
+    if let Some(unsupported) = unsupported {
+        cluster.image.clone_from(&unsupported.image);
+        if unsupported.by_spec {
+            // Otherwise the stored request would record the refused image as applied.
+            cluster.spec.image = Some(unsupported.image.clone());
+        }
+    }
+    if bootstrap::releases_restore_volume(requested, observed) {
+        (cluster.restore_from, cluster.spec.restore_from) = (None, None);
+    }
+    cluster
+}
+
+fn decide(cluster: &RequestedCluster, observed: &Observed, plan: &mut Plan) -> Action {
     let claims = retention::changes(cluster, observed, &plan.ensemble, &plan.roster);
     // Nothing may delay this: until then, deleting the resource deletes the volumes.
     if cluster.retention == Retention::Retain && !claims.is_empty() {
@@ -235,7 +256,7 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
         return Action::GenerateSuperuserPassword;
     }
     let (change, lagging) = certificates::change(
-        cluster,
+        &plan.effective,
         observed,
         &plan.ensemble,
         &plan.roster,
@@ -246,7 +267,7 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
         return Action::ChangeCertificates(change);
     }
     let context = build_context(cluster, observed, plan, &plan.roster);
-    if let Some(change) = users::due(cluster, observed, &context) {
+    if let Some(change) = users::due(&plan.effective, observed, &context) {
         return Action::IssueCredentials(change);
     }
     let differing = objects_to_write(cluster, observed, plan, &plan.roster);
@@ -340,7 +361,7 @@ fn certificate_request(
     plan: &Plan,
 ) -> Option<DesiredObject> {
     let (ensemble, addresses) = (&plan.ensemble, &plan.client_addresses);
-    let mut hosts = certificates::client_hosts(cluster, observed, ensemble, addresses);
+    let mut hosts = certificates::client_hosts(&plan.effective, observed, ensemble, addresses);
     // Only the operator uses this name, and only with its own certificates.
     hosts.remove(MEMBER_NAME);
     client_certificate::request(cluster, observed, &hosts)
@@ -372,13 +393,13 @@ pub(crate) fn runs_newest_template(observed: &Observed, plan: &Plan) -> bool {
 }
 
 fn objects_to_write(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
     roster: &Roster,
 ) -> Vec<DesiredObject> {
     let context = build_context(cluster, observed, plan, roster);
-    let mut desired = desired_objects(cluster, &context);
+    let mut desired = desired_objects(&plan.effective, &context);
     if has_foreign_discovery(observed) {
         desired.retain(|desired| desired.kind != Kind::DiscoveryConfigMap);
     }
@@ -397,13 +418,13 @@ fn objects_to_write(
         desired.existing = observed.objects.version(desired.kind);
     }
     // Before the members' Secret, which names the former users.
-    let mut all = users::secrets_to_write(cluster, observed, &context);
+    let mut all = users::secrets_to_write(&plan.effective, observed, &context);
     all.append(&mut differing);
     all
 }
 
 fn build_context<'a>(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &'a Observed,
     plan: &'a Plan,
     roster: &'a Roster,

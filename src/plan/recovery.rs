@@ -5,7 +5,7 @@ use super::bootstrap::may_bootstrap;
 use super::observed::{MemberReport, MemberState, Observed};
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
-use crate::spec::{ClusterMember, ServerId, ValidCluster, parse_zxid};
+use crate::spec::{ClusterMember, RequestedCluster, ServerId, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::Timestamp;
 
 /// What is lost if the ensemble continues without a majority of its disks.
@@ -48,7 +48,7 @@ fn looking<'a>(
 
 /// What a recovery would lose. None if a quorum serves or may still form by itself. Also None if no
 /// voter has data or too few empty disks could vote: then no recovery is possible.
-pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) -> Option<Loss> {
+pub fn loss(cluster: &RequestedCluster, observed: &Observed, ensemble: &Ensemble) -> Option<Loss> {
     if ensemble.leader.is_some() || may_bootstrap(cluster, observed) {
         return None;
     }

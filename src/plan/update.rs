@@ -10,7 +10,7 @@ use crate::crd::spec::Updates;
 use crate::crd::status::UpdateState;
 use crate::crd::{RELEASE, ZooKeeperCluster};
 use crate::objects::RenderedConfig;
-use crate::spec::ValidCluster;
+use crate::spec::{EffectiveCluster, RequestedCluster};
 
 /// The stage of an update.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -34,18 +34,17 @@ pub struct Update {
     pub images: Option<(String, String)>,
 }
 
-/// The zoo.cfg and pod template to write, and the update that they postpone or include. `cluster`
-/// is `asked` with an image whose version may follow the running one.
+/// The zoo.cfg and pod template to write, and the update that they postpone or include.
 pub(super) fn choose(
-    asked: &ValidCluster,
-    cluster: &ValidCluster,
+    requested: &RequestedCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     unsupported: Option<&UnsupportedVersion>,
 ) -> (RenderedConfig, Option<Update>) {
     let is_unsupported = unsupported.is_some_and(|unsupported| !unsupported.by_spec);
     let newest = if is_unsupported {
         // The step towards TLS does not depend on the image.
-        RenderedConfig::new(&ValidCluster { image: asked.image.clone(), ..cluster.clone() })
+        RenderedConfig::new(&EffectiveCluster { image: requested.image.clone(), ..cluster.clone() })
     } else {
         RenderedConfig::new(cluster)
     };
@@ -92,7 +91,7 @@ pub(super) fn choose(
 
 /// Replaces a lost ConfigMap, so that at least the new image still waits. None if no image waits.
 fn render_with_running_image(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     newest: &RenderedConfig,
 ) -> Option<RenderedConfig> {
@@ -103,7 +102,7 @@ fn render_with_running_image(
     if is_current || cluster.spec.image.is_some() {
         return None;
     }
-    Some(RenderedConfig::new(&ValidCluster { image: image.to_owned(), ..cluster.clone() }))
+    Some(RenderedConfig::new(&EffectiveCluster { image: image.to_owned(), ..cluster.clone() }))
 }
 
 /// Whether one more cluster may be updated beside the `others` of this operator. None may while a

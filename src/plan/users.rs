@@ -7,7 +7,7 @@ use crate::objects::{
     BuildContext, ConnectionEntries, Credentials, DesiredObject, Kind, ObjectVersion, Password,
     connection_entries, user_identity, user_secret,
 };
-use crate::spec::{PasswordSource, ValidCluster, ValidUser};
+use crate::spec::{EffectiveCluster, PasswordSource, ValidCluster, ValidUser};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 
@@ -67,7 +67,7 @@ pub(super) fn needs_certificate(
 
 /// The passwords and certificates to issue now.
 pub(super) fn due(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     context: &BuildContext<'_>,
 ) -> Option<CredentialChange> {
@@ -102,7 +102,7 @@ pub(super) fn due(
 
 /// The users' Secrets to update, and those of former users to delete.
 pub(super) fn secrets_to_write(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     context: &BuildContext<'_>,
 ) -> Vec<DesiredObject> {

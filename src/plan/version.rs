@@ -4,7 +4,7 @@
 //! after the dash in a member's report: `3.9.5-0.1.0` has the protocol's version and ours.
 
 use super::observed::{Observed, ReportError};
-use crate::spec::ValidCluster;
+use crate::spec::RequestedCluster;
 use std::fmt;
 
 /// A version `major.minor.patch`.
@@ -86,7 +86,7 @@ fn is_supported(from: Version, to: Version) -> bool {
 }
 
 /// The requested version, if it may not follow the running one.
-pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<UnsupportedVersion> {
+pub fn unsupported(cluster: &RequestedCluster, observed: &Observed) -> Option<UnsupportedVersion> {
     if cluster.any_version_allowed {
         return None;
     }

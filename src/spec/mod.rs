@@ -1,13 +1,18 @@
-//! Turns a resource into a [`ValidCluster`]: parsed and checked once, with all defaults filled in.
+//! Turns a resource into a [`RequestedCluster`]: parsed and checked once, with all defaults filled in.
+//!
+//! Most settings take effect as they are. They are in [`ValidCluster`]. The planner may refuse or
+//! delay the others, so objects are built from an [`EffectiveCluster`], which lacks the requested values.
 //!
 //! The API server already rejects most invalid specs by the rules in `crd::rules`. What they cannot
 //! express, or an older CRD lets through, is an [`InvalidSpec`] here and becomes a condition.
 
 mod backup;
+mod effective;
 mod schedule;
 
 pub use backup::ValidBackup;
 pub(crate) use backup::parse_zxid;
+pub use effective::EffectiveCluster;
 pub use schedule::Schedule;
 
 use crate::certificates::LIFETIME_DAYS_MAX;
@@ -15,7 +20,8 @@ use crate::crd::ZooKeeperCluster;
 use crate::crd::backup::RestoreFrom;
 use crate::crd::names::{
     ANNOTATION_ALLOW_VERSION, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, ANNOTATION_RESTART,
-    ANNOTATION_ROTATE_AUTHORITIES, ANNOTATION_UPDATE, LABEL_CLUSTER, SERVER_CONTAINER,
+    ANNOTATION_ROTATE_AUTHORITIES, ANNOTATION_UPDATE, LABEL_CLUSTER, PORT_CLIENT,
+    PORT_SECURE_CLIENT, SERVER_CONTAINER,
 };
 use crate::crd::protections::{disabled_protection, disabled_protection_in_overrides};
 use crate::crd::rules::{
@@ -37,6 +43,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Deref;
 
 /// The operator's settings, the same for all clusters.
 #[derive(Clone, Debug)]
@@ -189,11 +196,32 @@ pub enum ClientCertificateSource {
     Secret(String),
 }
 
-/// A cluster with a checked spec and all defaults filled in.
+/// A cluster as its resource asks for it.
+#[derive(Clone, Debug)]
+pub struct RequestedCluster {
+    /// The settings that take effect as they are.
+    pub valid: ValidCluster,
+    /// The original spec.
+    pub spec: ZooKeeperClusterSpec,
+    /// The server's image.
+    pub image: String,
+    /// How members are to connect to each other in the end.
+    pub peer_tls: PeerTls,
+    /// The data that the ensemble starts with.
+    pub restore_from: Option<RestoreFrom>,
+}
+
+impl Deref for RequestedCluster {
+    type Target = ValidCluster;
+
+    fn deref(&self) -> &ValidCluster {
+        &self.valid
+    }
+}
+
+/// The settings of a cluster that take effect as they are, checked and with all defaults filled in.
 #[derive(Clone, Debug)]
 pub struct ValidCluster {
-    /// The original spec, which `objects::rendered` stores. Builders use the parsed fields below.
-    pub spec: ZooKeeperClusterSpec,
     /// metadata.name.
     pub name: String,
     /// metadata.namespace.
@@ -208,8 +236,6 @@ pub struct ValidCluster {
     pub voter_count: u8,
     /// The server id of ordinal 0.
     pub first_server_id: ServerId,
-    /// The server's image.
-    pub image: String,
     /// When the image is pulled.
     pub image_pull_policy: ImagePullPolicy,
     /// Secrets for pulling the image.
@@ -226,8 +252,6 @@ pub struct ValidCluster {
     pub retention: Retention,
     /// The continuous archive.
     pub backup: Option<ValidBackup>,
-    /// The data that the ensemble starts with.
-    pub restore_from: Option<RestoreFrom>,
     /// Options for the pods.
     pub pod: PodOptions,
     /// The client service's type.
@@ -248,8 +272,6 @@ pub struct ValidCluster {
     pub max_user_quota: UserQuota,
     /// How long the certificates of members and users are valid.
     pub certificate_lifetime: SignedDuration,
-    /// How members connect to each other. The planner approaches the spec's value in steps.
-    pub peer_tls: PeerTls,
     /// Where the members' certificate for connections of clients comes from.
     pub client_certificate: ClientCertificateSource,
     /// Whether clients may connect without TLS.
@@ -277,8 +299,6 @@ pub struct ValidCluster {
     pub any_version_allowed: bool,
     /// The ensemble's identity, the same for every cluster of this namespace and name.
     pub cluster_id: String,
-    /// The DNS domain of the members' names, chosen by [`domain`](crate::plan::addresses::domain).
-    pub domain: String,
     /// The operator's settings.
     pub settings: OperatorSettings,
 }
@@ -294,12 +314,28 @@ fn invalid(sentence: impl Into<String>) -> InvalidSpec {
     InvalidSpec { sentence: sentence.into() }
 }
 
-impl ValidCluster {
+impl RequestedCluster {
     /// Parses and checks a resource.
     pub fn parse(
-        cluster: &ZooKeeperCluster,
+        resource: &ZooKeeperCluster,
         settings: &OperatorSettings,
     ) -> Result<Self, InvalidSpec> {
+        let spec = &resource.spec;
+        Ok(Self {
+            valid: ValidCluster::parse(resource, settings)?,
+            spec: spec.clone(),
+            image: spec.image.clone().unwrap_or_else(|| settings.default_image.clone()),
+            peer_tls: match spec.tls.as_ref().and_then(|tls| tls.members) {
+                Some(MemberTls::Disabled) => PeerTls::Off,
+                Some(MemberTls::Required) | None => PeerTls::Required,
+            },
+            restore_from: backup::parse_restore(spec)?,
+        })
+    }
+}
+
+impl ValidCluster {
+    fn parse(cluster: &ZooKeeperCluster, settings: &OperatorSettings) -> Result<Self, InvalidSpec> {
         let name = cluster.name_any();
         if name.len() > NAME_LENGTH_MAX
             || !name.starts_with(|c: char| c.is_ascii_lowercase())
@@ -334,7 +370,6 @@ impl ValidCluster {
             // `members` has checked that replicas is at most 15.
             voter_count: spec.replicas as u8,
             members,
-            image: spec.image.clone().unwrap_or_else(|| settings.default_image.clone()),
             image_pull_policy: spec.image_pull_policy.unwrap_or(ImagePullPolicy::IfNotPresent),
             image_pull_secrets: spec.image_pull_secrets.clone().unwrap_or_default(),
             config: config(spec.config.as_ref())?,
@@ -343,7 +378,6 @@ impl ValidCluster {
             log: storage.log.map(|log| volume(Some(log))),
             retention: storage.retention.unwrap_or_default(),
             backup: backup::parse_backup(spec)?,
-            restore_from: backup::parse_restore(spec)?,
             pod: pod_options(spec.pod.as_ref())?,
             client_service_type: client_service.type_.unwrap_or_default(),
             client_service_ip_families: client_service.ip_family_policy,
@@ -354,10 +388,6 @@ impl ValidCluster {
             user_namespaces: auth.user_namespaces.into_iter().flatten().collect(),
             max_user_quota: auth.max_user_quota.unwrap_or_default(),
             certificate_lifetime: certificate_lifetime(spec.tls.as_ref())?,
-            peer_tls: match spec.tls.as_ref().and_then(|tls| tls.members) {
-                Some(MemberTls::Disabled) => PeerTls::Off,
-                Some(MemberTls::Required) | None => PeerTls::Required,
-            },
             client_certificate: client_certificate(spec.tls.as_ref())?,
             plaintext: spec.tls.as_ref().and_then(|tls| tls.plaintext).unwrap_or_default(),
             authorities_since: annotation(ANNOTATION_ROTATE_AUTHORITIES)
@@ -373,20 +403,18 @@ impl ValidCluster {
             recovery_consent: annotation(ANNOTATION_RECOVER),
             any_version_allowed: annotation(ANNOTATION_ALLOW_VERSION).as_deref() == Some("true"),
             cluster_id: cluster_id(&namespace, &name),
-            domain: settings.cluster_domain.clone(),
             settings: settings.clone(),
-            spec: spec.clone(),
             name,
             namespace,
         })
     }
 
     /// The same cluster with another spec, and without annotations.
-    pub fn with_spec(&self, spec: ZooKeeperClusterSpec) -> Result<Self, InvalidSpec> {
+    pub fn with_spec(&self, spec: ZooKeeperClusterSpec) -> Result<RequestedCluster, InvalidSpec> {
         let mut resource = ZooKeeperCluster::new(&self.name, spec);
         resource.metadata.namespace = Some(self.namespace.clone());
         resource.metadata.uid = Some(self.owner.uid.clone());
-        Self::parse(&resource, &self.settings)
+        RequestedCluster::parse(&resource, &self.settings)
     }
 
     /// The member at an ordinal, even if the spec does not ask for it. None if its server id would
@@ -428,7 +456,6 @@ impl ValidCluster {
 
     /// The ports that clients may use.
     pub fn client_ports(&self) -> &'static [i32] {
-        use crate::crd::names::{PORT_CLIENT, PORT_SECURE_CLIENT};
         match self.plaintext {
             Plaintext::Allowed => &[PORT_CLIENT, PORT_SECURE_CLIENT],
             Plaintext::Denied => &[PORT_SECURE_CLIENT],
@@ -440,35 +467,10 @@ impl ValidCluster {
         self.client_ports()[0]
     }
 
-    /// Address of the client service, as host:port.
-    pub fn client_endpoint(&self) -> String {
-        format!(
-            "{}.{}.svc.{}:{}",
-            self.client_service(),
-            self.namespace,
-            self.domain,
-            self.client_port()
-        )
-    }
-
-    /// The stable DNS name of a member's pod.
-    pub fn host(&self, member: &ClusterMember) -> String {
-        self.host_in(&self.domain, member)
-    }
-
     /// The DNS name of a member's pod in the given domain.
     pub fn host_in(&self, domain: &str, member: &ClusterMember) -> String {
         let (pod, service) = (&member.pod, self.headless_service());
         format!("{pod}.{service}.{}.svc.{domain}", self.namespace)
-    }
-
-    /// A member's address as the value of `server.N`.
-    pub fn server_entry(&self, member: &ClusterMember, role: Role) -> String {
-        use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
-        let host = self.host(member);
-        let role = role.as_str();
-        // Members bind the client port on every address, whatever their names resolve to.
-        format!("{host}:{PORT_QUORUM}:{PORT_ELECTION}:{role};0.0.0.0:{PORT_CLIENT}")
     }
 
     /// Whether the spec names Secrets. The operator cannot watch those.
@@ -489,7 +491,7 @@ impl ValidCluster {
 
     /// The label selector for the members' pods and volumes.
     pub fn selector(&self) -> String {
-        selector(&self.name)
+        format!("{LABEL_CLUSTER}={}", self.name)
     }
 }
 
@@ -510,11 +512,6 @@ fn client_certificate(tls: Option<&Tls>) -> Result<ClientCertificateSource, Inva
             ));
         }
     })
-}
-
-/// The label selector for the pods and volumes of the cluster named `name`.
-pub fn selector(name: &str) -> String {
-    format!("{LABEL_CLUSTER}={name}")
 }
 
 fn members(

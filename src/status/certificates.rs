@@ -47,7 +47,7 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
                 how_to_renew(cluster, is_provided)
             ));
         }
-        let missing = if is_provided { hosts_not_covered(cluster, plan, pem) } else { Vec::new() };
+        let missing = if is_provided { hosts_not_covered(plan, pem) } else { Vec::new() };
         if !missing.is_empty() {
             warnings.push(format!(
                 "the certificate for clients does not name {}: clients that connect there with TLS refuse it",
@@ -78,7 +78,8 @@ fn how_to_renew(cluster: &ValidCluster, is_provided: bool) -> String {
 }
 
 /// The hosts in the binding and in status that a certificate is not for.
-fn hosts_not_covered(cluster: &ValidCluster, plan: &Plan, pem: &str) -> Vec<String> {
+fn hosts_not_covered(plan: &Plan, pem: &str) -> Vec<String> {
+    let cluster = &plan.effective;
     let der = CertificateDer::from_pem_slice(pem.as_bytes());
     let Some(certificate) = der.as_ref().ok().and_then(|der| ParsedCertificate::try_from(der).ok())
     else {

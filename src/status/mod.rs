@@ -29,7 +29,7 @@ use crate::plan::{
     Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready, runs_newest_template,
 };
 use crate::reasons::Reason;
-use crate::spec::{ClusterMember, InvalidSpec, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, InvalidSpec, RequestedCluster, Role, ServerId};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use problems::{describe_voters_not_serving, worst_problem};
@@ -44,10 +44,10 @@ pub enum Outcome<'a> {
     /// A write failed, with this message.
     Failed(&'a str),
     /// The next step was decided.
-    Planned(&'a ValidCluster, &'a Observed, &'a Plan),
+    Planned(&'a RequestedCluster, &'a Observed, &'a Plan),
     /// The next step was decided after a failure. The failure is still reported, because the step
     /// may fail again.
-    Retried(&'a ValidCluster, &'a Observed, &'a Plan),
+    Retried(&'a RequestedCluster, &'a Observed, &'a Plan),
 }
 
 impl Outcome<'_> {
@@ -203,7 +203,7 @@ fn condition_state(
 }
 
 fn observed_fields(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
 ) -> ZooKeeperClusterStatus {
@@ -230,7 +230,7 @@ fn observed_fields(
                 .map(|member| member_status(observed, plan, member))
                 .collect(),
         ),
-        client_endpoint: Some(cluster.client_endpoint()),
+        client_endpoint: Some(plan.effective.client_endpoint()),
         plaintext_clients: plaintext_clients(observed, plan),
         binding: observed
             .objects
@@ -258,7 +258,7 @@ fn observed_fields(
 }
 
 /// Describes an update. It names no other cluster, as the status would change with that cluster.
-fn update_status(cluster: &ValidCluster, plan: &Plan, update: &Update) -> UpdateStatus {
+fn update_status(cluster: &RequestedCluster, plan: &Plan, update: &Update) -> UpdateStatus {
     let what = match &update.images {
         Some((old, new)) => format!("the members' image changes from {old} to {new}"),
         None => "the members' pod template or zoo.cfg changes".to_owned(),
@@ -290,7 +290,7 @@ fn update_status(cluster: &ValidCluster, plan: &Plan, update: &Update) -> Update
 
 /// Notices about settings that are allowed but not recommended, about certificates, and about a
 /// foreign ConfigMap.
-fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
+fn warnings(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
     let mut warnings = certificates::warnings(cluster, observed, plan);
     warnings.extend(disks::warning(observed, plan));
     warnings.extend(stalled_expansion(observed, &plan.roster));
@@ -336,27 +336,27 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
 }
 
 /// The members that the spec asks for, and those that are not removed yet.
-fn all_members(cluster: &ValidCluster, plan: &Plan) -> Vec<ClusterMember> {
+fn all_members(cluster: &RequestedCluster, plan: &Plan) -> Vec<ClusterMember> {
     let mut all = cluster.members.clone();
     let more = plan.roster.members.iter();
     all.extend(more.filter(|m| usize::from(m.ordinal) >= cluster.members.len()).cloned());
     all
 }
 
-fn serves(cluster: &ValidCluster, observed: &Observed, plan: &Plan, id: ServerId) -> bool {
+fn serves(cluster: &RequestedCluster, observed: &Observed, plan: &Plan, id: ServerId) -> bool {
     plan.ensemble.serving.contains(&id)
         && cluster.member_with_id(id).is_some_and(|member| is_ready(observed, &member.pod))
 }
 
 /// The number of serving members and of all members that the spec asks for.
-fn count_serving(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> (usize, usize) {
+fn count_serving(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> (usize, usize) {
     let members = &cluster.members;
     let ready = members.iter().filter(|member| serves(cluster, observed, plan, member.id));
     (ready.count(), members.len())
 }
 
 /// The members that do not serve, in parentheses. The rest of the message may be about others.
-fn list_not_serving(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> String {
+fn list_not_serving(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> String {
     let members = cluster.members.iter();
     let absent: Vec<&str> = members
         .filter(|member| !serves(cluster, observed, plan, member.id))
@@ -428,7 +428,7 @@ fn oldest_version(observed: &Observed) -> Option<String> {
 }
 
 fn evaluate_conditions(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
 ) -> Vec<ConditionState> {
@@ -494,7 +494,11 @@ fn evaluate_conditions(
     conditions
 }
 
-fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> ConditionState {
+fn quorum_condition(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> ConditionState {
     let ensemble = &plan.ensemble;
     let (synced, voters, majority) =
         (ensemble.synced_voters.len(), ensemble.voters.len(), ensemble.majority());

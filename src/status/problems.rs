@@ -14,7 +14,7 @@ use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
 use crate::plan::recovery::Loss;
 use crate::plan::{Plan, Stage, is_ready};
 use crate::reasons::Reason;
-use crate::spec::{ClusterMember, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, RequestedCluster, ServerId};
 use k8s_openapi::jiff::SignedDuration;
 
 /// How long a member may take to serve before that is reported.
@@ -31,7 +31,7 @@ type Problem = (Reason, String);
 
 /// The most severe problem that needs a person.
 pub(super) fn worst_problem(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
 ) -> Option<Problem> {
@@ -64,7 +64,11 @@ const OWNED_KINDS: &str =
     "statefulset,service,configmap,secret,serviceaccount,poddisruptionbudget,networkpolicy";
 
 /// Objects that the cluster does not own have names that it needs, so nothing is written.
-fn object_not_owned(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn object_not_owned(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<Problem> {
     let name = &cluster.name;
     let mut foreign = plan.foreign.iter();
     if let Some(orphan) = foreign.find(|it| it.owner == ForeignOwner::Removed) {
@@ -118,7 +122,7 @@ fn object_not_owned(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
 }
 
 /// There is no quorum, and it will not form by itself.
-fn quorum_lost(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn quorum_lost(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
     let ensemble = &plan.ensemble;
     if ensemble.serves() || observed.cluster_id.is_none() {
         return None;
@@ -194,7 +198,7 @@ fn quorum_lost(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Opti
 }
 
 /// Describes what would be lost, which members could prevent that, and how to consent to the loss.
-fn describe_loss(cluster: &ValidCluster, observed: &Observed, loss: &Loss) -> String {
+fn describe_loss(cluster: &RequestedCluster, observed: &Observed, loss: &Loss) -> String {
     let emptied = loss.emptied.iter().map(|member| {
         let report = observed.reports.get(&member.id);
         let is_damaged = report.is_some_and(|it| it.as_ref().is_ok_and(|it| it.fault.is_some()));
@@ -245,7 +249,7 @@ fn is_undisturbed_and_unready(observed: &Observed) -> bool {
     observed.false_since("Ready").is_some_and(is_long_ago) && changed.is_none_or(is_long_ago)
 }
 
-fn restore_failed(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
+fn restore_failed(cluster: &RequestedCluster, observed: &Observed) -> Option<Problem> {
     let pod = &cluster.members.first()?.pod;
     let wanted = cluster.restore_from.as_ref()?.at.as_deref().unwrap_or("latest");
     // `init` checks this, too, but not after the archive's volume is released.
@@ -269,7 +273,7 @@ fn restore_failed(cluster: &ValidCluster, observed: &Observed) -> Option<Problem
 }
 
 /// The ensemble may serve, but not the data that the spec asks for.
-fn restore_skipped(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
+fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<Problem> {
     cluster.restore_from.as_ref()?;
     let mut claims = older_claims(cluster, observed);
     if archive::restored_from(cluster, observed).is_some() {
@@ -289,7 +293,11 @@ fn restore_skipped(cluster: &ValidCluster, observed: &Observed) -> Option<Proble
     })
 }
 
-fn member_cannot_run(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn member_cannot_run(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<Problem> {
     let is_late = cluster
         .created
         .is_some_and(|created| observed.now.duration_since(created) > SCHEDULING_TIMEOUT);
@@ -340,7 +348,11 @@ const POD_DELETION_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// A node is not ready, or does not confirm that a deleted pod stopped. Until it does, the
 /// StatefulSet creates no new pod, and the rolling restart waits.
-fn node_unresponsive(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn node_unresponsive(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<Problem> {
     let is_long_ago = |time| observed.now.duration_since(time) > SERVE_TIMEOUT;
     let message = plan.roster.members.iter().find_map(|member| {
         describe_unconfirmed_deletion(cluster, observed, &member.pod).or_else(|| {
@@ -363,7 +375,7 @@ fn describe_lost_node(observed: &Observed, member: &ClusterMember) -> Option<Str
 
 /// What to do about a pod whose node does not confirm that it stopped. None if it may still do so.
 fn describe_unconfirmed_deletion(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     name: &str,
 ) -> Option<String> {
@@ -383,7 +395,7 @@ fn describe_unconfirmed_deletion(
 }
 
 /// A member reports a fault, such as a full disk.
-fn member_fault(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
+fn member_fault(cluster: &RequestedCluster, observed: &Observed) -> Option<Problem> {
     observed.reports.iter().find_map(|(id, report)| {
         let fault = report.as_ref().ok()?.fault.as_ref()?;
         let pod = cluster.member_with_id(*id)?.pod;
@@ -408,7 +420,7 @@ fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Problem> {
     })
 }
 
-fn older_volumes(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn older_volumes(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
     if plan.ensemble.has_quorum()
         || observed.cluster_id.is_some()
         || may_bootstrap(cluster, observed)
@@ -438,7 +450,7 @@ fn older_volumes(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Op
 
 /// Members pass their readiness probes, but the operator cannot connect to any.
 fn members_unreachable(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
 ) -> Option<Problem> {
@@ -491,7 +503,7 @@ fn one_member_unreachable(observed: &Observed, plan: &Plan) -> Option<Problem> {
 }
 
 fn member_does_not_serve(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
 ) -> Option<Problem> {
@@ -579,7 +591,7 @@ fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Problem> {
 }
 
 /// The DNS domain of the members' names, if it is not the operator's cluster domain.
-fn members_domain(cluster: &ValidCluster, observed: &Observed) -> Option<String> {
+fn members_domain(cluster: &RequestedCluster, observed: &Observed) -> Option<String> {
     let reports = observed.reports.values().flatten();
     let known = reported_membership(reports)?;
     let renamed = renamed_members(cluster, &known).next()?;
@@ -587,7 +599,7 @@ fn members_domain(cluster: &ValidCluster, observed: &Observed) -> Option<String>
 }
 
 /// The members' names in the operator's cluster domain do not resolve.
-fn wrong_cluster_domain(cluster: &ValidCluster, observed: &Observed) -> Option<Problem> {
+fn wrong_cluster_domain(cluster: &RequestedCluster, observed: &Observed) -> Option<Problem> {
     // An operator outside of Kubernetes cannot resolve names of either domain.
     cluster.settings.operator_namespace.as_ref()?;
     let old = members_domain(cluster, observed).filter(|_| observed.resolved.is_empty())?;
@@ -660,7 +672,7 @@ fn secret_missing(plan: &Plan) -> Option<Problem> {
 
 /// Describes each voter that does not serve.
 pub(super) fn describe_voters_not_serving(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
 ) -> Vec<String> {

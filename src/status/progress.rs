@@ -1,12 +1,12 @@
 //! The condition `Progressing`.
 
 use crate::plan::ownership::ForeignOwner;
-use crate::plan::{Action, ClaimAction, Plan, Waiting};
+use crate::plan::{Action, ClaimAction, Plan, TlsStep, Waiting};
 use crate::reasons::Reason;
 use crate::spec::PeerTls;
 
 /// The step of a change between plaintext and TLS.
-fn tls_step((now, wanted): (PeerTls, PeerTls)) -> String {
+fn tls_step(TlsStep { now, wanted }: TlsStep) -> String {
     let when = if now == wanted { "after this last step" } else { "until the next step" };
     let now = match now {
         PeerTls::Off => "without TLS",

@@ -1,0 +1,59 @@
+//! The settings that are in effect, from which the objects are built.
+
+use super::{ClusterMember, PeerTls, RequestedCluster, Role, ValidCluster};
+use crate::crd::ZooKeeperClusterSpec;
+use crate::crd::backup::RestoreFrom;
+use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
+use std::ops::Deref;
+
+/// A cluster as the planner lets it take effect now.
+#[derive(Clone, Debug)]
+pub struct EffectiveCluster {
+    /// The settings that take effect as they are.
+    pub valid: ValidCluster,
+    /// The spec without a refused image or a released archive. `objects::rendered` stores it.
+    pub spec: ZooKeeperClusterSpec,
+    /// The server's image. The running one stays if the requested version may not follow it.
+    pub image: String,
+    /// How members connect to each other in the current step towards the requested value.
+    pub peer_tls: PeerTls,
+    /// The archive that new pods get access to.
+    pub restore_from: Option<RestoreFrom>,
+    /// The DNS domain of the members' names. A new one takes effect once its names resolve.
+    pub domain: String,
+}
+
+impl Deref for EffectiveCluster {
+    type Target = ValidCluster;
+
+    fn deref(&self) -> &ValidCluster {
+        &self.valid
+    }
+}
+
+impl EffectiveCluster {
+    /// The cluster once everything that it asks for is in effect.
+    pub fn as_requested(requested: RequestedCluster) -> Self {
+        let RequestedCluster { valid, spec, image, peer_tls, restore_from } = requested;
+        let domain = valid.settings.cluster_domain.clone();
+        Self { valid, spec, image, peer_tls, restore_from, domain }
+    }
+
+    /// Address of the client service, as host:port.
+    pub fn client_endpoint(&self) -> String {
+        let (service, port) = (self.client_service(), self.client_port());
+        format!("{service}.{}.svc.{}:{port}", self.namespace, self.domain)
+    }
+
+    /// The stable DNS name of a member's pod.
+    pub fn host(&self, member: &ClusterMember) -> String {
+        self.host_in(&self.domain, member)
+    }
+
+    /// A member's address as the value of `server.N`.
+    pub fn server_entry(&self, member: &ClusterMember, role: Role) -> String {
+        let (host, role) = (self.host(member), role.as_str());
+        // Members bind the client port on every address, whatever their names resolve to.
+        format!("{host}:{PORT_QUORUM}:{PORT_ELECTION}:{role};0.0.0.0:{PORT_CLIENT}")
+    }
+}
