@@ -11,6 +11,7 @@ use crate::certificates::{CertificateFiles, CertificateUse, issue_for_user};
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{ANNOTATION_HAND_OVER, ANNOTATION_RESTARTING, OPERATOR};
 use crate::error_text::describe;
+use crate::hex::hexadecimal;
 use crate::members::tls::OperatorTls;
 use crate::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
 use crate::objects::{Credentials, DesiredObject, Kind, Password, superuser_secret};
@@ -24,7 +25,7 @@ use crate::plan::{
     Action, CertificateChange, CredentialChange, HandOver, Reconfig, Recreation, Restart,
 };
 use crate::reasons::EventReason;
-use crate::spec::{EffectiveCluster, ValidCluster, hexadecimal};
+use crate::spec::{EffectiveCluster, ValidCluster};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
@@ -68,7 +69,7 @@ pub enum ApplyError {
     Certificates(#[from] rcgen::Error),
     /// There is no source of randomness for a password.
     #[error("cannot generate a password: {0}")]
-    Random(String),
+    Random(getrandom::Error),
 }
 
 impl ApplyError {
@@ -151,7 +152,7 @@ impl Writer {
             Action::RecreateStatefulSet(recreation) => {
                 self.delete_stateful_set(resource, cluster, recreation).await
             }
-            Action::HandOver(asking) => self.hand_over(resource, cluster, tls, asking).await,
+            Action::HandOver(request) => self.hand_over(resource, cluster, tls, request).await,
             Action::Reconfig(reconfig) => {
                 self.reconfigure(resource, cluster, tls, password, reconfig).await
             }
@@ -250,7 +251,7 @@ impl Writer {
             );
             self.record_normal_event(
                 resource,
-                EventReason::RecreatingStatefulSet.name(),
+                EventReason::RecreatingStatefulSet,
                 "GrowVolume",
                 note,
             )
@@ -292,22 +293,28 @@ impl Writer {
         resource: &ZooKeeperCluster,
         cluster: &ValidCluster,
         tls: &OperatorTls,
-        asking: &HandOver,
+        request: &HandOver,
     ) -> Result<WriteOutcome, ApplyError> {
         let now = (self.clock)();
         let announced = self
-            .announce(cluster, ANNOTATION_HAND_OVER, &asking.uid, now, &asking.stateful_set_version)
+            .announce(
+                cluster,
+                ANNOTATION_HAND_OVER,
+                &request.uid,
+                now,
+                &request.stateful_set_version,
+            )
             .await?;
         let Some(version) = announced else {
             return Ok(WriteOutcome::Outdated);
         };
-        let pod = &asking.member.pod;
-        match self.ensemble.hand_over(&asking.address, tls).await {
+        let pod = &request.member.pod;
+        match self.ensemble.hand_over(&request.address, tls).await {
             Ok(()) => {
                 let note = format!("{pod} handed over leadership at the operator's request");
                 self.record_normal_event(
                     resource,
-                    EventReason::HandingOverLeadership.name(),
+                    EventReason::HandingOverLeadership,
                     "HandOver",
                     note,
                 )
@@ -319,7 +326,7 @@ impl Writer {
                 self.announce(
                     cluster,
                     ANNOTATION_HAND_OVER,
-                    &asking.uid,
+                    &request.uid,
                     now - HAND_OVER_GRACE,
                     &version,
                 )
@@ -353,15 +360,14 @@ impl Writer {
             change: reconfig.change,
             from_version: reconfig.from_version,
         };
-        let (_, address) = &reconfig.leader;
-        let sent = self.ensemble.reconfigure(address, tls, password, &change).await;
+        let sent = self.ensemble.reconfigure(&reconfig.leader_ip, tls, password, &change).await;
         match sent {
             Ok(()) => {
                 tracing::info!(namespace = cluster.namespace, name = cluster.name, %reconfig, "changed the membership");
                 let note = reconfig.to_string();
                 self.record_normal_event(
                     resource,
-                    EventReason::MembershipChanged.name(),
+                    EventReason::MembershipChanged,
                     "Reconfigure",
                     note,
                 )
@@ -381,11 +387,11 @@ impl Writer {
     async fn record_normal_event(
         &self,
         resource: &ZooKeeperCluster,
-        reason: &'static str,
+        reason: EventReason,
         action: &'static str,
         note: String,
     ) {
-        self.record_event(resource, EventType::Normal, reason, action, note, None).await;
+        self.record_event(resource, EventType::Normal, reason.name(), action, note, None).await;
     }
 
     /// Deletes a pod. No other function deletes pods. The permit proves that the deletion is safe.
@@ -396,9 +402,9 @@ impl Writer {
     async fn delete_pod(
         &self,
         cluster: &ValidCluster,
-        clearance: &RestartPermit,
+        permit: &RestartPermit,
     ) -> Result<WriteOutcome, ApplyError> {
-        let target = clearance.target();
+        let target = permit.target();
         let announced = self
             .announce(
                 cluster,
@@ -506,6 +512,11 @@ impl Writer {
         }
     }
 
+    /// Records a warning about a cluster.
+    pub async fn record_warning(&self, resource: &ZooKeeperCluster, reason: &str, note: String) {
+        self.record_event(resource, EventType::Warning, reason, "Reconcile", note, None).await;
+    }
+
     /// Records an Event. A failure is only logged.
     pub async fn record_event(
         &self,
@@ -565,7 +576,7 @@ pub fn issue_credentials(
 
 fn generate_password() -> Result<Password, ApplyError> {
     let mut random = [0_u8; 24];
-    getrandom::fill(&mut random).map_err(|error| ApplyError::Random(error.to_string()))?;
+    getrandom::fill(&mut random).map_err(ApplyError::Random)?;
     Ok(Password(hexadecimal(&random)))
 }
 

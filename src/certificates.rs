@@ -5,7 +5,7 @@
 //! [`plan::certificates`](crate::plan::certificates) decides what to renew; [`renew`] does it.
 
 use crate::crd::names::OPERATOR;
-use crate::spec::hexadecimal;
+use crate::hex::hexadecimal;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
@@ -23,10 +23,7 @@ use x509_parser::time::ASN1Time;
 
 /// How long an authority is valid.
 pub const AUTHORITY_LIFETIME: SignedDuration = SignedDuration::from_hours(3 * 365 * 24);
-/// How long the certificates of members and users are valid by default, and at most. Members with an
-/// expired one can't form a quorum, so an operator may be paused or down for ten months.
-pub const LIFETIME_DAYS_MAX: i32 = 365;
-/// The age at which these certificates are renewed at the latest.
+/// The age at which the certificates of members and users are renewed at the latest.
 const RENEWAL_AGE_MAX: SignedDuration = SignedDuration::from_hours(60 * 24);
 /// How long a certificate of the operator is valid. It is not stored.
 const OPERATOR_CERTIFICATE_LIFETIME: SignedDuration = SignedDuration::from_hours(7 * 24);

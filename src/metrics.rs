@@ -5,7 +5,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::{Registry, Unit};
+use prometheus_client::registry::{Metric, Registry, Unit};
 use std::time::Duration;
 
 #[derive(Clone, Debug, EncodeLabelSet, Eq, Hash, PartialEq)]
@@ -35,69 +35,49 @@ pub struct Metrics {
     left_alone: Family<ClusterLabels, Gauge>,
 }
 
+fn register<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &str) -> M {
+    let metric = M::default();
+    registry.register(name, help, metric.clone());
+    metric
+}
+
 impl Default for Metrics {
     fn default() -> Self {
         let mut registry = Registry::with_prefix("zookeeper_operator");
-        let reconciles = Family::default();
+        let all = &mut registry;
+        let reconciles = register(all, "reconciles", "Reconciliations, by outcome");
         let duration = Histogram::new(exponential_buckets(0.005, 2.0, 12));
-        let (restarts, changes) = (Family::default(), Family::default());
-        let (degraded, quorum) = (Family::default(), Family::default());
-        let (serving, wanted) = (Family::default(), Family::default());
-        let (restoring, archiver_missing) = (Family::default(), Family::default());
-        let left_alone = Family::default();
-        registry.register("reconciles", "Reconciliations, by outcome", reconciles.clone());
-        registry.register_with_unit(
-            "reconcile_duration",
-            "Duration of a reconciliation",
-            Unit::Seconds,
-            duration.clone(),
-        );
-        registry.register("member_restarts", "Members the operator restarted", restarts.clone());
-        registry.register(
-            "membership_changes",
-            "Membership changes that the operator made",
-            Clone::clone(&changes),
-        );
-        registry.register(
-            "cluster_degraded",
-            "1 while the condition Degraded is True",
-            Clone::clone(&degraded),
-        );
-        registry.register(
-            "cluster_quorum_available",
-            "1 while a quorum serves clients",
-            quorum.clone(),
-        );
-        registry.register("cluster_members_serving", "Members that serve", serving.clone());
-        registry.register("cluster_members_wanted", "Members the spec asks for", wanted.clone());
-        registry.register(
-            "cluster_left_alone",
-            "1 while the operator of another namespace is responsible for the cluster",
-            Clone::clone(&left_alone),
-        );
-        registry.register(
-            "cluster_restoring",
-            "1 until the data of spec.restoreFrom is served",
-            restoring.clone(),
-        );
-        registry.register(
-            "cluster_archiver_missing",
-            "1 while spec.backup is set and no serving member can archive",
-            archiver_missing.clone(),
-        );
+        let help = "Duration of a reconciliation";
+        all.register_with_unit("reconcile_duration", help, Unit::Seconds, duration.clone());
         Self {
-            registry,
             reconciles,
             duration,
-            restarts,
-            changes,
-            degraded,
-            quorum,
-            serving,
-            wanted,
-            restoring,
-            archiver_missing,
-            left_alone,
+            restarts: register(all, "member_restarts", "Members the operator restarted"),
+            changes: register(
+                all,
+                "membership_changes",
+                "Membership changes that the operator made",
+            ),
+            degraded: register(all, "cluster_degraded", "1 while the condition Degraded is True"),
+            quorum: register(all, "cluster_quorum_available", "1 while a quorum serves clients"),
+            serving: register(all, "cluster_members_serving", "Members that serve"),
+            wanted: register(all, "cluster_members_wanted", "Members the spec asks for"),
+            left_alone: register(
+                all,
+                "cluster_left_alone",
+                "1 while the operator of another namespace is responsible for the cluster",
+            ),
+            restoring: register(
+                all,
+                "cluster_restoring",
+                "1 until the data of spec.restoreFrom is served",
+            ),
+            archiver_missing: register(
+                all,
+                "cluster_archiver_missing",
+                "1 while spec.backup is set and no serving member can archive",
+            ),
+            registry,
         }
     }
 }
@@ -128,7 +108,7 @@ impl Metrics {
     }
 
     /// Records whether the condition `Degraded` is True.
-    pub fn degraded(&self, namespace: &str, name: &str, degraded: bool) {
+    pub fn set_degraded(&self, namespace: &str, name: &str, degraded: bool) {
         let gauge = self.degraded.get_or_create(&cluster(namespace, name));
         gauge.set(i64::from(degraded));
     }

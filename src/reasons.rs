@@ -22,7 +22,6 @@ macro_rules! named_enum {
         }
     };
 }
-pub(crate) use named_enum;
 
 named_enum! {
     /// The reason of a condition.
@@ -138,6 +137,19 @@ named_enum! {
     }
 }
 
+/// Why a condition has its status.
+#[derive(Clone, Debug)]
+pub(crate) struct Explanation {
+    pub(crate) reason: Reason,
+    pub(crate) message: String,
+}
+
+impl Reason {
+    pub(crate) fn with(self, message: impl Into<String>) -> Explanation {
+        Explanation { reason: self, message: message.into() }
+    }
+}
+
 named_enum! {
     /// The reason of the condition `Ready` of a ZooKeeperUser.
     UserReason {
@@ -186,10 +198,31 @@ named_enum! {
     }
 }
 
+named_enum! {
+    /// A condition for restarting a member or changing the membership.
+    Predicate {
+        /// Every member's pod exists and is not being deleted.
+        EveryPodIsThere,
+        /// Every restarted member serves again.
+        RestartedMembersAreBack,
+        /// The other voters that are in sync with the leader are a quorum.
+        OthersAreQuorum,
+        /// Without a leader, the member has not served for a minute.
+        IdleForLong,
+        /// No other member's restart was announced a moment ago.
+        NoRestartUnderWay,
+        /// The leader has handed over, or had enough time to do so.
+        LeaderHandsOver,
+        /// The synced voters after a change of the membership are a quorum of its voters.
+        NewVotersAreQuorum,
+        /// No volume that a new member would reuse, or that the quorum needs, is being deleted.
+        VolumeIsSettled,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::Predicate;
     use std::collections::BTreeSet;
 
     const CONDITIONS: [&str; 6] =

@@ -27,13 +27,8 @@ impl Writer {
             })?;
             if *command == ArchiveCommand::Start {
                 let note = format!("{pod} writes the archive from now on");
-                self.record_normal_event(
-                    resource,
-                    EventReason::ArchiverChosen.name(),
-                    "Archive",
-                    note,
-                )
-                .await;
+                self.record_normal_event(resource, EventReason::ArchiverChosen, "Archive", note)
+                    .await;
             }
         }
         Ok(())

@@ -7,7 +7,6 @@ use crate::reasons::EventReason;
 use crate::spec::ValidCluster;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{Api, DeleteParams, Patch, Preconditions};
-use kube::runtime::events::EventType;
 use serde_json::json;
 
 impl Writer {
@@ -33,15 +32,8 @@ impl Writer {
                 "expanding volume claim {} from {} to {}",
                 growth.claim, growth.from, growth.to
             );
-            self.record_event(
-                resource,
-                EventType::Normal,
-                EventReason::ExpandingVolume.name(),
-                "GrowVolume",
-                note,
-                None,
-            )
-            .await;
+            self.record_normal_event(resource, EventReason::ExpandingVolume, "GrowVolume", note)
+                .await;
         }
         Ok(done)
     }
@@ -84,7 +76,7 @@ impl Writer {
                 );
                 self.record_normal_event(
                     resource,
-                    EventReason::DeletingVolume.name(),
+                    EventReason::DeletingVolume,
                     "DeleteVolume",
                     note,
                 )

@@ -100,30 +100,30 @@ impl Operator {
         resource: &ZooKeeperCluster,
         key: &ObjectRef<ZooKeeperCluster>,
     ) -> bool {
-        let Some(steady) = lock(&self.idle).get(key).cloned() else {
+        let Some(idle) = lock(&self.idle).get(key).cloned() else {
             return false;
         };
         let unread_max = self.intervals().read;
         // Random, so that clusters that were created together are not read together.
         let spread = RandomState::new().hash_one(key) % 256;
         let spread = unread_max / 4 * u32::try_from(spread).unwrap_or(0) / 256;
-        if steady.resource_version != resource.metadata.resource_version
-            || steady.read_at.elapsed() + spread > unread_max
+        if idle.resource_version != resource.metadata.resource_version
+            || idle.read_at.elapsed() + spread > unread_max
         {
             return false;
         }
-        if let Some((cluster, secrets)) = &steady.secrets
+        if let Some((cluster, secrets)) = &idle.secrets
             && !self.has_same_logins(cluster, secrets).await
         {
             return false;
         }
-        for (member, address, before) in &steady.members {
-            if let (Some(schedule), Some(archive)) = (&steady.schedule, &before.archive)
+        for (member, address, before) in &idle.members {
+            if let (Some(schedule), Some(archive)) = (&idle.schedule, &before.archive)
                 && due_snapshot(schedule, archive, (self.clock)()).is_some()
             {
                 return false;
             }
-            let tls = &steady.operator_tls;
+            let tls = &idle.operator_tls;
             let report = self.members.read(member, address, tls).await;
             if !report.is_ok_and(|report| without_volatile_fields(report) == *before) {
                 return false;
@@ -181,7 +181,7 @@ impl Operator {
             lock(&self.idle).remove(&key);
             return;
         }
-        let steady = IdleCluster {
+        let idle = IdleCluster {
             resource_version,
             read_at: Instant::now(),
             members,
@@ -189,7 +189,7 @@ impl Operator {
             operator_tls,
             secrets: cluster.names_secrets().then(|| (cluster.clone(), observed.secrets.clone())),
         };
-        lock(&self.idle).insert(key, Arc::new(steady));
+        lock(&self.idle).insert(key, Arc::new(idle));
     }
 }
 

@@ -179,15 +179,15 @@ impl Operator {
         }
         // If this reconciliation fails, the next one has to read everything.
         lock(&self.idle).remove(&key);
-        let mut told = LastReport::from_resource(resource);
+        let mut last = LastReport::from_resource(resource);
         let cluster = match RequestedCluster::parse(resource, &self.settings) {
             Ok(cluster) => cluster,
             Err(error) => {
-                self.report_status(resource, &mut told, &Outcome::Invalid(&error)).await?;
+                self.report_status(resource, &mut last, &Outcome::Invalid(&error)).await?;
                 return Ok(CHECK_INTERVAL);
             }
         };
-        match self.reconcile_valid_cluster(resource, cluster, &mut told).await {
+        match self.reconcile_valid_cluster(resource, cluster, &mut last).await {
             Ok(pause) => {
                 lock(&self.terminating).remove(&key);
                 Ok(pause)
@@ -203,7 +203,7 @@ impl Operator {
                     ReconcileError::Apply(_) => Outcome::Failed(&message),
                 };
                 // The first error is the one that matters.
-                if let Err(second) = self.report_status(resource, &mut told, &outcome).await {
+                if let Err(second) = self.report_status(resource, &mut last, &outcome).await {
                     tracing::debug!(%second, "cannot write the failure into status");
                 }
                 Err(error)
@@ -223,9 +223,7 @@ impl Operator {
              the spec, or install a newer release"
         );
         let reason = Reason::InvalidSpec.name();
-        self.writer
-            .record_event(&resource, EventType::Warning, reason, "Reconcile", note, None)
-            .await;
+        self.writer.record_warning(&resource, reason, note).await;
     }
 
     /// Whether the cluster's namespace was being deleted a moment ago. Each deletion of an object
@@ -280,15 +278,15 @@ impl Operator {
         );
         tracing::warn!(namespace, name, other, "{note}");
         lock(&self.left_alone).insert(key, other);
-        let (reason, action) = (EventReason::ManagedByOtherOperator.name(), "Reconcile");
-        self.writer.record_event(resource, EventType::Warning, reason, action, note, None).await;
+        let reason = EventReason::ManagedByOtherOperator.name();
+        self.writer.record_warning(resource, reason, note).await;
     }
 
     async fn reconcile_valid_cluster(
         &self,
         resource: &ZooKeeperCluster,
         mut cluster: RequestedCluster,
-        told: &mut LastReport,
+        last: &mut LastReport,
     ) -> Result<Duration, ReconcileError> {
         let shared = read_shared_users(&self.client, &cluster).await?;
         let logins = shared.logins(&cluster);
@@ -332,14 +330,14 @@ impl Operator {
         let planned = Outcome::Planned(cluster, &observed, &plan);
         // While an action keeps failing, `Degraded` stays True during each retry. Otherwise every
         // retry would write status twice, and each write would trigger the next retry at once.
-        let retries = has_failed(told.status.as_ref()) && plan.action.writes();
+        let retries = has_failed(last.status.as_ref()) && plan.action.writes();
         let degraded = if retries {
             let retried = Outcome::Retried(cluster, &observed, &plan);
-            self.report_status(resource, told, &retried).await?
+            self.report_status(resource, last, &retried).await?
         } else {
-            self.report_status(resource, told, &planned).await?
+            self.report_status(resource, last, &planned).await?
         };
-        let version = told.resource_version.clone();
+        let version = last.resource_version.clone();
         let decision = (&cluster.valid, &observed, &plan);
         self.record_if_idle(resource, version, decision, operator_tls.clone(), degraded);
         let (tls, superuser) = (&operator_tls, &observed.secrets.superuser);
@@ -349,7 +347,7 @@ impl Operator {
         );
         let done = done?;
         if retries {
-            self.report_status(resource, told, &planned).await?;
+            self.report_status(resource, last, &planned).await?;
         }
         if plan.action == Action::Nothing && !cluster.user_namespaces.is_empty() {
             self.reserve_shared_nodes(cluster, &observed, &plan, operator_tls).await;
@@ -406,10 +404,10 @@ impl Operator {
     async fn report_status(
         &self,
         resource: &ZooKeeperCluster,
-        told: &mut LastReport,
+        last: &mut LastReport,
         outcome: &Outcome<'_>,
     ) -> Result<bool, ApplyError> {
-        let old = told.status.take();
+        let old = last.status.take();
         let old = old.as_ref();
         let mut new = status(old, resource.metadata.generation, (self.clock)(), outcome);
         new.operator.clone_from(&self.settings.operator_namespace);
@@ -424,7 +422,7 @@ impl Operator {
         };
         let (before, after) = (trouble(old), trouble(Some(&new)));
         let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
-        self.metrics.degraded(&namespace, &name, after.is_some());
+        self.metrics.set_degraded(&namespace, &name, after.is_some());
         // The alert for a lost quorum must not end while nobody checks the members.
         if outcome.unobserved_reason().is_some() && new.false_since("QuorumAvailable").is_none() {
             self.metrics.clear_serving_state(&namespace, &name);
@@ -433,13 +431,13 @@ impl Operator {
             let written = match self.writer.write_status(resource, &new).await {
                 Ok(written) => written,
                 Err(error) => {
-                    told.status = old.cloned();
+                    last.status = old.cloned();
                     return Err(error);
                 }
             };
             // The operator's own write needs no new read of all objects, unless the spec changed
             // meanwhile.
-            told.resource_version = written
+            last.resource_version = written
                 .filter(|written| differ_only_in_status(resource, written))
                 .and_then(|written| written.resource_version());
         }
@@ -448,14 +446,7 @@ impl Operator {
         {
             self.writer
                 .without_recent_events()
-                .record_event(
-                    resource,
-                    EventType::Warning,
-                    reason,
-                    "Reconcile",
-                    message.clone(),
-                    None,
-                )
+                .record_warning(resource, reason, message.clone())
                 .await;
         }
         if let Some(restored) = &new.restored_from
@@ -472,19 +463,16 @@ impl Operator {
         for warning in new.warnings.iter().flatten() {
             if !known.iter().flatten().any(|known| known == warning) {
                 self.writer
-                    .record_event(
+                    .record_warning(
                         resource,
-                        EventType::Warning,
                         EventReason::ConfigurationWarning.name(),
-                        "Reconcile",
                         warning.clone(),
-                        None,
                     )
                     .await;
             }
         }
         let trouble = after.is_some();
-        told.status = Some(new);
+        last.status = Some(new);
         Ok(trouble)
     }
 

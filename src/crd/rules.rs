@@ -5,6 +5,10 @@
 use crate::reasons::Reason;
 use kube::core::{Message, Rule};
 
+/// How long the certificates of members and users are valid by default, and at most. Members with an
+/// expired one can't form a quorum, so an operator may be paused or down for ten months.
+pub const LIFETIME_DAYS_MAX: i32 = 365;
+
 /// zoo.cfg keys that the operator sets.
 pub const RESERVED_KEYS: [&str; 34] = [
     "DigestAuthenticationProvider.digestAlg",

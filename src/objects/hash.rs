@@ -1,6 +1,6 @@
 //! Short hashes for detecting changes.
 
-use crate::spec::hexadecimal;
+use crate::hex::hexadecimal;
 use sha2::{Digest, Sha256};
 
 /// The first 64 bits of SHA-256, in hexadecimal. That is short enough for people to compare.

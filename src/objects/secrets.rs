@@ -98,12 +98,12 @@ fn login_line(user: &str, password: &Password) -> String {
 /// The users' passwords in the format of `java.util.Properties`. DIGEST-MD5 needs them in plain
 /// text (RFC 2831, 2.1.2.1). A password that cannot be read keeps its last value.
 fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
-    let living = current_file(context, USERS_FILE).unwrap_or_default();
+    let current = current_file(context, USERS_FILE).unwrap_or_default();
     let mut text = String::from("# Written by the operator from spec.auth.users.\n");
     for user in &cluster.users {
         let line = match context.users.get(user.name.as_str()) {
             Some(password) => Some(login_line(&user.name, password)),
-            None => living
+            None => current
                 .lines()
                 .find(|line| line.starts_with(&format!("{}=", user.name)))
                 .map(str::to_owned),

@@ -18,8 +18,8 @@ pub async fn read_secrets(
     client: &Client,
     cluster: &ValidCluster,
 ) -> Result<Secrets, ObserveError> {
-    let drawn = Kind::SuperuserSecret.name(&cluster.name);
-    let superuser = cluster.superuser_secret.as_ref().unwrap_or(&drawn);
+    let generated_name = Kind::SuperuserSecret.name(&cluster.name);
+    let superuser = cluster.superuser_secret.as_ref().unwrap_or(&generated_name);
     let certificate = cluster.client_certificate_secret();
     let own = |name| (cluster.namespace.as_str(), name);
     let superuser_secret = own(superuser.as_str());
@@ -83,16 +83,16 @@ pub async fn read_secrets(
         .filter(|user| user.source == PasswordSource::Generated)
         .filter_map(|user| own_secret(cluster, found.get(&user.secret())?))
         .collect();
-    let drawn = cluster.superuser_secret.is_none();
+    let is_generated = cluster.superuser_secret.is_none();
     let owner =
         found.get(&superuser_secret).and_then(|secret| foreign_owner(cluster, &secret.metadata));
     Ok(Secrets {
         superuser: match password(superuser_secret, "password", check_password) {
-            _ if drawn && owner == Some(ForeignOwner::DeletedCluster) => {
+            _ if is_generated && owner == Some(ForeignOwner::DeletedCluster) => {
                 SuperuserPassword::OfDeletedCluster
             }
             UserPassword::Known(password) => SuperuserPassword::Known(password),
-            UserPassword::Missing if drawn && !found.contains_key(&superuser_secret) => {
+            UserPassword::Missing if is_generated && !found.contains_key(&superuser_secret) => {
                 SuperuserPassword::NotGenerated
             }
             UserPassword::Missing | UserPassword::NotGenerated => unavailable(None),

@@ -8,7 +8,7 @@ use super::membership::Membership;
 use super::observed::{MemberReport, Observed};
 use super::quorum::Ensemble;
 use super::restart_permit::no_quorum_without;
-use super::rollout::{FailedPredicate, Predicate, required_hand_over};
+use super::rollout::{FailedPredicate, required_hand_over};
 use super::scale::{Change, Reconfig};
 use super::{Action, Waiting};
 use crate::spec::{ClusterMember, Role, ValidCluster};
@@ -92,31 +92,27 @@ pub(super) fn next(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
-    refusals: &mut Vec<FailedPredicate>,
+    blocked_by: &mut Vec<FailedPredicate>,
 ) -> Option<Action> {
     let from_version = ensemble.membership.as_ref()?.version;
     let leader = cluster.member_with_id(ensemble.leader?)?;
-    let address = observed.pods.get(&leader.pod)?.ip.clone()?;
+    let leader_ip = observed.pods.get(&leader.pod)?.ip.clone()?;
     // The leader's address changes last: the leader steps down for it.
     let (member, change) = address_changes(cluster, observed, ensemble)
         .min_by_key(|(member, _)| (member.id == leader.id, member.ordinal))?;
     if !ensemble.tolerates_no_failure() && !ensemble.has_quorum_without(member.id) {
-        refusals.push(no_quorum_without(ensemble, &member));
+        blocked_by.push(no_quorum_without(ensemble, &member));
         return None;
     }
-    if member.id == leader.id
-        && let Some(asked) = required_hand_over(observed, ensemble, &member)
-    {
-        return Some(asked.map_or_else(
-            || {
-                refusals.push(FailedPredicate {
-                    predicate: Predicate::LeaderHandsOver,
-                    message: format!("{} was asked to hand over and still leads", member.pod),
-                });
-                Action::Wait(Waiting::Membership(Vec::new()))
-            },
-            Action::HandOver,
-        ));
+    if member.id == leader.id {
+        match required_hand_over(observed, ensemble, &member) {
+            Ok(None) => {}
+            Ok(Some(request)) => return Some(Action::HandOver(request)),
+            Err(failed) => {
+                blocked_by.push(failed);
+                return Some(Action::Wait(Waiting::Membership(Vec::new())));
+            }
+        }
     }
-    Some(Action::Reconfig(Reconfig { member, change, from_version, leader: (leader, address) }))
+    Some(Action::Reconfig(Reconfig { member, change, from_version, leader_ip }))
 }

@@ -178,36 +178,55 @@ pub(super) fn request(
     Some(request)
 }
 
-/// Checks a Secret as the members will. The error completes a sentence.
-fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, String> {
+/// Why members cannot use a Secret. The message completes a sentence.
+#[derive(Debug, thiserror::Error)]
+enum InvalidSecret {
+    #[error("tls.crt or ca.crt is larger than 256 KiB")]
+    TooLarge,
+    #[error("tls.key contains no private key in PEM")]
+    NoKey,
+    #[error("the private key in tls.key is encrypted or damaged")]
+    UnreadableKey,
+    #[error("tls.crt contains no valid certificate in PEM")]
+    NoCertificate,
+    #[error("the key in tls.key does not belong to the first certificate in tls.crt")]
+    KeyMismatch,
+    #[error("members can't use it ({0})")]
+    Unsupported(Error),
+    #[error("it expired at {0}")]
+    Expired(Timestamp),
+    #[error("it is not valid before {0}")]
+    NotYetValid(Timestamp),
+}
+
+/// Checks a Secret as the members will.
+fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, InvalidSecret> {
     let TlsSecret { key, certificates, authority, .. } = secret;
     if certificates.len().max(authority.len()) > CERTIFICATES_BYTES_MAX {
-        return Err("tls.crt or ca.crt is larger than 256 KiB".to_owned());
+        return Err(InvalidSecret::TooLarge);
     }
     let key = blocks(key, "PRIVATE KEY").into_iter().next();
-    let key = key.ok_or("tls.key contains no private key in PEM")?;
-    let parsed = PrivateKeyDer::from_pem_slice(key.as_bytes())
-        .map_err(|_| "the private key in tls.key is encrypted or damaged")?;
+    let key = key.ok_or(InvalidSecret::NoKey)?;
+    let parsed =
+        PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| InvalidSecret::UnreadableKey)?;
     let chain = blocks(certificates, "CERTIFICATE");
     let ders: Result<Vec<_>, _> =
         chain.iter().map(|pem| CertificateDer::from_pem_slice(pem.as_bytes())).collect();
     let facts = chain.first().and_then(|first| CertificateFacts::of(first));
     let (Ok(ders), Some(facts)) = (ders, facts) else {
-        return Err("tls.crt contains no valid certificate in PEM".to_owned());
+        return Err(InvalidSecret::NoCertificate);
     };
     CertifiedKey::from_der(ders, parsed, &ring::default_provider()).map_err(
         |error| match error {
-            Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
-                "the key in tls.key does not belong to the first certificate in tls.crt".to_owned()
-            }
-            error => format!("members can't use it ({error})"),
+            Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => InvalidSecret::KeyMismatch,
+            error => InvalidSecret::Unsupported(error),
         },
     )?;
     if facts.not_after <= now {
-        return Err(format!("it expired at {}", facts.not_after));
+        return Err(InvalidSecret::Expired(facts.not_after));
     }
     if facts.not_before() > now {
-        return Err(format!("it is not valid before {}", facts.not_before()));
+        return Err(InvalidSecret::NotYetValid(facts.not_before()));
     }
     let given = blocks(authority, "CERTIFICATE").concat();
     let authority = if given.is_empty() { root(&chain) } else { given };

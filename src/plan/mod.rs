@@ -35,7 +35,7 @@ pub use certificates::CertificateChange;
 pub use membership::Roster;
 pub use observed::Observed;
 pub use retention::{ClaimAction, ClaimChange};
-pub use rollout::{FailedPredicate, HandOver, Predicate, Restart};
+pub use rollout::{FailedPredicate, HandOver, Restart};
 pub use scale::Reconfig;
 pub use stale::RestartReason;
 pub use storage::{Growth, Recreation};
@@ -47,6 +47,7 @@ use crate::crd::spec::{Retention, ServiceType};
 use crate::objects::{
     BuildContext, DesiredObject, Kind, RenderedConfig, desired_objects, expand_placeholders,
 };
+use crate::reasons::Predicate;
 use crate::spec::{ClusterMember, EffectiveCluster, PeerTls, RequestedCluster, ValidCluster};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use observed::SuperuserPassword;
@@ -128,7 +129,7 @@ pub struct Plan {
     /// The member that archives, and the commands that are sent beside the action.
     pub archiving: archive::Archiving,
     /// Why no (other) member may be restarted or changed now.
-    pub refusals: Vec<FailedPredicate>,
+    pub blocked_by: Vec<FailedPredicate>,
     /// The pods that need a restart, each with the reason.
     pub stale: Vec<(String, RestartReason)>,
     /// The ensemble, from its members' reports.
@@ -188,7 +189,7 @@ pub fn plan(cluster: &RequestedCluster, observed: &Observed) -> Plan {
     let mut plan = Plan {
         action: Action::Nothing,
         archiving: archive::plan(cluster, observed, &ensemble),
-        refusals: Vec::new(),
+        blocked_by: Vec::new(),
         client_addresses: client_addresses(cluster, observed, &roster),
         not_expandable: storage::not_expandable(cluster, observed, &roster),
         unavailable_passwords: secrets::unavailable_passwords(cluster, observed),
@@ -287,10 +288,21 @@ fn decide(cluster: &RequestedCluster, observed: &Observed, plan: &mut Plan) -> A
     if let Some(recreation) = storage::recreation(cluster, observed, &plan.roster) {
         return Action::RecreateStatefulSet(recreation);
     }
+    change_members(cluster, observed, plan)
+        .unwrap_or_else(|| remaining_step(cluster, observed, plan, lagging))
+}
+
+/// The next restart or change of the membership, or what it waits for.
+fn change_members(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    plan: &mut Plan,
+) -> Option<Action> {
     if !certificates::has_old_certificate(observed)
-        && let Some(action) = addresses::next(cluster, observed, &plan.ensemble, &mut plan.refusals)
+        && let Some(action) =
+            addresses::next(cluster, observed, &plan.ensemble, &mut plan.blocked_by)
     {
-        return action;
+        return Some(action);
     }
     let is_stopped = plan.unsupported.as_ref().is_some_and(|it| it.stops_rollout);
     let next = rollout::next(
@@ -299,37 +311,47 @@ fn decide(cluster: &RequestedCluster, observed: &Observed, plan: &mut Plan) -> A
         &plan.roster,
         &plan.stale,
         |member| !is_stopped || needs_repair(observed, plan.recovery.as_ref(), member),
-        &mut plan.refusals,
+        &mut plan.blocked_by,
     );
-    match next {
-        Some(rollout::Step::Restart(restart)) => return Action::Restart(restart),
-        Some(rollout::Step::HandOver(asking)) => return Action::HandOver(asking),
-        None => {}
+    if next.is_some() {
+        return next;
     }
+    let rolling = restarts_come_first(cluster, plan);
+    let step =
+        scale::next(cluster, observed, &plan.ensemble, &plan.roster, rolling, &mut plan.blocked_by);
+    Some(match step? {
+        scale::Step::Start(member) => {
+            let grown = Roster::new(cluster, observed, &plan.ensemble, Some(&member));
+            Action::Apply(objects_to_write(cluster, observed, plan, &grown))
+        }
+        scale::Step::Reconfig(reconfig) => Action::Reconfig(reconfig),
+        scale::Step::HandOver(request) => Action::HandOver(request),
+        scale::Step::Wait(pods) => Action::Wait(Waiting::Membership(pods)),
+    })
+}
+
+/// Whether pods have to restart before the ensemble's size changes.
+fn restarts_come_first(cluster: &ValidCluster, plan: &Plan) -> bool {
     // A member whose claim was deleted can restart only after others have joined.
     let grows_first = usize::from(cluster.voter_count) > plan.ensemble.voters.len()
-        && plan.refusals.iter().any(|it| it.predicate == rollout::Predicate::VolumeIsSettled);
-    let rolling = !plan.stale.is_empty() && !grows_first;
-    let step =
-        scale::next(cluster, observed, &plan.ensemble, &plan.roster, rolling, &mut plan.refusals);
-    match step {
-        Some(scale::Step::Start(member)) => {
-            let grown = Roster::new(cluster, observed, &plan.ensemble, Some(&member));
-            return Action::Apply(objects_to_write(cluster, observed, plan, &grown));
-        }
-        Some(scale::Step::Reconfig(reconfig)) => return Action::Reconfig(reconfig),
-        Some(scale::Step::HandOver(asking)) => return Action::HandOver(asking),
-        Some(scale::Step::Wait(pods)) => return Action::Wait(Waiting::Membership(pods)),
-        Some(scale::Step::Blocked) => return Action::Wait(Waiting::Membership(Vec::new())),
-        None => {}
-    }
+        && plan.blocked_by.iter().any(|it| it.predicate == Predicate::VolumeIsSettled);
+    !plan.stale.is_empty() && !grows_first
+}
+
+/// What is left while no member can be changed. `lagging` are the pods with outdated certificates.
+fn remaining_step(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    plan: &Plan,
+    lagging: Vec<String>,
+) -> Action {
     if plan.roster.members.is_empty() {
         return Action::Wait(Waiting::Rebootstrap);
     }
     let missing = pods_not_serving(observed, plan);
     if !missing.is_empty() {
         Action::Wait(Waiting::Members(missing))
-    } else if rolling {
+    } else if restarts_come_first(cluster, plan) {
         Action::Wait(Waiting::Rollout)
     } else if let Some(request) = certificate_request(cluster, observed, plan) {
         Action::Apply(vec![request])

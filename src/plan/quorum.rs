@@ -49,7 +49,7 @@ impl Ensemble {
             report.serving && matches!(report.state, MemberState::Leading | MemberState::Standalone)
         });
         // At most one of two reported leaders is right. Neither counts until one steps down.
-        let (Some((leader, word)), None) = (leaders.next(), leaders.next()) else {
+        let (Some((leader, leader_report)), None) = (leaders.next(), leaders.next()) else {
             let voters = expected();
             return Self {
                 ready_by_probe: ready_by_probe(cluster, observed, &voters),
@@ -58,10 +58,11 @@ impl Ensemble {
                 ..Self::default()
             };
         };
-        let voters: BTreeSet<ServerId> = word.voters.iter().copied().map(ServerId).collect();
+        let voters: BTreeSet<ServerId> =
+            leader_report.voters.iter().copied().map(ServerId).collect();
         let voters = if voters.is_empty() { expected() } else { voters };
         let mut serving: BTreeSet<ServerId> = reports()
-            .filter(|(id, report)| follows(*id, report, leader, word))
+            .filter(|(id, report)| follows(*id, report, leader, leader_report))
             .map(|(id, _)| id)
             .collect();
         serving.insert(leader);
@@ -72,17 +73,17 @@ impl Ensemble {
         let synced_voters: BTreeSet<ServerId> = serving.intersection(&voters).copied().collect();
         let agreeing = reports()
             .filter(|(id, report)| {
-                synced_voters.contains(id) && report.config_version == word.config_version
+                synced_voters.contains(id) && report.config_version == leader_report.config_version
             })
             .count();
         // A configuration that only the leader has may still be lost with it.
-        let membership = word
+        let membership = leader_report
             .config
             .as_deref()
             .filter(|_| agreeing >= majority(voters.len()))
             .and_then(Membership::parse)
             .filter(|membership| membership.voters() == voters);
-        let terminating = word
+        let terminating = leader_report
             .learners
             .iter()
             .filter(|learner| learner.synced)
@@ -181,10 +182,15 @@ pub fn node_lost_since(observed: &Observed, member: &ClusterMember) -> Option<Ti
 
 /// Both reports have to agree. A leader reports a hanging follower as synced for a while, and a
 /// follower that serves reads may lag behind the leader.
-fn follows(id: ServerId, report: &MemberReport, leader: ServerId, word: &MemberReport) -> bool {
+fn follows(
+    id: ServerId,
+    report: &MemberReport,
+    leader: ServerId,
+    leader_report: &MemberReport,
+) -> bool {
     report.serving
         && report.leader_id == Some(leader.0)
-        && word.learners.iter().any(|learner| {
+        && leader_report.learners.iter().any(|learner| {
             let role = match report.state {
                 MemberState::Following => Role::Participant,
                 MemberState::Observing => Role::Observer,

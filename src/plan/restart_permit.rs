@@ -7,8 +7,9 @@ use super::membership::Roster;
 use super::observed::{ContainerView, Observed, PodView};
 use super::own_objects::Announcement;
 use super::quorum::Ensemble;
-use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE, Predicate};
+use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE};
 use super::stale::RestartReason;
+use crate::reasons::Predicate;
 use crate::spec::ClusterMember;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.
@@ -63,21 +64,21 @@ pub(super) struct RestartContext<'a> {
 }
 
 pub(super) fn check(
-    situation: RestartContext<'_>,
+    context: RestartContext<'_>,
     candidate: Candidate<'_>,
 ) -> Result<RestartPermit, Vec<FailedPredicate>> {
-    let Some(set) = &situation.observed.objects.stateful_set else {
+    let Some(set) = &context.observed.objects.stateful_set else {
         return Err(Vec::new());
     };
-    situation.check_volume_is_settled(candidate.member).map_err(|refusal| vec![refusal])?;
-    let because = if situation.cannot_run(candidate) {
+    context.check_volume_is_settled(candidate.member).map_err(|failed| vec![failed])?;
+    let because = if context.cannot_run(candidate) {
         "its server does not run, so the quorum does not change"
     } else {
-        situation.check_no_restart_under_way(candidate).map_err(|refusal| vec![refusal])?;
-        if situation.may_serve(candidate) {
-            situation.check_serving(candidate)?
+        context.check_no_restart_under_way(candidate).map_err(|failed| vec![failed])?;
+        if context.may_serve(candidate) {
+            context.check_serving(candidate)?
         } else {
-            situation.check_idle(candidate).map_err(|refusal| vec![refusal])?
+            context.check_idle(candidate).map_err(|failed| vec![failed])?
         }
     };
     Ok(RestartPermit {
@@ -203,18 +204,18 @@ impl RestartContext<'_> {
 
     fn check_serving(self, candidate: Candidate<'_>) -> Result<&'static str, Vec<FailedPredicate>> {
         let (ensemble, member) = (self.ensemble, candidate.member);
-        let mut refusals = Vec::new();
-        refusals.extend(self.check_every_pod_is_there().err());
-        refusals.extend(self.check_restarted_members_are_back(candidate).err());
-        refusals.extend(self.check_joining_members_run().err());
+        let mut blocked_by = Vec::new();
+        blocked_by.extend(self.check_every_pod_is_there().err());
+        blocked_by.extend(self.check_restarted_members_are_back(candidate).err());
+        blocked_by.extend(self.check_joining_members_run().err());
         // With one or two voters every restart interrupts service, so all have to be in sync first.
         let unavoidable = ensemble.tolerates_no_failure()
             && ensemble.synced_voters.len() == ensemble.voters.len();
         if !unavoidable && !ensemble.has_quorum_without(member.id) {
-            refusals.push(no_quorum_without(ensemble, member));
+            blocked_by.push(no_quorum_without(ensemble, member));
         }
-        if !refusals.is_empty() {
-            return Err(refusals);
+        if !blocked_by.is_empty() {
+            return Err(blocked_by);
         }
         Ok(if unavoidable {
             "with so few voters every restart interrupts service"

@@ -3,12 +3,13 @@
 //! Pods that cannot run come first, then those that run without serving, then members that serve,
 //! the leader last. `restart_permit` checks whether the chosen pod may be deleted.
 
+use super::Action;
 use super::membership::Roster;
 use super::observed::Observed;
 use super::quorum::Ensemble;
 use super::restart_permit::{self, Candidate, RestartContext, RestartPermit};
 use super::stale::RestartReason;
-use crate::reasons::named_enum;
+use crate::reasons::Predicate;
 use crate::spec::{ClusterMember, PeerTls, ServerId};
 use k8s_openapi::jiff::SignedDuration;
 
@@ -51,37 +52,6 @@ pub struct HandOver {
     pub stateful_set_version: String,
 }
 
-/// The next step of a rollout.
-#[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Step {
-    /// Restart a member.
-    Restart(Restart),
-    /// Ask the leader to hand over before its restart.
-    HandOver(HandOver),
-}
-
-named_enum! {
-    /// A condition for restarting a member or changing the membership.
-    Predicate {
-        /// Every member's pod exists and is not being deleted.
-        EveryPodIsThere,
-        /// Every restarted member serves again.
-        RestartedMembersAreBack,
-        /// The other voters that are in sync with the leader are a quorum.
-        OthersAreQuorum,
-        /// Without a leader, the member has not served for [`IDLE_GRACE`].
-        IdleForLong,
-        /// No other member's restart was announced within [`ANNOUNCEMENT_TTL`].
-        NoRestartUnderWay,
-        /// The leader has handed over, or had [`HAND_OVER_GRACE`] to do so.
-        LeaderHandsOver,
-        /// The synced voters after a change of the membership are a quorum of its voters.
-        NewVotersAreQuorum,
-        /// No volume that a new member would reuse, or that the quorum needs, is being deleted.
-        VolumeIsSettled,
-    }
-}
-
 /// A failed predicate.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct FailedPredicate {
@@ -92,16 +62,16 @@ pub struct FailedPredicate {
 }
 
 /// The next step of the rollout, among the members that `may_restart` accepts. Failed predicates
-/// are added to `refusals`.
+/// are added to `blocked_by`.
 pub fn next(
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
     stale: &[(String, RestartReason)],
     may_restart: impl Fn(&ClusterMember) -> bool,
-    refusals: &mut Vec<FailedPredicate>,
-) -> Option<Step> {
-    let situation = RestartContext { observed, ensemble, roster, stale };
+    blocked_by: &mut Vec<FailedPredicate>,
+) -> Option<Action> {
+    let context = RestartContext { observed, ensemble, roster, stale };
     let candidates = stale.iter().filter_map(|(name, why)| {
         Some(Candidate {
             member: roster.members.iter().find(|member| &member.pod == name)?,
@@ -113,9 +83,9 @@ pub fn next(
     let first = candidates.min_by_key(|candidate| {
         let id = candidate.member.id;
         (
-            situation.restart_cost(*candidate),
+            context.restart_cost(*candidate),
             ensemble.leader == Some(id),
-            situation.check_volume_is_settled(candidate.member).is_err(),
+            context.check_volume_is_settled(candidate.member).is_err(),
             ensemble.synced_voters.contains(&id),
             candidate.pod.ready,
             std::cmp::Reverse(candidate.member.ordinal),
@@ -124,31 +94,28 @@ pub fn next(
     let Some(first) = first else {
         if !stale.is_empty() {
             // The stale pods are already being deleted. On a dead node that does not end by itself.
-            refusals.extend(situation.check_every_pod_is_there().err());
+            blocked_by.extend(context.check_every_pod_is_there().err());
         }
         return None;
     };
-    let permit = match restart_permit::check(situation, first) {
-        Ok(clearance) => clearance,
+    let permit = match restart_permit::check(context, first) {
+        Ok(permit) => permit,
         Err(found) => {
-            refusals.extend(found);
+            blocked_by.extend(found);
             return None;
         }
     };
     if ensemble.leader == Some(first.member.id) {
         match required_hand_over(observed, ensemble, first.member) {
-            None => {}
-            Some(Some(asking)) => return Some(Step::HandOver(asking)),
-            Some(None) => {
-                refusals.push(FailedPredicate {
-                    predicate: Predicate::LeaderHandsOver,
-                    message: format!("{} was asked to hand over and still leads", first.member.pod),
-                });
+            Ok(None) => {}
+            Ok(Some(request)) => return Some(Action::HandOver(request)),
+            Err(failed) => {
+                blocked_by.push(failed);
                 return None;
             }
         }
     }
-    Some(Step::Restart(Restart {
+    Some(Action::Restart(Restart {
         permit,
         id: first.member.id,
         role: role(observed, ensemble, first.member.id),
@@ -156,35 +123,36 @@ pub fn next(
     }))
 }
 
-/// The hand-over that has to come before the leader is restarted or changed. None if there is
-/// nothing to wait for; `Some(None)` while the leader may still hand over after a request.
-pub fn required_hand_over(
+/// The request that has to come before the leader is restarted or changed. None if none is needed.
+///
+/// # Errors
+/// The leader may still hand over after an earlier request.
+pub(super) fn required_hand_over(
     observed: &Observed,
     ensemble: &Ensemble,
     leader: &ClusterMember,
-) -> Option<Option<HandOver>> {
-    let pod = observed.pods.get(&leader.pod)?;
+) -> Result<Option<HandOver>, FailedPredicate> {
+    let (pod, report) = (observed.pods.get(&leader.pod), observed.report(leader.id));
+    let (Some(pod), Some(report), Some(set)) = (pod, report, &observed.objects.stateful_set) else {
+        return Ok(None);
+    };
     // A hand-over needs another synced voter, and the request needs the operator's certificate. A
     // leader without TLS hands over when it stops.
-    let reported = observed.report(leader.id)?.peer_tls;
-    let has_tls = Some(reported).min(observed.objects.config.peer_tls) > Some(PeerTls::Off);
-    if ensemble.synced_voters.len() < 2 || !has_tls {
-        return None;
+    let tls = report.peer_tls.min(observed.objects.config.peer_tls.unwrap_or_default());
+    if ensemble.synced_voters.len() < 2 || tls == PeerTls::Off {
+        return Ok(None);
     }
-    let set = observed.objects.stateful_set.as_ref()?;
-    let asked = set
-        .last_hand_over
-        .as_ref()
-        .filter(|asked| asked.pod_uid == pod.uid)
-        .map(|asked| observed.now.duration_since(asked.at))
-        .filter(|ago| *ago < HAND_OVER_REQUEST_TTL);
-    match asked {
-        Some(ago) if ago < HAND_OVER_GRACE => Some(None),
-        Some(_) => None,
-        None => Some(Some(HandOver {
+    let last = set.last_hand_over.as_ref().filter(|last| last.pod_uid == pod.uid);
+    match last.map(|last| observed.now.duration_since(last.at)) {
+        Some(age) if age < HAND_OVER_GRACE => Err(FailedPredicate {
+            predicate: Predicate::LeaderHandsOver,
+            message: format!("{} was asked to hand over and still leads", leader.pod),
+        }),
+        Some(age) if age < HAND_OVER_REQUEST_TTL => Ok(None),
+        _ => Ok(pod.ip.clone().map(|address| HandOver {
             member: leader.clone(),
             uid: pod.uid.clone(),
-            address: pod.ip.clone()?,
+            address,
             stateful_set_version: set.resource_version.clone(),
         })),
     }

@@ -7,7 +7,8 @@
 use super::membership::{Membership, Roster};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
-use super::rollout::{FailedPredicate, HandOver, Predicate, required_hand_over};
+use super::rollout::{FailedPredicate, HandOver, required_hand_over};
+use crate::reasons::Predicate;
 use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
 use std::fmt;
 
@@ -32,8 +33,8 @@ pub struct Reconfig {
     /// The configuration's version at the decision. The ensemble refuses the request if it has
     /// another version by then.
     pub from_version: i64,
-    /// The leader, which gets the request, and its pod's IP address.
-    pub leader: (ClusterMember, String),
+    /// The IP address of the leader's pod, which gets the request.
+    pub leader_ip: String,
 }
 
 impl fmt::Display for Reconfig {
@@ -61,10 +62,8 @@ pub enum Step {
     Reconfig(Reconfig),
     /// Ask the leader to hand over before it loses its vote.
     HandOver(HandOver),
-    /// Wait until these pods are in sync.
+    /// Wait until these pods are in sync, and the failed predicates pass.
     Wait(Vec<String>),
-    /// Wait until the failed predicates pass.
-    Blocked,
 }
 
 /// The changes from the committed membership to the spec's, in order.
@@ -113,7 +112,7 @@ pub fn next(
     ensemble: &Ensemble,
     roster: &Roster,
     rolling: bool,
-    refusals: &mut Vec<FailedPredicate>,
+    blocked_by: &mut Vec<FailedPredicate>,
 ) -> Option<Step> {
     let committed = ensemble.membership.as_ref()?;
     let differing = pending_changes(cluster, committed);
@@ -125,9 +124,9 @@ pub fn next(
         if rolling { differing.iter().find(lost)? } else { first_change(&differing, ensemble)? };
     Some(match step(cluster, observed, ensemble, roster, member, *change) {
         Ok(step) => step,
-        Err(refusal) => {
-            refusals.push(refusal);
-            Step::Blocked
+        Err(failed) => {
+            blocked_by.push(failed);
+            Step::Wait(Vec::new())
         }
     })
 }
@@ -173,7 +172,7 @@ fn step(
         return Ok(Step::Wait(vec![member.pod.clone()]));
     }
     let mut change = change;
-    if let Err(refusal) = check_new_voters_are_quorum(ensemble, member, change) {
+    if let Err(failed) = check_new_voters_are_quorum(ensemble, member, change) {
         // An observer does not acknowledge proposals, so its own vote may be the missing one. It is
         // removed first and added again as a learner that does acknowledge.
         let observes = ensemble
@@ -181,30 +180,27 @@ fn step(
             .as_ref()
             .is_some_and(|m| m.roles.get(&member.id) == Some(&Role::Observer));
         if !observes || change != Change::SetRole(Role::Participant) {
-            return Err(refusal);
+            return Err(failed);
         }
         change = Change::Remove;
     }
     let leader = ensemble.leader.and_then(|id| cluster.member_with_id(id));
     let address = leader.as_ref().and_then(|leader| observed.pods.get(&leader.pod)?.ip.clone());
     let (Some(leader), Some(address)) = (leader, address) else {
-        return Ok(Step::Blocked);
+        return Ok(Step::Wait(Vec::new()));
     };
     if votes
         && leader.id == member.id
-        && let Some(asked) = required_hand_over(observed, ensemble, member)
+        && let Some(request) = required_hand_over(observed, ensemble, member)?
     {
-        return asked.map(Step::HandOver).ok_or_else(|| FailedPredicate {
-            predicate: Predicate::LeaderHandsOver,
-            message: format!("{} was asked to hand over and still leads", member.pod),
-        });
+        return Ok(Step::HandOver(request));
     }
     let from_version = ensemble.membership.as_ref().map_or(0, |membership| membership.version);
     Ok(Step::Reconfig(Reconfig {
         member: member.clone(),
         change,
         from_version,
-        leader: (leader, address),
+        leader_ip: address,
     }))
 }
 

@@ -49,17 +49,17 @@ pub(super) fn choose(
         RenderedConfig::new(cluster)
     };
     // Before the first quorum an update cannot interrupt clients, and may be what the quorum needs.
-    let living = observed
+    let current = observed
         .objects
         .config
         .rendered
         .clone()
         .or_else(|| render_with_running_image(cluster, observed, &newest))
         .filter(|_| observed.cluster_id.is_some());
-    let Some(living) = living else {
+    let Some(current) = current else {
         return (RenderedConfig::new(cluster), None);
     };
-    let kept = living.apply_spec_changes(cluster, &newest);
+    let kept = current.apply_spec_changes(cluster, &newest);
     if kept.renders_same_pods(&newest) {
         let update =
             observed.updating_to().map(|_| Update { stage: Stage::RollingOut, images: None });

@@ -15,7 +15,6 @@ pub(crate) use backup::parse_zxid;
 pub use effective::EffectiveCluster;
 pub use schedule::Schedule;
 
-use crate::certificates::LIFETIME_DAYS_MAX;
 use crate::crd::ZooKeeperCluster;
 use crate::crd::backup::RestoreFrom;
 use crate::crd::names::{
@@ -25,15 +24,16 @@ use crate::crd::names::{
 };
 use crate::crd::protections::{disabled_protection, disabled_protection_in_overrides};
 use crate::crd::rules::{
-    CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, DEFAULT_VOLUME_SIZE, NAME_LENGTH_MAX,
-    OBSERVERS_MAX, REPLICAS_MAX, RESERVED_KEYS, RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS,
-    TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX,
+    CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, DEFAULT_VOLUME_SIZE, LIFETIME_DAYS_MAX,
+    NAME_LENGTH_MAX, OBSERVERS_MAX, REPLICAS_MAX, RESERVED_KEYS, RESERVED_PREFIXES,
+    SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX,
 };
 use crate::crd::spec::{
     Auth, ImagePullPolicy, IpFamilyPolicy, MemberServices, MemberTls, NetworkPolicyOptions,
     Plaintext, PodOptions, Retention, ServiceType, Tls, Updates, Volume, ZooKeeperClusterSpec,
 };
 use crate::crd::user::UserQuota;
+use crate::hex::hexadecimal;
 use k8s_openapi::api::core::v1::{LocalObjectReference, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -276,9 +276,8 @@ pub struct ValidCluster {
     pub client_certificate: ClientCertificateSource,
     /// Whether clients may connect without TLS.
     pub plaintext: Plaintext,
-    /// Authorities that are older than this are replaced. The error is the annotation's value, if
-    /// that is no time.
-    pub authorities_since: Option<Result<Timestamp, String>>,
+    /// Authorities that are older than this are replaced.
+    pub authorities_since: Option<Result<Timestamp, InvalidTime>>,
     /// Whether clients have to log in.
     pub authentication_required: bool,
     /// Options of the NetworkPolicy. None: the operator writes none.
@@ -302,6 +301,10 @@ pub struct ValidCluster {
     /// The operator's settings.
     pub settings: OperatorSettings,
 }
+
+/// The value of an annotation that should be a time.
+#[derive(Clone, Debug)]
+pub struct InvalidTime(pub String);
 
 /// An invalid spec. The message tells the resource's author what to change.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
@@ -391,7 +394,7 @@ impl ValidCluster {
             client_certificate: client_certificate(spec.tls.as_ref())?,
             plaintext: spec.tls.as_ref().and_then(|tls| tls.plaintext).unwrap_or_default(),
             authorities_since: annotation(ANNOTATION_ROTATE_AUTHORITIES)
-                .map(|time| time.parse().map_err(|_| time)),
+                .map(|time| time.parse().map_err(|_| InvalidTime(time))),
             authentication_required: auth.require_authentication.unwrap_or(false),
             network_policy: Some(spec.network_policy.clone().unwrap_or_default())
                 .filter(|options| options.enabled != Some(false)),
@@ -753,11 +756,6 @@ fn config(
         config.insert(key.clone(), value);
     }
     Ok(config)
-}
-
-/// Two lower-case digits for each byte.
-pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The ensemble's identity: a UUID (version 8, RFC 9562) derived from namespace and name.

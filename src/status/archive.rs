@@ -84,44 +84,35 @@ pub(super) fn condition(
     let Some((pod, report)) = archiver(observed, plan) else {
         let message = "no serving member archives. Members can do so after their restart with \
                        spec.backup, unless spec.paused is set";
-        return condition_state(CONDITION, false, Reason::NoArchiver, message);
+        return condition_state(CONDITION, false, Reason::NoArchiver.with(message));
     };
     let failed_check = report.verification.as_ref().and_then(|check| check.error.as_ref());
-    let (reason, message) = if !observed.has_destination(cluster, pod) {
-        (
-            Reason::ArchiverStarting,
-            format!("{pod} keeps the previous destination until it restarts"),
-        )
+    let explanation = if !observed.has_destination(cluster, pod) {
+        Reason::ArchiverStarting
+            .with(format!("{pod} keeps the previous destination until it restarts"))
     } else if let Some(error) = &report.error {
-        (Reason::ArchivingFailed, format!("{pod} cannot write the archive: {}", error.message))
+        Reason::ArchivingFailed.with(format!("{pod} cannot write the archive: {}", error.message))
     } else if !report.active || report.restorable.is_none() {
-        (Reason::ArchiverStarting, format!("waiting for {pod} to begin archiving"))
+        Reason::ArchiverStarting.with(format!("waiting for {pod} to begin archiving"))
     } else if let Some(error) = failed_check {
-        (
-            Reason::VerificationFailed,
-            format!(
+        Reason::VerificationFailed.with(format!(
                 "the check of the archive failed: {error}. If objects are damaged or missing, a restore \
                  would fail: create a ZooKeeperBackup"
             ),
         )
     } else if report.lags() {
-        (
-            Reason::ArchiveLagging,
-            format!(
+        Reason::ArchiveLagging.with(format!(
                 "{pod} has not archived the last {LAG_SECONDS_MAX} s: check its connection to the storage"
             ),
         )
     } else if report.gaps.is_empty() {
-        (Reason::Archiving, format!("{pod} writes the archive"))
+        Reason::Archiving.with(format!("{pod} writes the archive"))
     } else {
-        (
-            Reason::Archiving,
-            format!(
-                "{pod} writes the archive; the periods in status.backup.gaps cannot be restored"
-            ),
-        )
+        Reason::Archiving.with(format!(
+            "{pod} writes the archive; the periods in status.backup.gaps cannot be restored"
+        ))
     };
-    condition_state(CONDITION, reason == Reason::Archiving, reason, message)
+    condition_state(CONDITION, explanation.reason == Reason::Archiving, explanation)
 }
 
 /// The status of a ZooKeeperBackup that the member in this pod reports.

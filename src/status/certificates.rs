@@ -6,7 +6,7 @@ use crate::crd::names::ANNOTATION_ROTATE_AUTHORITIES;
 use crate::objects::Kind;
 use crate::plan::Plan;
 use crate::plan::observed::Observed;
-use crate::spec::{ClientCertificateSource, ValidCluster};
+use crate::spec::{ClientCertificateSource, InvalidTime, ValidCluster};
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -18,7 +18,7 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
     let files = &observed.objects.certificates;
     let is_provided = files.members.contains_key(PROVIDED_AUTHORITY_FILE);
     let mut warnings = Vec::new();
-    if let Some(Err(value)) = &cluster.authorities_since {
+    if let Some(Err(InvalidTime(value))) = &cluster.authorities_since {
         warnings.push(format!(
             "no certificate is replaced, because the annotation {ANNOTATION_ROTATE_AUTHORITIES} is \
              '{value:.64}': set it to the current time, written as 2026-01-31T12:00:00Z"

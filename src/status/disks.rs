@@ -4,7 +4,7 @@ use super::{earliest_time, stored_time};
 use crate::plan::reports::DiskReport;
 use crate::plan::storage::stalled_expansion;
 use crate::plan::{Observed, Plan};
-use crate::reasons::Reason;
+use crate::reasons::{Explanation, Reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::SignedDuration;
 
@@ -59,7 +59,7 @@ pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
     Some(format!("disk space on {pods} will run out within a day: {}", remedy(observed, plan)))
 }
 
-pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<(Reason, String)> {
+pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     let low = list_pods(observed, plan, |disk| disk.low);
     if disks(observed, plan).any(|(_, disk)| disk.refusing_writes) {
         let pods = low.as_deref().unwrap_or("too many members");
@@ -67,13 +67,13 @@ pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<(Reason, Strin
             "the ensemble refuses writes except deletes, because disk space is low on {pods}: {}",
             remedy(observed, plan)
         );
-        return Some((Reason::WritesRefused, message));
+        return Some(Reason::WritesRefused.with(message));
     }
     if let Some(pods) = low {
-        return Some((
-            Reason::DiskLow,
-            format!("disk space is low on {pods}: {}", remedy(observed, plan)),
-        ));
+        return Some(
+            Reason::DiskLow
+                .with(format!("disk space is low on {pods}: {}", remedy(observed, plan))),
+        );
     }
     disks(observed, plan).find_map(|(pod, disk)| {
         let damage = disk.last_damage.as_ref().filter(|damage| !damage.repaired)?;
@@ -81,6 +81,6 @@ pub(super) fn problem(observed: &Observed, plan: &Plan) -> Option<(Reason, Strin
             "{pod} has not repaired a damaged file: {}. Check its log and its volume",
             damage.problem
         );
-        Some((Reason::FileDamaged, message))
+        Some(Reason::FileDamaged.with(message))
     })
 }

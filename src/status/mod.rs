@@ -28,7 +28,7 @@ use crate::plan::storage::stalled_expansion;
 use crate::plan::{
     Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready, runs_newest_template,
 };
-use crate::reasons::Reason;
+use crate::reasons::{Explanation, Reason};
 use crate::spec::{ClusterMember, InvalidSpec, RequestedCluster, Role, ServerId};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -78,42 +78,42 @@ pub fn status(
     };
     // The cluster id is never removed.
     status.cluster_id = previous.and_then(|status| status.cluster_id.clone()).or(status.cluster_id);
-    let mut judged = match outcome {
+    let mut states = match outcome {
         Outcome::Planned(cluster, observed, plan) => evaluate_conditions(cluster, observed, plan),
         Outcome::Retried(cluster, observed, plan) => {
-            let mut judged = evaluate_conditions(cluster, observed, plan);
-            judged.retain(|judgement| !matches!(judgement.type_, "Ready" | "Degraded"));
-            judged
+            let mut states = evaluate_conditions(cluster, observed, plan);
+            states.retain(|state| !matches!(state.type_, "Ready" | "Degraded"));
+            states
         }
         Outcome::Invalid(error) => {
             let sentence = error.to_string();
             vec![
-                condition_state("Ready", false, Reason::InvalidSpec, &sentence),
+                condition_state("Ready", false, Reason::InvalidSpec.with(&sentence)),
                 condition_state(
                     "Progressing",
                     false,
-                    Reason::InvalidSpec,
-                    "the ensemble is not changed until the spec is corrected",
+                    Reason::InvalidSpec
+                        .with("the ensemble is not changed until the spec is corrected"),
                 ),
-                condition_state("Degraded", true, Reason::InvalidSpec, &sentence),
+                condition_state("Degraded", true, Reason::InvalidSpec.with(&sentence)),
             ]
         }
         Outcome::Unobserved(sentence) | Outcome::Failed(sentence) => {
             vec![
                 // The members may serve all the same.
-                condition_state("Ready", None, Reason::ReconcileFailed, *sentence),
-                condition_state("Degraded", true, Reason::ReconcileFailed, *sentence),
+                condition_state("Ready", None, Reason::ReconcileFailed.with(*sentence)),
+                condition_state("Degraded", true, Reason::ReconcileFailed.with(*sentence)),
             ]
         }
     };
     if let Some(reason) = outcome.unobserved_reason() {
         let message =
             "the operator neither checks nor replaces the archiver: see the condition Degraded";
-        judged.push(condition_state(ARCHIVING, None, reason, message));
+        states.push(condition_state(ARCHIVING, None, reason.with(message)));
         // A lost quorum stays reported, because its time identifies the loss in a recovery.
         if previous.and_then(|status| status.false_since("QuorumAvailable")).is_none() {
             let message = "the operator does not check the members: see the condition Degraded";
-            judged.push(condition_state("QuorumAvailable", None, reason, message));
+            states.push(condition_state("QuorumAvailable", None, reason.with(message)));
         }
     }
     // A failed reconciliation has not checked this generation, so the old one stays. Otherwise
@@ -124,7 +124,7 @@ pub fn status(
         }
         Outcome::Invalid(_) | Outcome::Planned(..) => generation,
     };
-    let mut conditions = merge_conditions(previous, judged, generation, now);
+    let mut conditions = merge_conditions(previous, states, generation, now);
     conditions.retain(|condition| condition.type_ != ARCHIVING || status.backup.is_some());
     status.conditions = Some(conditions);
     status
@@ -189,17 +189,15 @@ struct ConditionState {
     type_: &'static str,
     /// `None` if it is unknown.
     status: Option<bool>,
-    reason: Reason,
-    message: String,
+    explanation: Explanation,
 }
 
 fn condition_state(
     type_: &'static str,
     status: impl Into<Option<bool>>,
-    reason: Reason,
-    message: impl Into<String>,
+    explanation: Explanation,
 ) -> ConditionState {
-    ConditionState { type_, status: status.into(), reason, message: message.into() }
+    ConditionState { type_, status: status.into(), explanation }
 }
 
 fn observed_fields(
@@ -244,12 +242,12 @@ fn observed_fields(
         restored_from: archive::restored_from(cluster, observed),
         update: plan.update.as_ref().map(|update| update_status(cluster, plan, update)),
         warnings: warnings(cluster, observed, plan),
-        blocked_by: (!plan.refusals.is_empty()).then(|| {
-            plan.refusals
+        blocked_by: (!plan.blocked_by.is_empty()).then(|| {
+            plan.blocked_by
                 .iter()
-                .map(|refusal| BlockedBy {
-                    predicate: refusal.predicate.name().to_owned(),
-                    message: refusal.message.clone(),
+                .map(|failed| BlockedBy {
+                    predicate: failed.predicate.name().to_owned(),
+                    message: failed.message.clone(),
                 })
                 .collect()
         }),
@@ -434,14 +432,15 @@ fn evaluate_conditions(
 ) -> Vec<ConditionState> {
     let (serving, wanted) = count_serving(cluster, observed, plan);
     let degraded = worst_problem(cluster, observed, plan);
-    let (progressing, reason, message) = match &plan.action {
+    let progress = match &plan.action {
         Action::Wait(Waiting::Members(pods)) if is_restoring(cluster, observed) => {
-            let message =
-                format!("{} restores the archive; then the other members join", pods.join(", "));
-            (true, Reason::Restoring, message)
+            let pods = pods.join(", ");
+            Reason::Restoring
+                .with(format!("{pods} restores the archive; then the other members join"))
         }
         _ => progress(plan),
     };
+    let is_progressing = !matches!(plan.action, Action::Nothing | Action::Paused);
     let steady = match plan.action {
         Action::Nothing | Action::Wait(Waiting::Certificates(_)) => true,
         Action::Paused => {
@@ -449,43 +448,30 @@ fn evaluate_conditions(
         }
         _ => false,
     };
-    let ready = if steady && serving == wanted && degraded.is_none() {
-        condition_state(
-            "Ready",
-            true,
-            Reason::AllMembersServing,
-            format!("{serving} of {wanted} members serve"),
-        )
-    } else if let Some((reason, message)) = &degraded {
-        condition_state("Ready", false, *reason, message.clone())
-    } else {
-        condition_state(
-            "Ready",
-            false,
-            reason,
-            format!(
-                "{serving} of {wanted} members serve{}: {message}",
-                list_not_serving(cluster, observed, plan)
-            ),
-        )
+    let is_ready = steady && serving == wanted && degraded.is_none();
+    let count = format!("{serving} of {wanted} members serve");
+    let readiness = match &degraded {
+        Some(problem) => problem.clone(),
+        None if is_ready => Reason::AllMembersServing.with(count),
+        None => {
+            let others = list_not_serving(cluster, observed, plan);
+            progress.reason.with(format!("{count}{others}: {}", progress.message))
+        }
     };
+    let as_expected = || Reason::AsExpected.with("no action is needed");
     let mut conditions = vec![
-        ready,
-        condition_state("Progressing", progressing, reason, message),
-        match degraded {
-            Some((reason, message)) => condition_state("Degraded", true, reason, message),
-            None => condition_state("Degraded", false, Reason::AsExpected, "no action is needed"),
-        },
+        condition_state("Ready", is_ready, readiness),
+        condition_state("Progressing", is_progressing, progress),
+        condition_state("Degraded", degraded.is_some(), degraded.unwrap_or_else(as_expected)),
         quorum_condition(cluster, observed, plan),
         if cluster.paused {
             condition_state(
                 "Paused",
                 true,
-                Reason::PausedBySpec,
-                "spec.paused is set: the operator changes nothing",
+                Reason::PausedBySpec.with("spec.paused is set: the operator changes nothing"),
             )
         } else {
-            condition_state("Paused", false, Reason::NotPaused, "the operator applies changes")
+            condition_state("Paused", false, Reason::NotPaused.with("the operator applies changes"))
         },
     ];
     if cluster.backup.is_some() {
@@ -510,32 +496,29 @@ fn quorum_condition(
         return condition_state(
             "QuorumAvailable",
             true,
-            Reason::SyncedMajority,
-            format!("{leader} leads, and at least {majority} of {voters} voters serve in sync"),
+            Reason::SyncedMajority.with(format!(
+                "{leader} leads, and at least {majority} of {voters} voters serve in sync"
+            )),
         );
     }
     if ensemble.has_quorum_with_terminating {
         return condition_state(
             "QuorumAvailable",
             true,
-            Reason::SyncedMajority,
-            format!(
+            Reason::SyncedMajority.with(format!(
                 "at least {majority} of {voters} voters serve in sync, including members whose pods are being \
                  deleted. These members stop soon"
-            ),
-        );
+            )));
     }
     if ensemble.serves() {
         return condition_state(
             "QuorumAvailable",
             true,
-            Reason::ReadyMajority,
-            format!(
+            Reason::ReadyMajority.with(format!(
                 "{} of {voters} voters pass their readiness probes, so there is a quorum, but the operator \
                  cannot connect to any voter",
                 ensemble.ready_by_probe.len()
-            ),
-        );
+            )));
     }
     // The members of an orphaned StatefulSet may still serve.
     if observed.foreign.get(&Kind::StatefulSet) == Some(&ForeignOwner::Removed) {
@@ -543,7 +526,7 @@ fn quorum_condition(
             "the operator does not check the pods of StatefulSet {}, because this cluster does not own it",
             cluster.name
         );
-        return condition_state("QuorumAvailable", None, Reason::NameConflict, message);
+        return condition_state("QuorumAvailable", None, Reason::NameConflict.with(message));
     }
     let reason = match (ensemble.leader, &observed.cluster_id) {
         (Some(_), _) => Reason::NoSyncedMajority,
@@ -553,38 +536,37 @@ fn quorum_condition(
     condition_state(
         "QuorumAvailable",
         false,
-        reason,
-        format!(
+        reason.with(format!(
             "{synced} of {voters} voters serve in sync, {majority} are needed. {}",
             describe_voters_not_serving(cluster, observed, plan).join("; ")
-        ),
+        )),
     )
 }
 
 /// Updates the previous conditions. The transition time changes only together with the status.
 fn merge_conditions(
     previous: Option<&ZooKeeperClusterStatus>,
-    judged: Vec<ConditionState>,
+    states: Vec<ConditionState>,
     generation: Option<i64>,
     now: Timestamp,
 ) -> Vec<Condition> {
     let mut conditions = previous.and_then(|status| status.conditions.clone()).unwrap_or_default();
-    for judgement in judged {
-        let status = match judgement.status {
+    for state in states {
+        let status = match state.status {
             Some(true) => "True",
             Some(false) => "False",
             None => "Unknown",
         };
-        let old = conditions.iter().position(|condition| condition.type_ == judgement.type_);
+        let old = conditions.iter().position(|condition| condition.type_ == state.type_);
         let since = old
             .map(|index| &conditions[index])
             .filter(|condition| condition.status == status)
             .map_or(Time(whole_seconds(now)), |condition| condition.last_transition_time.clone());
         let new = Condition {
-            type_: judgement.type_.to_owned(),
+            type_: state.type_.to_owned(),
             status: status.to_owned(),
-            reason: judgement.reason.name().to_owned(),
-            message: judgement.message,
+            reason: state.explanation.reason.name().to_owned(),
+            message: state.explanation.message,
             observed_generation: generation,
             last_transition_time: since,
         };

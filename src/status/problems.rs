@@ -13,7 +13,7 @@ use crate::plan::ownership::{CLAIM_KIND, ForeignOwner};
 use crate::plan::quorum::{is_ready_but_unreachable, node_lost_since};
 use crate::plan::recovery::Loss;
 use crate::plan::{Plan, Stage, is_ready};
-use crate::reasons::Reason;
+use crate::reasons::{Explanation, Reason};
 use crate::spec::{ClusterMember, RequestedCluster, ServerId};
 use k8s_openapi::jiff::SignedDuration;
 
@@ -27,14 +27,12 @@ const UNREACHABLE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 /// How long an election may take before the quorum is reported as lost.
 const ELECTION_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 
-type Problem = (Reason, String);
-
 /// The most severe problem that needs a person.
 pub(super) fn worst_problem(
     cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
-) -> Option<Problem> {
+) -> Option<Explanation> {
     object_not_owned(cluster, observed, plan)
         .or_else(|| quorum_lost(cluster, observed, plan))
         .or_else(|| node_unresponsive(cluster, observed, plan))
@@ -68,7 +66,7 @@ fn object_not_owned(
     cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
-) -> Option<Problem> {
+) -> Option<Explanation> {
     let name = &cluster.name;
     let mut foreign = plan.foreign.iter();
     if let Some(orphan) = foreign.find(|it| it.owner == ForeignOwner::Removed) {
@@ -79,7 +77,7 @@ fn object_not_owned(
              {ANNOTATION_ADOPT}={name}",
             cluster.namespace
         );
-        return Some((Reason::NameConflict, message));
+        return Some(Reason::NameConflict.with(message));
     }
     // Garbage collection takes seconds. If it takes longer, a finalizer blocks it.
     let is_late = cluster
@@ -117,12 +115,16 @@ fn object_not_owned(
             "the operator changes nothing, because other objects have names that this cluster needs. {}",
             found.join("; ")
         );
-        (Reason::NameConflict, message)
+        Reason::NameConflict.with(message)
     })
 }
 
 /// There is no quorum, and it will not form by itself.
-fn quorum_lost(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn quorum_lost(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<Explanation> {
     let ensemble = &plan.ensemble;
     if ensemble.serves() || observed.cluster_id.is_none() {
         return None;
@@ -150,9 +152,7 @@ fn quorum_lost(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> 
     if let Some(recovery) = plan.recovery.as_ref().filter(|r| !r.voting.is_empty()) {
         let pod = |id: &ServerId| Some(cluster.member_with_id(*id)?.pod);
         let pods: Vec<String> = recovery.voting.iter().filter_map(pod).collect();
-        return Some((
-            Reason::QuorumLost,
-            format!(
+        return Some(Reason::QuorumLost.with(format!(
                 "the quorum is being recovered, and needs {} to run and to vote with an empty or damaged \
                  disk. Replace such a pod and its volume only if their machine is off for good. {found}",
                 pods.join(", ")
@@ -194,7 +194,7 @@ fn quorum_lost(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> 
             "{serve} of {voters} voters serve in sync, {majority} are needed. {found}. {remedy}{names}"
         )
     };
-    Some((Reason::QuorumLost, message))
+    Some(Reason::QuorumLost.with(message))
 }
 
 /// Describes what would be lost, which members could prevent that, and how to consent to the loss.
@@ -249,7 +249,7 @@ fn is_undisturbed_and_unready(observed: &Observed) -> bool {
     observed.false_since("Ready").is_some_and(is_long_ago) && changed.is_none_or(is_long_ago)
 }
 
-fn restore_failed(cluster: &RequestedCluster, observed: &Observed) -> Option<Problem> {
+fn restore_failed(cluster: &RequestedCluster, observed: &Observed) -> Option<Explanation> {
     let pod = &cluster.members.first()?.pod;
     let wanted = cluster.restore_from.as_ref()?.at.as_deref().unwrap_or("latest");
     // `init` checks this, too, but not after the archive's volume is released.
@@ -258,7 +258,7 @@ fn restore_failed(cluster: &RequestedCluster, observed: &Observed) -> Option<Pro
             "spec.restoreFrom changed after {pod} had {restored}. To keep that data, remove \
              spec.restoreFrom. Otherwise delete the cluster with its volumes, and create it again"
         );
-        return Some((Reason::RestoreFailed, message));
+        return Some(Reason::RestoreFailed.with(message));
     }
     let view = observed
         .pods
@@ -269,11 +269,11 @@ fn restore_failed(cluster: &RequestedCluster, observed: &Observed) -> Option<Pro
         RestoreView::OutOfMemory => "it ran out of memory. Increase its memory limit".to_owned(),
         _ => return None,
     };
-    Some((Reason::RestoreFailed, format!("{pod} cannot restore the archive: {error}")))
+    Some(Reason::RestoreFailed.with(format!("{pod} cannot restore the archive: {error}")))
 }
 
 /// The ensemble may serve, but not the data that the spec asks for.
-fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<Problem> {
+fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<Explanation> {
     cluster.restore_from.as_ref()?;
     let mut claims = older_claims(cluster, observed);
     if archive::restored_from(cluster, observed).is_some() {
@@ -282,14 +282,11 @@ fn restore_skipped(cluster: &RequestedCluster, observed: &Observed) -> Option<Pr
     }
     let claims = claims.join(", ");
     (!claims.is_empty()).then(|| {
-        (
-            Reason::RestoreSkipped,
-            format!(
-                "nothing is restored, because volumes of an earlier cluster exist ({claims}). To keep \
+        Reason::RestoreSkipped.with(format!(
+            "nothing is restored, because volumes of an earlier cluster exist ({claims}). To keep \
                  their data, remove spec.restoreFrom once a quorum serves. To restore, create a \
                  cluster with another name"
-            ),
-        )
+        ))
     })
 }
 
@@ -297,7 +294,7 @@ fn member_cannot_run(
     cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
-) -> Option<Problem> {
+) -> Option<Explanation> {
     let is_late = cluster
         .created
         .is_some_and(|created| observed.now.duration_since(created) > SCHEDULING_TIMEOUT);
@@ -310,10 +307,10 @@ fn member_cannot_run(
             );
             if observed.cluster_id.is_none() {
                 message += ". A smaller spec.replicas takes effect at once, as there was no quorum yet";
-                return is_late.then_some((Reason::MemberCannotRun, message));
+                return is_late.then_some(Reason::MemberCannotRun.with(message));
             }
             return is_undisturbed_and_unready(observed)
-                .then_some((Reason::MemberCannotRun, message));
+                .then_some(Reason::MemberCannotRun.with(message));
         };
         let ContainerView::Stuck { reason, message } = &pod.container else {
             return None;
@@ -326,20 +323,18 @@ fn member_cannot_run(
         if awaits_node && observed.now.duration_since(pod.created) < SCHEDULING_TIMEOUT {
             return None;
         }
-        Some((
-            Reason::MemberCannotRun,
-            format!("{} cannot run: {reason}: {message}", member.pod),
+        Some(Reason::MemberCannotRun.with(format!("{} cannot run: {reason}: {message}", member.pod),
         ))
     })
 }
 
 /// Reports a crash loop between the kubelet's back-offs.
-fn start_failed(observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn start_failed(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     plan.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
         let view = observed.pods.get(pod).filter(|view| !view.terminating)?;
         let error = view.failed_start.as_ref()?;
         let message = format!("{pod} does not serve, and its last start failed: {error}");
-        Some((Reason::MemberCannotRun, message))
+        Some(Reason::MemberCannotRun.with(message))
     })
 }
 
@@ -352,7 +347,7 @@ fn node_unresponsive(
     cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
-) -> Option<Problem> {
+) -> Option<Explanation> {
     let is_long_ago = |time| observed.now.duration_since(time) > SERVE_TIMEOUT;
     let message = plan.roster.members.iter().find_map(|member| {
         describe_unconfirmed_deletion(cluster, observed, &member.pod).or_else(|| {
@@ -361,7 +356,7 @@ fn node_unresponsive(
             Some(format!("{found}. Check the machine and its network"))
         })
     })?;
-    Some((Reason::NodeUnresponsive, message))
+    Some(Reason::NodeUnresponsive.with(message))
 }
 
 fn describe_lost_node(observed: &Observed, member: &ClusterMember) -> Option<String> {
@@ -395,15 +390,15 @@ fn describe_unconfirmed_deletion(
 }
 
 /// A member reports a fault, such as a full disk.
-fn member_fault(cluster: &RequestedCluster, observed: &Observed) -> Option<Problem> {
+fn member_fault(cluster: &RequestedCluster, observed: &Observed) -> Option<Explanation> {
     observed.reports.iter().find_map(|(id, report)| {
         let fault = report.as_ref().ok()?.fault.as_ref()?;
         let pod = cluster.member_with_id(*id)?.pod;
-        Some((Reason::MemberFault, format!("{pod} does not serve: {fault}")))
+        Some(Reason::MemberFault.with(format!("{pod} does not serve: {fault}")))
     })
 }
 
-fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     let claims: Vec<String> = plan
         .roster
         .listed_members()
@@ -416,11 +411,15 @@ fn volume_being_deleted(observed: &Observed, plan: &Plan) -> Option<Problem> {
              of these pods at a time, while all other members serve",
             claims.join(", ")
         );
-        (Reason::VolumeBeingDeleted, message)
+        Reason::VolumeBeingDeleted.with(message)
     })
 }
 
-fn older_volumes(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn older_volumes(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> Option<Explanation> {
     if plan.ensemble.has_quorum()
         || observed.cluster_id.is_some()
         || may_bootstrap(cluster, observed)
@@ -434,11 +433,9 @@ fn older_volumes(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -
     });
     waited.then(|| {
         if let Some(loss) = &plan.loss {
-            return (Reason::PreexistingVolumes, format!("volumes of an earlier cluster exist, but {}", describe_loss(cluster, observed, loss)));
+            return Reason::PreexistingVolumes.with(format!("volumes of an earlier cluster exist, but {}", describe_loss(cluster, observed, loss)));
         }
-        (
-            Reason::PreexistingVolumes,
-            format!(
+        Reason::PreexistingVolumes.with(format!(
                 "volumes of an earlier cluster exist ({claims}). So members with empty disks may not vote, \
                  and those with data are no majority. Bring back the missing volumes. If nobody needs the \
                  data, delete the resource and all its claims, and create it again. If the volumes are empty, \
@@ -453,7 +450,7 @@ fn members_unreachable(
     cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
-) -> Option<Problem> {
+) -> Option<Explanation> {
     // If other members answer, the cause may be a single node that is cut off.
     if observed.reports.values().any(Result::is_ok)
         || observed.now.duration_since(observed.false_since("Ready")?) < UNREACHABLE_TIMEOUT
@@ -469,16 +466,14 @@ fn members_unreachable(
         .reports
         .values()
         .filter_map(|report| report.as_ref().err())
-        .find(|silence| matches!(silence, ReportError::Unreachable(_)));
+        .find(|error| matches!(error, ReportError::Unreachable(_)));
     let from = cluster
         .settings
         .operator_namespace
         .as_ref()
         .map_or("the operator".to_owned(), |name| format!("the namespace {name}"));
     (!pods.is_empty()).then(|| {
-        (
-            Reason::MembersUnreachable,
-            format!(
+        Reason::MembersUnreachable.with(format!(
                 "the operator cannot connect to {}{}. They serve clients, but are neither restarted nor \
                  resized. Allow TCP {PORT_ADMIN} and {PORT_SECURE_CLIENT} from {from} to the pods with the label \
                  {}: check the NetworkPolicies of both namespaces, and whether a service mesh requires mTLS",
@@ -491,7 +486,7 @@ fn members_unreachable(
 }
 
 /// Without another problem, the cluster stays unready because the operator cannot connect to a member.
-fn one_member_unreachable(observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn one_member_unreachable(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     let mut members = plan.roster.members.iter();
     let member = members.find(|member| is_ready_but_unreachable(observed, member))?;
     let message = format!(
@@ -499,14 +494,14 @@ fn one_member_unreachable(observed: &Observed, plan: &Plan) -> Option<Problem> {
          Check the network of its node",
         member.pod
     );
-    is_undisturbed_and_unready(observed).then_some((Reason::MembersUnreachable, message))
+    is_undisturbed_and_unready(observed).then_some(Reason::MembersUnreachable.with(message))
 }
 
 fn member_does_not_serve(
     cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
-) -> Option<Problem> {
+) -> Option<Explanation> {
     plan.roster.members.iter().find_map(|member| {
         let pod = observed.pods.get(&member.pod)?;
         let since = pod.unready_since?;
@@ -527,18 +522,20 @@ fn member_does_not_serve(
         }
         let said = match observed.reports.get(&member.id) {
             Some(Ok(report)) => format!("its state is {}", report.state.as_str()),
-            Some(Err(silence)) => silence.to_string(),
+            Some(Err(error)) => error.to_string(),
             None => "it was not queried".to_owned(),
         };
-        Some((
-            Reason::MemberNotServing,
-            format!("{} does not serve: {said}. Check its log and its Events", member.pod),
-        ))
+        Some(
+            Reason::MemberNotServing.with(format!(
+                "{} does not serve: {said}. Check its log and its Events",
+                member.pod
+            )),
+        )
     })
 }
 
 /// A member serves and its pod is ready, but its leader does not report it as in sync.
-fn member_lags(observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn member_lags(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     let lagging = plan.roster.listed_members().find(|member| {
         matches!(observed.reports.get(&member.id), Some(Ok(report)) if report.serving)
             && !plan.ensemble.serving.contains(&member.id)
@@ -548,27 +545,25 @@ fn member_lags(observed: &Observed, plan: &Plan) -> Option<Problem> {
         lagging.pod
     );
     (plan.ensemble.leader.is_some() && is_undisturbed_and_unready(observed))
-        .then_some((Reason::MemberNotServing, message))
+        .then_some(Reason::MemberNotServing.with(message))
 }
 
-fn wrong_member(observed: &Observed) -> Option<Problem> {
+fn wrong_member(observed: &Observed) -> Option<Explanation> {
     observed.reports.iter().find_map(|(id, report)| match report {
         Err(ReportError::WrongMember(found)) => {
             let message = format!("server {id}: {found}. Give the pod its own volume back");
-            Some((Reason::MemberIdentityMismatch, message))
+            Some(Reason::MemberIdentityMismatch.with(message))
         }
         _ => None,
     })
 }
 
 /// A container other than the server fails. The quorum is not affected, but clients may be.
-fn sidecar_failed(observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn sidecar_failed(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     plan.roster.members.iter().find_map(|member| {
         let pod = observed.pods.get(&member.pod).filter(|pod| !pod.terminating)?;
         let fails = pod.failing_sidecar.as_ref()?;
-        Some((
-            Reason::SidecarFailed,
-            format!(
+        Some(Reason::SidecarFailed.with(format!(
                 "{}: the server runs, but the container {fails}. The client Service does not route to this \
                  pod until all its containers are ready: correct the container in spec.pod.overrides",
                 member.pod
@@ -578,7 +573,7 @@ fn sidecar_failed(observed: &Observed, plan: &Plan) -> Option<Problem> {
 }
 
 /// The server is ready and no container fails, but the client Service does not route to the pod.
-fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Problem> {
+fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     plan.roster.members.iter().find_map(|ClusterMember { pod, .. }| {
         let since = observed.pods.get(pod)?.partly_unready_since?;
         let message = format!(
@@ -586,7 +581,7 @@ fn pod_stays_unready(observed: &Observed, plan: &Plan) -> Option<Problem> {
              it. Check its other containers, its readiness gates and its node"
         );
         (is_ready(observed, pod) && observed.now.duration_since(since) > SERVE_TIMEOUT)
-            .then_some((Reason::MemberNotServing, message))
+            .then_some(Reason::MemberNotServing.with(message))
     })
 }
 
@@ -599,14 +594,12 @@ fn members_domain(cluster: &RequestedCluster, observed: &Observed) -> Option<Str
 }
 
 /// The members' names in the operator's cluster domain do not resolve.
-fn wrong_cluster_domain(cluster: &RequestedCluster, observed: &Observed) -> Option<Problem> {
+fn wrong_cluster_domain(cluster: &RequestedCluster, observed: &Observed) -> Option<Explanation> {
     // An operator outside of Kubernetes cannot resolve names of either domain.
     cluster.settings.operator_namespace.as_ref()?;
     let old = members_domain(cluster, observed).filter(|_| observed.resolved.is_empty())?;
     let new = &cluster.settings.cluster_domain;
-    Some((
-        Reason::WrongClusterDomain,
-        format!(
+    Some(Reason::WrongClusterDomain.with(format!(
             "the members' names end in {old}, but the operator's clusterDomain is {new}, and their names \
              in {new} do not resolve. Correct clusterDomain in the values of the operator's chart, or \
              make DNS answer these names"
@@ -615,31 +608,31 @@ fn wrong_cluster_domain(cluster: &RequestedCluster, observed: &Observed) -> Opti
 }
 
 /// The ensemble serves, but a part of the spec cannot be applied.
-fn spec_not_applied(plan: &Plan) -> Option<Problem> {
+fn spec_not_applied(plan: &Plan) -> Option<Explanation> {
     let is_update = plan.update.as_ref().is_some_and(|update| update.stage == Stage::Unsupported);
     // An unsupported version of the operator's release is no problem until the cluster is updated.
     if let Some(unsupported) = plan.unsupported.as_ref().filter(|u| u.by_spec || is_update) {
-        return Some((Reason::UnsupportedVersionChange, unsupported.to_string()));
+        return Some(Reason::UnsupportedVersionChange.with(unsupported.to_string()));
     }
     if let Some(fixed) = &plan.not_expandable {
         let message = format!("{fixed}, or set the size back");
-        return Some((Reason::VolumeNotExpandable, message));
+        return Some(Reason::VolumeNotExpandable.with(message));
     }
     secret_missing(plan).or_else(|| certificate_missing(plan))
 }
 
 /// The certificate that the spec asks for is missing or broken.
-fn certificate_missing(plan: &Plan) -> Option<Problem> {
+fn certificate_missing(plan: &Plan) -> Option<Explanation> {
     match &plan.client_certificate {
         Some(Err(UnavailableCertificate::Problem(problem))) => {
-            Some((Reason::CertificateUnavailable, problem.clone()))
+            Some(Reason::CertificateUnavailable.with(problem.clone()))
         }
         _ => None,
     }
 }
 
 /// Missing or invalid passwords.
-fn secret_missing(plan: &Plan) -> Option<Problem> {
+fn secret_missing(plan: &Plan) -> Option<Explanation> {
     let mut found: Vec<String> = plan
         .unavailable_passwords
         .iter()
@@ -667,7 +660,7 @@ fn secret_missing(plan: &Plan) -> Option<Problem> {
     if more > 0 {
         found.push(format!("and {more} more"));
     }
-    (!found.is_empty()).then(|| (Reason::PasswordUnavailable, found.join("; ")))
+    (!found.is_empty()).then(|| Reason::PasswordUnavailable.with(found.join("; ")))
 }
 
 /// Describes each voter that does not serve.
@@ -693,10 +686,10 @@ pub(super) fn describe_voters_not_serving(
                 Some(fault) => format!("{}: {fault}", member.pod),
                 None => format!("{} is {}", member.pod, report.state.as_str()),
             }),
-            Some(Err(silence)) => Some(
+            Some(Err(error)) => Some(
                 describe_unconfirmed_deletion(cluster, observed, &member.pod)
                     .or_else(|| describe_lost_node(observed, &member))
-                    .unwrap_or_else(|| format!("{}: {silence}", member.pod)),
+                    .unwrap_or_else(|| format!("{}: {error}", member.pod)),
             ),
             None => Some(format!("{} has no pod", member.pod)),
         })

@@ -1,9 +1,10 @@
 //! The condition `Progressing`.
 
 use crate::plan::ownership::ForeignOwner;
-use crate::plan::{Action, ClaimAction, Plan, TlsStep, Waiting};
-use crate::reasons::Reason;
+use crate::plan::{Action, ClaimAction, ClaimChange, Plan, TlsStep, Waiting};
+use crate::reasons::{Explanation, Reason};
 use crate::spec::PeerTls;
+use std::fmt::Display;
 
 /// The step of a change between plaintext and TLS.
 fn tls_step(TlsStep { now, wanted }: TlsStep) -> String {
@@ -17,188 +18,117 @@ fn tls_step(TlsStep { now, wanted }: TlsStep) -> String {
     format!("; {when}, members connect to each other {now}")
 }
 
-/// Whether something is in progress, with the reason and a message.
-pub(super) fn progress(plan: &Plan) -> (bool, Reason, String) {
-    let restarting = !plan.stale.is_empty();
-    let left = || {
-        let pods: Vec<&str> = plan.stale.iter().map(|(pod, _)| pod.as_str()).collect();
-        format!(
-            "{} of {} members still have to restart: {}{}",
-            pods.len(),
-            plan.roster.members.len(),
-            pods.join(", "),
-            plan.tls_step.map(tls_step).unwrap_or_default()
-        )
-    };
-    let changes_left = || {
-        let pods: Vec<&str> = plan.membership_changes.iter().map(|(m, _)| m.pod.as_str()).collect();
-        format!("still to change: {}", pods.join(", "))
-    };
-    let blocked = || {
-        let why: Vec<&str> = plan.refusals.iter().map(|r| r.message.as_str()).collect();
-        why.join("; ")
-    };
+/// What is in progress.
+pub(super) fn progress(plan: &Plan) -> Explanation {
     match &plan.action {
-        Action::Nothing => (
-            false,
-            Reason::UpToDate,
-            "every member is up to date".to_owned(),
-        ),
-        Action::Paused => (false, Reason::Paused, "spec.paused is set".to_owned()),
+        Action::Nothing => Reason::UpToDate.with("every member is up to date"),
+        Action::Paused => Reason::Paused.with("spec.paused is set"),
         Action::Apply(objects) => {
-            let names: Vec<String> = objects
-                .iter()
-                .map(|object| format!("{} {}", object.kind.resource().kind, object.name))
-                .collect();
-            (
-                true,
-                Reason::ApplyingObjects,
-                format!("writing {}", names.join(", ")),
-            )
+            let names = objects.iter().map(|it| format!("{} {}", it.kind.resource().kind, it.name));
+            Reason::ApplyingObjects.with(format!("writing {}", list(names)))
         }
-        Action::GenerateSuperuserPassword => (
-            true,
-            Reason::GeneratingSuperuserPassword,
-            "generating the superuser's password".to_owned(),
-        ),
-        Action::ChangeCertificates(_) => (
-            true,
-            Reason::RenewingCertificates,
-            "renewing certificates".to_owned(),
-        ),
+        Action::GenerateSuperuserPassword => {
+            Reason::GeneratingSuperuserPassword.with("generating the superuser's password")
+        }
+        Action::ChangeCertificates(_) => Reason::RenewingCertificates.with("renewing certificates"),
         Action::IssueCredentials(change) => {
-            let names = change.users.iter().map(|due| due.user.name.as_str());
-            let names: Vec<&str> = names.collect();
-            (
-                true,
-                Reason::IssuingCredentials,
-                format!("issuing passwords and certificates for {}", names.join(", ")),
-            )
+            let users = list(change.users.iter().map(|due| &due.user.name));
+            Reason::IssuingCredentials
+                .with(format!("issuing passwords and certificates for {users}"))
         }
-        Action::Wait(Waiting::Certificates(pods)) => (
-            true,
-            Reason::RenewingCertificates,
-            format!("waiting until {} read the new certificates", pods.join(", ")),
-        ),
-        Action::RecreateStatefulSet(recreation) => (
-            true,
-            Reason::ExpandingVolume,
-            format!(
-                "recreating the StatefulSet around its pods, so that new members get {} for volume {}",
-                recreation.to, recreation.volume
-            ),
-        ),
-        Action::HandOver(asking) => (
-            true,
-            Reason::HandingOverLeadership,
-            format!(
-                "asking the leader {} to hand over leadership",
-                asking.member.pod
-            ),
-        ),
-        Action::Reconfig(reconfig) => (
-            true,
-            Reason::ChangingMembership,
-            format!("{reconfig}; {}", changes_left()),
-        ),
-        Action::Wait(Waiting::Membership(pods)) => (
-            true,
-            Reason::ChangingMembership,
-            match (pods.is_empty(), plan.refusals.is_empty()) {
-                (true, _) => format!("{}; {}", changes_left(), blocked()),
-                (false, true) => format!(
-                    "waiting for {} to be in sync; {}",
-                    pods.join(", "),
-                    changes_left()
-                ),
-                (false, false) => format!(
-                    "waiting for {}; {}; {}",
-                    pods.join(", "),
-                    changes_left(),
-                    blocked()
-                ),
-            },
-        ),
-        Action::Wait(Waiting::ForeignObjects) => {
-            let all: Vec<String> = plan.foreign.iter().map(ToString::to_string).collect();
-            let leaving = plan.foreign.iter().all(|other| other.owner == ForeignOwner::DeletedCluster);
-            if leaving {
-                let message = format!(
-                    "waiting for the deletion of {} of the deleted ZooKeeperCluster with this name",
-                    all.join(", ")
-                );
-                (true, Reason::WaitingForDeletion, message)
+        Action::GrowVolume(growth) => Reason::ExpandingVolume.with(format!(
+            "expanding volume claim {} from {} to {}",
+            growth.claim, growth.from, growth.to
+        )),
+        Action::RecreateStatefulSet(recreation) => Reason::ExpandingVolume.with(format!(
+            "recreating the StatefulSet around its pods, so that new members get {} for volume {}",
+            recreation.to, recreation.volume
+        )),
+        Action::ChangeClaims(changes) => Reason::ApplyingRetention.with(claim_changes(changes)),
+        Action::HandOver(request) => Reason::HandingOverLeadership
+            .with(format!("asking the leader {} to hand over leadership", request.member.pod)),
+        Action::Reconfig(reconfig) => {
+            Reason::ChangingMembership.with(format!("{reconfig}; {}", changes_left(plan)))
+        }
+        Action::Restart(restart) => {
+            let (pod, reason) = (&restart.permit.target().pod, restart.reason);
+            Reason::RollingRestart
+                .with(format!("{pod} restarts because {reason}; {}", restarts_left(plan)))
+        }
+        Action::Wait(waiting) => waiting_for(plan, waiting),
+    }
+}
+
+fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
+    let blocked: Vec<&str> = plan.blocked_by.iter().map(|it| it.message.as_str()).collect();
+    let blocked = blocked.join("; ");
+    match waiting {
+        Waiting::ForeignObjects => {
+            let names = list(&plan.foreign);
+            if plan.foreign.iter().all(|other| other.owner == ForeignOwner::DeletedCluster) {
+                Reason::WaitingForDeletion.with(format!(
+                    "waiting for the deletion of {names} of the deleted ZooKeeperCluster with this name"
+                ))
             } else {
-                let message = format!("waiting until these names are free: {}", all.join(", "));
-                (true, Reason::NameConflict, message)
+                Reason::NameConflict.with(format!("waiting until these names are free: {names}"))
             }
         }
-        Action::Wait(Waiting::Secrets(lacking)) => {
-            let all: Vec<String> = lacking.iter().map(ToString::to_string).collect();
-            (
-                true,
-                Reason::WaitingForSecret,
-                format!("waiting for {}", all.join(", ")),
-            )
+        Waiting::StatefulSetNotObserved => Reason::WaitingForStatefulSet
+            .with("waiting for the StatefulSet controller to observe the newest template"),
+        Waiting::Rebootstrap => Reason::FirstQuorumPending.with(
+            "there was no quorum yet, so the ensemble restarts with the new size once its old \
+             pods are gone",
+        ),
+        Waiting::Members(pods) if plan.stale.is_empty() => {
+            Reason::WaitingForMembers.with(format!("waiting for {} to serve", list(pods)))
         }
-        Action::Wait(Waiting::ClientCertificate(secret)) => (
-            true,
-            Reason::WaitingForSecret,
-            format!("waiting for a certificate for clients in the Secret {secret}"),
-        ),
-        Action::GrowVolume(growth) => (
-            true,
-            Reason::ExpandingVolume,
-            format!(
-                "expanding volume claim {} from {} to {}",
-                growth.claim, growth.from, growth.to
-            ),
-        ),
-        Action::ChangeClaims(changes) => {
-            let names = |is_wanted: fn(&ClaimAction) -> bool| {
-                let wanted = changes.iter().filter(|change| is_wanted(&change.action));
-                let names: Vec<&str> = wanted.map(|change| change.claim.as_str()).collect();
-                names.join(", ")
-            };
-            let deleted = names(|fate| *fate == ClaimAction::Delete);
-            let message = if deleted.is_empty() {
-                format!("changing the owners of volume claims {}", names(|_| true))
-            } else {
-                format!("deleting the volume claims {deleted} of removed members")
-            };
-            (true, Reason::ApplyingRetention, message)
+        Waiting::Members(_) | Waiting::Rollout => {
+            Reason::RollingRestart.with(format!("{}; {blocked}", restarts_left(plan)))
         }
-        Action::Restart(restart) => (
-            true,
-            Reason::RollingRestart,
-            format!(
-                "{} restarts because {}; {}",
-                restart.permit.target().pod,
-                restart.reason,
-                left()
-            ),
-        ),
-        Action::Wait(Waiting::StatefulSetNotObserved) => (
-            true,
-            Reason::WaitingForStatefulSet,
-            "waiting for the StatefulSet controller to observe the newest template".to_owned(),
-        ),
-        Action::Wait(Waiting::Members(_) | Waiting::Rollout) if restarting => (
-            true,
-            Reason::RollingRestart,
-            format!("{}; {}", left(), blocked()),
-        ),
-        Action::Wait(Waiting::Rebootstrap) => (
-            true,
-            Reason::FirstQuorumPending,
-            "there was no quorum yet, so the ensemble restarts with the new size once its old pods are gone"
-                .to_owned(),
-        ),
-        Action::Wait(Waiting::Members(pods)) => (
-            true,
-            Reason::WaitingForMembers,
-            format!("waiting for {} to serve", pods.join(", ")),
-        ),
-        Action::Wait(Waiting::Rollout) => (true, Reason::RollingRestart, left()),
+        Waiting::Membership(pods) => {
+            let (pods, left) = (list(pods), changes_left(plan));
+            Reason::ChangingMembership.with(match (pods.is_empty(), blocked.is_empty()) {
+                (true, _) => format!("{left}; {blocked}"),
+                (false, true) => format!("waiting for {pods} to be in sync; {left}"),
+                (false, false) => format!("waiting for {pods}; {left}; {blocked}"),
+            })
+        }
+        Waiting::Certificates(pods) => Reason::RenewingCertificates
+            .with(format!("waiting until {} read the new certificates", list(pods))),
+        Waiting::Secrets(passwords) => {
+            Reason::WaitingForSecret.with(format!("waiting for {}", list(passwords)))
+        }
+        Waiting::ClientCertificate(secret) => Reason::WaitingForSecret
+            .with(format!("waiting for a certificate for clients in the Secret {secret}")),
+    }
+}
+
+fn list(items: impl IntoIterator<Item = impl Display>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+fn restarts_left(plan: &Plan) -> String {
+    format!(
+        "{} of {} members still have to restart: {}{}",
+        plan.stale.len(),
+        plan.roster.members.len(),
+        list(plan.stale.iter().map(|(pod, _)| pod)),
+        plan.tls_step.map(tls_step).unwrap_or_default()
+    )
+}
+
+fn changes_left(plan: &Plan) -> String {
+    let pods = plan.membership_changes.iter().map(|(member, _)| &member.pod);
+    format!("still to change: {}", list(pods))
+}
+
+fn claim_changes(changes: &[ClaimChange]) -> String {
+    let deletions = changes.iter().filter(|change| change.action == ClaimAction::Delete);
+    let deleted = list(deletions.map(|change| &change.claim));
+    if deleted.is_empty() {
+        let claims = list(changes.iter().map(|change| &change.claim));
+        format!("changing the owners of volume claims {claims}")
+    } else {
+        format!("deleting the volume claims {deleted} of removed members")
     }
 }
