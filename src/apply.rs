@@ -89,7 +89,7 @@ impl ApplyError {
 
 /// The result of an action.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum WriteOutcome {
+pub(crate) enum WriteOutcome {
     /// There was nothing to write.
     Nothing,
     /// The action was carried out.
@@ -100,7 +100,7 @@ pub enum WriteOutcome {
 
 /// Writes to the API server and to the ensemble.
 #[derive(Clone)]
-pub struct Writer {
+pub(crate) struct Writer {
     client: Client,
     reporter: Reporter,
     recorder: Recorder,
@@ -110,7 +110,7 @@ pub struct Writer {
 
 impl Writer {
     /// A writer that reports its Events as `reporter`.
-    pub fn new(
+    pub(crate) fn new(
         client: Client,
         reporter: Reporter,
         ensemble: Arc<dyn EnsembleAdmin>,
@@ -127,12 +127,12 @@ impl Writer {
 
     /// A writer whose next Event is a new one. Otherwise an Event with the reason of a recent one only
     /// raises the count of that one, even if its note differs.
-    pub fn without_recent_events(&self) -> Self {
+    pub(crate) fn without_recent_events(&self) -> Self {
         Self { recorder: Recorder::new(self.client.clone(), self.reporter.clone()), ..self.clone() }
     }
 
     /// Carries out one action, with the superuser's password. `tls` says how to connect to members.
-    pub async fn execute(
+    pub(crate) async fn execute(
         &self,
         resource: &ZooKeeperCluster,
         cluster: &EffectiveCluster,
@@ -465,7 +465,7 @@ impl Writer {
 
     /// Creates and corrects the nodes of a ZooKeeperUser. Without a user, it creates only the nodes
     /// that contain those of all users.
-    pub async fn maintain_nodes(
+    pub(crate) async fn maintain_nodes(
         &self,
         leader: &LeaderAccess,
         nodes: Option<&UserNodes>,
@@ -478,7 +478,7 @@ impl Writer {
     }
 
     /// Writes status. Returns the updated resource; None if the resource was deleted or replaced.
-    pub async fn write_status<K>(
+    pub(crate) async fn write_status<K>(
         &self,
         resource: &K,
         status: &impl Serialize,
@@ -513,12 +513,17 @@ impl Writer {
     }
 
     /// Records a warning about a cluster.
-    pub async fn record_warning(&self, resource: &ZooKeeperCluster, reason: &str, note: String) {
+    pub(crate) async fn record_warning(
+        &self,
+        resource: &ZooKeeperCluster,
+        reason: &str,
+        note: String,
+    ) {
         self.record_event(resource, EventType::Warning, reason, "Reconcile", note, None).await;
     }
 
     /// Records an Event. A failure is only logged.
-    pub async fn record_event(
+    pub(crate) async fn record_event(
         &self,
         resource: &ZooKeeperCluster,
         type_: EventType,
@@ -559,7 +564,7 @@ fn shorten_note(note: String) -> String {
 ///
 /// # Errors
 /// The authority's key is damaged, or there is no source of randomness.
-pub fn issue_credentials(
+pub(crate) fn issue_credentials(
     cluster: &ValidCluster,
     name: &str,
     password: Option<Password>,

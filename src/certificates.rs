@@ -22,16 +22,16 @@ use x509_parser::prelude::FromDer;
 use x509_parser::time::ASN1Time;
 
 /// How long an authority is valid.
-pub const AUTHORITY_LIFETIME: SignedDuration = SignedDuration::from_hours(3 * 365 * 24);
+pub(crate) const AUTHORITY_LIFETIME: SignedDuration = SignedDuration::from_hours(3 * 365 * 24);
 /// The age at which the certificates of members and users are renewed at the latest.
 const RENEWAL_AGE_MAX: SignedDuration = SignedDuration::from_hours(60 * 24);
 /// How long a certificate of the operator is valid. It is not stored.
 const OPERATOR_CERTIFICATE_LIFETIME: SignedDuration = SignedDuration::from_hours(7 * 24);
 /// The file with the authority by which clients verify the members' certificate. It exists only if
 /// the operator has not issued that certificate.
-pub const PROVIDED_AUTHORITY_FILE: &str = "clients-issuer.pem";
+pub(crate) const PROVIDED_AUTHORITY_FILE: &str = "clients-issuer.pem";
 /// A name in every member's certificate. The operator connects by IP address, and expects it.
-pub const MEMBER_NAME: &str = "member";
+pub(crate) const MEMBER_NAME: &str = "member";
 /// Clocks may differ by this much.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_hours(1);
 
@@ -207,7 +207,7 @@ impl CertificateFacts {
 }
 
 /// The SHA-256 hash of a certificate in hexadecimal.
-pub fn fingerprint(certificate: &CertificateDer<'_>) -> String {
+pub(crate) fn fingerprint(certificate: &CertificateDer<'_>) -> String {
     hexadecimal(&Sha256::digest(certificate))
 }
 

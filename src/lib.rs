@@ -9,7 +9,7 @@
 pub mod crd;
 mod error_text;
 mod hex;
-pub mod reasons;
+mod reasons;
 pub mod spec;
 
 // Decisions. They are pure, except that `certificates` generates keys.
@@ -17,11 +17,11 @@ pub mod spec;
 pub mod certificates;
 pub mod objects;
 pub mod plan;
-pub mod status;
+mod status;
 
 // Reads and writes.
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
-pub mod apply;
+mod apply;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod members;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
@@ -35,6 +35,6 @@ pub mod health;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod lease;
 pub mod metrics;
-pub mod other_operators;
+mod other_operators;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod platform;

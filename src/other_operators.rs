@@ -24,7 +24,7 @@ const TAKEOVER_DELAY: SignedDuration = SignedDuration::from_secs(60);
 const READ_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
 /// Tells which clusters belong to operators of other namespaces.
-pub struct OtherOperators {
+pub(crate) struct OtherOperators {
     client: Client,
     own_namespace: Option<String>,
     clock: Clock,
@@ -41,12 +41,15 @@ struct ObservedLease {
 
 impl OtherOperators {
     /// `own` is this operator's namespace.
-    pub fn new(client: Client, own_namespace: Option<String>, clock: Clock) -> Self {
+    pub(crate) fn new(client: Client, own_namespace: Option<String>, clock: Clock) -> Self {
         Self { client, own_namespace, clock, leases: Mutex::default() }
     }
 
     /// The namespace of the operator that is responsible for a cluster. None: this operator is.
-    pub async fn responsible_namespace(&self, resource: &ZooKeeperCluster) -> Option<String> {
+    pub(crate) async fn responsible_namespace(
+        &self,
+        resource: &ZooKeeperCluster,
+    ) -> Option<String> {
         let own = self.own_namespace.as_ref();
         if let Some(chosen) = resource.annotations().get(ANNOTATION_OPERATOR) {
             return (Some(chosen) != own).then(|| chosen.clone());

@@ -5,16 +5,17 @@ macro_rules! named_enum {
     ($(#[$about:meta])* $name:ident { $($(#[$doc:meta])* $word:ident,)+ }) => {
         $(#[$about])*
         #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-        pub enum $name {
+        pub(crate) enum $name {
             $($(#[$doc])* $word,)+
         }
 
         impl $name {
             /// All variants.
-            pub const ALL: &[Self] = &[$(Self::$word),+];
+            #[cfg(test)]
+            const ALL: &[Self] = &[$(Self::$word),+];
 
             /// The variant's name, as people read it.
-            pub fn name(self) -> &'static str {
+            pub(crate) fn name(self) -> &'static str {
                 match self {
                     $(Self::$word => stringify!($word),)+
                 }

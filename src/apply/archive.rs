@@ -12,7 +12,7 @@ use kube::ResourceExt;
 
 impl Writer {
     /// Sends the commands in order, until one fails.
-    pub async fn command_archivers(
+    pub(crate) async fn command_archivers(
         &self,
         resource: &ZooKeeperCluster,
         observed: &Observed,

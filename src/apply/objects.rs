@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 impl Writer {
     /// Creates, applies or deletes one object.
-    pub async fn write_object(
+    pub(crate) async fn write_object(
         &self,
         namespace: &str,
         object: &DesiredObject,

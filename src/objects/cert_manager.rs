@@ -10,7 +10,7 @@ use std::net::IpAddr;
 ///
 /// The key is cert-manager's default, an RSA key of 2048 bits: issuers such as Vault refuse others
 /// unless they are configured for them.
-pub fn certificate(cluster: &ValidCluster, hosts: &BTreeSet<String>) -> DesiredObject {
+pub(crate) fn certificate(cluster: &ValidCluster, hosts: &BTreeSet<String>) -> DesiredObject {
     let kind = Kind::Certificate;
     let name = kind.name(&cluster.name);
     let body = match &cluster.client_certificate {

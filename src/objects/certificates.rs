@@ -9,7 +9,10 @@ use std::collections::BTreeMap;
 
 /// The Secrets for these files, in the order of writing: members must never have a certificate whose
 /// authority is lost.
-pub fn certificate_secrets(cluster: &ValidCluster, files: CertificateFiles) -> [DesiredObject; 2] {
+pub(crate) fn certificate_secrets(
+    cluster: &ValidCluster,
+    files: CertificateFiles,
+) -> [DesiredObject; 2] {
     let secret = |kind: Kind, files: BTreeMap<String, String>| {
         let data = files.into_iter().map(|(file, text)| (file, ByteString(text.into_bytes())));
         DesiredObject {

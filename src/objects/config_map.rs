@@ -12,23 +12,23 @@ use std::fmt;
 use std::fmt::Write;
 
 /// The file with zoo.cfg and the server list.
-pub const ZOO_CFG_FILE: &str = "zoo.cfg";
+pub(crate) const ZOO_CFG_FILE: &str = "zoo.cfg";
 /// The file that says which members may vote with an empty disk.
-pub const BOOTSTRAP_FILE: &str = "bootstrap";
+pub(crate) const BOOTSTRAP_FILE: &str = "bootstrap";
 
 /// The file with the [`RenderedConfig`](super::RenderedConfig) that the pods start from.
-pub const RENDERED_FILE: &str = "rendered.json";
+pub(crate) const RENDERED_FILE: &str = "rendered.json";
 
 /// The file that exists once a quorum has served. Empty disks may not vote then, even if status is
 /// lost.
-pub const FORMED_FILE: &str = "formed";
+pub(crate) const FORMED_FILE: &str = "formed";
 
 /// The file with the consent to a recovery of the quorum, and its time.
-pub const RECOVERY_FILE: &str = "recovery";
+pub(crate) const RECOVERY_FILE: &str = "recovery";
 
 /// The members that may vote with an empty disk. `zookeeper-server init` reads the formatted text.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub enum EmptyDiskVoters {
+pub(crate) enum EmptyDiskVoters {
     /// None: the ensemble has data, which empty disks could outvote.
     #[default]
     None,
@@ -143,7 +143,7 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
 }
 
 /// How members that start with this zoo.cfg connect to each other: the inverse of `tls_settings`.
-pub fn peer_tls_in(zoo_cfg: &str) -> PeerTls {
+pub(crate) fn peer_tls_in(zoo_cfg: &str) -> PeerTls {
     let has = |wanted: &str| zoo_cfg.lines().any(|line| line == wanted);
     match (has("portUnification=true"), has("sslQuorum=true")) {
         (false, false) => PeerTls::Off,

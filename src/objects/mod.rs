@@ -20,24 +20,24 @@ mod stateful_set;
 mod trust_store;
 mod user_secret;
 
-pub use cert_manager::certificate;
-pub use certificates::certificate_secrets;
-pub use config_map::{
+pub(crate) use cert_manager::certificate;
+pub(crate) use certificates::certificate_secrets;
+pub use config_map::zoo_cfg;
+pub(crate) use config_map::{
     BOOTSTRAP_FILE, EmptyDiskVoters, FORMED_FILE, RECOVERY_FILE, RENDERED_FILE, ZOO_CFG_FILE,
-    peer_tls_in, zoo_cfg,
+    peer_tls_in,
 };
-pub use hash::short_hash;
-pub use network_policy::NetworkAccess;
-pub use pod::{INIT_CONTAINER, READY_PATH};
-pub use rendered::RenderedConfig;
-pub use secrets::{
-    ConnectionEntries, Password, connection_entries, is_known_login, known_users, superuser_secret,
-    text_files,
-};
-pub use services::expand_placeholders;
-pub use stateful_set::{DATA_VOLUME, LOG_VOLUME, claim_name, member_of_claim};
+pub(crate) use hash::short_hash;
+pub(crate) use network_policy::NetworkAccess;
+pub(crate) use pod::{INIT_CONTAINER, READY_PATH};
+pub(crate) use rendered::RenderedConfig;
+pub use secrets::{ConnectionEntries, Password, text_files};
+pub(crate) use secrets::{connection_entries, is_known_login, known_users, superuser_secret};
+pub(crate) use services::expand_placeholders;
+pub(crate) use stateful_set::{DATA_VOLUME, LOG_VOLUME, claim_name, member_of_claim};
 pub use trust_store::trust_store;
-pub use user_secret::{Credentials, shared_user_secret, user_identity, user_secret};
+pub use user_secret::{Credentials, user_secret};
+pub(crate) use user_secret::{shared_user_secret, user_identity};
 
 use crate::crd::names::{
     ANNOTATION_APPLIED_HASH, CREATION_MANAGER, GROUP, LABEL_CLUSTER, OPERATOR,
@@ -212,7 +212,7 @@ fn transfer_created_fields(
 
 /// What the builders need besides the spec.
 #[derive(Clone, Debug)]
-pub struct BuildContext<'a> {
+pub(crate) struct BuildContext<'a> {
     /// zoo.cfg and the pod template.
     pub rendered: &'a RenderedConfig,
     /// The members that may vote with an empty disk.
@@ -244,7 +244,7 @@ pub struct BuildContext<'a> {
 }
 
 /// All objects of the cluster, in the order of writing.
-pub fn desired_objects(
+pub(crate) fn desired_objects(
     cluster: &EffectiveCluster,
     context: &BuildContext<'_>,
 ) -> Vec<DesiredObject> {

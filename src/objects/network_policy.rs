@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 /// How others can reach the members without a policy of the operator.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct NetworkAccess {
+pub(crate) struct NetworkAccess {
     /// Whether other policies isolate the members' pods.
     pub is_isolated: bool,
     /// Whether a member accepts other members, or shows its pages, without a certificate.

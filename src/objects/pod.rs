@@ -37,9 +37,9 @@ const PRE_STOP_SECONDS_MIN: i64 = 2;
 /// The part of the grace period that is reserved for the shutdown itself.
 const SHUTDOWN_SECONDS: i64 = 10;
 /// The path of the readiness probe. It returns 200 only while the member serves in a quorum.
-pub const READY_PATH: &str = "/ready";
+pub(crate) const READY_PATH: &str = "/ready";
 /// The name of the init container.
-pub const INIT_CONTAINER: &str = "init";
+pub(crate) const INIT_CONTAINER: &str = "init";
 
 /// The pod template without the hashes that [`RenderedConfig`](super::RenderedConfig) adds.
 pub(super) fn template(cluster: &EffectiveCluster) -> Value {

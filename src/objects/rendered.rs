@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 /// zoo.cfg and the pod template, with the request that they were rendered for.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RenderedConfig {
+pub(crate) struct RenderedConfig {
     request: Request,
     pub(super) zoo_cfg: String,
     /// The pod template with its hashes.
@@ -65,7 +65,7 @@ impl Request {
 
 impl RenderedConfig {
     /// Renders zoo.cfg and the pod template for a cluster.
-    pub fn new(cluster: &EffectiveCluster) -> Self {
+    pub(crate) fn new(cluster: &EffectiveCluster) -> Self {
         let zoo_cfg = zoo_cfg(cluster);
         Self {
             request: Request::from_cluster(cluster),
@@ -75,18 +75,18 @@ impl RenderedConfig {
     }
 
     /// Reads the text from the ConfigMap.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         serde_json::from_str(text).ok()
     }
 
     /// The text for the ConfigMap.
-    pub fn to_json(&self) -> String {
+    pub(crate) fn to_json(&self) -> String {
         serde_json::to_string(self).expect("it has string keys only, so it serializes")
     }
 
     /// Applies changes of the spec, but no changes of the operator's release. `newest` is what this
     /// release renders for `cluster`.
-    pub fn apply_spec_changes(self, cluster: &ValidCluster, newest: &Self) -> Self {
+    pub(crate) fn apply_spec_changes(self, cluster: &ValidCluster, newest: &Self) -> Self {
         if self.request == newest.request {
             return self;
         }
@@ -103,42 +103,42 @@ impl RenderedConfig {
 
     /// Whether pods start from the same zoo.cfg and template. The template's hash covers zoo.cfg,
     /// but not the defaults that the API server adds.
-    pub fn renders_same_pods(&self, other: &Self) -> bool {
+    pub(crate) fn renders_same_pods(&self, other: &Self) -> bool {
         self.template_hash() == other.template_hash()
     }
 
     /// Whether members accept only connections with a certificate on their own ports.
-    pub fn requires_certificates(&self) -> bool {
+    pub(crate) fn requires_certificates(&self) -> bool {
         let has = |wanted: &str| self.zoo_cfg.lines().any(|line| line == wanted);
         has("sslQuorum=true") && !has("portUnification=true") && has("admin.needClientAuth=true")
     }
 
     /// Whether members accept the logins of ZooKeeperUsers, and refuse the certificate of a user
     /// whose login was removed.
-    pub fn accepts_shared_users(&self) -> bool {
+    pub(crate) fn accepts_shared_users(&self) -> bool {
         let has = |key: &str| self.zoo_cfg.lines().any(|line| line.starts_with(key));
         has("sasl.usersFile=") && has("X509AuthenticationProvider.usersOnly=true")
     }
 
     /// The hash of zoo.cfg, which the pods carry too.
-    pub fn config_hash(&self) -> Option<&str> {
+    pub(crate) fn config_hash(&self) -> Option<&str> {
         self.template["metadata"]["annotations"][ANNOTATION_CONFIG_HASH].as_str()
     }
 
     /// The labels of the pods.
-    pub fn pod_labels(&self) -> Option<&Map<String, Value>> {
+    pub(crate) fn pod_labels(&self) -> Option<&Map<String, Value>> {
         self.template["metadata"]["labels"].as_object()
     }
 
     /// The server's image.
-    pub fn image(&self) -> Option<&str> {
+    pub(crate) fn image(&self) -> Option<&str> {
         let containers = self.template["spec"]["containers"].as_array()?;
         let server = containers.iter().find(|container| container["name"] == SERVER_CONTAINER)?;
         server["image"].as_str()
     }
 
     /// The hash of the pod template, which the pods carry too.
-    pub fn template_hash(&self) -> Option<&str> {
+    pub(crate) fn template_hash(&self) -> Option<&str> {
         self.template["metadata"]["annotations"][ANNOTATION_TEMPLATE_HASH].as_str()
     }
 }

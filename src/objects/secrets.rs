@@ -77,14 +77,14 @@ pub fn text_files(secret: &Secret) -> BTreeMap<String, String> {
 }
 
 /// The users who can log in, according to the members' Secret.
-pub fn known_users(auth_secret: &Secret) -> BTreeSet<String> {
+pub(crate) fn known_users(auth_secret: &Secret) -> BTreeSet<String> {
     let text = secret_file(auth_secret, USERS_FILE).unwrap_or_default();
     let names = text.lines().filter_map(|line| Some(line.split_once('=')?.0.to_owned()));
     names.collect()
 }
 
 /// Whether the user can log in with this password, according to the members' Secret.
-pub fn is_known_login(auth_secret: &Secret, user: &str, password: &Password) -> bool {
+pub(crate) fn is_known_login(auth_secret: &Secret, user: &str, password: &Password) -> bool {
     let text = secret_file(auth_secret, USERS_FILE).unwrap_or_default();
     let login = login_line(user, password);
     text.lines().any(|line| line == login)
@@ -117,7 +117,7 @@ fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
 }
 
 /// The Secret with the generated password of the superuser.
-pub fn superuser_secret(cluster: &ValidCluster, password: &Password) -> Secret {
+pub(crate) fn superuser_secret(cluster: &ValidCluster, password: &Password) -> Secret {
     Secret {
         metadata: metadata(cluster, Kind::SuperuserSecret),
         type_: Some("kubernetes.io/basic-auth".to_owned()),
@@ -141,7 +141,7 @@ pub type ConnectionEntries = Vec<(&'static str, Vec<u8>)>;
 
 /// How clients connect to the cluster. Source: the Service Binding Specification for Kubernetes 1.1,
 /// "Provisioned Service" and "Well-known Secret Entries".
-pub fn connection_entries(
+pub(crate) fn connection_entries(
     cluster: &EffectiveCluster,
     context: &BuildContext<'_>,
 ) -> ConnectionEntries {

@@ -99,6 +99,6 @@ pub(super) fn member_service(cluster: &ValidCluster, ordinal: u8) -> Option<Serv
 }
 
 /// Replaces `{pod}` and `{ordinal}` in a text of the spec.
-pub fn expand_placeholders(text: &str, member: &ClusterMember) -> String {
+pub(crate) fn expand_placeholders(text: &str, member: &ClusterMember) -> String {
     text.replace("{pod}", &member.pod).replace("{ordinal}", &member.ordinal.to_string())
 }

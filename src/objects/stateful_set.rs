@@ -15,17 +15,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
 /// The volume for snapshots, mounted at /data.
-pub const DATA_VOLUME: &str = "data";
+pub(crate) const DATA_VOLUME: &str = "data";
 /// The volume for the transaction log, mounted at /data-log.
-pub const LOG_VOLUME: &str = "data-log";
+pub(crate) const LOG_VOLUME: &str = "data-log";
 
 /// The name of a pod's volume claim, as the StatefulSet controller chooses it.
-pub fn claim_name(volume: &str, pod: &str) -> String {
+pub(crate) fn claim_name(volume: &str, pod: &str) -> String {
     format!("{volume}-{pod}")
 }
 
 /// The member whose claim has this name.
-pub fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<ClusterMember> {
+pub(crate) fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<ClusterMember> {
     // `data` also matches claims of `data-log`, but what remains of those is no pod's name.
     [DATA_VOLUME, LOG_VOLUME]
         .iter()

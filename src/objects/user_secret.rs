@@ -31,7 +31,7 @@ impl fmt::Debug for Credentials {
 }
 
 /// The private key and the certificate in a user's Secret.
-pub fn user_identity(secret: &Secret) -> Option<String> {
+pub(crate) fn user_identity(secret: &Secret) -> Option<String> {
     Some(secret_file(secret, KEY_FILE)? + &secret_file(secret, CERTIFICATE_FILE)?)
 }
 
@@ -50,7 +50,7 @@ pub fn user_secret(
 
 /// The Secret of a ZooKeeperUser, which connects to the node at `path`. `binding` is the cluster's
 /// binding Secret.
-pub fn shared_user_secret(
+pub(crate) fn shared_user_secret(
     resource: &ZooKeeperUser,
     user: &ValidUser,
     path: &str,

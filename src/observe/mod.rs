@@ -14,8 +14,8 @@ mod shared_users;
 pub use guarded::Guarded;
 pub use members::{HttpMemberReader, MemberReader};
 pub(crate) use own_objects::live_object;
-pub use secrets::read_secrets;
-pub use shared_users::{
+pub(crate) use secrets::read_secrets;
+pub(crate) use shared_users::{
     LeaderAccess, has_deleted_user, observe_access, read_cluster, read_requested_cluster,
     read_shared_users,
 };
@@ -66,12 +66,12 @@ pub enum ObserveError {
 }
 
 /// Access to objects of one kind.
-pub fn api(client: &Client, namespace: &str, kind: Kind) -> Api<DynamicObject> {
+pub(crate) fn api(client: &Client, namespace: &str, kind: Kind) -> Api<DynamicObject> {
     Api::namespaced_with(client.clone(), namespace, &kind.resource())
 }
 
 /// Observes one cluster, whose last status is `status`. Returns also how to connect to its members.
-pub async fn observe(
+pub(crate) async fn observe(
     client: &Client,
     cluster: &ValidCluster,
     status: Option<&ZooKeeperClusterStatus>,

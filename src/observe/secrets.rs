@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Reads the passwords of the superuser and the users, and the certificate for clients' connections.
 /// The operator may read Secrets by name, but not list them.
-pub async fn read_secrets(
+pub(crate) async fn read_secrets(
     client: &Client,
     cluster: &ValidCluster,
 ) -> Result<Secrets, ObserveError> {

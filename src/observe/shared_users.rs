@@ -23,7 +23,7 @@ use std::collections::BTreeSet;
 
 /// Reads the ZooKeeperUsers of each namespace that the cluster's spec allows, and the logins that the
 /// members know.
-pub async fn read_shared_users(
+pub(crate) async fn read_shared_users(
     client: &Client,
     cluster: &ValidCluster,
 ) -> Result<SharedUsers, ObserveError> {
@@ -57,7 +57,7 @@ async fn list_users(
 }
 
 /// Whether the ZooKeeperUser of one of the cluster's logins has been deleted.
-pub async fn has_deleted_user(
+pub(crate) async fn has_deleted_user(
     client: &Client,
     cluster: &ValidCluster,
 ) -> Result<bool, ObserveError> {
@@ -79,7 +79,7 @@ pub async fn has_deleted_user(
 }
 
 /// Reads the cluster that a ZooKeeperUser asks for. None if there is none.
-pub async fn read_requested_cluster(
+pub(crate) async fn read_requested_cluster(
     client: &Client,
     resource: &ZooKeeperUser,
 ) -> Result<Option<ZooKeeperCluster>, ObserveError> {
@@ -88,7 +88,7 @@ pub async fn read_requested_cluster(
 }
 
 /// Reads a cluster. None if there is none.
-pub async fn read_cluster(
+pub(crate) async fn read_cluster(
     client: &Client,
     namespace: &str,
     name: &str,
@@ -102,7 +102,7 @@ pub async fn read_cluster(
 }
 
 /// How to connect to the leader as the superuser.
-pub struct LeaderAccess {
+pub(crate) struct LeaderAccess {
     /// Its IP address.
     pub ip: String,
     /// How to connect to it.
@@ -112,7 +112,7 @@ pub struct LeaderAccess {
 }
 
 /// Reads the objects of the cluster and of the user. `leader` is the name of the leader's pod.
-pub async fn observe_access(
+pub(crate) async fn observe_access(
     client: &Client,
     cluster: &ValidCluster,
     leader: &str,

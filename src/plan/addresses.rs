@@ -15,7 +15,7 @@ use crate::spec::{ClusterMember, Role, ValidCluster};
 
 /// A member whose host name in the ensemble's configuration is outdated.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct RenamedMember {
+pub(crate) struct RenamedMember {
     /// The member.
     pub member: ClusterMember,
     /// Its role in the ensemble.
@@ -27,7 +27,7 @@ pub struct RenamedMember {
 }
 
 /// The members whose host names in a membership are outdated.
-pub fn renamed_members<'a>(
+pub(crate) fn renamed_members<'a>(
     cluster: &'a ValidCluster,
     membership: &'a Membership,
 ) -> impl Iterator<Item = RenamedMember> + 'a {
@@ -44,7 +44,7 @@ pub fn renamed_members<'a>(
 }
 
 /// The newest membership in the members' reports, whether or not a majority has it.
-pub fn reported_membership<'a>(
+pub(crate) fn reported_membership<'a>(
     reports: impl IntoIterator<Item = &'a MemberReport>,
 ) -> Option<Membership> {
     let texts = reports.into_iter().filter_map(|report| report.config.as_deref());
@@ -52,7 +52,7 @@ pub fn reported_membership<'a>(
 }
 
 /// The DNS domain in a member's host name.
-pub fn domain_of(host: &str) -> Option<&str> {
+pub(crate) fn domain_of(host: &str) -> Option<&str> {
     Some(host.split_once(".svc.")?.1)
 }
 
@@ -60,7 +60,7 @@ pub fn domain_of(host: &str) -> Option<&str> {
 ///
 /// After the first quorum, a new `clusterDomain` of the operator takes effect only once a name in
 /// it resolves to a member. Until then the domain in the ensemble's configuration is used.
-pub fn domain(cluster: &ValidCluster, observed: &Observed) -> String {
+pub(crate) fn domain(cluster: &ValidCluster, observed: &Observed) -> String {
     let wanted = &cluster.settings.cluster_domain;
     let reported = reported_membership(observed.reports.values().flatten());
     let known = reported.as_ref().or(observed.stored_membership());

@@ -10,7 +10,7 @@ use crate::spec::{ClusterMember, Schedule, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// The condition that says whether the archive is up to date.
-pub const CONDITION: &str = "ContinuousArchiving";
+pub(crate) const CONDITION: &str = "ContinuousArchiving";
 /// How long a member may fail by its own fault before another one archives.
 const MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// The same if it cannot reach the storage, which most likely no member can.
@@ -34,7 +34,7 @@ pub enum ArchiveCommand {
 
 /// The decision about the archive.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Archiving {
+pub(crate) struct Archiving {
     /// The member that is to write the archive.
     pub member: Option<ClusterMember>,
     /// The commands in order. One that fails cancels the rest, so an archiver stops only after its
@@ -180,7 +180,11 @@ fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
 }
 
 /// The name of the scheduled snapshot to request from this member now. Missed times cause one snapshot.
-pub fn due_snapshot(schedule: &Schedule, report: &ArchiveReport, now: Timestamp) -> Option<String> {
+pub(crate) fn due_snapshot(
+    schedule: &Schedule,
+    report: &ArchiveReport,
+    now: Timestamp,
+) -> Option<String> {
     // The archiver takes the first snapshot by itself.
     let newest = report.newest_snapshot.as_ref()?.time.0;
     let is_busy = report.backups.iter().any(|backup| backup.state == BackupState::Running);

@@ -12,7 +12,7 @@ use crate::spec::{RequestedCluster, Role, ServerId, ValidCluster};
 ///
 /// One serving member is proof, since members serve only with a quorum. If the operator cannot
 /// reach the members, their readiness probe is proof, too: it passes only while they serve.
-pub fn has_formed(cluster: &ValidCluster, observed: &Observed) -> bool {
+pub(crate) fn has_formed(cluster: &ValidCluster, observed: &Observed) -> bool {
     observed.objects.config.had_quorum
         || observed.objects.stateful_set.as_ref().is_some_and(|set| {
             observed.pods.iter().any(|(name, pod)| {
@@ -35,13 +35,13 @@ fn reports_serving(cluster: &ValidCluster, observed: &Observed, pod: &str) -> bo
 /// They may only before the first quorum, and only if no volume is older than the resource: it may
 /// hold data that a majority of empty disks would outvote. An annotation skips the second check,
 /// except for a restore: members with old volumes could form a quorum beside the restored member.
-pub fn may_bootstrap(cluster: &RequestedCluster, observed: &Observed) -> bool {
+pub(crate) fn may_bootstrap(cluster: &RequestedCluster, observed: &Observed) -> bool {
     let ignores_volumes = cluster.bootstrap_allowed && cluster.restore_from.is_none();
     observed.cluster_id.is_none() && (ignores_volumes || older_claims(cluster, observed).is_empty())
 }
 
 /// Whether the first member has yet to restore an archive and serve its data.
-pub fn is_restoring(cluster: &RequestedCluster, observed: &Observed) -> bool {
+pub(crate) fn is_restoring(cluster: &RequestedCluster, observed: &Observed) -> bool {
     cluster.restore_from.is_some() && may_bootstrap(cluster, observed)
 }
 
@@ -56,14 +56,14 @@ pub(super) fn releases_restore_volume(cluster: &RequestedCluster, observed: &Obs
 
 /// The cluster's volume claims that are older than the resource. Claims of members that the spec no
 /// longer has are included, since they may hold data, too.
-pub fn older_claims(cluster: &ValidCluster, observed: &Observed) -> Vec<String> {
+pub(crate) fn older_claims(cluster: &ValidCluster, observed: &Observed) -> Vec<String> {
     let claims = observed.claims.iter();
     claims.filter(|(_, claim)| claim.is_older_than(cluster)).map(|(name, _)| name.clone()).collect()
 }
 
 /// The steps in which an ensemble that never had a quorum gets another size.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Rebootstrap {
+pub(crate) enum Rebootstrap {
     /// Delete all pods with the old server list: two lists at once could elect two leaders.
     Stopping,
     /// The old pods are gone: create the spec's members.
@@ -75,7 +75,7 @@ pub enum Rebootstrap {
 ///
 /// It is safe only if fewer old members than a quorum can run and none of them has data: then no
 /// client's write is lost. Otherwise the first quorum may still form, and the size changes later.
-pub fn rebootstrap(
+pub(crate) fn rebootstrap(
     cluster: &RequestedCluster,
     observed: &Observed,
     ensemble: &Ensemble,
@@ -113,7 +113,7 @@ pub fn rebootstrap(
 }
 
 /// The members that may vote with empty disks.
-pub fn disks_to_initialize(
+pub(crate) fn disks_to_initialize(
     cluster: &RequestedCluster,
     observed: &Observed,
     roster: &Roster,

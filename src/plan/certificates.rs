@@ -22,7 +22,7 @@ use std::net::IpAddr;
 
 /// Certificates to renew.
 #[derive(Clone, Debug, PartialEq)]
-pub struct CertificateChange {
+pub(crate) struct CertificateChange {
     /// What to do, in order.
     pub renewals: Vec<Renewal>,
     /// Whose certificates they are.
@@ -40,7 +40,7 @@ impl CertificateChange {
     ///
     /// # Errors
     /// A stored key is damaged, or there is no source of randomness.
-    pub fn renew(
+    pub(crate) fn renew(
         &self,
         cluster: &ValidCluster,
         now: Timestamp,

@@ -27,7 +27,7 @@ const CERTIFICATES_BYTES_MAX: usize = 256 * 1024;
 
 /// A key and its certificate, as the members read them. The debug output does not show them.
 #[derive(Clone, Eq, PartialEq)]
-pub struct ProvidedCertificate {
+pub(crate) struct ProvidedCertificate {
     /// The key, the certificate, and those between it and the authority's, in PEM.
     pub key_and_certificates: String,
     /// The certificate by which clients verify it. Empty if the Secret has none, which is usual for an
@@ -51,7 +51,7 @@ impl fmt::Debug for ProvidedCertificate {
 
 /// Why the certificate that the spec asks for is not available.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum UnavailableCertificate {
+pub(crate) enum UnavailableCertificate {
     /// cert-manager is about to issue it.
     Pending,
     /// A person has to do what the message says.

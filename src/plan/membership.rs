@@ -68,7 +68,7 @@ pub(super) fn initial_roles(
 
 /// The members that get or keep a pod, and the server list to store.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Roster {
+pub(crate) struct Roster {
     /// The members with a pod, including joining ones, in order of their ordinals.
     pub members: Vec<ClusterMember>,
     /// The server list for members without a configuration on disk; it includes joining members.
@@ -77,7 +77,7 @@ pub struct Roster {
 
 impl Roster {
     /// The roster to write now. `starting` is a joining member that gets its pod.
-    pub fn new(
+    pub(crate) fn new(
         cluster: &RequestedCluster,
         observed: &Observed,
         ensemble: &Ensemble,
@@ -144,14 +144,14 @@ impl Roster {
     }
 
     /// The members with a pod, except removed ones that keep their pod until higher ordinals are gone.
-    pub fn listed_members(&self) -> impl Iterator<Item = &ClusterMember> {
+    pub(crate) fn listed_members(&self) -> impl Iterator<Item = &ClusterMember> {
         let is_listed =
             |member: &&ClusterMember| self.server_list.iter().any(|(it, _)| it.id == member.id);
         self.members.iter().filter(is_listed)
     }
 
     /// The StatefulSet's number of replicas.
-    pub fn pods(&self) -> u8 {
+    pub(crate) fn pods(&self) -> u8 {
         u8::try_from(self.members.len()).unwrap_or(u8::MAX)
     }
 }

@@ -5,42 +5,42 @@
 //! are restarted, and the ensemble's size changes last. [`restart_permit`] checks the quorum before
 //! each restart.
 
-pub mod addresses;
+pub(crate) mod addresses;
 pub mod archive;
-pub mod bootstrap;
+pub(crate) mod bootstrap;
 pub mod certificates;
-pub mod client_certificate;
+pub(crate) mod client_certificate;
 pub(crate) mod drift;
 pub mod membership;
 mod network;
 pub mod observed;
-pub mod own_objects;
-pub mod ownership;
-pub mod quorum;
-pub mod recovery;
+pub(crate) mod own_objects;
+pub(crate) mod ownership;
+pub(crate) mod quorum;
+pub(crate) mod recovery;
 pub mod reports;
-pub mod restart_permit;
-pub mod retention;
-pub mod rollout;
+pub(crate) mod restart_permit;
+pub(crate) mod retention;
+pub(crate) mod rollout;
 pub mod scale;
-pub mod secrets;
+pub(crate) mod secrets;
 pub mod shared_users;
-pub mod stale;
-pub mod storage;
-pub mod update;
-pub mod users;
-pub mod version;
+pub(crate) mod stale;
+pub(crate) mod storage;
+pub(crate) mod update;
+pub(crate) mod users;
+pub(crate) mod version;
 
-pub use certificates::CertificateChange;
-pub use membership::Roster;
-pub use observed::Observed;
-pub use retention::{ClaimAction, ClaimChange};
-pub use rollout::{FailedPredicate, HandOver, Restart};
-pub use scale::Reconfig;
-pub use stale::RestartReason;
-pub use storage::{Growth, Recreation};
-pub use update::{Stage, Update};
-pub use users::CredentialChange;
+pub(crate) use certificates::CertificateChange;
+pub(crate) use membership::Roster;
+pub(crate) use observed::Observed;
+pub(crate) use retention::{ClaimAction, ClaimChange};
+pub(crate) use rollout::{FailedPredicate, HandOver, Restart};
+pub(crate) use scale::Reconfig;
+pub(crate) use stale::RestartReason;
+pub(crate) use storage::{Growth, Recreation};
+pub(crate) use update::{Stage, Update};
+pub(crate) use users::CredentialChange;
 
 use crate::certificates::MEMBER_NAME;
 use crate::crd::spec::{Retention, ServiceType};
@@ -60,7 +60,7 @@ use std::net::Ipv6Addr;
 
 /// The next step.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Action {
+pub(crate) enum Action {
     /// The cluster is as the spec asks.
     Nothing,
     /// `spec.paused` is set: only `storage.retention: Retain` is still applied.
@@ -91,14 +91,14 @@ pub enum Action {
 
 impl Action {
     /// Whether the action sends requests, which may fail.
-    pub fn writes(&self) -> bool {
+    pub(crate) fn writes(&self) -> bool {
         !matches!(self, Self::Nothing | Self::Paused | Self::Wait(_))
     }
 }
 
 /// What the next step waits for.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Waiting {
+pub(crate) enum Waiting {
     /// Foreign objects have names that the cluster needs.
     ForeignObjects,
     /// The StatefulSet controller has to process the newest StatefulSet.
@@ -121,7 +121,7 @@ pub enum Waiting {
 
 /// The next step and what explains it.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub(crate) struct Plan {
     /// The settings that take effect now.
     pub effective: EffectiveCluster,
     /// The next step.
@@ -164,7 +164,7 @@ pub struct Plan {
 
 /// How members connect to each other during a change between plaintext and TLS.
 #[derive(Clone, Copy, Debug)]
-pub struct TlsStep {
+pub(crate) struct TlsStep {
     /// From now on.
     pub now: PeerTls,
     /// In the end.
@@ -172,7 +172,7 @@ pub struct TlsStep {
 }
 
 /// Decides the next step.
-pub fn plan(cluster: &RequestedCluster, observed: &Observed) -> Plan {
+pub(crate) fn plan(cluster: &RequestedCluster, observed: &Observed) -> Plan {
     let unsupported = version::unsupported(cluster, observed);
     let ensemble = Ensemble::from_reports(cluster, observed);
     let roster = Roster::new(cluster, observed, &ensemble, None);

@@ -21,7 +21,7 @@ use std::fmt;
 
 /// The observed state of one cluster.
 #[derive(Clone, Debug)]
-pub struct Observed {
+pub(crate) struct Observed {
     /// When the observation was made.
     pub now: Timestamp,
     /// The ensemble's id, once a quorum has served according to status or
@@ -59,20 +59,20 @@ pub struct Observed {
 
 impl Observed {
     /// A volume claim of this pod that is being deleted.
-    pub fn terminating_claim(&self, pod: &str) -> Option<String> {
+    pub(crate) fn terminating_claim(&self, pod: &str) -> Option<String> {
         let names = [DATA_VOLUME, LOG_VOLUME].map(|volume| claim_name(volume, pod));
         names.into_iter().find(|name| self.claims.get(name).is_some_and(|it| it.terminating))
     }
 
     /// A deleted claim that only this pod keeps. Kubernetes keeps claims for pods that have a node.
-    pub fn claim_kept_by(&self, pod: &str) -> Option<String> {
+    pub(crate) fn claim_kept_by(&self, pod: &str) -> Option<String> {
         let view = self.pods.get(pod)?;
         self.terminating_claim(pod).filter(|_| view.node.is_some() && !view.terminating)
     }
 
     /// The deleted claim whose data a restart of the member would destroy. None if the member
     /// reports an empty disk.
-    pub fn claim_lost_by_restart(&self, member: &ClusterMember) -> Option<String> {
+    pub(crate) fn claim_lost_by_restart(&self, member: &ClusterMember) -> Option<String> {
         let mut report = self.reports.get(&member.id).into_iter().flatten();
         // A starting member does not report the fault of its disk yet.
         let is_empty = report.any(|report| {
@@ -82,55 +82,55 @@ impl Observed {
     }
 
     /// A member's report, if it has answered.
-    pub fn report(&self, id: ServerId) -> Option<&MemberReport> {
+    pub(crate) fn report(&self, id: ServerId) -> Option<&MemberReport> {
         self.reports.get(&id)?.as_ref().ok()
     }
 
     /// The server list in the ConfigMap. A member whose disk has no configuration starts with it.
-    pub fn stored_membership(&self) -> Option<&Membership> {
+    pub(crate) fn stored_membership(&self) -> Option<&Membership> {
         self.objects.config.membership.as_ref()
     }
 
     /// Whether the StatefulSet controller has processed the newest StatefulSet.
-    pub fn is_stateful_set_observed(&self) -> bool {
+    pub(crate) fn is_stateful_set_observed(&self) -> bool {
         self.objects.stateful_set.as_ref().is_some_and(|set| set.is_observed)
     }
 
     /// The release of the operator that the members are being updated to.
-    pub fn updating_to(&self) -> Option<&str> {
+    pub(crate) fn updating_to(&self) -> Option<&str> {
         let update = self.status.as_ref()?.update.as_ref()?;
         (update.state == UpdateState::RollingOut).then_some(update.release.as_str())
     }
 
     /// A member's report about its archiver.
-    pub fn archive(&self, id: ServerId) -> Option<&ArchiveReport> {
+    pub(crate) fn archive(&self, id: ServerId) -> Option<&ArchiveReport> {
         self.report(id)?.archive.as_ref()
     }
 
     /// Whether a pod has the spec's destination. After a change, it keeps the old one until it restarts.
-    pub fn has_destination(&self, cluster: &ValidCluster, pod: &str) -> bool {
+    pub(crate) fn has_destination(&self, cluster: &ValidCluster, pod: &str) -> bool {
         self.pods.get(pod).is_some_and(|pod| pod.destination == cluster.destination())
     }
 
     /// A member's report about its disk.
-    pub fn disk(&self, id: ServerId) -> Option<&DiskReport> {
+    pub(crate) fn disk(&self, id: ServerId) -> Option<&DiskReport> {
         self.report(id)?.disk.as_ref()
     }
 
     /// The archive in the resource's last status.
-    pub fn archive_status(&self) -> Option<&ArchiveStatus> {
+    pub(crate) fn archive_status(&self) -> Option<&ArchiveStatus> {
         self.status.as_ref()?.backup.as_ref()
     }
 
     /// Since when a condition of the resource has been False.
-    pub fn false_since(&self, condition: &str) -> Option<Timestamp> {
+    pub(crate) fn false_since(&self, condition: &str) -> Option<Timestamp> {
         self.status.as_ref()?.false_since(condition)
     }
 }
 
 /// Whether the operator can use cert-manager.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub enum CertManager {
+pub(crate) enum CertManager {
     /// It can.
     #[default]
     Installed,
@@ -142,7 +142,7 @@ pub enum CertManager {
 
 /// The passwords and the certificate that were read from Secrets.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Secrets {
+pub(crate) struct Secrets {
     /// The superuser's.
     pub superuser: SuperuserPassword,
     /// The password of each user in the spec, by user name.
@@ -157,7 +157,7 @@ pub struct Secrets {
 /// The content of a Secret of type `kubernetes.io/tls`. Missing keys are empty. Its debug output
 /// does not show the content.
 #[derive(Clone, Default, Eq, PartialEq)]
-pub struct TlsSecret {
+pub(crate) struct TlsSecret {
     /// `tls.key`.
     pub key: String,
     /// `tls.crt`: the certificate, followed by those between it and the authority's.
@@ -176,7 +176,7 @@ impl fmt::Debug for TlsSecret {
 
 /// A user's password, or why there is none.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum UserPassword {
+pub(crate) enum UserPassword {
     /// It is known.
     Known(Password),
     /// The Secret or its key does not exist.
@@ -189,7 +189,7 @@ pub enum UserPassword {
 
 impl UserPassword {
     /// The password, where known.
-    pub fn known(&self) -> Option<&Password> {
+    pub(crate) fn known(&self) -> Option<&Password> {
         match self {
             Self::Known(password) => Some(password),
             Self::Missing | Self::Unusable(_) | Self::NotGenerated => None,
@@ -199,7 +199,7 @@ impl UserPassword {
 
 /// The superuser's password, or why there is none.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub enum SuperuserPassword {
+pub(crate) enum SuperuserPassword {
     /// It is known.
     Known(Password),
     /// There is none in the Secret with this name.
@@ -218,7 +218,7 @@ pub enum SuperuserPassword {
 
 impl SuperuserPassword {
     /// The password, where known.
-    pub fn known(&self) -> Option<&Password> {
+    pub(crate) fn known(&self) -> Option<&Password> {
         match self {
             Self::Known(password) => Some(password),
             Self::Unavailable { .. } | Self::OfDeletedCluster | Self::NotGenerated => None,
@@ -228,7 +228,7 @@ impl SuperuserPassword {
 
 /// The properties of a pod that the planner uses.
 #[derive(Clone, Debug, PartialEq)]
-pub struct PodView {
+pub(crate) struct PodView {
     /// metadata.uid.
     pub uid: String,
     /// The UID of the controlling StatefulSet. None if that was deleted without its pods.
@@ -277,7 +277,7 @@ pub struct PodView {
 
 /// The state of an init container that may restore an archive.
 #[derive(Clone, Debug, PartialEq)]
-pub enum RestoreView {
+pub(crate) enum RestoreView {
     /// It has not started.
     Waiting,
     /// Its first attempt runs.
@@ -292,7 +292,7 @@ pub enum RestoreView {
 
 /// The state of a server's container, as last reported by the kubelet.
 #[derive(Clone, Debug, PartialEq)]
-pub enum ContainerView {
+pub(crate) enum ContainerView {
     /// The container runs.
     Running {
         /// Whether the readiness probe passes.
@@ -311,7 +311,7 @@ pub enum ContainerView {
 
 /// The properties of a volume claim that the planner uses.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ClaimView {
+pub(crate) struct ClaimView {
     /// metadata.creationTimestamp.
     pub created: Option<Timestamp>,
     /// Whether its volume is a copy of a snapshot or of another volume.
@@ -340,7 +340,7 @@ pub struct ClaimView {
 
 impl ClaimView {
     /// Whether the claim, or the data that it copies, existed before the ZooKeeperCluster resource.
-    pub fn is_older_than(&self, cluster: &ValidCluster) -> bool {
+    pub(crate) fn is_older_than(&self, cluster: &ValidCluster) -> bool {
         let times = self.created.zip(cluster.created);
         self.has_data_source || times.is_some_and(|(claim, cluster)| claim < cluster)
     }

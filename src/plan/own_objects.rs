@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 /// The cluster's own objects that exist.
 #[derive(Clone, Debug, Default)]
-pub struct OwnObjects {
+pub(crate) struct OwnObjects {
     /// All of them, for the comparison with their desired state. Decisions use the other fields.
     pub live: BTreeMap<Kind, LiveObject>,
     /// The StatefulSet.
@@ -34,19 +34,19 @@ pub struct OwnObjects {
 
 impl OwnObjects {
     /// Whether the object exists.
-    pub fn contains(&self, kind: Kind) -> bool {
+    pub(crate) fn contains(&self, kind: Kind) -> bool {
         self.live.contains_key(&kind)
     }
 
     /// The version that a write of the object has to name.
-    pub fn version(&self, kind: Kind) -> Option<ObjectVersion> {
+    pub(crate) fn version(&self, kind: Kind) -> Option<ObjectVersion> {
         Some(ObjectVersion::of(&self.live.get(&kind)?.metadata))
     }
 }
 
 /// An object of any kind, as the API server has it.
 #[derive(Clone, Debug)]
-pub struct LiveObject {
+pub(crate) struct LiveObject {
     /// Its metadata.
     pub metadata: ObjectMeta,
     /// All its fields.
@@ -55,7 +55,7 @@ pub struct LiveObject {
 
 /// The properties of the StatefulSet that the planner uses.
 #[derive(Clone, Debug)]
-pub struct StatefulSetView {
+pub(crate) struct StatefulSetView {
     /// metadata.uid.
     pub uid: String,
     /// metadata.resourceVersion.
@@ -86,7 +86,7 @@ pub struct StatefulSetView {
 
 /// What an operator wrote on the StatefulSet before it acted on a pod.
 #[derive(Clone, Debug)]
-pub struct Announcement {
+pub(crate) struct Announcement {
     /// The pod's UID.
     pub pod_uid: String,
     /// The time of the announcement.
@@ -95,7 +95,7 @@ pub struct Announcement {
 
 /// What the operator wrote last to the ConfigMap, which members start with.
 #[derive(Clone, Debug, Default)]
-pub struct StoredConfig {
+pub(crate) struct StoredConfig {
     /// The server list for members whose disks have no configuration.
     pub membership: Option<Membership>,
     /// How members connect to each other.
@@ -110,7 +110,7 @@ pub struct StoredConfig {
 
 /// The addresses that Kubernetes assigned to a Service.
 #[derive(Clone, Debug)]
-pub struct ServiceView {
+pub(crate) struct ServiceView {
     /// The primary address inside Kubernetes.
     pub cluster_ip: Option<String>,
     /// The node port of the first port.
@@ -123,7 +123,7 @@ pub struct ServiceView {
 
 /// The state of a Certificate of cert-manager.
 #[derive(Clone, Debug)]
-pub struct CertificateView {
+pub(crate) struct CertificateView {
     /// Whether cert-manager has issued the certificate for this generation.
     pub is_ready: bool,
     /// The last change of the request or of its readiness.

@@ -10,7 +10,7 @@ use std::fmt;
 
 /// The owner of an object that does not belong to the cluster.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum ForeignOwner {
+pub(crate) enum ForeignOwner {
     /// A deleted ZooKeeperCluster of the same name. Garbage collection will delete the object.
     DeletedCluster,
     /// Another controller, such as `Deployment web`.
@@ -23,7 +23,7 @@ pub enum ForeignOwner {
 
 /// A foreign object whose name the cluster needs.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct ForeignObject {
+pub(crate) struct ForeignObject {
     /// Its kind, such as Service.
     pub kind: String,
     /// Its name.
@@ -39,10 +39,10 @@ impl fmt::Display for ForeignObject {
 }
 
 /// The kind of volume claims.
-pub const CLAIM_KIND: &str = "PersistentVolumeClaim";
+pub(crate) const CLAIM_KIND: &str = "PersistentVolumeClaim";
 
 /// The foreign owner of an object. None if the cluster controls the object or may adopt it.
-pub fn foreign_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<ForeignOwner> {
+pub(crate) fn foreign_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<ForeignOwner> {
     let owners = meta.owner_references.as_deref().unwrap_or_default();
     let controller = owners.iter().find(|owner| owner.controller == Some(true));
     let Some(controller) = controller else {
@@ -63,7 +63,10 @@ pub fn foreign_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<Foreig
 
 /// The foreign owner of a volume claim. None if the claim has the cluster's label, which the
 /// StatefulSet controller sets and which stays when the StatefulSet is deleted.
-pub fn foreign_claim_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option<ForeignOwner> {
+pub(crate) fn foreign_claim_owner(
+    cluster: &ValidCluster,
+    meta: &ObjectMeta,
+) -> Option<ForeignOwner> {
     let owners = meta.owner_references.as_deref().unwrap_or_default();
     if owners.iter().any(|owner| is_deleted_cluster(cluster, owner)) {
         Some(ForeignOwner::DeletedCluster)
@@ -87,7 +90,7 @@ fn is_deleted_cluster(cluster: &ValidCluster, owner: &OwnerReference) -> bool {
 }
 
 /// The foreign objects that keep the operator from writing the cluster's objects.
-pub fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<ForeignObject> {
+pub(crate) fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<ForeignObject> {
     let is_needed = |kind: Kind, holder: &ForeignOwner| match kind {
         // An application may have a ConfigMap with this name. The cluster works without its own.
         Kind::DiscoveryConfigMap => *holder == ForeignOwner::DeletedCluster,

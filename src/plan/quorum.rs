@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 /// The state of the ensemble on which its members' reports agree.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub struct Ensemble {
+pub(crate) struct Ensemble {
     /// The serving leader; None if no member, or more than one, reports that it leads.
     pub leader: Option<ServerId>,
     /// The voters among `serving`.
@@ -32,7 +32,7 @@ pub struct Ensemble {
 
 impl Ensemble {
     /// The ensemble as its members report it.
-    pub fn from_reports(cluster: &ValidCluster, observed: &Observed) -> Self {
+    pub(crate) fn from_reports(cluster: &ValidCluster, observed: &Observed) -> Self {
         let expected = || {
             observed.stored_membership().map_or_else(
                 || {
@@ -103,36 +103,36 @@ impl Ensemble {
     }
 
     /// Whether a majority of the voters serves in sync.
-    pub fn has_quorum(&self) -> bool {
+    pub(crate) fn has_quorum(&self) -> bool {
         self.synced_voters.len() >= self.majority()
     }
 
     /// Whether clients are served, by the members' reports or their readiness probes.
     /// Members of terminating pods count, too.
-    pub fn serves(&self) -> bool {
+    pub(crate) fn serves(&self) -> bool {
         self.has_quorum()
             || self.has_quorum_with_terminating
             || self.ready_by_probe.len() >= self.majority()
     }
 
     /// Whether the other synced voters are a majority.
-    pub fn has_quorum_without(&self, id: ServerId) -> bool {
+    pub(crate) fn has_quorum_without(&self, id: ServerId) -> bool {
         self.synced_voters.iter().filter(|other| **other != id).count() >= self.majority()
     }
 
     /// The number of voters that are a majority.
-    pub fn majority(&self) -> usize {
+    pub(crate) fn majority(&self) -> usize {
         majority(self.voters.len())
     }
 
     /// Whether the loss of any voter loses the quorum.
-    pub fn tolerates_no_failure(&self) -> bool {
+    pub(crate) fn tolerates_no_failure(&self) -> bool {
         self.voters.len().saturating_sub(1) < self.majority()
     }
 }
 
 /// The number of voters that are a majority of `voters`.
-pub fn majority(voters: usize) -> usize {
+pub(crate) fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
@@ -167,14 +167,14 @@ fn ready_by_probe(
 }
 
 /// Whether a member passes its readiness probe although the operator cannot reach it.
-pub fn is_ready_but_unreachable(observed: &Observed, member: &ClusterMember) -> bool {
+pub(crate) fn is_ready_but_unreachable(observed: &Observed, member: &ClusterMember) -> bool {
     matches!(observed.reports.get(&member.id), Some(Err(ReportError::Unreachable(_))))
         && super::is_ready(observed, &member.pod)
         && node_lost_since(observed, member).is_none()
 }
 
 /// Since when the node of an unreachable member has not been ready.
-pub fn node_lost_since(observed: &Observed, member: &ClusterMember) -> Option<Timestamp> {
+pub(crate) fn node_lost_since(observed: &Observed, member: &ClusterMember) -> Option<Timestamp> {
     let pod = observed.pods.get(&member.pod)?;
     let answers = matches!(observed.reports.get(&member.id), Some(Ok(_)));
     pod.node_unready_since.filter(|_| !answers)

@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 
 /// What is lost if the ensemble continues without a majority of its disks.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Loss {
+pub(crate) struct Loss {
     /// The voters with an empty or damaged disk.
     pub emptied: Vec<ClusterMember>,
     /// The voters outside the election, and observers with unknown data. Their disks may have
@@ -26,7 +26,7 @@ pub struct Loss {
 impl Loss {
     /// The annotation's value that consents to this loss. It names the members and the time, so it
     /// is valid for no other loss.
-    pub fn consent(&self) -> String {
+    pub(crate) fn consent(&self) -> String {
         let mut given_up: Vec<&ClusterMember> = self.emptied.iter().chain(&self.absent).collect();
         given_up.extend(&self.newer_observers);
         given_up.sort_by_key(|member| member.ordinal);
@@ -48,7 +48,11 @@ fn looking<'a>(
 
 /// What a recovery would lose. None if a quorum serves or may still form by itself. Also None if no
 /// voter has data or too few empty disks could vote: then no recovery is possible.
-pub fn loss(cluster: &RequestedCluster, observed: &Observed, ensemble: &Ensemble) -> Option<Loss> {
+pub(crate) fn loss(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    ensemble: &Ensemble,
+) -> Option<Loss> {
     if ensemble.leader.is_some() || may_bootstrap(cluster, observed) {
         return None;
     }
@@ -114,7 +118,7 @@ pub fn loss(cluster: &RequestedCluster, observed: &Observed, ensemble: &Ensemble
 
 /// A recovery of the quorum that a person consented to.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Recovery {
+pub(crate) struct Recovery {
     /// The value of the consent.
     pub consent: String,
     /// When the recovery began. Pods created before have to restart to vote.
@@ -125,12 +129,12 @@ pub struct Recovery {
 
 impl Recovery {
     /// The text in the ConfigMap: `consent` and `since` on a line each.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         format!("{}\n{}\n", self.consent, self.since)
     }
 
     /// Reads that text, and the ConfigMap's list of the members that may vote with empty disks.
-    pub fn parse(text: &str, empty_disk_voters: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str, empty_disk_voters: &str) -> Option<Self> {
         let (consent, since) = text.trim_end().split_once('\n')?;
         let ids = empty_disk_voters.trim().split(',');
         Some(Self {
@@ -145,7 +149,7 @@ impl Recovery {
 ///
 /// Only as many empty disks may vote as a majority needs beside the voters with data. So every
 /// quorum has a voter with data, and the leader has the newest data of all voters that run.
-pub fn recovery(
+pub(crate) fn recovery(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,

@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 
 /// The lag above which an archive is not up to date.
-pub const LAG_SECONDS_MAX: f64 = 60.0;
+pub(crate) const LAG_SECONDS_MAX: f64 = 60.0;
 
 /// A member's archiver. A standby reports only `active`, `can_continue` and `error`.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq)]

@@ -17,14 +17,14 @@ const UNSCHEDULABLE: &str = "Unschedulable";
 
 /// Proof that one pod may be deleted, as long as it has not changed since it was observed.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct RestartPermit {
+pub(crate) struct RestartPermit {
     target: Target,
     because: &'static str,
 }
 
 /// A pod to delete, with the preconditions of the deletion.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Target {
+pub(crate) struct Target {
     /// The pod's name.
     pub pod: String,
     /// The pod's UID, so that no later pod of this name is deleted.
@@ -37,12 +37,12 @@ pub struct Target {
 
 impl RestartPermit {
     /// The pod that may be deleted.
-    pub fn target(&self) -> &Target {
+    pub(crate) fn target(&self) -> &Target {
         &self.target
     }
 
     /// Why the restart is safe, for its Event.
-    pub fn because(&self) -> &'static str {
+    pub(crate) fn because(&self) -> &'static str {
         self.because
     }
 }

@@ -15,7 +15,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 /// A change of one volume claim, with the preconditions of the request.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ClaimChange {
+pub(crate) struct ClaimChange {
     /// The claim's name.
     pub claim: String,
     /// Its UID.
@@ -28,7 +28,7 @@ pub struct ClaimChange {
 
 /// The change of a claim.
 #[derive(Clone, Debug, PartialEq)]
-pub enum ClaimAction {
+pub(crate) enum ClaimAction {
     /// Replace its owners. The claim is deleted with the resource if that is one of them.
     SetOwners(Vec<OwnerReference>),
     /// Delete it, since its member was removed.
@@ -36,7 +36,7 @@ pub enum ClaimAction {
 }
 
 /// The changes that `storage.retention` requires.
-pub fn changes(
+pub(crate) fn changes(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,

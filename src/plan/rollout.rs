@@ -15,20 +15,20 @@ use k8s_openapi::jiff::SignedDuration;
 
 /// While there is no leader, a member is restarted only after it has not served for this long. A
 /// restart must not interrupt an election or the reading of a snapshot.
-pub const IDLE_GRACE: SignedDuration = SignedDuration::from_secs(60);
+pub(crate) const IDLE_GRACE: SignedDuration = SignedDuration::from_secs(60);
 
 /// How long an announced restart blocks restarts of other members. It covers the time between the
 /// announcement and the deletion of the pod, by any operator.
-pub const ANNOUNCEMENT_TTL: SignedDuration = SignedDuration::from_secs(15);
+pub(crate) const ANNOUNCEMENT_TTL: SignedDuration = SignedDuration::from_secs(15);
 
 /// How long the operator waits for a leader to hand over.
-pub const HAND_OVER_GRACE: SignedDuration = SignedDuration::from_secs(10);
+pub(crate) const HAND_OVER_GRACE: SignedDuration = SignedDuration::from_secs(10);
 /// After this time a leader in the same pod is asked again.
 const HAND_OVER_REQUEST_TTL: SignedDuration = SignedDuration::from_mins(5);
 
 /// A member to restart.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Restart {
+pub(crate) struct Restart {
     /// The pod to delete, and the proof that this is safe.
     pub permit: RestartPermit,
     /// The member's id.
@@ -41,7 +41,7 @@ pub struct Restart {
 
 /// A request to the leader to hand over.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct HandOver {
+pub(crate) struct HandOver {
     /// The leader.
     pub member: ClusterMember,
     /// Its pod's UID.
@@ -54,7 +54,7 @@ pub struct HandOver {
 
 /// A failed predicate.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct FailedPredicate {
+pub(crate) struct FailedPredicate {
     /// The predicate.
     pub predicate: Predicate,
     /// Why it failed.
@@ -63,7 +63,7 @@ pub struct FailedPredicate {
 
 /// The next step of the rollout, among the members that `may_restart` accepts. Failed predicates
 /// are added to `blocked_by`.
-pub fn next(
+pub(crate) fn next(
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,

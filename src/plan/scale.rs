@@ -25,7 +25,7 @@ pub enum Change {
 
 /// A `reconfig` request.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Reconfig {
+pub(crate) struct Reconfig {
     /// The member to change.
     pub member: ClusterMember,
     /// The change.
@@ -55,7 +55,7 @@ impl fmt::Display for Reconfig {
 
 /// The next step towards the spec's membership.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Step {
+pub(crate) enum Step {
     /// Create the pod of a new member.
     Start(ClusterMember),
     /// Change the membership.
@@ -67,7 +67,7 @@ pub enum Step {
 }
 
 /// The changes from the committed membership to the spec's, in order.
-pub fn pending_changes(
+pub(crate) fn pending_changes(
     cluster: &ValidCluster,
     committed: &Membership,
 ) -> Vec<(ClusterMember, Change)> {
@@ -106,7 +106,7 @@ pub fn pending_changes(
 }
 
 /// The next step. None if the membership is the spec's or unknown, or a rollout comes first.
-pub fn next(
+pub(crate) fn next(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,

@@ -6,7 +6,7 @@ use std::fmt;
 
 /// A password that is missing or invalid.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct UnavailablePassword {
+pub(crate) struct UnavailablePassword {
     /// The Secret's name.
     pub secret: String,
     /// The key in the Secret.
@@ -29,7 +29,7 @@ impl fmt::Display for UnavailablePassword {
 }
 
 /// The missing and invalid passwords, the superuser's first.
-pub fn unavailable_passwords(
+pub(crate) fn unavailable_passwords(
     cluster: &ValidCluster,
     observed: &Observed,
 ) -> Vec<UnavailablePassword> {

@@ -23,7 +23,7 @@ const SHARED_USERS_MAX: usize = 300;
 
 /// Why a ZooKeeperUser has no login yet.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct UserProblem {
+pub(crate) struct UserProblem {
     /// The reason of the condition `Ready`.
     pub reason: UserReason,
     /// What is wrong, and what to do.
@@ -32,14 +32,14 @@ pub struct UserProblem {
 
 impl UserProblem {
     /// A problem with this reason.
-    pub fn new(reason: UserReason, message: impl Into<String>) -> Self {
+    pub(crate) fn new(reason: UserReason, message: impl Into<String>) -> Self {
         let message = message.into();
         Self { reason, message }
     }
 }
 
 /// The namespace and the name of the ensemble that a resource asks for.
-pub fn requested_cluster(resource: &ZooKeeperUser) -> (String, String) {
+pub(crate) fn requested_cluster(resource: &ZooKeeperUser) -> (String, String) {
     let cluster = &resource.spec.cluster;
     let own = || resource.namespace().unwrap_or_default();
     let namespace = cluster.namespace.clone().unwrap_or_else(own);
@@ -65,7 +65,7 @@ fn login(namespace: &str, name: &str, owner: Option<String>) -> ValidUser {
 
 /// The ZooKeeperUsers that may concern a cluster.
 #[derive(Clone, Debug, Default)]
-pub struct SharedUsers {
+pub(crate) struct SharedUsers {
     /// Those of each namespace that the cluster's spec allows. None: the operator may not read them.
     pub resources: BTreeMap<String, Option<Vec<ZooKeeperUser>>>,
     /// The names of all users that the members know.
@@ -74,13 +74,13 @@ pub struct SharedUsers {
 
 impl SharedUsers {
     /// The namespaces that the operator may not read.
-    pub fn unreadable_namespaces(&self) -> Vec<String> {
+    pub(crate) fn unreadable_namespaces(&self) -> Vec<String> {
         let unreadable = self.resources.iter().filter(|(_, resources)| resources.is_none());
         unreadable.map(|(namespace, _)| namespace.clone()).collect()
     }
 
     /// The users that the members of the cluster have to know, sorted by name.
-    pub fn logins(&self, cluster: &ValidCluster) -> Vec<ValidUser> {
+    pub(crate) fn logins(&self, cluster: &ValidCluster) -> Vec<ValidUser> {
         let own = (cluster.namespace.clone(), cluster.name.clone());
         let mut resources: Vec<&ZooKeeperUser> = self
             .resources
@@ -152,7 +152,7 @@ impl UserNodes {
 
 /// What a ZooKeeperUser gets.
 #[derive(Clone, Debug)]
-pub struct Grant<'a> {
+pub(crate) struct Grant<'a> {
     /// The cluster.
     pub cluster: &'a ValidCluster,
     /// The login.
@@ -165,7 +165,7 @@ pub struct Grant<'a> {
 ///
 /// # Errors
 /// Why not.
-pub fn grant<'a>(
+pub(crate) fn grant<'a>(
     resource: &ZooKeeperUser,
     cluster: Option<&'a ValidCluster>,
 ) -> Result<Grant<'a>, UserProblem> {
@@ -218,7 +218,7 @@ pub fn grant<'a>(
 
 /// The objects that a user's login depends on.
 #[derive(Clone, Debug)]
-pub struct ObservedAccess {
+pub(crate) struct ObservedAccess {
     /// When they were read.
     pub now: Timestamp,
     /// The cluster's own objects.
@@ -233,7 +233,7 @@ pub struct ObservedAccess {
 
 impl ObservedAccess {
     /// The credentials in the user's Secret. None if they are missing or have to be renewed.
-    pub fn credentials(&self, cluster: &ValidCluster) -> Option<Credentials> {
+    pub(crate) fn credentials(&self, cluster: &ValidCluster) -> Option<Credentials> {
         let secret = self.secret.as_ref();
         (!needs_certificate(cluster, secret, &self.objects.certificates, self.now)).then_some(())?;
         Some(Credentials {
@@ -247,7 +247,7 @@ impl ObservedAccess {
 ///
 /// # Errors
 /// Why not.
-pub fn check_members(
+pub(crate) fn check_members(
     resource: &ZooKeeperUser,
     grant: &Grant<'_>,
     observed: &ObservedAccess,
@@ -290,7 +290,7 @@ fn accept_shared_users(observed: &ObservedAccess) -> bool {
 ///
 /// # Errors
 /// The cluster is not complete yet, or somebody else has a Secret of this name.
-pub fn secret_to_write(
+pub(crate) fn secret_to_write(
     resource: &ZooKeeperUser,
     grant: &Grant<'_>,
     observed: &ObservedAccess,
@@ -326,7 +326,7 @@ pub fn secret_to_write(
 }
 
 /// Whether the members' Secret has the login.
-pub fn is_known_to_members(
+pub(crate) fn is_known_to_members(
     grant: &Grant<'_>,
     observed: &ObservedAccess,
     password: &Password,

@@ -10,7 +10,7 @@ use std::fmt;
 
 /// Why a pod needs a restart.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum RestartReason {
+pub(crate) enum RestartReason {
     /// zoo.cfg has changed.
     ConfigChanged,
     /// The operator has changed the pod template, such as the image or the resources.
@@ -39,7 +39,7 @@ impl fmt::Display for RestartReason {
 }
 
 /// The pods that need a restart, in order of their ordinals.
-pub fn stale_pods(
+pub(crate) fn stale_pods(
     roster: &Roster,
     observed: &Observed,
     ensemble: &Ensemble,

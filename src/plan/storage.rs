@@ -14,7 +14,7 @@ const EXPANSION_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// A volume claim to grow.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Growth {
+pub(crate) struct Growth {
     /// The claim's name.
     pub claim: String,
     /// The size that it requests now.
@@ -27,7 +27,7 @@ pub struct Growth {
 
 /// A volume claim that is too small and whose storage class does not allow expansion.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct NotExpandable {
+pub(crate) struct NotExpandable {
     /// The claim's name.
     pub claim: String,
     /// Its storage class.
@@ -51,7 +51,7 @@ impl fmt::Display for NotExpandable {
 
 /// A StatefulSet to create again while its pods run, since its volume templates are immutable.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Recreation {
+pub(crate) struct Recreation {
     /// The StatefulSet's UID.
     pub uid: String,
     /// Its resourceVersion.
@@ -124,7 +124,7 @@ pub(super) fn growth(
 }
 
 /// The first claim that is too small and cannot grow.
-pub fn not_expandable(
+pub(crate) fn not_expandable(
     cluster: &ValidCluster,
     observed: &Observed,
     roster: &Roster,

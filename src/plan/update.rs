@@ -14,7 +14,7 @@ use crate::spec::{EffectiveCluster, RequestedCluster};
 
 /// The stage of an update.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Stage {
+pub(crate) enum Stage {
     /// The update begins by itself after those of other clusters.
     Waiting,
     /// A person has to allow the update.
@@ -27,7 +27,7 @@ pub enum Stage {
 
 /// An update of a cluster's pods to this release of the operator.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Update {
+pub(crate) struct Update {
     /// The stage.
     pub stage: Stage,
     /// The old and the new server image, if the update changes it.
@@ -107,7 +107,7 @@ fn render_with_running_image(
 
 /// Whether one more cluster may be updated beside the `others` of this operator. None may while a
 /// cluster that is being updated is Degraded.
-pub fn has_free_slot<'a>(
+pub(crate) fn has_free_slot<'a>(
     others: impl IntoIterator<Item = &'a ZooKeeperCluster>,
     is_updating: impl Fn(&ZooKeeperCluster) -> bool,
     updates_max: usize,
@@ -129,12 +129,12 @@ pub fn has_free_slot<'a>(
 }
 
 /// Whether a cluster is being updated, according to its status.
-pub fn is_updating(cluster: &ZooKeeperCluster) -> bool {
+pub(crate) fn is_updating(cluster: &ZooKeeperCluster) -> bool {
     update_state(cluster) == Some(UpdateState::RollingOut)
 }
 
 /// The state of a cluster's update in its status.
-pub fn update_state(cluster: &ZooKeeperCluster) -> Option<UpdateState> {
+pub(crate) fn update_state(cluster: &ZooKeeperCluster) -> Option<UpdateState> {
     Some(cluster.status.as_ref()?.update.as_ref()?.state)
 }
 

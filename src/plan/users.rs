@@ -13,7 +13,7 @@ use k8s_openapi::jiff::Timestamp;
 
 /// Passwords and certificates to issue.
 #[derive(Clone, Debug, PartialEq)]
-pub struct CredentialChange {
+pub(crate) struct CredentialChange {
     /// The users who get them.
     pub users: Vec<UserWithoutCredentials>,
     /// The authorities.
@@ -24,7 +24,7 @@ pub struct CredentialChange {
 
 /// A user who has no password, or no current certificate.
 #[derive(Clone, Debug, PartialEq)]
-pub struct UserWithoutCredentials {
+pub(crate) struct UserWithoutCredentials {
     /// The user.
     pub user: ValidUser,
     /// The password, which stays. None: there is none.
@@ -35,7 +35,7 @@ pub struct UserWithoutCredentials {
 
 impl CredentialChange {
     /// The Secret of a user with these credentials.
-    pub fn secret(
+    pub(crate) fn secret(
         &self,
         cluster: &ValidCluster,
         user: &UserWithoutCredentials,

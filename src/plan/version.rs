@@ -9,7 +9,7 @@ use std::fmt;
 
 /// A version `major.minor.patch`.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub struct Version(u32, u32, u32);
+pub(crate) struct Version(u32, u32, u32);
 
 impl fmt::Display for Version {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -25,7 +25,7 @@ fn parse(text: &str) -> Option<Version> {
 }
 
 /// The version in an image's tag. None if the tag is no version or the image has a digest.
-pub fn of_image(image: &str) -> Option<Version> {
+pub(crate) fn of_image(image: &str) -> Option<Version> {
     let name = image.rsplit('/').next()?;
     if name.contains('@') {
         return None;
@@ -37,7 +37,7 @@ pub fn of_image(image: &str) -> Option<Version> {
 
 /// A requested version that may not follow the running one.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct UnsupportedVersion {
+pub(crate) struct UnsupportedVersion {
     /// The running version.
     pub from: Version,
     /// The requested version.
@@ -86,7 +86,10 @@ fn is_supported(from: Version, to: Version) -> bool {
 }
 
 /// The requested version, if it may not follow the running one.
-pub fn unsupported(cluster: &RequestedCluster, observed: &Observed) -> Option<UnsupportedVersion> {
+pub(crate) fn unsupported(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+) -> Option<UnsupportedVersion> {
     if cluster.any_version_allowed {
         return None;
     }

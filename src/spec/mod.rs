@@ -652,12 +652,12 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
 }
 
 /// The beginning of the names of the Secrets that the operator creates for users.
-pub fn user_secret_prefix(cluster: &str) -> String {
+pub(crate) fn user_secret_prefix(cluster: &str) -> String {
     format!("{cluster}-user-")
 }
 
 /// The Secret that the operator creates for a user. None if its name would be invalid.
-pub fn user_secret_name(cluster: &str, user: &str) -> Option<String> {
+pub(crate) fn user_secret_name(cluster: &str, user: &str) -> Option<String> {
     is_object_name(user).then(|| user_secret_prefix(cluster) + user)
 }
 

@@ -116,7 +116,7 @@ pub(super) fn condition(
 }
 
 /// The status of a ZooKeeperBackup that the member in this pod reports.
-pub fn backup_status(pod: &str, report: &BackupReport) -> ZooKeeperBackupStatus {
+pub(crate) fn backup_status(pod: &str, report: &BackupReport) -> ZooKeeperBackupStatus {
     let range = report.range.as_ref();
     ZooKeeperBackupStatus {
         phase: match report.state {

@@ -10,9 +10,8 @@ mod problems;
 mod progress;
 mod user;
 
-pub use archive::backup_status;
-pub use problems::SERVE_TIMEOUT;
-pub use user::user_status;
+pub(crate) use archive::backup_status;
+pub(crate) use user::user_status;
 
 use crate::crd::RELEASE;
 use crate::crd::names::ANNOTATION_UPDATE;
@@ -36,7 +35,7 @@ use problems::{describe_voters_not_serving, worst_problem};
 use progress::progress;
 
 /// The outcome of a reconciliation.
-pub enum Outcome<'a> {
+pub(crate) enum Outcome<'a> {
     /// The spec is invalid.
     Invalid(&'a InvalidSpec),
     /// A read failed, with this message.
@@ -62,7 +61,7 @@ impl Outcome<'_> {
 }
 
 /// Derives the new status from the previous one and the outcome.
-pub fn status(
+pub(crate) fn status(
     previous: Option<&ZooKeeperClusterStatus>,
     generation: Option<i64>,
     now: Timestamp,
@@ -131,7 +130,7 @@ pub fn status(
 }
 
 /// Whether the last reconciliation failed.
-pub fn has_failed(status: Option<&ZooKeeperClusterStatus>) -> bool {
+pub(crate) fn has_failed(status: Option<&ZooKeeperClusterStatus>) -> bool {
     let conditions = status.and_then(|status| status.conditions.as_ref());
     conditions.into_iter().flatten().any(|condition| {
         (condition.type_.as_str(), condition.reason.as_str())
@@ -141,7 +140,7 @@ pub fn has_failed(status: Option<&ZooKeeperClusterStatus>) -> bool {
 
 /// Whether a new status is worth writing. Zxids and their times alone are not: they change with
 /// every transaction. Neither are small changes of the number of clients, or of times that advance.
-pub fn is_worth_writing(
+pub(crate) fn is_worth_writing(
     old: Option<&ZooKeeperClusterStatus>,
     new: &ZooKeeperClusterStatus,
     now: Timestamp,

@@ -18,7 +18,7 @@ use crate::spec::{ClusterMember, RequestedCluster, ServerId};
 use k8s_openapi::jiff::SignedDuration;
 
 /// How long a member may take to serve before that is reported.
-pub const SERVE_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
+const SERVE_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 /// How long a pod may wait for a node or a volume before that is reported.
 const SCHEDULING_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 /// How long a ready member may be unreachable before that is reported. A node that died looks the

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 
 /// Derives the new status from the previous one and the result of a reconciliation.
-pub fn user_status(
+pub(crate) fn user_status(
     resource: &ZooKeeperUser,
     now: Timestamp,
     result: &Result<Grant<'_>, UserProblem>,
