@@ -2,7 +2,7 @@
 //!
 //! Each cluster has two authorities: one for connections between members, and one for clients. A
 //! Secret that no pod mounts contains their keys. Another one contains what the members read.
-//! [`plan::certificates`](crate::plan::certificates) decides what to renew; [`renew`] does it.
+//! `plan::certificates` decides what to renew; `renew` does it.
 
 use crate::crd::names::OPERATOR;
 use crate::hex::hexadecimal;

@@ -72,7 +72,7 @@ impl Election {
         }
     }
 
-    /// Renews the lease until it is lost: at the latest [`RENEW_DEADLINE`] after the last renewal,
+    /// Renews the lease until it is lost: at the latest `RENEW_DEADLINE` after the last renewal,
     /// even if the API server does not answer.
     pub async fn renew_until_lost(&mut self) -> LeaseLost {
         let (mut renewed, mut pause) = (Instant::now(), RENEW_INTERVAL);

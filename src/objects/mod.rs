@@ -1,6 +1,6 @@
 //! Pure builders for the Kubernetes objects of a cluster, one per file.
 //!
-//! [`desired_objects`] returns them in the order of writing: what pods read comes before the pods.
+//! `desired_objects` returns them in the order of writing: what pods read comes before the pods.
 
 mod archive;
 mod cert_manager;

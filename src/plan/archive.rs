@@ -1,6 +1,6 @@
 //! Chooses the member that writes the archive, and requests scheduled snapshots.
 //!
-//! This is independent of the [`Action`](super::Action): an ensemble is archived during every change,
+//! This is independent of the `Action`: an ensemble is archived during every change,
 //! and no change waits for the archive.
 
 use super::observed::Observed;

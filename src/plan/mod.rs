@@ -1,8 +1,8 @@
-//! Decides the next step: [`plan`] turns one observation into one [`Action`].
+//! Decides the next step: `plan` turns one observation into one `Action`.
 //!
 //! It is pure and keeps no state, so an operator that is killed at any step continues after its
 //! restart. Riskier steps come later: objects are written first, then volumes grow, then members
-//! are restarted, and the ensemble's size changes last. [`restart_permit`] checks the quorum before
+//! are restarted, and the ensemble's size changes last. `restart_permit` checks the quorum before
 //! each restart.
 
 pub(crate) mod addresses;

@@ -1,4 +1,4 @@
-//! [`Observed`]: the planner's input, read anew in each reconcile pass.
+//! `Observed`: the planner's input, read anew in each reconcile pass.
 //!
 //! The module `observe` reads it from the API server and the members; tests construct it.
 
