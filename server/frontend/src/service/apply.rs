@@ -100,8 +100,6 @@ impl Service {
             finished,
             barriers: Vec::new(),
         };
-        // A leader applies the transactions of earlier leaders before it serves.
-        let is_proposer = matches!(self.serving(), Some(Serving::Leader | Serving::Standalone));
         let mut origin = Origin::default();
         for (entry, operations) in first_piece(batch) {
             if events >= EVENTS_PER_LOCK {
@@ -126,7 +124,7 @@ impl Service {
                 wake: answers.wake,
                 events: &mut events,
             };
-            let applied = db.apply_with(entry, is_proposer, &mut delivery, watches.lock());
+            let applied = db.apply(entry, &mut delivery, watches.lock());
             // Pings report this without a lock: only after the events, but before the reply.
             self.note_applied(&db);
             if let Some((connection, state)) = origin.lock() {

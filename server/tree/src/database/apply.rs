@@ -111,37 +111,16 @@ impl Database {
     ///
     /// Never refuses one. Replaying transactions that a snapshot already contains, in whole or in
     /// part, gives the same tree. Events go to `fired` in Java's order.
+    #[inline]
     pub fn apply(
         &mut self,
         entry: &TxnEntry,
         fired: &mut dyn EventSink,
         watches: &mut Watches,
     ) -> Applied {
-        self.apply_with(entry, false, fired, watches)
-    }
-
-    /// As [`Database::apply`]. If the transaction `was_prepared_here`, its digest comes from this tree.
-    /// Then a setData does not hash its node a second time.
-    #[inline(always)]
-    pub fn apply_with(
-        &mut self,
-        entry: &TxnEntry,
-        was_prepared_here: bool,
-        fired: &mut dyn EventSink,
-        watches: &mut Watches,
-    ) -> Applied {
         let TxnEntry { header, txn, digest } = entry;
         self.tree.recounts.reset_visits();
-        // After a mismatch, the tree may differ from the one that preparing has assumed.
-        let reuses_digest =
-            was_prepared_here && header.op == OpCode::SET_DATA && self.digest_mismatches == 0;
-        let mut context = ApplyContext {
-            known_digest: digest.as_ref().filter(|_| reuses_digest).map(|it| it.tree_digest),
-            tree: &mut self.tree,
-            header,
-            fired,
-            watches,
-        };
+        let mut context = ApplyContext { tree: &mut self.tree, header, fired, watches };
         let result = match txn {
             Txn::Multi { txns } => Ok(Outcome::Multi(context.apply_multi(txns))),
             Txn::CreateSession { timeout_ms } => {
@@ -205,8 +184,6 @@ impl Database {
 struct ApplyContext<'a> {
     tree: &'a mut Tree,
     header: &'a TxnHeader,
-    /// The tree's digest after this transaction, if it need not be checked.
-    known_digest: Option<i64>,
     fired: &'a mut dyn EventSink,
     watches: &'a mut Watches,
 }
@@ -297,8 +274,7 @@ impl ApplyContext<'_> {
         op: OpCode,
     ) -> ApplyResult {
         let TxnHeader { zxid, time, .. } = *self.header;
-        let (slot, stat) =
-            self.tree.set_data(path, data, version, zxid, time, self.known_digest)?;
+        let (slot, stat) = self.tree.set_data(path, data, version, zxid, time)?;
         if !self.watches.is_empty() {
             let (acl, parent_acl) = self.acls_of(slot);
             let at = Change { path, zxid, acl: &acl, parent_acl: &parent_acl };

@@ -172,7 +172,7 @@ impl Database {
             self.tree.add_config_node();
         }
         // Fails only in a tree without /zookeeper, which no server has ever written.
-        let _ = self.tree.set_data(CONFIG_NODE, Some(config), -1, version, now, None);
+        let _ = self.tree.set_data(CONFIG_NODE, Some(config), -1, version, now);
     }
 
     /// Makes `counter` the lowest number of the node's next sequential child, if the node exists.

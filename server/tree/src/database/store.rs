@@ -372,8 +372,6 @@ impl Tree {
     }
 
     /// Source: `DataTree.java` setData.
-    ///
-    /// `next_tree_digest` is the tree's digest after this change, if the caller knows it.
     // Inlined, because copying a stat that was just written field by field stalls the CPU.
     #[inline(always)]
     pub(super) fn set_data(
@@ -383,7 +381,6 @@ impl Tree {
         version: i32,
         zxid: Zxid,
         time: WallMs,
-        next_tree_digest: Option<i64>,
     ) -> Result<(Slot, Stat), ErrorCode> {
         let slot = self.slot(path).ok_or(ErrorCode::NO_NODE)?;
         let node = self.slab.get_mut(slot);
@@ -393,11 +390,7 @@ impl Tree {
         node.mzxid = zxid;
         node.version = version;
         let stored = node.stat();
-        let hash = || digest::node_digest(canonical(path), data, &stored);
-        let others = digest::replace_in_sum(self.digest, node.digest, 0);
-        let known = next_tree_digest.and_then(|sum| u32::try_from(sum.wrapping_sub(others)).ok());
-        debug_assert!(known.is_none_or(|known| known == hash()));
-        let new = known.unwrap_or_else(hash);
+        let new = digest::node_digest(canonical(path), data, &stored);
         self.digest = digest::replace_in_sum(self.digest, node.digest, new);
         node.digest = new;
         let more = bytes_of(data) - before;
