@@ -31,7 +31,7 @@ pub fn import(
         let open = || Ok(source.open_snapshot(&snapshot)?);
         // Apache's server leaves a partial snapshot when it is killed.
         if let Err(problem) = scan(open()?, snapshot.zxid, &mut |_, _| {}) {
-            tracing::warn!(snapshot.name, problem, "skipping a damaged snapshot");
+            tracing::warn!(snapshot.name, %problem, "skipping a damaged snapshot");
             continue;
         }
         let at = snapshot.position();

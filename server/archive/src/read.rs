@@ -178,7 +178,7 @@ impl Objects {
                 secret = data.map(|data| (Bytes::copy_from_slice(data), stat.mtime));
             }
         });
-        let digest = checked.map_err(|problem| download.error(&problem))?.digest;
+        let digest = checked.map_err(|problem| download.error(&problem.to_string()))?.digest;
         let digest = digest.and_then(|(zxid, digest)| (zxid == snapshot.last).then_some(digest));
         Ok((digest, secret))
     }

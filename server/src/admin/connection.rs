@@ -1,6 +1,6 @@
 //! Connections to the AdminServers of this ensemble, with or without TLS.
 
-use crate::net::Refusals;
+use crate::peers::Refusals;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;

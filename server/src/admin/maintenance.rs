@@ -1,5 +1,6 @@
 //! Access to a running member's disk and engine for the admin commands.
 
+use crate::peers::LearnerConnection;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
@@ -34,7 +35,7 @@ pub struct DirectorySizes {
 pub enum RestoreError {
     /// It is not a snapshot, or it is damaged.
     #[error("the request's body is not a valid snapshot: {0}")]
-    InvalidSnapshot(String),
+    InvalidSnapshot(zk_storage::snapshot::InvalidSnapshot),
     /// The members of an ensemble share one history, which none of them can change alone.
     #[error(
         "one member of an ensemble can't be restored alone: stop all members, move their directories version-2 away, give each member a new one with the snapshot, and start them"
@@ -43,22 +44,6 @@ pub enum RestoreError {
     /// The server stopped meanwhile, or its disk failed.
     #[error("the server stopped or its disk failed; see its log")]
     Failed,
-}
-
-/// A learner's connection, with Java's field names. Source: `LearnerHandler.java`
-/// getLearnerHandlerInfo.
-#[derive(Debug, serde::Serialize)]
-pub struct LearnerConnection {
-    pub(crate) sid: i64,
-    pub(crate) remote_socket_address: String,
-    /// Milliseconds since 1970.
-    pub(crate) established: i64,
-    pub(crate) queued_packets_size: usize,
-    pub(crate) packets_received: usize,
-    pub(crate) packets_sent: usize,
-    pub(crate) requests: usize,
-    /// Of the last transaction that was sent; -1 before the first.
-    pub(crate) last_zxid: i64,
 }
 
 /// Access to the disk and the engine. All calls block. Those that return an [`Option`] return `None`

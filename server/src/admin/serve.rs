@@ -1,7 +1,7 @@
 //! An HTTP server with limits on connections, memory and time, since anybody may connect to it.
 
 use super::connection::AdminSecurity;
-use crate::net::BoundedTasks;
+use crate::peers::BoundedTasks;
 use axum::extract::connect_info::ConnectInfo;
 use axum::{Extension, Router};
 use hyper::server::conn::http1;

@@ -1,7 +1,6 @@
-//! The engine's clocks. To save CPU time, the proposals of one event share a reading of them.
+//! The engine's monotonic clock.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use zk_protocol::ids::WallMs;
+use std::time::{Duration, Instant};
 use zk_zab::NowMs;
 
 /// The monotonic clock of the consensus and the sessions: milliseconds since the server started.
@@ -23,10 +22,4 @@ impl Clock {
     pub(super) fn instant_at(self, ms: u64) -> Instant {
         self.started + Duration::from_millis(ms)
     }
-}
-
-/// The wall-clock time, for transaction headers.
-pub(super) fn wall_now() -> WallMs {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    WallMs(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
 }

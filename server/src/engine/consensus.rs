@@ -4,7 +4,7 @@
 use super::membership::Peers;
 use super::read_only::ReadOnly;
 use super::standalone::Standalone;
-use crate::net::peer::{LeaderLink, LeaderSnapshot, ReadAheadPermit};
+use crate::peers::{LeaderLink, LeaderSnapshot, ReadAheadPermit};
 use zk_frontend::Serving;
 use zk_protocol::ids::Zxid;
 use zk_protocol::server_list::Role;
@@ -16,11 +16,11 @@ pub(super) enum Mode {
     /// By this server, without an ensemble.
     Standalone(Standalone),
     /// By the consensus of an ensemble.
-    Member(Box<Member>),
+    Member(Box<ZabMember>),
 }
 
-/// State that only a member of an ensemble has.
-pub(super) struct Member {
+/// The state that only a member of an ensemble has.
+pub(super) struct ZabMember {
     pub(super) zab: Zab,
     pub(super) peers: Peers,
     /// The connection to the leader.
@@ -47,14 +47,14 @@ impl Mode {
         }
     }
 
-    pub(super) fn member(&self) -> Option<&Member> {
+    pub(super) fn member(&self) -> Option<&ZabMember> {
         match self {
             Mode::Standalone(_) => None,
             Mode::Member(member) => Some(member),
         }
     }
 
-    pub(super) fn member_mut(&mut self) -> Option<&mut Member> {
+    pub(super) fn member_mut(&mut self) -> Option<&mut ZabMember> {
         match self {
             Mode::Standalone(_) => None,
             Mode::Member(member) => Some(member),
@@ -86,12 +86,6 @@ impl Mode {
     pub(super) fn is_current_link(&self, link: u64) -> bool {
         let member = self.member();
         member.is_some_and(|member| member.link.is_some() && member.last_link == link)
-    }
-
-    pub(super) fn close_link(&mut self) {
-        if let Some(member) = self.member_mut() {
-            member.link = None;
-        }
     }
 
     /// Whether this server orders transactions: it is a serving leader or a standalone server.
@@ -133,7 +127,7 @@ impl Mode {
     }
 
     pub(super) fn send_to_learner(&self, conn: LearnerConn, message: FromLeader) {
-        if let Some(Member { zab, peers, .. }) = self.member() {
+        if let Some(ZabMember { zab, peers, .. }) = self.member() {
             let uncommitted_bytes = zab.history().pending_bytes();
             peers.learners.queue(conn, message, uncommitted_bytes);
         }

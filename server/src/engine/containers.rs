@@ -1,7 +1,6 @@
 //! Deletes unused nodes: empty containers, and TTL nodes that have expired. Only the leader or a
 //! standalone server does this. Source: `ContainerManager.java`.
 
-use super::clock::wall_now;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::thread::JoinHandle;
@@ -64,7 +63,7 @@ impl Containers {
             self.next_check = Some(now + interval);
             if self.search.is_none() {
                 let frozen = service.database.read().freeze();
-                self.start_search(frozen, wall_now());
+                self.start_search(frozen, zk_os::now());
             }
         }
         if now < self.next_delete {
@@ -73,7 +72,7 @@ impl Containers {
         let path = self.candidates.pop_front()?;
         let is_unused = {
             let database = service.database.read();
-            self.is_still_unused(&database, &path, wall_now())
+            self.is_still_unused(&database, &path, zk_os::now())
         };
         if !is_unused {
             return None;

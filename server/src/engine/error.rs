@@ -1,7 +1,7 @@
-//! The errors of a node.
+//! The errors of the engine.
 
 use std::io;
-use zk_protocol::ids::Zxid;
+use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::jute::JuteError;
 use zk_storage::StorageError;
 use zk_tls::TlsError;
@@ -61,9 +61,9 @@ pub enum EngineError {
         /// The cause.
         source: io::Error,
     },
-    /// This release does not support the configuration.
-    #[error("{0}")]
-    Unsupported(String),
+    /// No `server.N` line has this member's id.
+    #[error("server.{0} is not in the configuration")]
+    NotConfigured(ServerId),
     /// The engine's thread, or one that it needs, has panicked.
     #[error("the server's engine has stopped unexpectedly")]
     EngineStopped,

@@ -1,10 +1,10 @@
 //! Tests of an engine that learns from a leader whose messages the tests send.
 
+use super::events::EventSender;
 use super::maintenance::Query;
-use super::start::{PreparedEngine, prepare};
-use super::storage::write_snapshot;
+use super::tests::new_engine;
 use super::{EngineError, EngineEvent};
-use crate::net::peer::PeerEvent;
+use crate::peers::{PeerEvent, write_snapshot};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -87,7 +87,7 @@ fn receive(leader: &mut TcpStream) -> PacketType {
 /// A member whose leader, member 2, is the test. It has a client that wants to resume its session.
 struct Learner {
     client: ConnId,
-    events: mpsc::Sender<EngineEvent>,
+    events: EventSender,
     service: Arc<Service>,
     leader: TcpListener,
 }
@@ -113,7 +113,7 @@ impl Learner {
                 };
                 let from = ServerId(from);
                 let event = PeerEvent::Notification { from, notification, permit: None };
-                self.events.send(EngineEvent::Peer(event.into())).unwrap();
+                assert!(self.events.send(event));
             }
             let revalidate = EngineEvent::Revalidate {
                 unchecked: None,
@@ -121,7 +121,7 @@ impl Learner {
                 session: SessionId(5),
                 timeout_ms: 1000,
             };
-            self.events.send(revalidate).unwrap();
+            assert!(self.events.send(revalidate));
             thread::sleep(Duration::from_millis(10));
         };
         leader.set_nonblocking(false).unwrap();
@@ -174,11 +174,9 @@ async fn start(dir: &Path, end: Zxid) -> (Learner, thread::JoinHandle<Result<(),
     leader.set_nonblocking(true).unwrap();
     let file = write_disk(dir, leader.local_addr().unwrap().port(), end);
     let config = read_config(&file, &[], IdNeed::Required).unwrap();
-    let (events, receiver) = mpsc::channel();
-    let runtime = tokio::runtime::Handle::current();
-    let prepared = prepare(&config, &events, &runtime).await;
-    let PreparedEngine { service, build_engine, .. } = prepared.unwrap();
-    let engine = thread::spawn(move || build_engine().run(&receiver));
+    let engine = new_engine(&config).await;
+    let (service, events) = (Arc::clone(&engine.service), engine.events.sender());
+    let engine = thread::spawn(move || engine.run());
     let client = service.accept(([127, 0, 0, 1], 1).into()).unwrap().id;
     let learner = Learner { client, events, service, leader };
     (learner, engine)
@@ -189,7 +187,7 @@ async fn a_member_sends_followerinfo_before_it_revalidates_sessions() {
     let dir = tempfile::tempdir().unwrap();
     let (learner, engine) = start(dir.path(), Zxid::new(Epoch(1), 5)).await;
     tokio::task::block_in_place(|| drop(learner.join()));
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
 }
 
@@ -202,7 +200,7 @@ async fn a_member_stores_the_configuration_of_a_snapshot_that_no_newleader_follo
         send_snapshot_with_config(&mut leader, "/sent");
         learner.wait("the snapshot", |learner| learner.has("/sent"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
     let stored = std::fs::read_to_string(dir.path().join(PROPOSED_FILE));
     assert_eq!(stored.unwrap().trim(), CONFIG);
@@ -220,21 +218,21 @@ async fn a_member_keeps_its_proposed_configuration_if_a_snapshot_without_it_is_n
             let first = Zxid::ZERO;
             Err(StorageError::DiskFull { first, path })
         };
-        engine.storage.log.run_after_appends(job).unwrap();
+        engine.disk.run_after_appends(job).unwrap();
     }));
     tokio::task::block_in_place(|| {
         let mut leader = learner.join();
         send_snapshot_with_config(&mut leader, "/first");
         drop(leader);
         let mut leader = learner.join();
-        learner.events.send(EngineEvent::Query(fail_later)).unwrap();
+        assert!(learner.events.send(EngineEvent::Query(fail_later)));
         let earlier = Zxid::new(Epoch(1), 8);
         write_snapshot(&mut leader, earlier, &tree("/second", earlier).freeze()).unwrap();
         learner.wait("the second snapshot", |learner| learner.has("/second"));
         fail.send(()).unwrap();
         learner.wait("the tree from the disk", |learner| learner.has("/first"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
     let stored = std::fs::read_to_string(dir.path().join(PROPOSED_FILE));
     assert_eq!(stored.unwrap().trim(), CONFIG);
@@ -276,7 +274,7 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
         }
         assert!(learner.has("/kept"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
 }
 
@@ -301,7 +299,7 @@ async fn a_truncation_after_an_incomplete_snapshot_applies_no_transaction_twice(
         send(&mut leader, LeaderMessage::Trunc { zxid: end.plus(2) });
         learner.wait("the tree from the disk", |learner| learner.has("/second"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
     assert!(learner.has("/kept") && !learner.has("/truncated"));
     assert_eq!(learner.service.database.read().digest_mismatches(), 0);
@@ -328,7 +326,7 @@ async fn digests_are_compared_only_after_the_transactions_in_a_fuzzy_snapshot() 
         send(&mut leader, LeaderMessage::UpToDate);
         learner.wait("the last transaction", |learner| learner.has("/wrong"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
     assert_eq!(learner.service.database.read().digest_mismatches(), 1);
     let restarted = inspect(dir.path(), dir.path()).unwrap().unwrap();

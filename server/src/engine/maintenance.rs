@@ -1,51 +1,46 @@
-//! The admin commands that need the disk or the engine. Snapshots are taken and restored while the
-//! server runs.
+//! Access to the engine for the admin commands, the archiver and the disk's monitor.
 
 use super::EngineEvent;
 use super::consensus::Mode;
-use super::storage::LOG_TIMEOUT;
-use crate::admin::maintenance::{
-    DirectorySizes, LearnerConnection, Maintenance, RestoreError, TakenSnapshot,
-};
+use super::events::EventSender;
+use crate::admin::maintenance::{DirectorySizes, Maintenance, RestoreError, TakenSnapshot};
 use crate::engine::run_loop::Engine;
+use crate::peers::LearnerConnection;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
-use std::sync::mpsc;
-use std::time::{Duration, SystemTime};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant, SystemTime};
 use tracing::info;
-use zk_archive::{ArchivedMember, Committed, Secret};
-use zk_frontend::Serving;
+use zk_archive::{ArchivedMember, Archiver, Committed, Secret};
+use zk_frontend::{Service, Serving};
 use zk_os::now;
 use zk_protocol::ids::{WallMs, Zxid};
 use zk_protocol::moment::Position;
+use zk_storage::retention::{DiskStatus, MonitoredMember, WantedFiles};
 use zk_storage::timeline::DataDir;
-use zk_storage::{SnapshotDir, StorageError, read_snapshot_stream};
+use zk_storage::{LOG_TIMEOUT, SnapshotDir, StorageError, read_snapshot_stream};
 use zk_tree::{Database, FrozenDatabase};
 
 /// A snapshot that is to replace the tree.
-pub(crate) struct RestoreRequest {
+pub(super) struct RestoreRequest {
     pub(super) database: Box<Database>,
     pub(super) result: mpsc::Sender<Result<Zxid, RestoreError>>,
 }
 
 /// A function that the engine runs between two events.
-pub(crate) struct Query(pub(super) Box<dyn FnOnce(&Engine) + Send>);
+pub(super) struct Query(pub(super) Box<dyn FnOnce(&Engine) + Send>);
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct DiskMaintenance {
     dir: SnapshotDir,
     extended_types: bool,
-    events: mpsc::Sender<EngineEvent>,
+    events: EventSender,
 }
 
 impl DiskMaintenance {
-    pub(super) fn new(
-        dir: SnapshotDir,
-        extended_types: bool,
-        events: mpsc::Sender<EngineEvent>,
-    ) -> Self {
+    pub(super) fn new(dir: SnapshotDir, extended_types: bool, events: EventSender) -> Self {
         DiskMaintenance { dir, extended_types, events }
     }
 
@@ -62,7 +57,7 @@ impl DiskMaintenance {
         let query = Query(Box::new(move |engine| {
             let _receiver_dropped = result.send(read(engine));
         }));
-        self.events.send(EngineEvent::Query(query)).ok()?;
+        self.events.send(EngineEvent::Query(query));
         receiver.recv_timeout(timeout).ok()
     }
 }
@@ -70,9 +65,8 @@ impl DiskMaintenance {
 impl Maintenance for DiskMaintenance {
     fn take_snapshot(&self, frozen: &FrozenDatabase) -> Result<TakenSnapshot, StorageError> {
         let zxid = frozen.last_processed();
-        let job = self.query_within(LOG_TIMEOUT, |engine| {
-            engine.serving.then(|| engine.storage.snapshot_job())
-        });
+        let job = self
+            .query_within(LOG_TIMEOUT, |engine| engine.serving.then(|| engine.disk.snapshot_job()));
         let job = job.flatten().ok_or(StorageError::SnapshotCancelled)?;
         let path = job.run(&self.dir, frozen)?;
         info!(%zxid, file = %path.display(), "snapshot written on request");
@@ -90,7 +84,7 @@ impl Maintenance for DiskMaintenance {
         let (result, receiver) = mpsc::channel();
         let database = Box::new(database);
         let event = EngineEvent::Restore(RestoreRequest { database, result });
-        self.events.send(event).map_err(|_| RestoreError::Failed)?;
+        self.events.send(event);
         receiver.recv().unwrap_or(Err(RestoreError::Failed))
     }
 
@@ -145,7 +139,7 @@ impl ArchivedMember for DiskMaintenance {
 
     fn sync(&self) -> Option<()> {
         let (done, receiver) = mpsc::channel();
-        self.events.send(EngineEvent::Sync(done)).ok()?;
+        self.events.send(EngineEvent::Sync(done));
         receiver.recv_timeout(QUERY_TIMEOUT).ok()
     }
 
@@ -166,8 +160,7 @@ impl ArchivedMember for DiskMaintenance {
 }
 
 fn committed(engine: &Engine) -> Option<Committed> {
-    engine.service.serving().filter(|serving| *serving != Serving::ReadOnly)?;
-    let serving_since = engine.service.status.read().serving_since;
+    let serving_since = serving_since(&engine.service)?;
     let database = engine.service.database.read();
     let zxid = database.last_processed();
     let time = WallMs(now().0 - engine.sessions.without_contact_ms(&engine.mode));
@@ -177,4 +170,43 @@ fn committed(engine: &Engine) -> Option<Committed> {
         durable: engine.mode.zab().map_or(zxid, |zab| zab.history().durable().min(zxid)),
         serving_since,
     })
+}
+
+fn serving_since(service: &Service) -> Option<Instant> {
+    service.serving().filter(|serving| *serving != Serving::ReadOnly)?;
+    Some(service.status.read().serving_since)
+}
+
+/// This member, as the disk's monitor sees it.
+pub(super) struct MonitorLink {
+    pub(super) service: Arc<Service>,
+    pub(super) archiver: Option<Arc<Archiver>>,
+    pub(super) events: EventSender,
+}
+
+impl MonitoredMember for MonitorLink {
+    fn serving_since(&self) -> Option<Instant> {
+        serving_since(&self.service)
+    }
+
+    fn freeze_if_changed(&self, known: Zxid) -> Option<FrozenDatabase> {
+        let database = self.service.database.read();
+        (database.last_processed() != known).then(|| database.freeze())
+    }
+
+    fn archived(&self) -> Option<Zxid> {
+        self.archiver.as_ref()?.archived()
+    }
+
+    fn syncing_from(&self) -> Option<Zxid> {
+        self.service.status.read().syncing_from
+    }
+
+    fn publish(&self, status: DiskStatus) {
+        self.service.status.write().disk = Some(status);
+    }
+
+    fn report(&self, is_low: bool, wanted: WantedFiles) -> bool {
+        self.events.send(EngineEvent::DiskMeasured { is_low, wanted })
+    }
 }

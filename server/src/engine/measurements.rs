@@ -5,7 +5,7 @@ use super::consensus::Mode;
 use crate::admin::Certificates;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use tracing::debug;
 use zk_frontend::audit::path_in_request;
 use zk_frontend::{Lag, Service, Serving};
@@ -89,7 +89,7 @@ fn last_sent(history: &History, role: Role) -> Zxid {
 }
 
 impl Measurements {
-    pub(super) fn note_learner_message(&mut self, conn: LearnerConn, message: &FromLearner) {
+    pub(super) fn record_learner_message(&mut self, conn: LearnerConn, message: &FromLearner) {
         match *message {
             FromLearner::Zab(LearnerMessage::Info { id, role, .. }) => {
                 let learner = Learner {
@@ -153,14 +153,14 @@ impl Measurements {
         }
     }
 
-    pub(super) fn note_looking(&mut self) {
+    pub(super) fn start_election(&mut self) {
         METRICS.looking_count.add(1);
         self.looking_since = Some(Instant::now());
-        self.note_not_serving();
+        self.end_role();
     }
 
     /// Discards the measurements of a role that has ended.
-    pub(super) fn note_not_serving(&mut self) {
+    pub(super) fn end_role(&mut self) {
         *self = Measurements {
             unavailable_since: self.unavailable_since.or_else(|| Some(Instant::now())),
             looking_since: self.looking_since,
@@ -169,7 +169,7 @@ impl Measurements {
         };
     }
 
-    pub(super) fn note_serving(&mut self, serving: Serving) {
+    pub(super) fn record_serving(&mut self, serving: Serving) {
         match (self.elected_at.take(), serving) {
             (Some(at), Serving::Follower) => METRICS.follower_sync_time.add_ms_since(at),
             (Some(at), Serving::Observer) => METRICS.observer_sync_time.add_ms_since(at),
@@ -188,8 +188,8 @@ impl Measurements {
         self.learners.first_key_value().and_then(|_| sample(Site::FromLeader))
     }
 
-    /// Notes transactions that this server appends while it serves.
-    pub(super) fn note_append(&mut self, mode: &Mode, service: &Service, batch: &Batch) {
+    /// Samples the transactions that this server appends while it serves.
+    pub(super) fn record_append(&mut self, mode: &Mode, service: &Service, batch: &Batch) {
         let is_proposer = mode.link().is_none();
         for (_, payload) in batch.payloads() {
             let sample = sample(Site::Append);
@@ -202,9 +202,9 @@ impl Measurements {
         }
     }
 
-    pub(super) fn note_output(&mut self, output: &Output, mode: &Mode) {
+    pub(super) fn record_output(&mut self, output: &Output, mode: &Mode) {
         match output {
-            Output::Looking { .. } => self.note_looking(),
+            Output::Looking { .. } => self.start_election(),
             Output::Lead | Output::ConnectToLeader { .. } => {
                 if let Some(since) = self.looking_since.take() {
                     METRICS.election_time.add_ms_since(since);
@@ -255,7 +255,7 @@ impl Measurements {
         }
     }
 
-    pub(super) fn note_durable(&mut self, service: &Service, me: ServerId, zxid: Zxid) {
+    pub(super) fn record_durable(&mut self, service: &Service, me: ServerId, zxid: Zxid) {
         let Measurements { proposals, durable, .. } = self;
         for &Proposal { sample, time, .. } in advance(proposals, durable, zxid) {
             METRICS.sync_processor_queue_and_flush_time_ms.add_elapsed_ms(sample);
@@ -266,7 +266,7 @@ impl Measurements {
         }
     }
 
-    pub(super) fn note_commit(&mut self, mode: &Mode, service: &Service, batch: &Batch) {
+    pub(super) fn sample_commits(&mut self, mode: &Mode, service: &Service, batch: &Batch) {
         for (_, payload) in batch.payloads() {
             if let Some(sample) = sample(Site::Commit)
                 && let Ok(header) = TxnHeader::from_slice(payload)
@@ -314,7 +314,8 @@ impl Measurements {
 }
 
 /// Records how long a batch of writes has waited for the engine.
-pub(super) fn record_queue(mode: &Mode, batches: usize, sample: Sample, waited: Duration) {
+pub(super) fn record_queue(mode: &Mode, batches: usize, sample: Sample) {
+    let waited = sample.at.elapsed();
     METRICS.request_queue_duration_seconds.add_sample(sample, waited.as_secs_f64());
     let batches = batches as f64;
     if mode.orders_transactions() {
@@ -327,6 +328,9 @@ pub(super) fn record_queue(mode: &Mode, batches: usize, sample: Sample, waited: 
 
 /// Counts the transactions that are passed to the log now.
 pub(super) fn count_logged(service: &Service, count: usize) {
+    if count == 0 {
+        return;
+    }
     METRICS.sync_processor_request_queued.add(count);
     match service.serving() {
         Some(Serving::Leader) => {

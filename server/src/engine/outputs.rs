@@ -1,39 +1,39 @@
 //! Carries out the outputs of the consensus, and changes this server's role. Transactions continue
-//! in [`super::writes`], truncations and snapshots in [`super::recovery`].
+//! in [`super::writes`], truncations and snapshots in [`super::replace`].
 
 use super::EngineError;
-use super::clock::wall_now;
 use super::consensus::Mode;
 use super::membership::Peers;
 use super::sessions::ActivityReport;
 use crate::engine::run_loop::Engine;
-use crate::net::peer::LeaderLink;
+use crate::peers::{LeaderLink, Transfer, write_snapshot};
 use std::time::Instant;
 use tracing::{info, warn};
 use zk_frontend::Serving;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
+use zk_storage::LogRange;
 use zk_zab::wire::{BatchEncoder, FromLeader, FromLearner};
 use zk_zab::{Config, DisconnectReason, LearnerConn, Output, ZabState};
 
 impl Engine {
     /// Carries out an output.
     pub(super) fn perform(&mut self, output: Output) -> Result<(), EngineError> {
-        if self.storage.held_messages.must_hold(&output) {
+        if self.held_messages.must_hold(&output) {
             let link = self.mode.last_link();
-            self.storage.held_messages.hold(link, output);
+            self.held_messages.hold(link, output);
             return Ok(());
         }
         if matches!(output, Output::Lead | Output::Serve | Output::Deliver(_)) {
-            self.storage.fail_if_tree_released()?;
+            self.fail_if_tree_released()?;
         }
-        self.measurements.note_output(&output, &self.mode);
+        self.measurements.record_output(&output, &self.mode);
         match output {
             Output::Append(batch) => {
                 if self.serving {
-                    self.measurements.note_append(&self.mode, &self.service, &batch);
+                    self.measurements.record_append(&self.mode, &self.service, &batch);
                 }
-                self.storage.append(batch);
+                self.disk.append(batch);
             }
             Output::Deliver(batch) => self.deliver(batch)?,
             Output::ToLearner { conn, message } => {
@@ -56,85 +56,56 @@ impl Engine {
                     peers.election.send(to, &notification);
                 }
             }
-            Output::Looking { reason } => {
-                warn!(reason, "looking for a leader");
-                self.stop_serving()?;
-                if let Some(member) = self.mode.member_mut() {
-                    member.read_only.start_timer(Instant::now());
-                }
-                if self.storage.counts_as_empty() && !self.is_shutting_down {
-                    let reason = "the leader was lost before its snapshot arrived";
-                    return Err(EngineError::ReloadDisk(reason));
-                }
-            }
+            Output::Looking { reason } => self.start_looking(&reason)?,
             Output::Lead => {
                 self.stop_read_only();
                 self.sessions.start_lease();
                 info!("elected; waiting for a quorum to synchronise");
-                self.status_is_stale = true;
                 if let Some(peers) = self.mode.peers() {
                     peers.learners.set_leading(true);
                 }
             }
-            Output::ConnectToLeader { leader } => {
-                self.stop_read_only();
-                if let Some(peers) = self.mode.peers() {
-                    peers.learners.set_following();
-                }
-                self.connect_to_leader(leader);
-            }
-            Output::SnapshotToLearner { conn, zxid } => {
-                self.flush()?;
-                if !self.serving {
-                    // The learner stores this configuration with the snapshot.
-                    self.write_config_node(self.mode.peers().and_then(Peers::proposed));
-                }
-                self.storage.send_snapshot(&self.mode, conn, zxid);
-            }
+            Output::ConnectToLeader { leader } => self.connect_to_leader(leader),
+            Output::SnapshotToLearner { conn, zxid } => self.send_snapshot(conn, zxid)?,
             Output::SearchLog { conn, end, log_from } => {
-                self.storage.search_log(&self.mode, conn, end, log_from)
+                let snapshot_bytes = self.service.database.read().freeze().snapshot_bytes();
+                self.disk.search_log(conn, self.log_range(end, log_from), snapshot_bytes);
             }
             Output::LogToLearner { conn, role, after, log_from } => {
-                self.storage.send_log(&self.mode, conn, role, after, log_from)
+                info!(conn = conn.0, %after, "sending transactions from the log to a learner");
+                let transfer = self.disk.log_transfer(role, self.log_range(after, log_from));
+                self.queue_transfer(conn, Box::new(transfer));
             }
             Output::CloseLearner { conn, reason } => {
-                self.status_is_stale = true;
                 self.remove_learner(conn, reason == DisconnectReason::Lagging);
                 if let Some(peers) = self.mode.peers() {
                     peers.learners.close(conn, &reason.to_string());
                 }
             }
             Output::WriteAcceptedEpoch(epoch) => {
-                if let Some(peers) = self.mode.peers() {
-                    let epochs = peers.epochs.clone();
-                    self.storage.write_before_messages(move || epochs.set_accepted(epoch))?;
-                }
-                self.status_is_stale = true;
+                self.held_messages.add_pending_file();
+                self.disk.write_accepted_epoch(epoch)?;
             }
             Output::WriteCurrentEpoch(epoch) => {
-                if let Some(peers) = self.mode.peers() {
-                    let epochs = peers.epochs.clone();
-                    self.storage.write_before_messages(move || epochs.set_current(epoch))?;
-                }
-                self.status_is_stale = true;
+                self.held_messages.add_pending_file();
+                self.disk.write_current_epoch(epoch)?;
             }
             Output::Truncate { to, reload } => self.truncate(to, reload)?,
             Output::InstallSnapshot { zxid } => self.install_snapshot(zxid)?,
             Output::ConfigProposed(config) => {
                 if let Some(peers) = self.mode.peers_mut() {
-                    peers.store_proposed_config(config.as_deref(), &self.storage.log)?;
+                    peers.store_proposed_config(config.as_deref(), &self.disk)?;
                 }
             }
             Output::ConfigReported(config) => {
                 if let Some(peers) = self.mode.peers_mut() {
-                    peers.note_reported_config(config.as_deref());
+                    peers.set_reported_config(config.as_deref());
                 }
             }
             Output::ConfigActivated(config) => {
-                self.status_is_stale = true;
                 if let Some(peers) = self.mode.peers_mut() {
-                    let (address, log) = (&self.client_address, &self.storage.log);
-                    peers.activate_config(&config, self.me, &self.service, address, log)?;
+                    let (address, disk) = (&self.client_address, &self.disk);
+                    peers.activate_config(&config, self.me, &self.service, address, disk)?;
                 }
             }
             Output::Serve => self.start_serving()?,
@@ -142,19 +113,52 @@ impl Engine {
         Ok(())
     }
 
-    /// Notes that a file is durable. After the last one, sends the messages that were held.
-    pub(super) fn note_file_durable(&mut self) -> Result<(), EngineError> {
-        self.storage.held_messages.note_file_durable();
+    /// To be called when a file is durable. After the last one, sends the messages that were held.
+    pub(super) fn release_held_messages(&mut self) -> Result<(), EngineError> {
+        self.held_messages.remove_pending_file();
         let last_link = self.mode.last_link();
-        while let Some(output) = self.storage.held_messages.release_next(last_link) {
+        while let Some(output) = self.held_messages.release_next(last_link) {
             self.perform(output)?;
         }
         Ok(())
     }
 
+    /// Sends a learner a snapshot with all committed transactions.
+    fn send_snapshot(&mut self, conn: LearnerConn, zxid: Zxid) -> Result<(), EngineError> {
+        self.flush()?;
+        if !self.serving {
+            // The learner stores this configuration with the snapshot.
+            self.write_config_node(self.mode.peers().and_then(Peers::proposed));
+        }
+        let frozen = self.service.database.read().freeze();
+        info!(conn = conn.0, %zxid, nodes = frozen.node_count(), "sending a snapshot to a learner");
+        self.queue_transfer(conn, Box::new(move |out| write_snapshot(out, zxid, &frozen)));
+        Ok(())
+    }
+
+    fn queue_transfer(&self, conn: LearnerConn, transfer: Transfer) {
+        self.publish_syncing_from();
+        if let Some(peers) = self.mode.peers() {
+            peers.learners.queue_transfer(conn, transfer);
+        }
+    }
+
+    /// The log from `after` up to what is committed and durable now.
+    fn log_range(&self, after: Zxid, log_from: Zxid) -> LogRange {
+        self.update_sendable_end();
+        let epoch_ends = self.mode.zab().map(|zab| zab.history().last_zxid_of_each_epoch());
+        LogRange { after, log_from, epoch_ends: epoch_ends.unwrap_or_default() }
+    }
+
+    pub(super) fn update_sendable_end(&self) {
+        if let Some(zab) = self.mode.zab() {
+            self.disk.set_sendable_end(zab.history().committed().min(zab.history().durable()));
+        }
+    }
+
     pub(super) fn report_to_leader(&self, report: ActivityReport) {
         let ActivityReport { stamp, mut touched } = report;
-        touched.extend(self.storage.low_disks.ping_mark(&self.mode));
+        touched.extend(self.low_disks.ping_mark(&self.mode));
         if let Some(link) = self.mode.link() {
             link.queue(FromLearner::Ping { stamp, touched });
         }
@@ -162,15 +166,28 @@ impl Engine {
 
     pub(super) fn remove_learner(&mut self, conn: LearnerConn, is_lagging: bool) {
         self.measurements.remove_learner(conn);
-        self.storage.low_disks.remove_learner(conn);
+        self.low_disks.remove_learner(conn);
         self.sessions.remove_learner(&self.mode, conn, is_lagging);
     }
 
+    fn start_looking(&mut self, reason: &str) -> Result<(), EngineError> {
+        warn!(reason, "looking for a leader");
+        self.stop_serving()?;
+        if let Some(member) = self.mode.member_mut() {
+            member.read_only.start_timer(Instant::now());
+        }
+        if self.counts_as_empty && !self.is_shutting_down {
+            return Err(EngineError::ReloadDisk("the leader was lost before its snapshot arrived"));
+        }
+        Ok(())
+    }
+
     fn connect_to_leader(&mut self, leader: ServerId) {
+        self.stop_read_only();
         let Mode::Member(member) = &mut self.mode else {
             return;
         };
-        self.status_is_stale = true;
+        member.peers.learners.set_following();
         self.service.status.write().leader_ip = None;
         member.last_link += 1;
         let observes = member.zab.role() == Role::Observer;
@@ -195,10 +212,9 @@ impl Engine {
         }
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
-        self.measurements.note_serving(serving);
+        self.measurements.record_serving(serving);
         self.service.status.write().serving_since = Instant::now();
-        self.status_is_stale = true;
-        self.update_status();
+        self.publish_status(true);
         self.sessions.renew_lease(&self.mode, self.serving);
         self.service.start_serving(serving);
         if let (Serving::Follower, Some(peers)) = (serving, self.mode.peers()) {
@@ -220,23 +236,27 @@ impl Engine {
                 }
             };
             let mut database = self.service.database.write();
-            database.set_config(text.as_bytes(), version, wall_now());
+            database.set_config(text.as_bytes(), version, zk_os::now());
         }
     }
 
     pub(super) fn stop_serving(&mut self) -> Result<(), EngineError> {
         self.flush()?;
         self.serving = false;
-        self.measurements.note_not_serving();
-        self.status_is_stale = true;
-        self.service.stop_serving();
-        if let Some(peers) = self.mode.peers() {
-            peers.learners.set_leading(false);
-        }
-        self.mode.close_link();
+        self.measurements.end_role();
+        self.disconnect_all();
         self.discard_requests();
-        self.update_status();
+        self.publish_status(true);
         Ok(())
+    }
+
+    /// Closes the connections to clients, learners and the leader.
+    pub(super) fn disconnect_all(&mut self) {
+        self.service.stop_serving();
+        if let Some(member) = self.mode.member_mut() {
+            member.peers.learners.set_leading(false);
+            member.link = None;
+        }
     }
 
     /// Discards the requests and sessions of a role that has ended.
@@ -245,13 +265,13 @@ impl Engine {
         self.writes.prepared = BatchEncoder::default();
         self.writes.preparer.reset();
         self.sessions.clear();
-        self.storage.low_disks.clear_learners();
+        self.low_disks.clear_learners();
         self.update_write_refusal();
     }
 
     pub(super) fn update_write_refusal(&mut self) {
-        let low_disks = &self.storage.low_disks;
-        let refuses = low_disks.update_refusal(&self.mode, self.me, self.serving, &self.service);
+        let refuses =
+            self.low_disks.update_refusal(&self.mode, self.me, self.serving, &self.service);
         self.writes.preparer.set_refuses_data(refuses);
     }
 
@@ -268,12 +288,11 @@ impl Engine {
         if zab.state() != ZabState::Looking || zab.history().last_logged().is_none() {
             return Ok(());
         }
-        self.storage.fail_if_tree_released()?;
+        self.fail_if_tree_released()?;
         self.flush()?;
         info!("no leader found: serving reads to clients that asked for a read-only server");
         // `serving` stays false, because it means serving as part of the ensemble.
         self.service.start_serving(Serving::ReadOnly);
-        self.status_is_stale = true;
         Ok(())
     }
 
@@ -285,7 +304,6 @@ impl Engine {
         }
         if self.service.serving() == Some(Serving::ReadOnly) {
             self.service.stop_serving();
-            self.status_is_stale = true;
         }
     }
 }

@@ -1,12 +1,14 @@
 //! Tests of an engine with real connections to other members, whose messages the tests send.
 
+use super::events::{EventQueue, EventSender};
 use super::maintenance::Query;
 use super::membership::read_config_node;
 use super::start::prepare;
+use super::tests::new_engine;
 use super::{EngineError, EngineEvent};
 use crate::engine::run_loop::Engine;
-use crate::net::peer::{Destination, LeaderLink, LinkSettings, PeerEvent, PeerSink};
-use crate::net::peer::{LearnerNet, LearnerSettings, PeerSecurity, ReadAhead};
+use crate::peers::{Destination, LeaderLink, LinkSettings, PeerEvent, PeerSink};
+use crate::peers::{LearnerNet, LearnerSettings, PeerSecurity, ReadAhead};
 use harness::free_ports;
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -41,9 +43,9 @@ const ME: ServerId = ServerId(3);
 /// A learner with this id connects like Apache's server. It has no vote.
 const APACHE: ServerId = ServerId(9);
 
-struct Member {
+struct TestMember {
     service: Arc<Service>,
-    events: mpsc::Sender<EngineEvent>,
+    events: EventSender,
     engine: Option<JoinHandle<Result<(), EngineError>>>,
     /// The port that learners connect to: the quorum port of a leader, the observer master port of
     /// a follower.
@@ -51,11 +53,11 @@ struct Member {
     _dir: tempfile::TempDir,
 }
 
-impl Drop for Member {
+impl Drop for TestMember {
     fn drop(&mut self) {
         // The engine must end before its directory is deleted.
-        if let (Ok(()), Some(engine)) =
-            (self.events.send(EngineEvent::Shutdown), self.engine.take())
+        if self.events.send(EngineEvent::Shutdown)
+            && let Some(engine) = self.engine.take()
         {
             let _failed_already = engine.join();
         }
@@ -92,16 +94,14 @@ fn config(dir: &Path, ports: &[u16], more: &[(&str, &str)]) -> ServerConfig {
     config
 }
 
-impl Member {
+impl TestMember {
     /// Starts one of three members. The two others have elected `leader`, or vote for it.
     async fn start(leader: ServerId, ports: &[u16], settings: &[(&str, &str)]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let config = config(dir.path(), ports, settings);
-        let (events, receiver) = mpsc::channel();
-        let prepared = prepare(&config, &events, &Handle::current()).await;
-        let prepared = prepared.unwrap();
-        let service = Arc::clone(&prepared.service);
-        service.set_consensus(prepared.inbox.clone());
+        let engine = new_engine(&config).await;
+        let (service, events) = (Arc::clone(&engine.service), engine.events.sender());
+        service.set_consensus(Arc::new(events.clone()));
         for from in [1, 2].map(ServerId) {
             let state = match leader {
                 ME => PeerState::Looking,
@@ -115,10 +115,10 @@ impl Member {
                 proposed_text: String::new(),
             };
             let event = PeerEvent::Notification { from, notification, permit: None };
-            events.send(EngineEvent::Peer(event.into())).unwrap();
+            assert!(events.send(event));
         }
-        let engine = thread::spawn(move || (prepared.build_engine)().run(&receiver));
-        Member {
+        let engine = thread::spawn(move || engine.run());
+        TestMember {
             service,
             events,
             engine: Some(engine),
@@ -195,7 +195,7 @@ impl Member {
     fn query<T: Send + 'static>(&self, query: impl FnOnce(&Engine) -> T + Send + 'static) -> T {
         let (sender, result) = mpsc::channel();
         let query = Query(Box::new(move |engine| drop(sender.send(query(engine)))));
-        self.events.send(EngineEvent::Query(query)).unwrap();
+        assert!(self.events.send(EngineEvent::Query(query)));
         result.recv_timeout(PATIENCE).unwrap()
     }
 
@@ -256,7 +256,7 @@ struct Learner {
 
 impl Learner {
     /// Connects, and continues up to ACKEPOCH. Without `last_logged`, it has an empty disk.
-    fn connect(member: &Member, id: ServerId, role: Role, last_logged: Option<Zxid>) -> Self {
+    fn connect(member: &TestMember, id: ServerId, role: Role, last_logged: Option<Zxid>) -> Self {
         let (sink, events) = event_channel();
         let dir = tempfile::tempdir().unwrap();
         let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
@@ -295,7 +295,7 @@ impl Learner {
     }
 
     /// Connects, and waits until it is synchronised.
-    fn join(member: &Member, id: ServerId, role: Role) -> Self {
+    fn join(member: &TestMember, id: ServerId, role: Role) -> Self {
         let learner = Learner::connect(member, id, role, Some(Zxid::ZERO));
         let epoch = learner.receive_zab(|message| match message {
             LeaderMessage::NewLeader { zxid, .. } => Some(*zxid),
@@ -397,7 +397,7 @@ fn only_proposal(batch: &Batch) -> TxnEntry<'static> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_does_not_serve_yet_sends_its_proposed_configuration_in_a_snapshot() {
-    let leader = Member::start(ME, &free_ports(7), &[("reconfigEnabled", "true")]).await;
+    let leader = TestMember::start(ME, &free_ports(7), &[("reconfigEnabled", "true")]).await;
     let connect = |id, end| Learner::connect(&leader, ServerId(id), Role::Participant, end);
     let (_voter, empty) = (connect(1, Some(Zxid::ZERO)), connect(2, None));
     let snapshot = loop {
@@ -415,7 +415,7 @@ async fn a_leader_that_does_not_serve_yet_sends_its_proposed_configuration_in_a_
 #[tokio::test(flavor = "multi_thread")]
 async fn the_second_of_two_reconfigurations_that_arrive_together_is_refused() {
     let settings = [("reconfigEnabled", "true"), ("skipACL", "yes")];
-    let (leader, learners) = Member::leading_with(&settings).await;
+    let (leader, learners) = TestMember::leading_with(&settings).await;
     let client = leader.client(&learners);
     let remove = |id: i32| {
         let request = ReconfigRequest {
@@ -435,7 +435,7 @@ async fn the_second_of_two_reconfigurations_that_arrive_together_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_shuts_down_repeats_no_vote_on_a_new_election_connection() {
     let ports = free_ports(7);
-    drop(Member::start(ME, &ports, &[]).await);
+    drop(TestMember::start(ME, &ports, &[]).await);
     // The member's tasks still run, and still try to reach the first member.
     let listener = std::net::TcpListener::bind(("127.0.0.1", ports[1])).unwrap();
     let (mut stream, _) = listener.accept().unwrap();
@@ -459,8 +459,7 @@ fn members_are_served_while_all_client_threads_are_busy() {
     let (clients, peers) = (runtime(), runtime());
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports(7));
     let config = config(dir.path(), &ports, &[]);
-    let (events, _received) = mpsc::channel();
-    let prepared = clients.block_on(prepare(&config, &events, peers.handle()));
+    let prepared = clients.block_on(prepare(&config, EventQueue::new(), peers.handle()));
     let _member = prepared.unwrap();
     let (_dropped_at_end, test_end) = mpsc::channel::<()>();
     let (started, is_busy) = mpsc::channel();
@@ -479,13 +478,13 @@ fn members_are_served_while_all_client_threads_are_busy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
-    let (leader, learners) = Member::leading().await;
+    let (leader, learners) = TestMember::leading().await;
     let client = leader.client(&learners);
     let session = leader.client(&learners).session();
     client.send(&[create(1, "/before")]);
     let [one, two] = learners;
     let (before, _) = one.next_proposal();
-    leader.events.send(EngineEvent::HandOver).unwrap();
+    assert!(leader.events.send(EngineEvent::HandOver));
     client.send(&[create(2, "/meanwhile"), sync(3)]);
     one.forward(SessionId(77), create(4, "/elsewhere"));
     one.forward(SessionId(77), sync(5));
@@ -517,7 +516,7 @@ async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sync_is_answered_after_earlier_writes_and_before_later_ones() {
-    let (leader, learners) = Member::leading().await;
+    let (leader, learners) = TestMember::leading().await;
     let client = leader.client(&learners);
     let requests =
         |at: &str| [create(1, &format!("/{at}-1")), sync(2), create(3, &format!("/{at}-2"))];
@@ -547,7 +546,7 @@ async fn a_sync_is_answered_after_earlier_writes_and_before_later_ones() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_learns_that_a_session_moved_before_the_new_connection_changes_anything() {
-    let (leader, learners) = Member::leading().await;
+    let (leader, learners) = TestMember::leading().await;
     let client = leader.client(&learners);
     let session = client.session();
     let [one, two] = &learners;
@@ -575,7 +574,7 @@ async fn a_member_learns_that_a_session_moved_before_the_new_connection_changes_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_apaches_revalidations_wait_behind_that_of_a_closing_session() {
-    let (leader, learners) = Member::leading().await;
+    let (leader, learners) = TestMember::leading().await;
     let clients = [(); 3].map(|()| leader.client(&learners));
     let [first, second, live] = clients.each_ref().map(Client::session);
     let apache = Learner::join(&leader, APACHE, Role::Participant);
@@ -613,7 +612,7 @@ async fn only_apaches_revalidations_wait_behind_that_of_a_closing_session() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_followers_large_write_releases_its_permit_once_a_later_sync_returns() {
-    let (follower, mut leader) = Member::following().await;
+    let (follower, mut leader) = TestMember::following().await;
     follower.wait_for("the service", |service| service.serving().is_some());
     let permits = Arc::new(Semaphore::new(1));
     let (xid, op, body) = create(1, "/large");
@@ -629,7 +628,7 @@ async fn a_followers_large_write_releases_its_permit_once_a_later_sync_returns()
         },
         permit: Arc::clone(&permits).try_acquire_owned().ok(),
     };
-    follower.events.send(EngineEvent::Submit(vec![request].into())).unwrap();
+    assert!(follower.events.send(vec![request]));
     for expected in [OpCode::CREATE, OpCode::SYNC] {
         let forwarded = leader.receive(|message| match message {
             FromLearner::Request { op, .. } => Some(*op),
@@ -646,7 +645,7 @@ async fn a_followers_large_write_releases_its_permit_once_a_later_sync_returns()
 async fn a_follower_notices_sessions_that_move_between_its_observers() {
     let session = SessionId(77);
     let creation = session_creation(session, 30_000);
-    let (follower, mut leader) = Member::following_with(Some(creation)).await;
+    let (follower, mut leader) = TestMember::following_with(Some(creation)).await;
     let observers = [4, 5].map(|id| Learner::join(&follower, ServerId(id), Role::Observer));
     let [one, two] = &observers;
     one.forward(session, (0, OpCode::CREATE_SESSION, vec![0; 4]));
@@ -705,7 +704,7 @@ fn large_write(zxid: Zxid) -> TxnEntry<'static> {
 async fn a_follower_asks_its_leader_to_finish_closing_a_session() {
     let session = SessionId(77);
     let closing = session_creation(session, ENDING_TIMEOUT_MS);
-    let (_follower, mut leader) = Member::following_with(Some(closing)).await;
+    let (_follower, mut leader) = TestMember::following_with(Some(closing)).await;
     let request = leader.receive(|message| match message {
         FromLearner::Request { session, op, .. } => Some((*session, *op)),
         _ => None,
@@ -718,9 +717,7 @@ async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stoppe
     const TIMEOUT_MS: i32 = 4_000;
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), &free_ports(7), &[]);
-    let (events, _received) = mpsc::channel();
-    let prepared = prepare(&config, &events, &Handle::current()).await;
-    let mut engine = (prepared.unwrap().build_engine)();
+    let mut engine = new_engine(&config).await;
     let session = SessionId(77);
     engine.service.apply(&[session_creation(session, TIMEOUT_MS)]);
     let start_ms = engine.clock.now_ms();
@@ -739,9 +736,9 @@ async fn a_silent_observer_does_not_end_the_leaders_lease() {
 }
 
 async fn check_silent_observer(earlier_ping: Option<i64>, reported_stamp: i64) {
-    let (follower, mut its_leader) = Member::following().await;
+    let (follower, mut its_leader) = TestMember::following().await;
     let observer = Learner::join(&follower, ServerId(4), Role::Observer);
-    let (leader, learners) = Member::leading().await;
+    let (leader, learners) = TestMember::leading().await;
     let answer_ping = |leader: &mut Leader, stamp| {
         leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp }));
         leader.receive(|it| matches!(it, FromLearner::Ping { .. }).then(|| it.clone()))
@@ -764,7 +761,7 @@ async fn check_silent_observer(earlier_ping: Option<i64>, reported_stamp: i64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping() {
     let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
-    let leader = Member::start(ME, &free_ports(7), &settings).await;
+    let leader = TestMember::start(ME, &free_ports(7), &settings).await;
     leader.wait_for("the election", |service| service.status.read().state == MemberState::Leading);
     thread::sleep(Duration::from_secs(2));
     let learner = Learner::join(&leader, ServerId(1), Role::Participant);
@@ -779,7 +776,7 @@ async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping(
 async fn the_sessions_of_a_follower_that_stops_acknowledging_outlast_its_lease() {
     const TIMEOUT_MS: i32 = 60_000;
     let settings = [("tickTime", "100"), ("syncLimit", "30"), ("initLimit", "600")];
-    let (leader, learners) = Member::leading_with(&settings).await;
+    let (leader, learners) = TestMember::leading_with(&settings).await;
     let [stalled, healthy] = &learners;
     let begun_ms = leader.query(|engine| engine.clock.now_ms());
     stalled.forward(SessionId(77), (0, OpCode::CREATE_SESSION, TIMEOUT_MS.to_be_bytes().into()));
@@ -801,11 +798,11 @@ async fn the_sessions_of_a_follower_that_stops_acknowledging_outlast_its_lease()
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
     const PROPOSALS: u32 = 70;
-    let (follower, mut leader) = Member::following().await;
+    let (follower, mut leader) = TestMember::following().await;
     follower.wait_for("the service", |service| service.serving().is_some());
     let (resume, resumed) = mpsc::channel::<()>();
     let stall = move || resumed.recv().or(Ok(()));
-    follower.query(|engine| engine.storage.log.run_after_appends(stall)).unwrap();
+    follower.query(|engine| engine.disk.run_after_appends(stall)).unwrap();
     let zxid = |counter| Zxid::new(Epoch(1), counter);
     for zxid in (1..=PROPOSALS).map(zxid) {
         let payload = large_write(zxid).to_vec().into();
@@ -827,16 +824,14 @@ async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
 async fn a_member_that_frees_its_tree_cancels_only_the_snapshots_in_progress() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), &free_ports(7), &[]);
-    let (events, _received) = mpsc::channel();
-    let prepared = prepare(&config, &events, &Handle::current()).await.unwrap();
-    let snapshots = prepared.snapshot_dir.clone();
-    let mut engine = (prepared.build_engine)();
+    let mut engine = new_engine(&config).await;
+    let snapshots = engine.disk.snapshot_dir();
     engine.service.apply(&[large_write(Zxid(1))]);
     let frozen = engine.service.database.read().freeze();
-    let earlier = engine.storage.snapshot_job();
-    engine.storage.drop_tree();
+    let earlier = engine.disk.snapshot_job();
+    engine.drop_tree();
     let saved = earlier.run(&snapshots, &frozen);
     assert!(matches!(saved, Err(StorageError::SnapshotCancelled)));
-    let later = engine.storage.snapshot_job();
+    let later = engine.disk.snapshot_job();
     later.run(&snapshots, &frozen).unwrap();
 }

@@ -1,5 +1,4 @@
-//! Recovers from a full or damaged disk, and replaces this server's data by a truncation or a
-//! snapshot.
+//! Recovers from a full or damaged disk.
 //!
 //! On a full disk, the member discards what it could not write, stops serving and voting, and waits
 //! for free space. Then it reads its disk again and rejoins the ensemble as after a restart, with
@@ -8,24 +7,51 @@
 //!
 //! A member also rejoins like this, without the wait, whenever its state in memory is no longer
 //! usable: see [`EngineError::ReloadDisk`].
+//!
+//! A damaged disk may lack transactions that its server has acknowledged. A member of an ensemble
+//! does not vote until a leader has synced it. A standalone server has no leader, so it waits until
+//! an administrator accepts the loss.
 
 use super::consensus::Mode;
-use super::maintenance::RestoreRequest;
+use super::held_messages::HeldMessages;
+use super::replace::run_with_heartbeat;
+use super::run_loop::{Engine, HEARTBEAT};
 use super::standalone::Standalone;
-use super::storage::{HEARTBEAT, Truncation};
 use super::{EngineError, EngineEvent};
-use crate::admin::maintenance::RestoreError;
-use crate::engine::run_loop::Engine;
-use std::sync::mpsc;
+use std::path::Path;
 use std::time::{Duration, Instant};
 use tracing::{error, info, warn};
 use zk_metrics::METRICS;
-use zk_protocol::ids::Zxid;
-use zk_storage::StorageError;
-use zk_zab::{Input, Zab};
+use zk_storage::{Damage, DiskEvent, StorageError};
+use zk_zab::Zab;
 
 /// How often a standalone server checks whether the loss was accepted.
 const LOSS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two checks for free space. It doubles if the disk is soon full again.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// If the disk fills up later than this after a member resumed, the pause is reset.
+const STABLE_AFTER: Duration = Duration::from_secs(60);
+
+/// Determines how often to check for free space.
+pub(super) struct FullDiskBackoff {
+    pause: Duration,
+    resumed_at: Option<Instant>,
+}
+
+impl FullDiskBackoff {
+    pub(super) fn new() -> Self {
+        FullDiskBackoff { pause: PAUSE_MIN, resumed_at: None }
+    }
+
+    /// Returns the time between checks for a disk that is full at `now`.
+    fn next_pause(&mut self, now: Instant) -> Duration {
+        let is_soon_full_again =
+            self.resumed_at.is_some_and(|since| now.duration_since(since) < STABLE_AFTER);
+        self.pause = if is_soon_full_again { (self.pause * 2).min(PAUSE_MAX) } else { PAUSE_MIN };
+        self.pause
+    }
+}
 
 /// Why a wait ended.
 #[derive(PartialEq, Eq)]
@@ -38,11 +64,7 @@ pub(super) enum WaitResult {
 
 impl Engine {
     /// Recovers from the error that ended the run loop. Returns the error if that is not possible.
-    pub(super) fn recover(
-        &mut self,
-        mut error: EngineError,
-        events: &mpsc::Receiver<EngineEvent>,
-    ) -> Result<WaitResult, EngineError> {
+    pub(super) fn recover(&mut self, mut error: EngineError) -> Result<WaitResult, EngineError> {
         if let EngineError::Storage(_) = error {
             METRICS.unrecoverable_error_count.add(1);
         }
@@ -59,7 +81,7 @@ impl Engine {
         }
         match error {
             EngineError::Storage(problem) if problem.is_disk_full() => {
-                self.wait_for_disk_space(problem, events)
+                self.wait_for_disk_space(problem)
             }
             error => Err(error),
         }
@@ -69,35 +91,43 @@ impl Engine {
     fn wait_for_disk_space(
         &mut self,
         mut problem: StorageError,
-        events: &mpsc::Receiver<EngineEvent>,
     ) -> Result<WaitResult, EngineError> {
         error!(
             %problem,
             "the disk is full: this member stops serving and voting until there is free disk space; no acknowledged write is lost"
         );
         self.stop_participating(format!("the disk is full: {problem}"));
-        let mut pause = self.storage.purge_full_disk(&problem);
+        let mut pause = self.purge_full_disk(&problem);
         loop {
-            if self.discard_events_for(pause, events) == WaitResult::Shutdown {
+            if self.discard_events_for(pause) == WaitResult::Shutdown {
                 return Ok(WaitResult::Shutdown);
             }
-            if !self.storage.has_free_space(&problem)? {
+            if !self.disk.has_free_space(&problem)? {
                 continue;
             }
             match self.reload_disk() {
                 Ok(()) => {
                     info!("the disk has free space again: resuming");
-                    self.storage.note_resumed();
+                    self.full_disk_backoff.resumed_at = Some(Instant::now());
                     return Ok(WaitResult::Resume);
                 }
                 Err(EngineError::Storage(next)) if next.is_disk_full() => {
                     problem = next;
                     warn!(%problem, "the disk is full again");
-                    pause = self.storage.purge_full_disk(&problem);
+                    pause = self.purge_full_disk(&problem);
                 }
                 Err(other) => return Err(other),
             }
         }
+    }
+
+    /// Deletes old files. Returns the time between checks for free space.
+    fn purge_full_disk(&mut self, cause: &StorageError) -> Duration {
+        let disk = &self.disk;
+        if let Err(problem) = run_with_heartbeat(&self.service, || disk.purge_after(cause)) {
+            warn!(%problem, "autopurge failed");
+        }
+        self.full_disk_backoff.next_pause(Instant::now())
     }
 
     /// Discards the state in memory, reads the disk and starts an election, as after a restart.
@@ -110,20 +140,17 @@ impl Engine {
     /// Stops serving clients and members, and discards all unfinished work.
     fn stop_participating(&mut self, fault: String) {
         self.serving = false;
-        self.measurements.note_not_serving();
-        self.service.stop_serving();
-        if let Some(peers) = self.mode.peers() {
-            peers.learners.set_leading(false);
-            peers.election.discard_notifications();
-        }
+        self.measurements.end_role();
+        self.disconnect_all();
         if let Some(member) = self.mode.member_mut() {
-            member.link = None;
+            member.peers.election.discard_notifications();
             member.received_snapshot = None;
             member.read_ahead.clear();
             member.read_only.cancel_timer();
         }
         self.writes.deliveries.clear();
-        self.storage.discard_unwritten();
+        self.disk.discard_queued();
+        self.held_messages = HeldMessages::default();
         self.outputs.clear();
         self.discard_requests();
         let mut status = self.service.status.write();
@@ -135,11 +162,7 @@ impl Engine {
 
     /// Waits for `pause`. Discards the events of clients and other members: they are meant for a
     /// member that participates.
-    fn discard_events_for(
-        &mut self,
-        pause: Duration,
-        events: &mpsc::Receiver<EngineEvent>,
-    ) -> WaitResult {
+    fn discard_events_for(&mut self, pause: Duration) -> WaitResult {
         let until = Instant::now() + pause;
         loop {
             self.service.status.write().heartbeat = Instant::now();
@@ -147,27 +170,30 @@ impl Engine {
             if left.is_zero() {
                 return WaitResult::Resume;
             }
-            match events.recv_timeout(left.min(HEARTBEAT)) {
-                Ok(EngineEvent::Shutdown) | Err(mpsc::RecvTimeoutError::Disconnected) => {
-                    return WaitResult::Shutdown;
+            match self.events.wait(left.min(HEARTBEAT)) {
+                Some(EngineEvent::Shutdown) => return WaitResult::Shutdown,
+                Some(EngineEvent::Disk(DiskEvent::SnapshotDone(result))) => {
+                    self.disk.finish_snapshot(result);
                 }
-                Ok(EngineEvent::SnapshotDone(result)) => self.storage.snapshots.finish(result),
-                Ok(_) | Err(mpsc::RecvTimeoutError::Timeout) => {}
+                _ => {}
             }
         }
     }
 
     /// Replaces the state in memory by the content of the disk, as at the start of the process.
     pub(super) fn reload_disk(&mut self) -> Result<(), EngineError> {
-        let (last_logged, durable) = self.storage.reload()?;
+        // The log thread may still be writing transactions that were appended before the failure.
+        self.disk.close_log();
+        self.drop_tree();
+        let disk = &mut self.disk;
+        let content = run_with_heartbeat(&self.service, || disk.reopen())?;
+        self.set_tree(content.database);
+        self.counts_as_empty = false;
         let now = self.clock.now();
         match &mut self.mode {
-            Mode::Standalone(standalone) => *standalone = Standalone::new(last_logged),
+            Mode::Standalone(standalone) => *standalone = Standalone::new(content.last_logged),
             Mode::Member(member) => {
-                let Some((durable, epochs)) = durable else {
-                    return Err(EngineError::EngineStopped);
-                };
-                member.peers.epochs = epochs;
+                let durable = content.durable.ok_or(EngineError::EngineStopped)?;
                 let mut settings = member.zab.settings();
                 // The consensus may have dropped a configuration for a snapshot that then failed.
                 let proposed = member.peers.proposed().into_iter();
@@ -177,24 +203,20 @@ impl Engine {
                 member.zab = Zab::new(settings, durable, now, &mut self.outputs);
             }
         }
-        self.storage.report_damage();
-        self.status_is_stale = true;
+        self.report_damage();
         Ok(())
     }
 
     /// Keeps a damaged standalone server from serving until an administrator accepts the loss.
     /// Returns at once for an undamaged disk and for a member of an ensemble, which a leader can
     /// sync.
-    pub(super) fn wait_until_loss_accepted(
-        &mut self,
-        events: &mpsc::Receiver<EngineEvent>,
-    ) -> Result<WaitResult, EngineError> {
-        while self.storage.is_damaged() && matches!(self.mode, Mode::Standalone(_)) {
-            self.update_status();
-            if self.discard_events_for(LOSS_CHECK_INTERVAL, events) == WaitResult::Shutdown {
+    pub(super) fn wait_until_loss_accepted(&mut self) -> Result<WaitResult, EngineError> {
+        while self.disk.damage().is_some() && matches!(self.mode, Mode::Standalone(_)) {
+            self.publish_status(true);
+            if self.discard_events_for(LOSS_CHECK_INTERVAL) == WaitResult::Shutdown {
                 return Ok(WaitResult::Shutdown);
             }
-            if self.storage.is_loss_accepted() {
+            if self.disk.is_loss_accepted() {
                 self.reload_disk()?;
             }
         }
@@ -204,57 +226,67 @@ impl Engine {
     /// Lets a damaged member vote after an administrator accepted the loss. It must read its disk
     /// again for that.
     pub(super) fn reload_if_loss_accepted(&self) -> Result<(), EngineError> {
-        if self.storage.is_loss_accepted() {
+        if self.disk.is_loss_accepted() {
             let reason = "an administrator accepted the loss of damaged transactions";
             return Err(EngineError::ReloadDisk(reason));
         }
         Ok(())
     }
 
-    pub(super) fn truncate(&mut self, to: Zxid, reload: bool) -> Result<(), EngineError> {
-        self.flush()?;
-        match self.storage.truncate(to, reload)? {
-            Truncation::Done => self.step(Input::Truncated { to }),
-            Truncation::HistoryUnusable => self.step(Input::HistoryUnusable),
+    /// Publishes, logs and counts the disk's damage, or clears the fault.
+    pub(super) fn report_damage(&self) {
+        let (is_member, data_dir) =
+            (self.mode.member().is_some(), self.disk.directories().data_dir());
+        let fault = self.disk.damage().map(|damage| describe_damage(damage, is_member, data_dir));
+        if let Some(fault) = &fault {
+            error!("{fault}");
+            METRICS.disk_damaged_files.add(1);
         }
+        self.service.status.write().fault = fault;
     }
+}
 
-    /// Frees this member's tree while the leader's snapshot arrives, so that memory holds only one
-    /// of them. If the snapshot does not arrive, the member reads its own tree from the disk again.
-    pub(super) fn release_tree(&mut self) -> Result<(), EngineError> {
-        if self.serving {
-            let reason = "the leader sent a snapshot, but this member is already synchronised";
-            return self.step(Input::StepDown { reason });
+/// Describes the damage, the possible loss and what to do.
+fn describe_damage(damage: &Damage, is_member: bool, data_dir: &Path) -> String {
+    let Damage { problem, last_intact, last_durable } = damage;
+    let lost = match last_durable {
+        Some(lost_to) => format!("the transactions after {last_intact}, at least up to {lost_to}"),
+        None => format!("any transactions after {last_intact}"),
+    };
+    let command = format!(
+        "`zookeeper-server accept-loss --after {last_intact} --data-dir {}`",
+        data_dir.display()
+    );
+    if is_member {
+        format!(
+            "{problem}. This member does not vote until a leader has synced it. If the other members can't \
+             elect a leader, {command} lets this member vote with its intact transactions. That loses \
+             {lost}, unless another voter has them"
+        )
+    } else {
+        format!(
+            "{problem}. This server does not serve, because that would lose {lost}. Restore a backup, or \
+             accept the loss with {command}"
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_that_is_soon_full_again_is_checked_less_often() {
+        let mut backoff = FullDiskBackoff::new();
+        let start = Instant::now();
+        assert_eq!(backoff.next_pause(start), PAUSE_MIN);
+        backoff.resumed_at = Some(start);
+        let soon = start + Duration::from_secs(1);
+        assert_eq!(backoff.next_pause(soon), PAUSE_MIN * 2);
+        for _ in 0..10 {
+            backoff.next_pause(soon);
         }
-        self.flush()?;
-        self.storage.drop_tree();
-        Ok(())
-    }
-
-    pub(super) fn install_snapshot(&mut self, zxid: Zxid) -> Result<(), EngineError> {
-        self.flush()?;
-        let received = self.mode.member_mut().and_then(|member| member.received_snapshot.take());
-        let snapshot = received.ok_or(EngineError::MissingSnapshot { zxid })?;
-        self.storage.install_snapshot(zxid, snapshot)
-    }
-
-    /// Replaces the tree of a standalone server. The new tree gets a zxid after all logged ones. So
-    /// neither clients nor a later start take earlier transactions for its history. Java restores
-    /// only the tree in memory, and a restart reverts that.
-    pub(super) fn restore(&mut self, request: RestoreRequest) -> Result<(), EngineError> {
-        let RestoreRequest { mut database, result } = request;
-        let Mode::Standalone(alone) = &self.mode else {
-            let _receiver_dropped = result.send(Err(RestoreError::InEnsemble));
-            return Ok(());
-        };
-        let zxid = alone.last_proposed().max(database.last_processed()).next();
-        warn!(%zxid, nodes = database.tree.node_count(), "replacing all data with a snapshot");
-        self.stop_serving()?;
-        database.set_last_processed(zxid);
-        self.storage.restore(*database)?;
-        self.mode = Mode::Standalone(Standalone::new(zxid));
-        self.start_serving()?;
-        let _receiver_dropped = result.send(Ok(zxid));
-        Ok(())
+        assert_eq!(backoff.next_pause(soon), PAUSE_MAX);
+        assert_eq!(backoff.next_pause(start + STABLE_AFTER), PAUSE_MIN);
     }
 }

@@ -3,37 +3,39 @@
 use super::clock::Clock;
 use super::consensus::Mode;
 use super::containers::Containers;
-use super::inbox::{Inbox, Queued};
+use super::events::EventQueue;
+use super::held_messages::HeldMessages;
+use super::low_disks::LowDisks;
 use super::measurements::{Measurements, record_queue};
 use super::membership::read_config_node;
-use super::recovery::WaitResult;
+use super::recovery::{FullDiskBackoff, WaitResult};
 use super::sessions::{Revalidation, Sessions, SyncOrigin};
-use super::status::publish_role;
-use super::storage::{HEARTBEAT, Storage};
 use super::writes::Writes;
 use super::{EngineError, EngineEvent};
-use crate::net::peer::PeerEvent;
+use crate::peers::PeerEvent;
 use bytes::Bytes;
-use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
-use std::mem;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tracing::{info, warn};
 use zk_frontend::{Service, WriteRequest};
-use zk_metrics::{METRICS, Sample, set_clock};
+use zk_metrics::METRICS;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::HostPort;
 use zk_protocol::txn::Request;
+use zk_storage::{Disk, DiskEvent};
 use zk_tree::sessions::Password;
 use zk_zab::wire::{FromLeader, FromLearner};
-use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Output, ZabState};
+use zk_zab::{Input, LeaderMessage, LearnerConn, Output, ZabState};
 
 /// Events that are processed before their outputs are flushed: enough for large batches, and few
 /// enough for short response times.
 const EVENTS_MAX: usize = 4_096;
+
+/// How often a waiting engine updates its heartbeat, which `/live` checks.
+pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// A request that must wait while this leader hands over leadership.
 pub(super) enum LeaderRequest {
@@ -46,12 +48,21 @@ pub(super) enum LeaderRequest {
     },
 }
 
-/// The state of a server. Only one thread at a time runs the engine.
+/// The state of a server.
 pub(super) struct Engine {
     pub(super) me: ServerId,
     pub(super) service: Arc<Service>,
     pub(super) mode: Mode,
-    pub(super) storage: Storage,
+    pub(super) disk: Disk,
+    pub(super) held_messages: HeldMessages,
+    pub(super) low_disks: LowDisks,
+    pub(super) full_disk_backoff: FullDiskBackoff,
+    /// The tree in memory was freed before a leader's snapshot was installed. The disk still has
+    /// it.
+    pub(super) is_tree_released: bool,
+    /// The consensus treats the disk as empty until it installs the leader's snapshot, although the
+    /// disk has data.
+    pub(super) counts_as_empty: bool,
     pub(super) writes: Writes,
     /// Requests that arrived during a handover of leadership, in order. If the handover fails, this
     /// member processes them. Otherwise [`Service::stop_serving`] interrupts their connections.
@@ -61,9 +72,7 @@ pub(super) struct Engine {
     pub(super) measurements: Measurements,
     /// The address of the client port. A reconfiguration can change it.
     pub(super) client_address: watch::Sender<Option<HostPort>>,
-    /// Cloned for threads that send events to the engine.
-    pub(super) events: mpsc::Sender<EngineEvent>,
-    pub(super) inbox: Arc<Inbox>,
+    pub(super) events: EventQueue,
     pub(super) clock: Clock,
     /// Outputs of the consensus that are not carried out yet.
     pub(super) outputs: Vec<Output>,
@@ -71,78 +80,58 @@ pub(super) struct Engine {
     /// read-only mode.
     pub(super) serving: bool,
     pub(super) is_shutting_down: bool,
-    pub(super) status_is_stale: bool,
-    /// The engine's thread waits for events, so another thread may run the engine.
-    pub(super) is_waiting: bool,
-    /// When the engine's thread stops waiting at the latest.
-    pub(super) wait_deadline: Instant,
-    /// An error that occurred while another thread ran the engine.
-    pub(super) failure: Option<EngineError>,
 }
 
 impl Engine {
     /// Runs until [`EngineEvent::Shutdown`] or an unrecoverable error. A full disk, damaged files and
     /// [`EngineError::ReloadDisk`] are recoverable.
-    pub(super) fn run(self, events: &mpsc::Receiver<EngineEvent>) -> Result<(), EngineError> {
-        let engine = Arc::new(Mutex::new(self));
-        let mut this = engine.lock();
-        this.inbox.set_engine(&engine);
-        this.storage.report_damage();
+    pub(super) fn run(mut self) -> Result<(), EngineError> {
+        self.report_damage();
         let result = loop {
-            let error = match Engine::run_loop(&mut this, events) {
-                Err(error) if !this.is_shutting_down => error,
+            let error = match self.run_loop() {
+                Err(error) if !self.is_shutting_down => error,
                 // Even if the disk failed: nobody would ask this server to stop a second time.
                 ended => break ended,
             };
-            match this.recover(error, events) {
+            match self.recover(error) {
                 Ok(WaitResult::Resume) => {}
                 // There is no unfinished work: it was discarded when the disk became full.
                 Ok(WaitResult::Shutdown) => return Ok(()),
                 Err(error) => break Err(error),
             }
         };
-        this.service.stop_serving();
-        if let Some(peers) = this.mode.peers() {
-            peers.learners.set_leading(false);
-        }
-        this.mode.close_link();
+        self.disconnect_all();
         // Keep all appended transactions, even unacknowledged ones.
-        let flushed = this.flush().and_then(|()| Ok(this.storage.log.flush()?));
+        let flushed = self.flush().and_then(|()| Ok(self.disk.flush_log()?));
         result.and(flushed)
     }
 
-    fn run_loop(
-        this: &mut MutexGuard<'_, Engine>,
-        events: &mpsc::Receiver<EngineEvent>,
-    ) -> Result<(), EngineError> {
-        if this.wait_until_loss_accepted(events)? == WaitResult::Shutdown {
+    fn run_loop(&mut self) -> Result<(), EngineError> {
+        if self.wait_until_loss_accepted()? == WaitResult::Shutdown {
             return Ok(());
         }
         // The consensus starts an election when it is created, so it already has outputs.
-        if this.mode.member().is_some() {
-            this.measurements.note_looking();
+        if self.mode.member().is_some() {
+            self.measurements.start_election();
         }
-        this.carry_out()?;
-        match &mut this.mode {
-            Mode::Standalone(_) => this.start_serving()?,
+        self.carry_out()?;
+        match &mut self.mode {
+            Mode::Standalone(_) => self.start_serving()?,
             Mode::Member(member) => member.read_only.start_timer(Instant::now()),
         }
-        this.flush()?;
+        self.flush()?;
         loop {
-            let first = match Engine::wait(this, events)? {
-                Ok(event) => Some(event),
-                Err(mpsc::RecvTimeoutError::Timeout) => None,
-                Err(mpsc::RecvTimeoutError::Disconnected) => return Ok(()),
-            };
-            this.step_down_if_lease_expired()?;
-            let batch = first.into_iter().chain(events.try_iter());
-            for event in batch.take(EVENTS_MAX) {
-                if matches!(event, EngineEvent::Shutdown) {
-                    return this.shut_down(events);
+            let wait = self.next_deadline().saturating_duration_since(Instant::now());
+            let mut first = self.events.wait(wait.min(HEARTBEAT));
+            self.step_down_if_lease_expired()?;
+            for _ in 0..EVENTS_MAX {
+                match first.take().or_else(|| self.events.try_next()) {
+                    Some(EngineEvent::Shutdown) => return self.shut_down(),
+                    Some(event) => self.handle(event)?,
+                    None => break,
                 }
-                this.handle(event)?;
             }
-            this.complete_batch()?;
+            self.complete_batch()?;
         }
     }
 
@@ -151,37 +140,34 @@ impl Engine {
     fn complete_batch(&mut self) -> Result<(), EngineError> {
         self.step(Input::Tick)?;
         self.process_postponed()?;
-        self.expire_sessions()?;
+        let has_half_tick_passed = self.expire_sessions()?;
         self.serve_read_only_if_due()?;
         self.reload_if_loss_accepted()?;
         self.delete_unused_nodes()?;
         self.update_password_mode()?;
         self.append_if_idle()?;
         self.flush()?;
-        self.storage.log.sync_watermark_if_due()?;
-        self.storage.update_sendable_end(&self.mode);
+        self.disk.sync_watermark_if_due()?;
+        self.update_sendable_end();
         self.sessions.renew_lease(&self.mode, self.serving);
         if self.serving {
-            self.storage.start_snapshot_if_due()?;
+            self.disk.start_snapshot_if_due(|| self.service.database.read().freeze())?;
         }
-        self.update_status();
+        self.publish_status(has_half_tick_passed);
         Ok(())
     }
 
     pub(super) fn handle(&mut self, event: EngineEvent) -> Result<(), EngineError> {
-        if let EngineEvent::Submit(Queued { sample, .. }) | EngineEvent::Peer(Queued { sample, .. }) =
-            event
-            && let Some(sample) = sample
-        {
-            self.measure_queue(sample, sample.at.elapsed());
+        if let EngineEvent::Submit(_, Some(sample)) | EngineEvent::Peer(_, Some(sample)) = event {
+            record_queue(&self.mode, 1 + self.events.count(), sample);
         }
-        if !matches!(event, EngineEvent::Submit(_)) {
+        if !matches!(event, EngineEvent::Submit(..)) {
             self.propose_prepared()?;
         }
         match event {
-            EngineEvent::Submit(queued) => {
-                self.prefetch(queued.content.iter().map(|it| &it.request.body));
-                let mut requests = queued.content.into_iter();
+            EngineEvent::Submit(requests, _) => {
+                self.prefetch(requests.iter().map(|it| &it.request.body));
+                let mut requests = requests.into_iter();
                 loop {
                     let prepared = self.prepare_ordinary(requests.as_slice())?;
                     let Some(request) = requests.nth(prepared) else {
@@ -194,37 +180,17 @@ impl Engine {
                 let request = Revalidation { conn, session, timeout_ms };
                 self.receive_request(LeaderRequest::Revalidate(request, unchecked))
             }
-            EngineEvent::Peer(queued) => self.handle_peer_event(queued.content),
-            EngineEvent::Wake => Ok(()),
-            EngineEvent::Persisted { generation, zxid } => self.note_persisted(generation, zxid),
-            EngineEvent::Written { generation }
-                if self.storage.log.is_from_this_thread(generation) =>
-            {
-                self.note_file_durable()
-            }
-            EngineEvent::Written { .. } => Ok(()),
-            EngineEvent::LogFailed { generation }
-                if self.storage.log.is_from_this_thread(generation) =>
-            {
-                Err(self.storage.log.failure().into())
-            }
-            EngineEvent::LogFailed { .. } => Ok(()),
-            EngineEvent::LogSearched { conn, found } => {
-                self.step(Input::LogSearched { conn, found })
-            }
-            EngineEvent::SnapshotDone(result) => {
-                self.storage.snapshots.finish(result);
-                Ok(())
-            }
+            EngineEvent::Peer(event, _) => self.handle_peer_event(event),
+            EngineEvent::Disk(event) => self.handle_disk_event(event),
             EngineEvent::DiskMeasured { is_low, wanted } => {
-                self.storage.low_disks.set_own_disk_low(is_low);
-                self.storage.publish_syncing_from(&self.mode);
+                self.low_disks.set_own_disk_low(is_low);
+                self.publish_syncing_from();
                 self.update_write_refusal();
                 if wanted.new_log && self.serving {
-                    self.storage.log.roll()?;
+                    self.disk.roll_log()?;
                 }
                 if wanted.snapshot && self.serving {
-                    self.storage.snapshots.request();
+                    self.disk.request_snapshot();
                 }
                 Ok(())
             }
@@ -240,10 +206,25 @@ impl Engine {
         }
     }
 
+    fn handle_disk_event(&mut self, event: DiskEvent) -> Result<(), EngineError> {
+        if self.disk.is_obsolete(&event) {
+            return Ok(());
+        }
+        match event {
+            DiskEvent::Persisted { zxid, .. } => self.acknowledge(zxid),
+            DiskEvent::Written { .. } => self.release_held_messages(),
+            DiskEvent::LogFailed { .. } => Err(self.disk.log_failure().into()),
+            DiskEvent::LogSearched { conn, found } => self.step(Input::LogSearched { conn, found }),
+            DiskEvent::SnapshotDone(result) => {
+                self.disk.finish_snapshot(result);
+                Ok(())
+            }
+        }
+    }
+
     fn handle_peer_event(&mut self, event: PeerEvent) -> Result<(), EngineError> {
-        if matches!(&event, PeerEvent::FromLeader { link, .. } if self.mode.is_current_link(*link))
-        {
-            self.sessions.note_leader_contact();
+        if event.link().is_some_and(|link| !self.mode.is_current_link(link)) {
+            return Ok(());
         }
         match event {
             PeerEvent::Notification { from, notification, permit: _held_until_processed } => {
@@ -265,17 +246,15 @@ impl Engine {
             PeerEvent::LearnerActive { conn } => self.step(Input::LearnerActive { conn }),
             PeerEvent::TransferSent { conn, zxid } => self.step(Input::TransferSent { conn, zxid }),
             PeerEvent::LearnerDisconnected { conn, is_lagging } => {
-                self.status_is_stale = true;
                 self.remove_learner(conn, is_lagging);
                 self.step(Input::LearnerDisconnected { conn })
             }
-            PeerEvent::LeaderConnected { link, ip } if self.mode.is_current_link(link) => {
+            PeerEvent::LeaderConnected { ip, .. } => {
                 self.service.status.write().leader_ip = ip;
                 self.step(Input::LeaderConnected)
             }
-            PeerEvent::FromLeader { link, messages, read_ahead }
-                if self.mode.is_current_link(link) =>
-            {
+            PeerEvent::FromLeader { link, messages, read_ahead } => {
+                self.sessions.record_leader_contact();
                 if let Some(member) = self.mode.member_mut() {
                     member.read_ahead.push(read_ahead);
                     member.peers.unanswered_links.reset();
@@ -288,16 +267,10 @@ impl Engine {
                 }
                 Ok(())
             }
-            PeerEvent::LeaderActive { link } if self.mode.is_current_link(link) => {
-                self.step(Input::LeaderActive)
-            }
-            PeerEvent::ReadDelayed { link } if self.mode.is_current_link(link) => {
-                self.suspend_lease_renewal()
-            }
-            PeerEvent::SnapshotStarted { link } if self.mode.is_current_link(link) => {
-                self.release_tree()
-            }
-            PeerEvent::SnapshotReceived { link, snapshot } if self.mode.is_current_link(link) => {
+            PeerEvent::LeaderActive { .. } => self.step(Input::LeaderActive),
+            PeerEvent::ReadDelayed { .. } => self.suspend_lease_renewal(),
+            PeerEvent::SnapshotStarted { .. } => self.release_tree(),
+            PeerEvent::SnapshotReceived { snapshot, .. } => {
                 let zxid = snapshot.zxid;
                 let config = read_config_node(&snapshot.database).map(Box::new);
                 if let Some(member) = self.mode.member_mut() {
@@ -310,21 +283,11 @@ impl Engine {
                 }
                 stepped
             }
-            PeerEvent::SnapshotWriteFailed { link, error } if self.mode.is_current_link(link) => {
-                Err(error.into())
-            }
-            PeerEvent::LeaderDisconnected { link, reason } if self.mode.is_current_link(link) => {
+            PeerEvent::SnapshotWriteFailed { error, .. } => Err(error.into()),
+            PeerEvent::LeaderDisconnected { reason, .. } => {
                 warn!(reason, "the connection to the leader ended");
                 self.step(Input::LeaderDisconnected)
             }
-            PeerEvent::LeaderConnected { .. }
-            | PeerEvent::FromLeader { .. }
-            | PeerEvent::LeaderActive { .. }
-            | PeerEvent::ReadDelayed { .. }
-            | PeerEvent::SnapshotStarted { .. }
-            | PeerEvent::SnapshotReceived { .. }
-            | PeerEvent::SnapshotWriteFailed { .. }
-            | PeerEvent::LeaderDisconnected { .. } => Ok(()),
         }
     }
 
@@ -333,14 +296,9 @@ impl Engine {
         conn: LearnerConn,
         message: FromLearner,
     ) -> Result<(), EngineError> {
-        self.measurements.note_learner_message(conn, &message);
+        self.measurements.record_learner_message(conn, &message);
         match message {
-            FromLearner::Zab(message) => {
-                // This acknowledges NEWLEADER or UPTODATE: the learner is synchronised now.
-                self.status_is_stale |=
-                    matches!(message, LearnerMessage::Ack { zxid } if zxid.counter() == 0);
-                self.step(Input::FromLearner { conn, message })
-            }
+            FromLearner::Zab(message) => self.step(Input::FromLearner { conn, message }),
             FromLearner::Request { .. } | FromLearner::Revalidate { .. } => {
                 self.receive_request(LeaderRequest::FromLearner { conn, message })
             }
@@ -457,31 +415,6 @@ impl Engine {
         Ok(())
     }
 
-    /// Waits for the next event or deadline. Other threads may run the engine meanwhile.
-    fn wait(
-        this: &mut MutexGuard<'_, Engine>,
-        events: &mpsc::Receiver<EngineEvent>,
-    ) -> Result<Result<EngineEvent, mpsc::RecvTimeoutError>, EngineError> {
-        let now = Instant::now();
-        let wait = this.next_deadline().saturating_duration_since(now);
-        let wait = wait.min(HEARTBEAT);
-        this.wait_deadline = now + wait;
-        this.is_waiting = true;
-        let received = MutexGuard::unlocked(this, || events.recv_timeout(wait));
-        if let Some(failure) = this.failure.take() {
-            if let Ok(event) = received {
-                // Can't fail: the caller has the receiver.
-                let _sent = this.events.send(event);
-            }
-            return Err(failure);
-        }
-        if !mem::take(&mut this.is_waiting) {
-            // Another thread has panicked while it ran the engine.
-            return Err(EngineError::EngineStopped);
-        }
-        Ok(received)
-    }
-
     fn next_deadline(&self) -> Instant {
         let consensus = match &self.mode {
             Mode::Member(member) => self.clock.instant_at(member.zab.next_deadline().0),
@@ -493,51 +426,6 @@ impl Engine {
         let closes_sessions = self.may_propose() && !self.is_shutting_down;
         let sessions = self.sessions.next_deadline(closes_sessions);
         consensus.min(sessions).min(containers).min(read_only)
-    }
-
-    /// Processes an event while the engine's thread waits.
-    pub(super) fn process_peer_event(&mut self, event: PeerEvent) -> Result<(), PeerEvent> {
-        self.run_while_waiting(|this| {
-            this.step_down_if_lease_expired()?;
-            this.handle_peer_event(event)?;
-            this.complete_batch()
-        });
-        Ok(())
-    }
-
-    /// Forwards clients' requests to the leader while the engine's thread waits. Returns the
-    /// requests if this member must do more than forward them: the caller holds its connection's
-    /// lock, which any other processing may need.
-    pub(super) fn forward_requests(
-        &mut self,
-        requests: Vec<WriteRequest>,
-    ) -> Result<(), Vec<WriteRequest>> {
-        if !self.serving || self.mode.link().is_none() || self.sessions.has_local_sessions() {
-            return Err(requests);
-        }
-        self.run_while_waiting(|this| {
-            for request in requests {
-                this.submit(request)?;
-            }
-            if let Some(link) = this.mode.link() {
-                link.flush_soon();
-            }
-            Ok(())
-        });
-        Ok(())
-    }
-
-    fn run_while_waiting(&mut self, run: impl FnOnce(&mut Self) -> Result<(), EngineError>) {
-        self.is_waiting = false;
-        match run(self) {
-            Ok(()) => self.is_waiting = true,
-            Err(error) => self.failure = Some(error),
-        }
-    }
-
-    /// Whether another thread that has run the engine must wake the engine's thread.
-    pub(super) fn must_wake(&self) -> bool {
-        self.failure.is_some() || self.next_deadline() < self.wait_deadline
     }
 
     /// Makes a learner step down if its lease has expired. Call this before processing events:
@@ -560,7 +448,7 @@ impl Engine {
 
     /// Completes pending writes, so that clients get their results, for at most `PATIENCE`. A
     /// leader hands over leadership, so that the other members need not wait for a timeout.
-    fn shut_down(&mut self, events: &mpsc::Receiver<EngineEvent>) -> Result<(), EngineError> {
+    fn shut_down(&mut self) -> Result<(), EngineError> {
         const PATIENCE: Duration = Duration::from_secs(2);
         self.is_shutting_down = true;
         if let Some(peers) = self.mode.peers() {
@@ -572,24 +460,18 @@ impl Engine {
         let deadline = Instant::now() + PATIENCE;
         while !self.is_idle() && Instant::now() < deadline {
             let until = deadline.min(self.next_deadline());
-            let event = match events.recv_timeout(until.saturating_duration_since(Instant::now())) {
-                Ok(event) => event,
-                Err(mpsc::RecvTimeoutError::Timeout) => {
-                    self.step(Input::Tick)?;
-                    self.flush()?;
-                    continue;
-                }
-                Err(mpsc::RecvTimeoutError::Disconnected) => break,
-            };
             // Accept no new work, only events that complete pending work.
-            let completes = matches!(
-                event,
-                EngineEvent::Persisted { .. } | EngineEvent::Written { .. } | EngineEvent::Peer(_)
-            );
-            if completes {
-                self.handle(event)?;
-                self.flush()?;
+            match self.events.wait(until.saturating_duration_since(Instant::now())) {
+                Some(
+                    event @ (EngineEvent::Peer(..)
+                    | EngineEvent::Disk(
+                        DiskEvent::Persisted { .. } | DiskEvent::Written { .. },
+                    )),
+                ) => self.handle(event)?,
+                Some(_) => continue,
+                None => self.step(Input::Tick)?,
             }
+            self.flush()?;
         }
         info!("stopped");
         Ok(())
@@ -612,29 +494,5 @@ impl Engine {
             return false;
         };
         self.serving && zab.state() == (ZabState::Leading { serving: false })
-    }
-
-    /// Updates the heartbeat, and the rest of the status if it may have changed.
-    pub(super) fn update_status(&mut self) {
-        let mut status = self.service.status.write();
-        status.heartbeat = Instant::now();
-        set_clock(status.heartbeat - self.clock.started);
-        if let Some(zab) = self.mode.zab() {
-            status.commit_log_bytes = zab.history().recent_bytes();
-        }
-        if !self.status_is_stale {
-            return;
-        }
-        self.status_is_stale = false;
-        let (queued, removed) = self.writes.preparer.change_counts();
-        METRICS.outstanding_changes_queued.set(queued);
-        METRICS.outstanding_changes_removed.set(removed);
-        self.measurements.record_learner_writes();
-        status.pending_syncs = self.sessions.held_sync_count();
-        publish_role(&mut status, self.me, &self.mode, &mut self.measurements);
-    }
-
-    pub(super) fn measure_queue(&self, sample: Sample, waited: Duration) {
-        record_queue(&self.mode, self.inbox.len(), sample, waited);
     }
 }

@@ -1,26 +1,28 @@
 //! Starts a server: reads its disk, opens its ports and creates the engine.
 
-use super::clock::{Clock, wall_now};
-use super::consensus::{Member, Mode};
+use super::clock::Clock;
+use super::consensus::{Mode, ZabMember};
 use super::containers::Containers;
 use super::error::EngineError;
-use super::inbox::Inbox;
-use super::maintenance::DiskMaintenance;
+use super::events::{EventQueue, EventSender};
+use super::held_messages::HeldMessages;
+use super::low_disks::LowDisks;
+use super::maintenance::{DiskMaintenance, MonitorLink};
 use super::measurements::{self, Measurements};
 use super::membership::start_peers;
 use super::read_only::ReadOnly;
+use super::recovery::FullDiskBackoff;
 use super::sessions::Sessions;
 use super::standalone::Standalone;
-use super::storage::{Disk, OpenDisk, Storage, disk_monitor};
 use super::writes::Writes;
 use super::{EngineEvent, settings};
 use crate::admin::{AdminContext, AdminServer, Certificates, four_letter, serve_metrics};
 use crate::engine::run_loop::Engine;
-use crate::net::peer::{PeerSecurity, PeerSink};
+use crate::peers::{PeerSecurity, PeerSink};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 use tokio::runtime::Handle;
@@ -29,13 +31,14 @@ use tokio::task::JoinHandle;
 use tracing::{info, warn};
 use zk_archive::Archiver;
 use zk_config::{AuditConfig, MetricsConfig, ServerConfig};
+use zk_frontend::Service;
 use zk_frontend::audit::AuditLog;
 use zk_frontend::listen::{BACKLOG, listen_on};
 use zk_frontend::ports::{Listener, Security, WordHandler, accept_clients, resolve};
-use zk_frontend::{Consensus, Service};
+use zk_os::now;
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::HostPort;
-use zk_storage::{Directories, SnapshotDir, StorageError, read_cluster_id};
+use zk_storage::{Disk, DiskContent, DiskSink, StorageError, read_cluster_id};
 use zk_tls::TlsServer;
 use zk_tree::prepare::Preparer;
 use zk_zab::{NowMs, Zab};
@@ -56,15 +59,16 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
     // Before anything is written: a server with an invalid key store should leave the disk
     // unchanged.
     let tls = client_tls(&config)?;
-    let (events, receiver) = mpsc::channel();
+    let queue = EventQueue::new();
+    let events = queue.sender();
     let has_loaded = Arc::new(AtomicBool::new(false));
     handle_signals(events.clone(), Arc::clone(&has_loaded))?;
-    let prepared = prepare(&config, &events, peers).await?;
+    let (engine, peer_security) = prepare(&config, queue, peers).await?;
     has_loaded.store(true, Ordering::Relaxed);
-    let service = Arc::clone(&prepared.service);
-    service.set_consensus(Arc::clone(&prepared.inbox) as Arc<dyn Consensus>);
+    let service = Arc::clone(&engine.service);
+    service.set_consensus(Arc::new(events.clone()));
     let maintenance = Arc::new(DiskMaintenance::new(
-        prepared.snapshot_dir.clone(),
+        engine.disk.snapshot_dir(),
         config.container.extended_types_enabled,
         events.clone(),
     ));
@@ -72,9 +76,8 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
         EngineError::System { operation: "start the archiver's threads", source }
     })?;
 
-    let certificates =
-        Certificates { clients: tls.clone(), members: prepared.peer_security.clone() };
-    let (files, reported) = (prepared.snapshot_dir.clone(), certificates.clone());
+    let certificates = Certificates { clients: tls.clone(), members: peer_security.clone() };
+    let (files, reported) = (engine.disk.snapshot_dir(), certificates.clone());
     let report = move || measurements::report(started, &files, &reported);
     let context = Arc::new(AdminContext {
         maintenance: Some(maintenance),
@@ -87,12 +90,12 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
     let mut listeners = vec![
         service.start_journal(&config.data_dir),
         tokio::spawn(Arc::clone(&service).watch_users_file()),
-        start_client_port(&config, &prepared, Arc::clone(&words), tls.as_ref()).await?,
+        start_client_port(&config, &engine, Arc::clone(&words), tls.as_ref()).await?,
     ];
     if let Some(tls) = tls.clone() {
         listeners.push(tokio::spawn(async move { tls.reload_changed_files().await }));
     }
-    if let Some(tls) = prepared.peer_security.tls().cloned() {
+    if let Some(tls) = peer_security.tls().cloned() {
         listeners.push(tokio::spawn(async move { tls.reload_changed_files().await }));
     }
     if let (Some(address), Some(tls)) = (&config.client.secure_address, tls) {
@@ -109,16 +112,13 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
         listeners.extend(start_metrics(&config.metrics, &context).await);
     }
 
-    let directories = Arc::clone(&prepared.directories);
-    let monitor =
-        disk_monitor::start(&config, directories, Arc::clone(&service), archiver, events.clone());
-    monitor
-        .map_err(|source| EngineError::System { operation: "start the disk's threads", source })?;
+    let monitored = MonitorLink { service: Arc::clone(&service), archiver, events };
+    engine.disk.start_monitor(Box::new(monitored))?;
     let (result_sender, result) = oneshot::channel();
     thread::Builder::new()
         .name("engine".into())
         .spawn(move || {
-            let _receiver_dropped = result_sender.send(prepared.run(&receiver));
+            let _receiver_dropped = result_sender.send(engine.run());
         })
         .map_err(|source| EngineError::System { operation: "start the engine's thread", source })?;
     let result = result.await.unwrap_or(Err(EngineError::EngineStopped));
@@ -139,10 +139,7 @@ fn start_audit_log(config: &AuditConfig) -> Result<Option<AuditLog>, EngineError
 
 /// Stops the engine after a signal, or the process while it reads its disk. The first process of a
 /// container ignores signals for which it has no handler.
-fn handle_signals(
-    events: mpsc::Sender<EngineEvent>,
-    has_loaded: Arc<AtomicBool>,
-) -> Result<(), EngineError> {
+fn handle_signals(events: EventSender, has_loaded: Arc<AtomicBool>) -> Result<(), EngineError> {
     use tokio::signal::unix::{SignalKind, signal};
     let system = |source| EngineError::System { operation: "handle signals", source };
     let mut terminate = signal(SignalKind::terminate()).map_err(system)?;
@@ -163,7 +160,7 @@ fn handle_signals(
             // Reading can't be cancelled, and the disk survives an end at any moment.
             std::process::exit(0);
         }
-        let _engine_ended = events.send(EngineEvent::Shutdown);
+        events.send(EngineEvent::Shutdown);
     });
     Ok(())
 }
@@ -222,7 +219,7 @@ fn client_tls(config: &ServerConfig) -> Result<Option<Arc<TlsServer>>, EngineErr
 /// Listens on the client port, which a reconfiguration can move.
 async fn start_client_port(
     config: &ServerConfig,
-    prepared: &PreparedEngine,
+    engine: &Engine,
     words: WordHandler,
     tls: Option<&Arc<TlsServer>>,
 ) -> Result<JoinHandle<()>, EngineError> {
@@ -236,8 +233,8 @@ async fn start_client_port(
         info!(address = %bound, "listening for clients");
         first = Some(listener);
     }
-    let service = Arc::clone(&prepared.service);
-    let address = prepared.client_address.clone();
+    let service = Arc::clone(&engine.service);
+    let address = engine.client_address.subscribe();
     Ok(tokio::spawn(accept_clients(first, service, words, security, address)))
 }
 
@@ -256,62 +253,44 @@ async fn bind_client(
     Ok((listener, bound))
 }
 
-/// A server that is ready to run. Its engine is created on the engine's own thread.
-pub(super) struct PreparedEngine {
-    pub(super) service: Arc<Service>,
-    peer_security: PeerSecurity,
-    pub(super) snapshot_dir: SnapshotDir,
-    directories: Arc<Directories>,
-    /// Changes when a reconfiguration moves the client port.
-    client_address: watch::Receiver<Option<HostPort>>,
-    pub(super) inbox: Arc<Inbox>,
-    pub(super) build_engine: Box<dyn FnOnce() -> Engine + Send>,
-}
-
-impl PreparedEngine {
-    fn run(self, events: &mpsc::Receiver<EngineEvent>) -> Result<(), EngineError> {
-        (self.build_engine)().run(events)
-    }
-}
-
 /// Opens the disk, which writes a few files. While the disk is full, this waits: if the process
 /// ended instead, it would only be restarted.
-async fn open_disk(config: &ServerConfig) -> Result<(Disk, OpenDisk), EngineError> {
+async fn open_disk(
+    config: &ServerConfig,
+    events: EventSender,
+) -> Result<(Disk, DiskContent), StorageError> {
     const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+    let sink: DiskSink = Arc::new(move |event| _ = events.send(EngineEvent::Disk(event)));
     let mut has_purged = false;
     loop {
-        let opened = Disk::new(config).and_then(|disk| {
-            let open = disk.open();
-            if !has_purged && open.as_ref().is_err_and(StorageError::is_disk_full) {
-                has_purged = true;
-                if let Err(problem) = disk.purge_before_start() {
-                    warn!(%problem, "autopurge failed");
-                }
+        let problem = match Disk::open(config, Arc::clone(&sink)) {
+            Err(problem) if problem.is_disk_full() => problem,
+            opened => return opened,
+        };
+        if !has_purged {
+            let purged = Disk::purge_before_start(config);
+            has_purged = !purged.as_ref().is_err_and(StorageError::is_disk_full);
+            if let Err(problem) = purged {
+                warn!(%problem, "autopurge failed");
             }
-            Ok((disk, open?))
-        });
-        match opened {
-            Err(problem) if problem.is_disk_full() => {
-                warn!(%problem, "the disk is full: waiting for free disk space before starting");
-                tokio::time::sleep(RETRY_INTERVAL).await;
-            }
-            opened => return Ok(opened?),
         }
+        warn!(%problem, "the disk is full: waiting for free disk space before starting");
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
 /// Reads the disk and opens the ports for other members.
 pub(super) async fn prepare(
     config: &ServerConfig,
-    events: &mpsc::Sender<EngineEvent>,
+    events: EventQueue,
     peers_runtime: &Handle,
-) -> Result<PreparedEngine, EngineError> {
+) -> Result<(Engine, PeerSecurity), EngineError> {
     let audit_log = start_audit_log(&config.audit)?;
     let security =
         PeerSecurity::new(&config.peer_tls, &config.admin, &config.peer_auth, audit_log.as_ref())?;
     let load_started = Instant::now();
-    let (disk, opened) = open_disk(config).await?;
-    let OpenDisk { log, database, last_logged, initialized, damage, durable } = opened;
+    let (disk, content) = open_disk(config, events.sender()).await?;
+    let DiskContent { database, last_logged, initialized, durable } = content;
     let cluster_id = read_cluster_id(disk.directories().data_dir())?;
     info!(
         zxid = %last_logged,
@@ -322,7 +301,7 @@ pub(super) async fn prepare(
     );
 
     let me = config.server_id.unwrap_or(ServerId(0));
-    let service = Service::new(settings::service_settings(config, me), database, wall_now().0);
+    let service = Service::new(settings::service_settings(config, me), database, now().0);
     if let Some(log) = audit_log {
         service.set_audit_log(log);
     }
@@ -332,83 +311,51 @@ pub(super) async fn prepare(
         status.config_version = config.ensemble.version;
         status.config_text = config.ensemble.to_string();
     }
-    let snapshot_dir = disk.snapshots();
-    let directories = disk.shared_directories();
-    let seed = me.0.unsigned_abs();
-    let storage =
-        Storage::start(config, disk, log, damage, seed, Arc::clone(&service), events.clone())?;
-    let started = Instant::now();
-    let clock = Clock { started };
-    let inbox = Arc::new(Inbox::new(events.clone()));
-    let peers = match durable {
-        Some((durable, epochs)) => {
-            let (config, snapshots) = (config.clone(), snapshot_dir.clone());
-            let (inbox, security) = (Arc::clone(&inbox), security.clone());
-            let sink: PeerSink = Arc::new(move |event| inbox.send_peer_event(event));
-            let start = start_peers(config, me, epochs, snapshots, sink, security);
+    let clock = Clock { started: Instant::now() };
+    let mut outputs = Vec::new();
+    let mode = match durable {
+        None => Mode::Standalone(Standalone::new(last_logged)),
+        Some(durable) => {
+            let sender = events.sender();
+            let sink: PeerSink = Arc::new(move |event| _ = sender.send(event));
+            let start =
+                start_peers(config.clone(), me, disk.snapshot_dir(), sink, security.clone());
             // A socket is served by the runtime on which it was opened.
-            let peers = peers_runtime.spawn(start).await;
-            let peers = peers.map_err(|error| EngineError::System {
-                operation: "listen for members",
-                source: error.into(),
+            let peers = peers_runtime.spawn(start).await.map_err(|error| {
+                EngineError::System { operation: "listen for members", source: error.into() }
             })??;
-            Some((peers, durable))
-        }
-        None => None,
-    };
-    let zab_settings = settings::zab_settings(config, me);
-    let preparer = Preparer::new(settings::preparer_settings(config));
-    let sessions = Sessions::new(config, me, Arc::clone(&service), clock);
-    let containers = Containers::new(&config.container, started);
-    let read_only = ReadOnly::new(config);
-    let events = events.clone();
-    let (client_address, client_address_updates) = watch::channel(config.client.address.clone());
-    let engine_service = Arc::clone(&service);
-    let engine_inbox = Arc::clone(&inbox);
-    let build_engine = move || {
-        let mut outputs = Vec::new();
-        let mode = match peers {
-            None => Mode::Standalone(Standalone::new(last_logged)),
-            Some((peers, durable)) => Mode::Member(Box::new(Member {
-                zab: Zab::new(zab_settings, durable, NowMs(0), &mut outputs),
+            Mode::Member(Box::new(ZabMember {
+                zab: Zab::new(settings::zab_settings(config, me), durable, NowMs(0), &mut outputs),
                 peers,
                 link: None,
                 last_link: 0,
                 received_snapshot: None,
                 read_ahead: Vec::new(),
-                read_only,
-            })),
-        };
-        Engine {
-            me,
-            service: engine_service,
-            mode,
-            storage,
-            writes: Writes::new(preparer),
-            postponed: VecDeque::new(),
-            sessions,
-            containers,
-            client_address,
-            events,
-            inbox: engine_inbox,
-            clock,
-            outputs,
-            measurements: Measurements::default(),
-            serving: false,
-            is_shutting_down: false,
-            status_is_stale: true,
-            is_waiting: false,
-            wait_deadline: started,
-            failure: None,
+                read_only: ReadOnly::new(config),
+            }))
         }
     };
-    Ok(PreparedEngine {
+    let engine = Engine {
+        me,
+        sessions: Sessions::new(config, me, Arc::clone(&service), clock),
         service,
-        peer_security: security,
-        snapshot_dir,
-        directories,
-        client_address: client_address_updates,
-        inbox,
-        build_engine: Box::new(build_engine),
-    })
+        mode,
+        disk,
+        held_messages: HeldMessages::default(),
+        low_disks: LowDisks::default(),
+        full_disk_backoff: FullDiskBackoff::new(),
+        is_tree_released: false,
+        counts_as_empty: false,
+        writes: Writes::new(Preparer::new(settings::preparer_settings(config))),
+        postponed: VecDeque::new(),
+        containers: Containers::new(&config.container, clock.started),
+        client_address: watch::Sender::new(config.client.address.clone()),
+        events,
+        clock,
+        outputs,
+        measurements: Measurements::default(),
+        serving: false,
+        is_shutting_down: false,
+    };
+    Ok((engine, security))
 }

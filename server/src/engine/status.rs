@@ -1,57 +1,87 @@
 //! Publishes this member's state for probes, metrics, admin commands and the operator.
 
-use super::consensus::Mode;
+use super::consensus::ZabMember;
 use super::measurements::Measurements;
+use super::run_loop::Engine;
+use std::time::Instant;
 use zk_frontend::{LearnerStatus, MemberState, MemberStatus};
-use zk_protocol::ids::ServerId;
+use zk_metrics::{METRICS, set_clock};
 use zk_protocol::server_list::Role;
-use zk_zab::ZabState;
 use zk_zab::shutdown_permission::ShutdownPermissions;
+use zk_zab::{Zab, ZabState};
 
-/// Copies the role, the epochs and the learners from the consensus.
-pub(super) fn publish_role(
-    status: &mut MemberStatus,
-    me: ServerId,
-    mode: &Mode,
-    measurements: &mut Measurements,
-) {
-    let Mode::Member(member) = mode else {
-        status.state = MemberState::Standalone;
-        return;
-    };
-    let zab = &member.zab;
-    let membership = &zab.config().membership;
-    let role = zab.role();
-    status.role = role;
+impl Engine {
+    /// Derives the status from the engine's state; called after each batch of events. The learners'
+    /// progress and the counters take longer to collect. They are copied only with
+    /// `includes_progress`, or if the learners differ from the published ones.
+    pub(super) fn publish_status(&mut self, includes_progress: bool) {
+        let mut status = self.service.status.write();
+        status.heartbeat = Instant::now();
+        set_clock(status.heartbeat - self.clock.started);
+        status.pending_syncs = self.sessions.held_sync_count();
+        match self.mode.zab() {
+            Some(zab) => publish_role(&mut status, zab),
+            None => status.state = MemberState::Standalone,
+        }
+        if !includes_progress && self.mode.zab().is_none_or(|zab| has_same_learners(&status, zab)) {
+            return;
+        }
+        if let Some(member) = self.mode.member() {
+            publish_learners(&mut status, member, &mut self.measurements);
+        }
+        let (queued, removed) = self.writes.preparer.change_counts();
+        METRICS.outstanding_changes_queued.set(queued);
+        METRICS.outstanding_changes_removed.set(removed);
+        self.measurements.record_learner_writes();
+        self.sessions.make_password_check_due();
+    }
+
+    /// Keeps autopurge from deleting the logs that learners need next.
+    pub(super) fn publish_syncing_from(&self) {
+        self.service.status.write().syncing_from = self.mode.zab().and_then(Zab::syncing_from);
+    }
+}
+
+fn publish_role(status: &mut MemberStatus, zab: &Zab) {
+    status.role = zab.role();
     (status.state, status.leader_id) = match zab.state() {
         ZabState::Looking => (MemberState::Looking, None),
-        ZabState::Leading { .. } => (MemberState::Leading, Some(me)),
-        ZabState::Learning { leader, .. } if role == Role::Participant => {
+        ZabState::Leading { .. } => (MemberState::Leading, Some(status.server_id)),
+        ZabState::Learning { leader, .. } if status.role == Role::Participant => {
             (MemberState::Following, Some(leader))
         }
         ZabState::Learning { leader, .. } => (MemberState::Observing, Some(leader)),
     };
     status.accepted_epoch = zab.accepted_epoch();
     status.current_epoch = zab.current_epoch();
-    status.voters = membership.voters().iter().copied().collect();
+    status.voters.clear();
+    status.voters.extend(zab.config().membership.voters());
     status.successor = zab.successor();
-    status.learners = zab
-        .learners()
-        .into_iter()
-        .map(|learner| LearnerStatus {
-            id: learner.id,
-            role: learner.role,
-            synced: learner.synced,
-            zxid: learner.acked,
-            ip: member.peers.learners.ip_of(learner.id),
-            lag: measurements.lag(&learner, zab.history()),
-        })
-        .collect();
-    if status.state == MemberState::Leading {
-        let learners = status.learners.iter().map(|learner| learner.id);
-        let connected = learners.chain([me]).collect();
-        status.shutdown_permissions.update_connected(&connected);
-    } else {
+    status.commit_log_bytes = zab.history().recent_bytes();
+    if status.state != MemberState::Leading {
         status.shutdown_permissions = ShutdownPermissions::default();
     }
+}
+
+fn has_same_learners(status: &MemberStatus, zab: &Zab) -> bool {
+    let published = status.learners.iter().map(|it| (it.id, it.role, it.synced));
+    published.eq(zab.learner_views().map(|it| (it.id, it.role, it.synced)))
+}
+
+fn publish_learners(
+    status: &mut MemberStatus,
+    member: &ZabMember,
+    measurements: &mut Measurements,
+) {
+    let learners = member.zab.learner_views().map(|learner| LearnerStatus {
+        id: learner.id,
+        role: learner.role,
+        synced: learner.synced,
+        zxid: learner.acked,
+        ip: member.peers.learners.ip_of(learner.id),
+        lag: measurements.lag(&learner, member.zab.history()),
+    });
+    status.learners = learners.collect();
+    let connected = status.learners.iter().map(|learner| learner.id).chain([status.server_id]);
+    status.shutdown_permissions.update_connected(&connected.collect());
 }

@@ -1,13 +1,13 @@
 //! The engine of a standalone server: how sessions end, and what happens when the disk fails.
 
+use super::events::{EventQueue, EventSender};
+use super::maintenance::Query;
+use super::run_loop::Engine;
 use super::sessions::IN_FLIGHT_MAX;
-use super::start::{PreparedEngine, prepare};
-use super::storage::LogThread;
+use super::start::prepare;
 use super::{EngineError, EngineEvent};
-use crate::engine::run_loop::Engine;
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
@@ -20,20 +20,22 @@ use zk_protocol::client::{Id, OpCode};
 use zk_protocol::ids::{ConnId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::{Record as _, Writer};
 use zk_protocol::txn::{Request, Txn, TxnEntry, TxnHeader};
-use zk_storage::log::faulty::{Faults, faulty_log};
-use zk_storage::{LogOptions, StorageError};
+use zk_storage::StorageError;
 use zk_tree::open_unsafe;
 use zk_zab::{Entry, Output};
 
 const PATIENCE: Duration = Duration::from_secs(30);
+
+pub(super) async fn new_engine(config: &ServerConfig) -> Engine {
+    prepare(config, EventQueue::new(), &Handle::current()).await.unwrap().0
+}
 
 /// A server whose engine runs on a thread of its own.
 struct Server {
     dir: tempfile::TempDir,
     config: ServerConfig,
     service: Arc<Service>,
-    events: mpsc::Sender<EngineEvent>,
-    faults: Faults,
+    events: EventSender,
     engine: JoinHandle<Result<(), EngineError>>,
 }
 
@@ -45,17 +47,14 @@ impl Server {
             ("dataDir".into(), data),
             // Otherwise the first transaction would be the key.
             ("keyedPasswordsDelayMs".into(), "-1".into()),
+            // A device can't be extended: see `redirect_log`.
+            ("preAllocSize".into(), "0".into()),
         ];
         let config = ServerConfig::without_file(&settings).unwrap();
-        let (events, received) = mpsc::channel();
-        let PreparedEngine { service, build_engine, .. } =
-            prepare(&config, &events, &Handle::current()).await.unwrap();
-        let mut engine = build_engine();
-        let options = LogOptions::of(&config.storage);
-        let (log, faults) = faulty_log(&dir.path().join("version-2"), options);
-        engine.storage.log = LogThread::start(log, events.clone(), 0).unwrap();
-        let engine = thread::spawn(move || engine.run(&received));
-        let server = Server { dir, config, service, events, faults, engine };
+        let engine = new_engine(&config).await;
+        let (service, events) = (Arc::clone(&engine.service), engine.events.sender());
+        let engine = thread::spawn(move || engine.run());
+        let server = Server { dir, config, service, events, engine };
         server.wait("the server to serve", || server.service.serving().is_some());
         server
     }
@@ -71,7 +70,14 @@ impl Server {
     /// Submits a createSession, which is the simplest write.
     fn create_session(&self, session: i64) {
         let request = create_session_request(session, 10_000);
-        self.events.send(EngineEvent::Submit(vec![request].into())).unwrap();
+        assert!(self.events.send(vec![request]));
+    }
+
+    /// Makes the log write the second transaction to a device.
+    fn redirect_log(&self, device: &str) {
+        std::os::unix::fs::symlink(device, self.dir.path().join("version-2/log.2")).unwrap();
+        let roll = Query(Box::new(|engine| engine.disk.roll_log().unwrap()));
+        assert!(self.events.send(EngineEvent::Query(roll)));
     }
 
     fn has_session(&self, session: i64) -> bool {
@@ -104,7 +110,6 @@ fn create_node_request(session: i64, path: &str) -> WriteRequest {
 /// A server whose engine the test runs step by step.
 struct SteppedServer {
     engine: Engine,
-    received: mpsc::Receiver<EngineEvent>,
     dir: tempfile::TempDir,
 }
 
@@ -113,11 +118,9 @@ impl SteppedServer {
         let dir = tempfile::tempdir().unwrap();
         let data = dir.path().display().to_string();
         let config = ServerConfig::without_file(&[("dataDir".into(), data)]).unwrap();
-        let (events, received) = mpsc::channel();
-        let parts = prepare(&config, &events, &Handle::current()).await.unwrap();
-        let mut engine = (parts.build_engine)();
+        let mut engine = new_engine(&config).await;
         engine.start_serving().unwrap();
-        SteppedServer { engine, received, dir }
+        SteppedServer { engine, dir }
     }
 
     /// Processes events until `done` returns true.
@@ -129,7 +132,7 @@ impl SteppedServer {
 
     fn process_event(&mut self) {
         self.engine.flush().unwrap();
-        let event = self.received.recv_timeout(PATIENCE).unwrap();
+        let event = self.engine.events.wait(PATIENCE).unwrap();
         self.engine.handle(event).unwrap();
         self.engine.flush().unwrap();
     }
@@ -402,7 +405,8 @@ async fn after_a_failed_fsync_the_server_stops_and_acknowledges_nothing() {
     let server = Server::start().await;
     server.create_session(1);
     server.wait("the first session", || server.has_session(1));
-    server.faults.fail_next("sync", io::ErrorKind::Other);
+    // This device accepts the write, but can't be synced.
+    server.redirect_log("/dev/null");
     server.create_session(2);
     let Server { dir, config, service, engine, .. } = server;
     let ended = engine.join().unwrap().unwrap_err();
@@ -411,20 +415,20 @@ async fn after_a_failed_fsync_the_server_stops_and_acknowledges_nothing() {
     assert_eq!(service.serving(), None);
     drop(service);
     // The next process recovers the acknowledged transaction and no other.
-    let (events, _received) = mpsc::channel();
-    let parts = prepare(&config, &events, &Handle::current()).await.unwrap();
-    let database = parts.service.database.read();
+    let engine = new_engine(&config).await;
+    let database = engine.service.database.read();
     assert_eq!(database.last_processed(), Zxid(1));
     assert!(database.sessions().contains_key(&SessionId(1)));
     drop(dir);
 }
 
+#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_write_that_finds_the_disk_full_is_dropped_and_the_server_recovers_from_its_disk() {
     let server = Server::start().await;
     server.create_session(1);
     server.wait("the first session", || server.has_session(1));
-    server.faults.fail_next("write", io::ErrorKind::StorageFull);
+    server.redirect_log("/dev/full");
     server.create_session(2);
     // Requests are refused or dropped until the disk has free space.
     server.wait("the third session", || {
@@ -433,6 +437,6 @@ async fn a_write_that_finds_the_disk_full_is_dropped_and_the_server_recovers_fro
     });
     assert!(server.has_session(1) && !server.has_session(2));
     assert_eq!(server.service.status.read().fault, None);
-    server.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(server.events.send(EngineEvent::Shutdown));
     server.engine.join().unwrap().unwrap();
 }

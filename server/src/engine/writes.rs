@@ -7,7 +7,7 @@
 //!    [`Engine::prepare_ordinary`] shortens both steps for most writes of the leader's own clients.
 //! 3. [`Engine::flush`] sends the proposal and passes it to the log. Followers do the same, or
 //!    write it in [`Engine::append_if_idle`].
-//! 4. [`Engine::note_persisted`] lets the consensus acknowledge it. With a quorum, the consensus
+//! 4. [`Engine::acknowledge`] lets the consensus acknowledge it. With a quorum, the consensus
 //!    commits it, and every member calls [`Engine::deliver`].
 //! 5. [`Engine::apply_committed`] changes the tree, and the service writes the reply.
 //!
@@ -16,8 +16,7 @@
 //! `FollowerZooKeeperServer.java`.
 
 use super::EngineError;
-use super::clock::wall_now;
-use super::measurements::{count_exceeded_quota, record_applied_batch};
+use super::measurements::{count_exceeded_quota, count_logged, record_applied_batch};
 use super::sessions::{ActivityReport, LocalResult, RevalidationOrigin, SyncOrigin};
 use crate::engine::run_loop::Engine;
 use bytes::Bytes;
@@ -148,8 +147,8 @@ impl Engine {
         }
         match message {
             FromLearner::Ping { stamp, touched } => {
-                self.storage.low_disks.note_ping(conn, &touched);
-                self.sessions.note_report(&self.mode, owner, ActivityReport { stamp, touched });
+                self.low_disks.update_from_ping(conn, &touched);
+                self.sessions.apply_report(&self.mode, owner, ActivityReport { stamp, touched });
             }
             FromLearner::Revalidate { session, timeout_ms } => {
                 let origin = RevalidationOrigin::Learner(conn);
@@ -202,13 +201,13 @@ impl Engine {
 
     fn prepare_at(&mut self, zxid: Zxid, db: &Database, request: &Request, owner: ServerId) {
         if self.writes.prepared.count() == 0 {
-            self.writes.batch_time = wall_now();
+            self.writes.batch_time = zk_os::now();
         }
         let sample = sample(Site::Prepare);
         let close_started = (request.op == OpCode::CLOSE_SESSION).then(Instant::now);
         let check = self.sessions.check_or_add(request, owner);
         let entry = self.writes.preparer.prepare(db, request, check, zxid, self.writes.batch_time);
-        self.sessions.note_proposed(request, owner, &entry);
+        self.sessions.track_proposal(request, owner, &entry);
         count_exceeded_quota(request, &entry.txn);
         if let Some(started) = close_started {
             METRICS.close_session_prep_time.add_ms_since(started);
@@ -249,7 +248,8 @@ impl Engine {
     pub(super) fn flush(&mut self) -> Result<(), EngineError> {
         self.propose_prepared()?;
         self.mode.send_queued();
-        self.storage.submit_appends(self.mode.take_read_ahead())?;
+        count_logged(&self.service, self.disk.queued_count());
+        self.disk.submit_queued(self.mode.take_read_ahead())?;
         self.apply_committed()
     }
 
@@ -259,49 +259,48 @@ impl Engine {
     pub(super) fn append_if_idle(&mut self) -> Result<(), EngineError> {
         /// Messages that arrived during a longer write may be old.
         const WRITE_MAX: Duration = Duration::from_secs(1);
+        /// With more transactions, further ones are likely to arrive during the write.
+        const COUNT_MAX: usize = 4;
+        const BYTES_MAX: usize = 64 << 10;
         let serves_learners = |zab: &Zab| {
-            matches!(zab.state(), ZabState::Leading { .. }) || !zab.learners().is_empty()
+            matches!(zab.state(), ZabState::Leading { .. }) || zab.learner_views().next().is_some()
         };
         self.propose_prepared()?;
-        if !self.serving
-            || !self.storage.has_few_appends()
-            || self.mode.zab().is_some_and(serves_learners)
-        {
+        let count = self.disk.queued_count();
+        let are_few = (1..=COUNT_MAX).contains(&count) && self.disk.queued_bytes() <= BYTES_MAX;
+        if !self.serving || !are_few || self.mode.zab().is_some_and(serves_learners) {
             return Ok(());
         }
         // Messages and replies must not wait for this disk.
         self.mode.send_queued();
         self.apply_committed()?;
-        let Some((zxid, begun)) = self.storage.write_if_idle()? else {
+        let begun = Instant::now();
+        self.service.set_writing_log(true);
+        let written = self.disk.write_queued_if_idle();
+        self.service.set_writing_log(false);
+        let Some(zxid) = written? else {
             return Ok(());
         };
-        self.measurements.note_durable(&self.service, self.me, zxid);
+        count_logged(&self.service, count);
         if let Some(member) = self.mode.member_mut() {
             member.read_ahead.clear();
         }
         if begun.elapsed() > WRITE_MAX && self.mode.link().is_some() {
             self.suspend_lease_renewal()?;
         }
-        self.step(Input::Persisted { zxid })
+        self.acknowledge(zxid)
     }
 
-    /// The log thread has made the log durable up to `zxid`.
-    pub(super) fn note_persisted(
-        &mut self,
-        generation: u64,
-        zxid: Zxid,
-    ) -> Result<(), EngineError> {
-        if generation != self.storage.log.generation() {
-            return Ok(());
-        }
-        self.measurements.note_durable(&self.service, self.me, zxid);
+    /// Tells the consensus that the log is durable up to `zxid`.
+    pub(super) fn acknowledge(&mut self, zxid: Zxid) -> Result<(), EngineError> {
+        self.measurements.record_durable(&self.service, self.me, zxid);
         self.step(Input::Persisted { zxid })
     }
 
     /// Queues committed transactions for [`Engine::apply_committed`].
     pub(super) fn deliver(&mut self, batch: Batch) -> Result<(), EngineError> {
         if self.serving {
-            self.measurements.note_commit(&self.mode, &self.service, &batch);
+            self.measurements.sample_commits(&self.mode, &self.service, &batch);
         }
         let last = batch.last();
         self.writes.deliveries.push(batch);
@@ -330,7 +329,7 @@ impl Engine {
                 Err(source) => return Err(EngineError::Undecodable { zxid, source }),
             }
             if decoded.len() == OPERATIONS_PER_LOCK || zxid == last {
-                self.sessions.note_committed(&self.mode, &decoded);
+                self.sessions.track_committed(&self.mode, &decoded);
                 self.service.apply_part(&decoded, decoded.len() == count);
                 decoded.clear();
             }
@@ -360,7 +359,7 @@ impl Engine {
         }
         self.propose_or_forward(request)?;
         if self.mode.link().is_some() {
-            self.sessions.note_forwarded_sync(origin);
+            self.sessions.add_forwarded_sync(origin);
         }
         Ok(())
     }
@@ -389,16 +388,15 @@ impl Engine {
     // The server's own writes.
 
     /// Collects the activity of sessions twice a tick, and closes expired sessions as soon as they
-    /// are due.
-    pub(super) fn expire_sessions(&mut self) -> Result<(), EngineError> {
+    /// are due. Returns whether the collection was due.
+    pub(super) fn expire_sessions(&mut self) -> Result<bool, EngineError> {
         let is_report_due = self.sessions.start_report_if_due(self.serving);
-        self.status_is_stale |= is_report_due;
-        if !self.may_propose() {
-            return Ok(());
+        if self.may_propose() {
+            let now_ms = self.clock.now_ms();
+            self.sessions.queue_expired(now_ms, is_report_due);
+            self.propose_session_closes(now_ms)?;
         }
-        let now_ms = self.clock.now_ms();
-        self.sessions.queue_expired(now_ms, is_report_due);
-        self.propose_session_closes(now_ms)
+        Ok(is_report_due)
     }
 
     fn propose_session_closes(&mut self, now_ms: i64) -> Result<(), EngineError> {
@@ -438,20 +436,19 @@ impl Engine {
         if !self.may_propose() {
             return Ok(());
         }
-        let (peers, status_is_stale) = (self.mode.peers(), self.status_is_stale);
-        let Some(passwords) = self.sessions.next_passwords(peers, status_is_stale) else {
+        let Some(passwords) = self.sessions.next_passwords(self.mode.peers()) else {
             return Ok(());
         };
         let Some(zxid) = self.next_zxid()? else {
             return Ok(());
         };
-        let now = wall_now();
+        let now = zk_os::now();
         let entry = {
             let database = self.service.database.read();
             let preparer = &mut self.writes.preparer;
             preparer.prepare_secret(&database, passwords.encode(), zxid, now)
         };
-        self.sessions.note_passwords_proposed(passwords, now);
+        self.sessions.set_proposed_passwords(passwords, now);
         self.writes.prepared.push(zxid, &entry);
         self.propose_prepared()
     }

@@ -1,4 +1,4 @@
-//! The errors of this module. Their texts tell an administrator what to do.
+//! The errors of this crate. Their texts tell an administrator what to do.
 
 use rustix::io::Errno;
 use std::io;
@@ -15,6 +15,14 @@ pub enum StorageError {
         doing: &'static str,
         /// The file or directory.
         path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The operating system refused a thread.
+    #[error("can't start {thread}: {source}")]
+    Thread {
+        /// The thread's description.
+        thread: &'static str,
         /// The cause.
         source: io::Error,
     },
@@ -222,7 +230,8 @@ impl StorageError {
             StorageError::Io { doing, source, .. } => {
                 *doing == "read" && source.raw_os_error() == Some(Errno::IO.raw_os_error())
             }
-            StorageError::SnapshotCancelled
+            StorageError::Thread { .. }
+            | StorageError::SnapshotCancelled
             | StorageError::DirectoryMissing { .. }
             | StorageError::DirectoriesMixedUp { .. }
             | StorageError::InUse { .. }

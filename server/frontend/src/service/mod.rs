@@ -58,9 +58,7 @@ pub use registry::Registry;
 pub use serve::ServeOutcome;
 pub use settings::Settings;
 pub use stats::{Latency, Stats};
-pub use status::{
-    DamageStatus, DiskStatus, Lag, LearnerStatus, MemberState, MemberStatus, Serving,
-};
+pub use status::{Lag, LearnerStatus, MemberState, MemberStatus, Serving};
 
 use crate::audit::AuditLog;
 use connection_throttle::ConnectionThrottle;

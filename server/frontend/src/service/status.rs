@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 use std::time::Instant;
-use zk_protocol::ids::{Epoch, ServerId, WallMs, Zxid};
-use zk_protocol::moment::Position;
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
+use zk_storage::retention::DiskStatus;
 use zk_zab::shutdown_permission::ShutdownPermissions;
 
 /// How clients are served.
@@ -117,38 +117,6 @@ impl MemberStatus {
         let lags = votes(&learner) && ahead.count() >= self.voters.len() / 2;
         learner.synced && !lags
     }
-}
-
-/// The state of this member's disks. The sizes are those of the volume nearest to its reserve.
-#[derive(Clone, Debug, Default)]
-pub struct DiskStatus {
-    /// The oldest snapshot from which the logs lead to the present.
-    pub undo_from: Option<Position>,
-    /// The volume's free space.
-    pub free_bytes: u64,
-    /// The volume's size.
-    pub size_bytes: u64,
-    /// The space that should remain free.
-    pub reserve_bytes: u64,
-    /// Whether the free space has fallen below the reserve.
-    pub is_low: bool,
-    /// When only the reserve will be left, if the data grows steadily.
-    pub full_at: Option<WallMs>,
-    /// When the last check of all old files ended.
-    pub last_check: Option<WallMs>,
-    /// The last damaged file that a check found.
-    pub last_damage: Option<DamageStatus>,
-}
-
-/// A damaged snapshot or log.
-#[derive(Clone, Debug)]
-pub struct DamageStatus {
-    /// When it was found.
-    pub time: WallMs,
-    /// The file and what is wrong with it.
-    pub problem: String,
-    /// Whether all damaged files are replaced.
-    pub is_repaired: bool,
 }
 
 /// The state of this member.

@@ -7,8 +7,7 @@ mod unanswered_links;
 
 pub(super) use start::start_peers;
 
-use super::storage::LogThread;
-use crate::net::peer::{BindAddress, ElectionNet, LeaderLink, LearnerNet, LinkSettings, PeerSink};
+use crate::peers::{BindAddress, ElectionNet, LeaderLink, LearnerNet, LinkSettings, PeerSink};
 use observer_masters::ObserverMasters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::jute::Record;
 use zk_protocol::server_list::{Ensemble, HostPort, PeerAddress};
 use zk_protocol::txn::{Txn, TxnEntry};
-use zk_storage::{DynamicConfigFiles, EpochFiles, StorageError};
+use zk_storage::{Disk, DynamicConfigFiles, StorageError};
 use zk_tree::prepare::EnsembleView;
 use zk_tree::{CONFIG_NODE, Database};
 use zk_zab::{Codec, Config, Output, Zab, ZabSettings, ZabState};
@@ -106,7 +105,6 @@ pub(super) struct Peers {
     sink: PeerSink,
     /// The runtime of the connections between members.
     runtime: tokio::runtime::Handle,
-    pub(super) epochs: EpochFiles,
 }
 
 /// Where a member listens whose configured address is `address`.
@@ -138,7 +136,7 @@ impl Peers {
     pub(super) fn store_proposed_config(
         &mut self,
         proposed: Option<&Config>,
-        log: &LogThread,
+        disk: &Disk,
     ) -> Result<(), StorageError> {
         match proposed {
             Some(proposed) => info!(version = %proposed.version, "a new configuration is proposed"),
@@ -147,7 +145,7 @@ impl Peers {
         }
         if proposed.map(|it| it.version.0) < self.proposed.as_ref().map(|it| it.version) {
             // The old configuration is needed if a snapshot fails to replace its transaction.
-            log.flush()?;
+            disk.flush_log()?;
         }
         self.proposed = proposed.map(parse_ensemble);
         self.update_peer_addresses();
@@ -155,12 +153,12 @@ impl Peers {
         let text = proposed.map(|proposed| proposed.text.clone());
         // The file is durable before the transaction is logged. The next start needs it to know
         // the quorum.
-        log.run_after_appends(move || ignore_if_unwritable(files.set_proposed(text.as_deref())))
+        disk.run_after_appends(move || ignore_if_unwritable(files.set_proposed(text.as_deref())))
     }
 
     /// Adds the members of a proposed configuration that another member reports to the peers.
     /// `None` removes them.
-    pub(super) fn note_reported_config(&mut self, reported: Option<&Config>) {
+    pub(super) fn set_reported_config(&mut self, reported: Option<&Config>) {
         if let Some(reported) = reported {
             info!(version = %reported.version, "another member reports a newer configuration, which is not committed");
         }
@@ -176,7 +174,7 @@ impl Peers {
         me: ServerId,
         service: &Service,
         client_address: &watch::Sender<Option<HostPort>>,
-        log: &LogThread,
+        disk: &Disk,
     ) -> Result<(), StorageError> {
         info!(version = %config.version, members = ?config.membership.voters(), observers = ?config.membership.observers(), "the configuration is active");
         {
@@ -207,7 +205,7 @@ impl Peers {
         self.update_peer_addresses();
         let files = self.files.clone();
         let (config, stored_version) = (Arc::clone(config), Arc::clone(&self.stored_version));
-        log.run_after_appends(move || {
+        disk.run_after_appends(move || {
             match files.set_active(config.version.0, &config.text, has_client_address) {
                 Ok(true) => {}
                 Ok(false) => {
@@ -251,8 +249,8 @@ impl Peers {
         let ZabState::Leading { serving: true } = zab.state() else {
             return None;
         };
-        let learners = zab.learners().into_iter();
-        let synced = learners
+        let synced = zab
+            .learner_views()
             .filter(|learner| {
                 learner.synced && learner.role == zk_protocol::server_list::Role::Participant
             })

@@ -2,7 +2,7 @@
 //! Source: `QuorumPeer.java` updateObserverMasterList and findLearnerMaster, `ObserverMaster.java`.
 
 use super::{Peers, bind_address};
-use crate::net::peer::Destination;
+use crate::peers::Destination;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 use zk_config::QuorumConfig;

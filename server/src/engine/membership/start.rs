@@ -2,7 +2,7 @@
 
 use super::{ObserverMasters, Peers, bind_address};
 use crate::engine::{EngineError, settings};
-use crate::net::peer::{
+use crate::peers::{
     ElectionNet, LearnerNet, LearnerSettings, LinkSettings, PeerSecurity, PeerSink, ReadAhead,
     listen,
 };
@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tracing::info;
 use zk_config::ServerConfig;
 use zk_protocol::ids::ServerId;
-use zk_storage::{DynamicConfigFiles, EpochFiles, SnapshotDir};
+use zk_storage::{DynamicConfigFiles, SnapshotDir};
 
 /// The limit for the data of a packet between members is never smaller, whatever `jute.maxbuffer`
 /// is: a transaction that was accepted once must never be refused later (ZOOKEEPER-4306).
@@ -23,19 +23,11 @@ const PACKET_LIMIT_BYTES_MIN: usize = 64 << 20;
 pub(crate) async fn start_peers(
     config: ServerConfig,
     me: ServerId,
-    epochs: EpochFiles,
     snapshots: SnapshotDir,
     sink: PeerSink,
     security: PeerSecurity,
 ) -> Result<Peers, EngineError> {
-    let own = config
-        .own
-        .as_ref()
-        .ok_or_else(|| {
-            EngineError::Unsupported(format!("server.{me} is not in the configuration"))
-        })?
-        .address()
-        .clone();
+    let own = config.own.as_ref().ok_or(EngineError::NotConfigured(me))?.address().clone();
     let bind = |address| bind_address(config.quorum.listen_on_all_ips, address);
     let dial_timeout = Duration::from_millis(config.quorum.cnx_timeout_ms.into());
     let tick_ms = u64::try_from(config.tick_time_ms).unwrap_or(1);
@@ -106,7 +98,6 @@ pub(crate) async fn start_peers(
         },
         sink,
         runtime: Handle::current(),
-        epochs,
     };
     // Includes the members of a configuration that was proposed before a restart: the quorum may
     // need them.

@@ -1,7 +1,7 @@
 //! Retries of a learner whose connections end before the leader's first message. A proxy causes that:
 //! it accepts a connection, whether or not it can reach the leader.
 
-use crate::net::peer::Destination;
+use crate::peers::Destination;
 use std::time::Duration;
 use zk_protocol::ids::ServerId;
 

@@ -91,8 +91,7 @@ fn cost(entry: &TxnEntry) -> usize {
 }
 
 impl CloseQueue {
-    /// Notes that a transaction is being applied.
-    pub(super) fn note_applied(&mut self, entry: &TxnEntry) {
+    pub(super) fn subtract_applied(&mut self, entry: &TxnEntry) {
         self.in_flight = self.in_flight.saturating_sub(cost(entry));
     }
 
@@ -207,8 +206,8 @@ impl Sessions {
         None
     }
 
-    /// Notes a proposal. If it is only a step towards closing a session, queues the request again.
-    pub(crate) fn note_proposed(&mut self, request: &Request, owner: ServerId, entry: &TxnEntry) {
+    /// Counts a proposal as in flight. If it is only a step towards closing a session, queues the request again.
+    pub(crate) fn track_proposal(&mut self, request: &Request, owner: ServerId, entry: &TxnEntry) {
         self.close_queue.in_flight += cost(entry);
         let is_step = matches!(entry.txn, Txn::CreateSession { .. } | Txn::Multi { .. });
         if request.op == OpCode::CLOSE_SESSION && is_step {

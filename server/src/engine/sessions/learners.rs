@@ -60,10 +60,10 @@ impl Sessions {
     }
 
     /// Extends this leader's lease, and the sessions that a learner reports.
-    pub(crate) fn note_report(&mut self, mode: &Mode, from: ServerId, report: ActivityReport) {
+    pub(crate) fn apply_report(&mut self, mode: &Mode, from: ServerId, report: ActivityReport) {
         let now_ms = self.clock.now_ms();
         if mode.zab().is_some_and(|zab| zab.config().membership.is_voter(from)) {
-            self.lease.note_answered_ping(from, report.own_stamp().min(now_ms));
+            self.lease.record_answered_ping(from, report.own_stamp().min(now_ms));
         }
         self.tracker.report(from, report.stamp, report.touched, now_ms);
     }

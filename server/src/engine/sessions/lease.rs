@@ -43,13 +43,13 @@ impl Lease {
     }
 
     /// Renews the lease after a message from the leader.
-    pub(super) fn note_contact(&mut self, now_ms: i64) {
+    pub(super) fn renew(&mut self, now_ms: i64) {
         if self.suspended_at_ms.is_none() {
             self.last_contact_ms = now_ms;
         }
     }
 
-    pub(super) fn note_answered_ping(&mut self, voter: ServerId, sent_ms: i64) {
+    pub(super) fn record_answered_ping(&mut self, voter: ServerId, sent_ms: i64) {
         let newest_ms = self.answered_pings_ms.entry(voter).or_insert(sent_ms);
         *newest_ms = sent_ms.max(*newest_ms);
     }
@@ -73,8 +73,8 @@ impl Sessions {
         self.lease.start(self.clock.now_ms());
     }
 
-    pub(crate) fn note_leader_contact(&mut self) {
-        self.lease.note_contact(self.clock.now_ms());
+    pub(crate) fn record_leader_contact(&mut self) {
+        self.lease.renew(self.clock.now_ms());
     }
 
     pub(crate) fn is_lease_expired(&self) -> bool {
@@ -135,7 +135,7 @@ mod tests {
     fn after_a_stall_only_messages_behind_the_latest_sync_renew_the_lease() {
         let mut lease = Lease::new(10_000);
         let contact = |lease: &mut Lease, now_ms| {
-            lease.note_contact(now_ms);
+            lease.renew(now_ms);
             lease.last_contact_ms
         };
         lease.start(1_000);

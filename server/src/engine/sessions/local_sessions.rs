@@ -70,8 +70,8 @@ impl LocalSessions {
         self.tracker.postpone(pause_ms);
     }
 
-    /// Notes activity: extends a local session, and keeps a global one for the next report.
-    fn note_activity(&mut self, session: SessionId, timeout_ms: i32, now_ms: i64) {
+    /// Extends a local session, and keeps a global one for the next report.
+    fn record_activity(&mut self, session: SessionId, timeout_ms: i32, now_ms: i64) {
         if !self.tracker.touch(session, timeout_ms, now_ms) {
             self.unreported.insert(session, timeout_ms);
         }
@@ -108,10 +108,6 @@ pub(crate) enum LocalResult {
 }
 
 impl Sessions {
-    pub(crate) fn has_local_sessions(&self) -> bool {
-        self.local.is_some()
-    }
-
     /// Processes a request that concerns only a local session.
     pub(crate) fn submit_local(&mut self, mode: &Mode, request: &WriteRequest) -> LocalResult {
         let Some(local) = &mut self.local else {
@@ -167,7 +163,7 @@ impl Sessions {
             return touched;
         };
         for (session, timeout_ms) in touched {
-            local.note_activity(session, timeout_ms, now_ms);
+            local.record_activity(session, timeout_ms, now_ms);
         }
         local.unreported.drain().collect()
     }

@@ -154,12 +154,12 @@ impl Sessions {
     }
 
     /// Tracks the sessions that committed transactions create, and removes those that they close.
-    pub(super) fn note_committed(&mut self, mode: &Mode, entries: &[TxnEntry]) {
+    pub(super) fn track_committed(&mut self, mode: &Mode, entries: &[TxnEntry]) {
         let now_ms = self.clock.now_ms();
         let orders_transactions = mode.orders_transactions();
         for entry in entries {
             let session = entry.header.client_id;
-            self.close_queue.note_applied(entry);
+            self.close_queue.subtract_applied(entry);
             match &entry.txn {
                 Txn::CreateSession { timeout_ms } => {
                     if orders_transactions {

@@ -1,7 +1,6 @@
 //! The leader decides which passwords new sessions get. See [`SessionPasswords`].
 
 use super::Sessions;
-use crate::engine::clock::wall_now;
 use crate::engine::membership::Peers;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -53,14 +52,15 @@ impl Sessions {
         mode.is_ensemble_new = database.last_processed() <= Zxid::ZERO;
     }
 
+    /// To be called when the connected learners may have changed.
+    pub(crate) fn make_password_check_due(&mut self) {
+        self.password_mode.next_check = self.clock.started;
+    }
+
     /// Returns the passwords to propose if the members' releases require or allow another mode.
-    pub(crate) fn next_passwords(
-        &mut self,
-        peers: Option<&Peers>,
-        checks_now: bool,
-    ) -> Option<SessionPasswords> {
+    pub(crate) fn next_passwords(&mut self, peers: Option<&Peers>) -> Option<SessionPasswords> {
         let now = Instant::now();
-        if !checks_now && now < self.password_mode.next_check {
+        if now < self.password_mode.next_check {
             return None;
         }
         self.password_mode.next_check = now + CHECK_INTERVAL;
@@ -72,7 +72,7 @@ impl Sessions {
         // A new ensemble has no earlier release to return to.
         let is_new = *is_ensemble_new && !was_mixed && changed.is_none();
         let delay_ms = delay_ms.filter(|_| !is_new).unwrap_or(0);
-        let unchanged_ms = changed.map_or(0, |changed| wall_now().0.saturating_sub(changed.0));
+        let unchanged_ms = changed.map_or(0, |changed| zk_os::now().0.saturating_sub(changed.0));
         let next = mode.next(members, unchanged_ms, delay_ms);
         if next == mode {
             return None;
@@ -99,7 +99,7 @@ impl Sessions {
         Some(passwords)
     }
 
-    pub(crate) fn note_passwords_proposed(&mut self, passwords: SessionPasswords, now: WallMs) {
+    pub(crate) fn set_proposed_passwords(&mut self, passwords: SessionPasswords, now: WallMs) {
         self.password_mode.proposed = passwords;
         self.password_mode.changed = Some(now);
     }

@@ -54,7 +54,7 @@ impl Sessions {
         }
     }
 
-    pub(crate) fn note_forwarded_sync(&mut self, origin: SyncOrigin) {
+    pub(crate) fn add_forwarded_sync(&mut self, origin: SyncOrigin) {
         self.forwarded_syncs.push_back(origin);
     }
 

@@ -4,14 +4,25 @@
 use super::read::{LogReader, read_log};
 use crate::error::StorageError;
 use crate::files;
-use crate::recover::is_next;
 use bytes::Bytes;
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::Zxid;
 
+/// Whether `next` can directly follow `last`: the next of its epoch, or the first of a later one.
+pub fn follows(last: Zxid, next: Zxid) -> bool {
+    next == last.next() || (next.epoch() > last.epoch() && next.counter() == 1)
+}
+
+/// Like [`follows`], and none of the `known` positions of the history lies in between. The zxids
+/// alone do not show that the end of an epoch, or a whole epoch, is missing.
+pub fn is_next(last: Zxid, next: Zxid, known: &[Zxid]) -> bool {
+    let is_skipped = |at: &Zxid| last < *at && *at < next;
+    next == last.next() || (follows(last, next) && !known.iter().any(is_skipped))
+}
+
 /// Reads the transactions after a position.
 #[derive(Debug)]
-pub struct LogCursor {
+pub(crate) struct LogCursor {
     dir: PathBuf,
     reader: LogReader,
     epoch_ends: Vec<Zxid>,
@@ -29,7 +40,7 @@ impl LogCursor {
     ///
     /// # Errors
     /// [`StorageError`] if the log can't be read.
-    pub fn open(
+    pub(crate) fn open(
         dir: &Path,
         position: Zxid,
         log_from: Zxid,
@@ -65,7 +76,7 @@ impl LogCursor {
 
     /// The last transaction of this history at or before the requested position.
     #[must_use]
-    pub fn start_after(&self) -> Zxid {
+    pub(crate) fn start_after(&self) -> Zxid {
         self.start_after
     }
 
@@ -73,7 +84,10 @@ impl LogCursor {
     ///
     /// # Errors
     /// [`StorageError`], also if transactions are missing.
-    pub fn next_until(&mut self, until: Zxid) -> Result<Option<(Zxid, Bytes)>, StorageError> {
+    pub(crate) fn next_until(
+        &mut self,
+        until: Zxid,
+    ) -> Result<Option<(Zxid, Bytes)>, StorageError> {
         if self.last >= until {
             return Ok(None);
         }
@@ -98,7 +112,7 @@ impl LogCursor {
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn refresh(&mut self) -> Result<(), StorageError> {
+    pub(crate) fn refresh(&mut self) -> Result<(), StorageError> {
         self.reader.refresh(&self.dir)
     }
 }
@@ -123,7 +137,7 @@ fn file_bytes_after(dir: &Path, position: Zxid) -> Result<u64, StorageError> {
 ///
 /// # Errors
 /// As [`LogCursor::open`].
-pub fn search_log(
+pub(crate) fn search_log(
     dir: &Path,
     position: Zxid,
     log_from: Zxid,

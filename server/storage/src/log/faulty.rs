@@ -1,7 +1,5 @@
 //! A file system whose operations fail when a test requests it.
 
-#![allow(clippy::unwrap_used)]
-
 use super::file_system::{FileSystem, LogFile, RealFileSystem};
 use super::{LogOptions, TxnLog};
 use std::io;
@@ -10,11 +8,11 @@ use std::sync::{Arc, Mutex};
 use zk_protocol::ids::Zxid;
 
 #[derive(Clone, Default)]
-pub struct Faults(Arc<Mutex<Vec<(&'static str, io::ErrorKind)>>>);
+pub(super) struct Faults(Arc<Mutex<Vec<(&'static str, io::ErrorKind)>>>);
 
 impl Faults {
     /// Makes the next create, sync_dir, remove, write, sync, grow or set_len fail.
-    pub fn fail_next(&self, operation: &'static str, kind: io::ErrorKind) {
+    pub(super) fn fail_next(&self, operation: &'static str, kind: io::ErrorKind) {
         self.0.lock().unwrap().push((operation, kind));
     }
 
@@ -71,7 +69,7 @@ impl LogFile for FaultyFile {
     }
 }
 
-pub fn faulty_log(dir: &Path, options: LogOptions) -> (TxnLog, Faults) {
+pub(super) fn faulty_log(dir: &Path, options: LogOptions) -> (TxnLog, Faults) {
     let faults = Faults::default();
     let medium = FaultyFileSystem(faults.clone(), RealFileSystem);
     let log = TxnLog::with_file_system(dir, options, Zxid::ZERO, Box::new(medium));

@@ -3,8 +3,9 @@
 //! A record is `long checksum`, `int length`, payload, `B`. The checksum is the Adler-32 of the
 //! payload alone, contrary to the Javadoc. Source: `FileTxnLog.java` append, `Util.java`
 //! writeTxnBytes. A length of 0 is the end, because files are filled with zeros in advance.
-//!
-//! The simulation tests of the consensus compile this file too, so it only handles bytes and zxids.
+
+// No I/O, clock or randomness: see `clippy.toml`.
+#![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use simd_adler32::Adler32;
 use std::sync::LazyLock;
@@ -31,19 +32,28 @@ pub fn file_header() -> [u8; FILE_HEADER_LEN] {
     header
 }
 
-/// Checks a file's header. The error is the reason as text.
-pub fn check_file_header(header: &[u8]) -> Result<(), String> {
-    let Some(header) = header.first_chunk::<FILE_HEADER_LEN>() else {
-        return Err("it ends within its header".to_owned());
-    };
-    let (magic, rest) = header.split_at(MAGIC.len());
-    if magic != MAGIC {
-        return Err(format!("it starts with {magic:02x?}, not with ZKLG"));
-    }
-    // The dbid after the version is ignored.
-    match i32::from_be_bytes([rest[0], rest[1], rest[2], rest[3]]) {
-        VERSION => Ok(()),
-        version => Err(format!("its version is {version}, only {VERSION} is known")),
+/// Why a file does not start like a log.
+#[derive(Debug, thiserror::Error)]
+pub enum HeaderError {
+    /// The file is too short.
+    #[error("it ends within its header")]
+    Incomplete,
+    /// The first bytes are these.
+    #[error("it starts with {0:02x?}, not with ZKLG")]
+    Magic([u8; 4]),
+    /// The file has this version.
+    #[error("its version is {0}, only {VERSION} is known")]
+    Version(i32),
+}
+
+/// Checks a file's header, except its dbid.
+pub fn check_file_header(header: &[u8]) -> Result<(), HeaderError> {
+    let header = header.first_chunk::<FILE_HEADER_LEN>().ok_or(HeaderError::Incomplete)?;
+    let field = |at: usize| [header[at], header[at + 1], header[at + 2], header[at + 3]];
+    match (field(0), i32::from_be_bytes(field(4))) {
+        (MAGIC, VERSION) => Ok(()),
+        (MAGIC, version) => Err(HeaderError::Version(version)),
+        (magic, _) => Err(HeaderError::Magic(magic)),
     }
 }
 

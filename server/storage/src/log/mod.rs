@@ -12,16 +12,16 @@ pub mod watermark;
 mod window;
 mod write;
 
-#[cfg(any(test, feature = "testing"))]
-pub mod faulty;
-#[cfg(any(test, feature = "testing"))]
-pub mod testing;
+#[cfg(test)]
+mod faulty;
+#[cfg(test)]
+pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use cursor::{LogCursor, search_log};
-pub use tail::BATCH_BYTES;
-
+pub(crate) use cursor::{LogCursor, search_log};
+pub use cursor::{follows, is_next};
 pub use read::{LogReader, TornTail, read_log, read_log_file};
 pub use truncate::{copy_log_start, truncate_log_file};
-pub use write::{LogOptions, TxnLog, sync_and_evict_log};
+pub(crate) use write::sync_and_evict_log;
+pub use write::{LogOptions, TxnLog};

@@ -60,34 +60,29 @@ pub fn read_log(dir: &Path, from: Zxid) -> Result<LogReader, StorageError> {
     while remaining_files.len() > 1 && remaining_files[1].0 <= from {
         remaining_files.pop_front();
     }
-    Ok(LogReader {
-        from,
-        remaining_files,
-        file: None,
-        last: None,
-        last_skipped: None,
-        recent: VecDeque::new(),
-        torn: Vec::new(),
-        finished: false,
-    })
+    Ok(LogReader::new(from, remaining_files))
 }
 
 /// Opens one log file for reading, for tools.
 #[must_use]
 pub fn read_log_file(path: &Path) -> LogReader {
-    LogReader {
-        from: Zxid(i64::MIN),
-        remaining_files: VecDeque::from([(Zxid::ZERO, path.to_owned())]),
-        file: None,
-        last: None,
-        last_skipped: None,
-        recent: VecDeque::new(),
-        torn: Vec::new(),
-        finished: false,
-    }
+    LogReader::new(Zxid(i64::MIN), VecDeque::from([(Zxid::ZERO, path.to_owned())]))
 }
 
 impl LogReader {
+    fn new(from: Zxid, remaining_files: VecDeque<(Zxid, PathBuf)>) -> Self {
+        LogReader {
+            from,
+            remaining_files,
+            file: None,
+            last: None,
+            last_skipped: None,
+            recent: VecDeque::new(),
+            torn: Vec::new(),
+            finished: false,
+        }
+    }
+
     /// The torn ends found so far: the last file's, and harmless ones that Java left in others.
     #[must_use]
     pub fn torn(&self) -> &[TornTail] {
@@ -154,7 +149,7 @@ impl LogReader {
         format::check_file_header(&header).map_err(|problem| StorageError::InvalidFile {
             path: path.clone(),
             expected: "transaction log",
-            problem,
+            problem: problem.to_string(),
         })?;
         window.skip(FILE_HEADER_LEN);
         self.file = Some(OpenFile { path, window });

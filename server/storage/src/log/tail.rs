@@ -1,10 +1,12 @@
-//! Distinguishes a batch that a power cut interrupted from damage. The simulation tests of the
-//! consensus compile this file too, so it only handles bytes.
+//! Distinguishes a batch that a power cut interrupted from damage.
 //!
 //! A batch is written in one piece, over zeros or at the end of the file, and acknowledged only
 //! after all of it is durable. A power cut keeps or loses each sector as a whole, in any order. So
 //! a torn record lacks something: a sector reads as zeros, or the end is missing. A record that
 //! lacks nothing was complete and changed later, and may have been acknowledged.
+
+// No I/O, clock or randomness: see `clippy.toml`.
+#![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use super::format::{self, RECORD_HEADER_LEN};
 use zk_protocol::ids::Zxid;

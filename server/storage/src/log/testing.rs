@@ -1,7 +1,5 @@
 //! Small logs for tests.
 
-#![allow(clippy::unwrap_used, missing_docs)]
-
 use super::{LogOptions, TxnLog, read_log};
 use std::path::Path;
 use std::time::Duration;
@@ -10,7 +8,7 @@ use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::Record;
 use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
 
-pub const OPTIONS: LogOptions = LogOptions {
+pub(crate) const OPTIONS: LogOptions = LogOptions {
     pre_alloc_bytes: 8192,
     force_sync: true,
     size_limit_bytes: None,
@@ -36,7 +34,7 @@ pub(super) fn payload(zxid: Zxid, data_len: usize) -> Vec<u8> {
     .to_vec()
 }
 
-pub fn append(log: &mut TxnLog, zxids: impl IntoIterator<Item = i64>) {
+pub(crate) fn append(log: &mut TxnLog, zxids: impl IntoIterator<Item = i64>) {
     for zxid in zxids {
         let zxid = Zxid(zxid);
         log.append(zxid, &payload(zxid, (zxid.0 % 40) as usize)).unwrap();
@@ -44,7 +42,7 @@ pub fn append(log: &mut TxnLog, zxids: impl IntoIterator<Item = i64>) {
     log.commit().unwrap();
 }
 
-pub fn open(dir: &Path) -> TxnLog {
+pub(crate) fn open(dir: &Path) -> TxnLog {
     open_with(dir, OPTIONS)
 }
 

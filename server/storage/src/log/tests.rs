@@ -512,8 +512,8 @@ fn a_completed_log_keeps_its_length_and_transactions_but_not_its_unused_blocks()
 
 #[test]
 fn the_background_check_ignores_a_torn_record_and_a_concurrent_truncation() {
-    use crate::scrub::check_file;
-    use crate::{Directories, take_inventory};
+    use crate::retention::scrub::check_file;
+    use crate::{Directories, retention::inventory::take_inventory};
     let dir = tempfile::tempdir().unwrap();
     let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
     let mut log = open(&directories.logs());

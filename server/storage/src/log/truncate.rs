@@ -9,8 +9,8 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::Zxid;
 
-/// Truncates a file durably; deletes it if no record remains.
-pub(super) fn truncate_file(path: &Path, len: u64) -> Result<(), StorageError> {
+/// Truncates a log file after an intact record, durably; deletes it if no record remains.
+pub fn truncate_log_file(path: &Path, len: u64) -> Result<(), StorageError> {
     if len <= FILE_HEADER_LEN as u64 {
         files::remove(path)?;
         return Ok(());
@@ -23,15 +23,6 @@ pub(super) fn truncate_file(path: &Path, len: u64) -> Result<(), StorageError> {
             file.sync_all()
         })
         .map_err(StorageError::io("truncate", path))
-}
-
-/// Truncates a log file after an intact record, durably; deletes it if no record remains.
-/// For tools: no server may use the file.
-///
-/// # Errors
-/// [`StorageError::Io`].
-pub fn truncate_log_file(path: &Path, len: u64) -> Result<(), StorageError> {
-    truncate_file(path, len)
 }
 
 /// Copies the start of a log file, up to the end of an intact record, to a new file, durably.
@@ -100,7 +91,7 @@ impl Truncation {
     ) -> Result<(), StorageError> {
         for (path, kept) in self.files {
             may_go_on()?;
-            truncate_file(&path, kept)?;
+            truncate_log_file(&path, kept)?;
         }
         Ok(())
     }

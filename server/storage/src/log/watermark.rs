@@ -10,7 +10,7 @@
 
 use crate::error::StorageError;
 use crate::files;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -74,13 +74,8 @@ impl Content {
         if text != with_checksum(fields) {
             return None;
         }
-        let (zxid, newest_log) = match fields.split_once(' ') {
-            Some((zxid, newest_log)) => (zxid, files::parse_zxid(newest_log)?),
-            // Earlier releases named no log file.
-            None => (fields, Zxid(i64::MAX)),
-        };
-        let zxid = files::parse_zxid(zxid)?;
-        Some(Content { zxid, newest_log })
+        let (zxid, newest_log) = fields.split_once(' ')?;
+        Some(Content { zxid: files::parse_zxid(zxid)?, newest_log: files::parse_zxid(newest_log)? })
     }
 
     /// The length is fixed, because the line is overwritten in place.
@@ -100,9 +95,9 @@ impl Watermark {
     /// recorded remains: only [`Watermark::lower`] reduces it.
     pub(super) fn open(dir: &Path, zxid: Zxid) -> Result<Self, StorageError> {
         let path = dir.join(WATERMARK_FILE);
-        let content = Content::read(dir).unwrap_or(Content { zxid, newest_log: Zxid::ZERO });
-        // Compared as text: the line of an earlier release is shorter.
-        if fs::read_to_string(&path).ok() != Some(content.to_line()) {
+        let found = Content::read(dir);
+        let content = found.unwrap_or(Content { zxid, newest_log: Zxid::ZERO });
+        if found.is_none() {
             files::replace(&path, content.to_line().as_bytes())?;
         }
         let file = OpenOptions::new().write(true).open(&path);
@@ -189,15 +184,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_watermark_of_an_earlier_release_covers_all_log_files_until_a_new_one_begins() {
+    fn a_watermark_covers_the_log_files_up_to_the_last_that_began() {
         let dir = tempfile::tempdir().unwrap();
-        let line = with_checksum("0000000000000007");
-        fs::write(dir.path().join(WATERMARK_FILE), line).unwrap();
         let covered =
             || [7, 8, 9].map(|first| covers(dir.path(), Path::new(&format!("log.{first}"))));
-        assert_eq!((read(dir.path()), covered()), (Some(Zxid(7)), [true; 3]));
         let mut mark = Watermark::open(dir.path(), Zxid(7)).unwrap();
-        assert_eq!((read(dir.path()), covered()), (Some(Zxid(7)), [true; 3]));
+        assert_eq!((read(dir.path()), covered()), (Some(Zxid(7)), [false; 3]));
         mark.begin_log(Zxid(8));
         assert_eq!(read(dir.path()), Some(Zxid(7)));
         assert_eq!(covered(), [true, true, false]);

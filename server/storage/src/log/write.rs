@@ -3,7 +3,7 @@
 use super::file_system::{FileSystem, LogFile, RealFileSystem};
 use super::format::{self, FILE_HEADER_LEN};
 use super::read::TornTail;
-use super::truncate::{Truncation, truncate_file};
+use super::truncate::{Truncation, truncate_log_file};
 use super::watermark::{self, Watermark};
 use crate::error::{StorageError, is_full};
 use crate::files;
@@ -135,7 +135,7 @@ impl TxnLog {
     ) -> Result<Self, StorageError> {
         for tail in torn {
             tracing::warn!(file = %tail.path.display(), offset = tail.offset, reason = tail.reason, "cutting the torn end of a transaction log");
-            truncate_file(&tail.path, tail.offset)?;
+            truncate_log_file(&tail.path, tail.offset)?;
         }
         // Without fsync, only a value that was recorded earlier is reliable.
         let durable = if options.force_sync { Some(last) } else { watermark::read(dir) };
@@ -317,7 +317,7 @@ impl TxnLog {
     /// end of the history. A crash in between leaves a complete history that is only too long
     /// (ZOOKEEPER-5094).
     ///
-    /// Snapshots remain: call [`crate::SnapshotDir::prepare_truncation`] first.
+    /// Snapshots remain: call `SnapshotDir::prepare_truncation` first.
     ///
     /// # Errors
     /// [`StorageError`], which poisons the log unless it is damage.
@@ -529,7 +529,7 @@ impl TxnLog {
 ///
 /// # Errors
 /// [`StorageError::Io`].
-pub fn sync_and_evict_log(dir: &Path) -> Result<(), StorageError> {
+pub(crate) fn sync_and_evict_log(dir: &Path) -> Result<(), StorageError> {
     let logs = files::list_logs(dir)?;
     let Some((_, newest)) = logs.last() else {
         return Ok(());

@@ -1,5 +1,8 @@
 //! Forecasts when a volume's headroom is used up.
 
+// No I/O, clock or randomness: see `clippy.toml`.
+#![warn(clippy::disallowed_methods, clippy::disallowed_types)]
+
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -10,16 +13,16 @@ const HORIZON_MINUTES: u64 = 30 * 24 * 60;
 
 /// A volume's headroom in bytes, once a minute.
 #[derive(Debug, Default)]
-pub struct Forecast {
+pub(super) struct Forecast {
     samples: VecDeque<u64>,
 }
 
 impl Forecast {
-    pub const INTERVAL: Duration = Duration::from_secs(60);
+    pub(super) const INTERVAL: Duration = Duration::from_secs(60);
 
     /// Adds a sample and returns the time left, if the headroom falls steadily: from each quarter of
     /// a window to the next. The slowest fall counts, so a burst has no effect on the rate.
-    pub fn add(&mut self, headroom: u64) -> Option<Duration> {
+    pub(super) fn add(&mut self, headroom: u64) -> Option<Duration> {
         if self.samples.len() == SAMPLES_MAX {
             self.samples.pop_front();
         }

@@ -8,12 +8,34 @@ use crate::error::StorageError;
 use flate2::bufread::MultiGzDecoder;
 use std::fs::File;
 use std::io::{self, BufReader, Read};
+use std::path::Path;
 use zk_config::Compression;
 use zk_protocol::ids::Zxid;
 use zk_tree::{
     DIGEST_VERSION, Database, SnapshotError, SnapshotPart, StatPersisted, read_snapshot_with,
     scan_snapshot,
 };
+
+/// Why a stream is no valid snapshot.
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidSnapshot {
+    /// The stream can't be read, or its header, compression or seals are invalid.
+    #[error(transparent)]
+    Stream(#[from] io::Error),
+    /// The sessions or nodes are invalid.
+    #[error(transparent)]
+    Tree(#[from] SnapshotError),
+    /// Neither a file name nor the content tells the snapshot's position.
+    #[error("it has no last zxid (serializeLastProcessedZxid.enabled was off when it was taken)")]
+    NoLastZxid,
+}
+
+impl InvalidSnapshot {
+    pub(crate) fn in_file(self, path: &Path) -> StorageError {
+        let problem = self.to_string();
+        StorageError::InvalidFile { path: path.to_owned(), expected: "snapshot", problem }
+    }
+}
 
 #[derive(Debug)]
 pub struct LoadedSnapshot {
@@ -73,11 +95,7 @@ pub struct Checked {
 /// As [`verify_snapshot`].
 pub fn check(file: &SnapshotFile) -> Result<Checked, StorageError> {
     let open = File::open(&file.path).map_err(StorageError::io("read", &file.path))?;
-    scan(open, file.zxid, &mut |_, _| {}).map_err(|problem| StorageError::InvalidFile {
-        path: file.path.clone(),
-        expected: "snapshot",
-        problem,
-    })
+    scan(open, file.zxid, &mut |_, _| {}).map_err(|problem| problem.in_file(&file.path))
 }
 
 /// Like [`check`], for a stream of any compression. Calls `visit` with each node's path and stat,
@@ -86,7 +104,7 @@ pub fn scan(
     input: impl Read,
     zxid: Zxid,
     visit: &mut dyn FnMut(&[u8], &StatPersisted),
-) -> Result<Checked, String> {
+) -> Result<Checked, InvalidSnapshot> {
     scan_parts(input, zxid, &mut |part| {
         if let SnapshotPart::Node { path, stat, .. } = part {
             visit(path, stat);
@@ -99,12 +117,12 @@ pub fn scan_parts(
     input: impl Read,
     zxid: Zxid,
     visit: &mut dyn FnMut(SnapshotPart<'_>),
-) -> Result<Checked, String> {
-    let input = decompress(input).map_err(|error| error.to_string())?;
+) -> Result<Checked, InvalidSnapshot> {
+    let input = decompress(input)?;
     let mut input = SealedReader::new(input);
-    check_header(&mut input).map_err(|error| error.to_string())?;
-    scan_snapshot(&mut input, visit).map_err(|error| with_cause(&error))?;
-    let sections = read_sections(&mut input).map_err(|error| error.to_string())?;
+    check_header(&mut input)?;
+    scan_snapshot(&mut input, visit)?;
+    let sections = read_sections(&mut input)?;
     Ok(Checked { fuzzy_until: sections.fuzzy_until(zxid), digest: sections.digest })
 }
 
@@ -120,11 +138,6 @@ pub fn decompress<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a
     })
 }
 
-fn with_cause(error: &SnapshotError) -> String {
-    let cause = std::error::Error::source(error).map(|cause| format!(": {cause}"));
-    format!("{error}{}", cause.unwrap_or_default())
-}
-
 /// Loads a snapshot, for tools.
 ///
 /// # Errors
@@ -134,18 +147,13 @@ pub fn open_snapshot(file: &SnapshotFile) -> Result<(Database, SnapshotInfo), St
 }
 
 /// Reads a snapshot of any compression from a stream, and the last zxid as recorded in it.
-///
-/// # Errors
-/// The reason as text.
 pub fn read_snapshot_stream(
     input: &mut dyn Read,
     extended_types: bool,
-) -> Result<(Database, Zxid), String> {
-    let input = decompress(input).map_err(|error| error.to_string())?;
+) -> Result<(Database, Zxid), InvalidSnapshot> {
+    let input = decompress(input)?;
     let loaded = read_stream(input, Zxid::ZERO, extended_types)?;
-    let zxid = loaded.info.last_processed.ok_or(
-        "it has no last zxid (serializeLastProcessedZxid.enabled was off when it was taken)",
-    )?;
+    let zxid = loaded.info.last_processed.ok_or(InvalidSnapshot::NoLastZxid)?;
     Ok((loaded.database, zxid))
 }
 
@@ -157,27 +165,22 @@ pub fn load(file: &SnapshotFile, extended_types: bool) -> Result<LoadedSnapshot,
         Compression::None => read_stream(packed.into_inner(), file.zxid, extended_types),
         Compression::Gzip => read_stream(MultiGzDecoder::new(packed), file.zxid, extended_types),
         Compression::Snappy => SnappyReader::new(packed)
-            .map_err(|error| error.to_string())
+            .map_err(InvalidSnapshot::from)
             .and_then(|packed| read_stream(packed, file.zxid, extended_types)),
     };
-    loaded.map_err(|problem| StorageError::InvalidFile {
-        path: file.path.clone(),
-        expected: "snapshot",
-        problem,
-    })
+    loaded.map_err(|problem| problem.in_file(&file.path))
 }
 
-/// Source: `FileSnap.java` deserialize. The error is the reason as text.
+/// Source: `FileSnap.java` deserialize.
 pub fn read_stream<R: Read>(
     input: R,
     zxid: Zxid,
     extended_types: bool,
-) -> Result<LoadedSnapshot, String> {
+) -> Result<LoadedSnapshot, InvalidSnapshot> {
     let mut input = SealedReader::new(input);
-    check_header(&mut input).map_err(|error| error.to_string())?;
-    let mut database =
-        read_snapshot_with(&mut input, extended_types).map_err(|error| with_cause(&error))?;
-    let sections = read_sections(&mut input).map_err(|error| error.to_string())?;
+    check_header(&mut input)?;
+    let mut database = read_snapshot_with(&mut input, extended_types)?;
+    let sections = read_sections(&mut input)?;
     database.set_last_processed(zxid);
     let fuzzy_until = sections.fuzzy_until(zxid);
     if let Some((at, digest)) = sections.digest {

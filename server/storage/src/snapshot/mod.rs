@@ -2,14 +2,19 @@
 //! Source: `FileSnap.java`, `SnapStream.java`, `DataTree.java` serializeZxidDigest and
 //! serializeLastProcessedZxid.
 
+mod dir;
 mod load;
 mod name;
 mod seal;
 mod snappy;
+mod truncate;
 mod write;
 
-pub use load::{LoadedSnapshot, check, decompress, load, read_stream, scan, scan_parts};
-pub use load::{SnapshotInfo, open_snapshot, read_snapshot_stream, verify_snapshot};
+pub use dir::SnapshotDir;
+pub use load::{
+    InvalidSnapshot, LoadedSnapshot, SnapshotInfo, check, decompress, load, open_snapshot,
+    read_snapshot_stream, read_stream, scan, scan_parts, verify_snapshot,
+};
 pub use name::{SnapshotFile, list_snapshots};
 pub use write::remove_leftovers;
 pub use write::{SnapshotOptions, SnapshotWriter, UnpublishedSnapshot, save_snapshot};

@@ -10,8 +10,8 @@ use flate2::write::GzEncoder;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use tokio_util::sync::CancellationToken;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use zk_config::{Compression, StorageConfig};
 use zk_protocol::ids::Zxid;
 use zk_tree::{DIGEST_VERSION, FrozenDatabase};
@@ -75,7 +75,7 @@ pub struct SnapshotWriter {
     /// Bytes since the last sync, before compression.
     unsynced_bytes: usize,
     unsynced_bytes_max: usize,
-    cancel: CancellationToken,
+    cancel: Arc<AtomicBool>,
     file: UnpublishedSnapshot,
 }
 
@@ -123,14 +123,14 @@ impl SnapshotWriter {
             options,
             unsynced_bytes: 0,
             unsynced_bytes_max: SYNC_BYTES,
-            cancel: CancellationToken::new(),
+            cancel: Arc::default(),
             file,
         })
     }
 
     /// Makes the snapshot slower, but keeps it from delaying the log's syncs for long.
-    /// After `cancel`, the next step fails.
-    pub fn sync_in_small_steps(self, cancel: CancellationToken) -> Self {
+    /// Once `cancel` is set, the next step fails.
+    pub fn sync_in_small_steps(self, cancel: Arc<AtomicBool>) -> Self {
         SnapshotWriter { unsynced_bytes_max: SERVING_SYNC_BYTES, cancel, ..self }
     }
 
@@ -182,7 +182,7 @@ impl Write for SnapshotWriter {
         let written = self.out.write(bytes)?;
         self.unsynced_bytes += written;
         if self.unsynced_bytes >= self.unsynced_bytes_max {
-            if self.cancel.is_cancelled() {
+            if self.cancel.load(Ordering::Relaxed) {
                 return Err(io::Error::other("the snapshot was cancelled"));
             }
             self.unsynced_bytes = 0;
@@ -220,9 +220,7 @@ impl Drop for UnpublishedSnapshot {
 
 /// Deletes the files of interrupted snapshots.
 pub fn remove_leftovers(dir: &Path) -> Result<(), StorageError> {
-    let leftovers =
-        files::list(dir, |name| name.starts_with("tmp.snapshot.").then_some((Zxid::ZERO, ())))?;
-    for (_, path, ()) in leftovers {
+    for path in files::list_with_prefix(dir, "tmp.snapshot.")? {
         files::remove(&path)?;
     }
     Ok(())

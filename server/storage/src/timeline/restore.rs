@@ -2,9 +2,10 @@
 //! snapshot and no log, so it has either all of the data or none.
 
 use super::{HistoryError, Progress, Snapshot, Source, Transactions, bases, transactions_until};
+use crate::files::epochs::Epochs;
 use crate::snapshot;
 use crate::snapshot::LoadedSnapshot;
-use crate::{Directories, EpochFiles, SnapshotOptions, SnapshotWriter, StorageError};
+use crate::{Directories, SnapshotOptions, SnapshotWriter, StorageError};
 use std::io::{self, Read};
 use std::path::PathBuf;
 use std::{fmt, fs};
@@ -122,7 +123,7 @@ pub fn restore(
     file.complete(frozen.digest())?.publish()?;
     // Last, because a high epoch without the data would win elections. After a crash here, a server
     // derives the files from the snapshot's name.
-    EpochFiles::open(&dir, start)?;
+    Epochs::open(&dir, start)?;
     Ok(Restored { position, start, nodes: frozen.node_count(), closed_sessions })
 }
 
@@ -166,8 +167,7 @@ impl Restore<'_> {
 
     fn load(&self, base: &Snapshot) -> Result<LoadedSnapshot, HistoryError> {
         self.read(base, |input| {
-            let input = snapshot::decompress(input).map_err(|error| error.to_string())?;
-            snapshot::read_stream(input, base.zxid, false)
+            snapshot::read_stream(snapshot::decompress(input)?, base.zxid, false)
         })
     }
 
@@ -175,7 +175,7 @@ impl Restore<'_> {
     fn read<T>(
         &self,
         file: &Snapshot,
-        parse: impl FnOnce(&mut dyn Read) -> Result<T, String>,
+        parse: impl FnOnce(&mut dyn Read) -> Result<T, snapshot::InvalidSnapshot>,
     ) -> Result<T, HistoryError> {
         let progress = Progress::new(format!("reading snapshot {}", file.zxid), file.bytes);
         let mut download = Download { input: self.source.open_snapshot(file)?, failure: None };

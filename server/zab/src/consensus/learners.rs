@@ -209,16 +209,14 @@ impl Learners {
         found.map(|(conn, _)| conn)
     }
 
-    pub(super) fn views(&self) -> Vec<LearnerView> {
-        self.iter()
-            .map(|(conn, learner)| LearnerView {
-                id: learner.id,
-                conn,
-                role: learner.role,
-                synced: learner.stage == Stage::Synced,
-                acked: learner.acked,
-            })
-            .collect()
+    pub(super) fn views(&self) -> impl Iterator<Item = LearnerView> {
+        self.iter().map(|(conn, learner)| LearnerView {
+            id: learner.id,
+            conn,
+            role: learner.role,
+            synced: learner.stage == Stage::Synced,
+            acked: learner.acked,
+        })
     }
 
     pub(super) fn transfer_counts(&self) -> TransferCounts {

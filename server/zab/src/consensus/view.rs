@@ -32,7 +32,12 @@ impl Zab {
     /// The learners of a leader, or the observers of a follower.
     #[must_use]
     pub fn learners(&self) -> Vec<LearnerView> {
-        self.known_learners().map_or_else(Vec::new, Learners::views)
+        self.learner_views().collect()
+    }
+
+    /// Like [`Zab::learners`], without an allocation.
+    pub fn learner_views(&self) -> impl Iterator<Item = LearnerView> {
+        self.known_learners().into_iter().flat_map(Learners::views)
     }
 
     /// The server at the other end of a learner's connection.

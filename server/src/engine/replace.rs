@@ -1,0 +1,154 @@
+//! Replaces this server's data: by a truncation, by the leader's snapshot, or by an administrator's.
+
+use super::EngineError;
+use super::consensus::Mode;
+use super::maintenance::RestoreRequest;
+use super::run_loop::{Engine, HEARTBEAT};
+use super::standalone::Standalone;
+use crate::admin::maintenance::RestoreError;
+use crate::peers::LeaderSnapshot;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Instant;
+use tracing::{info, warn};
+use zk_frontend::Service;
+use zk_protocol::ids::Zxid;
+use zk_storage::{StorageError, Truncation};
+use zk_tree::Database;
+use zk_zab::Input;
+
+impl Engine {
+    pub(super) fn truncate(&mut self, to: Zxid, reload: bool) -> Result<(), EngineError> {
+        self.flush()?;
+        warn!(%to, reload, "truncating the log: the leader does not have the later transactions");
+        let disk = &mut self.disk;
+        if let Truncation::HistoryUnusable =
+            run_with_heartbeat(&self.service, || disk.truncate(to))?
+        {
+            self.counts_as_empty = true;
+            return self.step(Input::HistoryUnusable);
+        }
+        // Otherwise a freed tree stays freed: the disk has transactions that are delivered next.
+        if reload {
+            self.drop_tree();
+            let disk = &self.disk;
+            let database = run_with_heartbeat(&self.service, || disk.read_tree())?;
+            if database.last_processed() > to {
+                return Err(EngineError::TruncationFailed { to, at: database.last_processed() });
+            }
+            self.set_tree(database);
+        }
+        self.step(Input::Truncated { to })
+    }
+
+    /// Frees this member's tree while the leader's snapshot arrives, so that memory holds only one
+    /// of them. If the snapshot does not arrive, the member reads its own tree from the disk again.
+    pub(super) fn release_tree(&mut self) -> Result<(), EngineError> {
+        if self.serving {
+            let reason = "the leader sent a snapshot, but this member is already synchronised";
+            return self.step(Input::StepDown { reason });
+        }
+        self.flush()?;
+        self.drop_tree();
+        Ok(())
+    }
+
+    pub(super) fn install_snapshot(&mut self, zxid: Zxid) -> Result<(), EngineError> {
+        self.flush()?;
+        let received = self.mode.member_mut().and_then(|member| member.received_snapshot.take());
+        let snapshot = received.ok_or(EngineError::MissingSnapshot { zxid })?;
+        let LeaderSnapshot { database, file, .. } = snapshot;
+        info!(%zxid, nodes = database.tree.node_count(), "installing the leader's snapshot");
+        let was_damaged = self.disk.damage().is_some();
+        self.disk.install_snapshot(zxid, file)?;
+        self.held_messages.add_pending_file();
+        self.set_tree(*database);
+        self.counts_as_empty = false;
+        if was_damaged {
+            self.report_damage();
+        }
+        Ok(())
+    }
+
+    /// Replaces the tree of a standalone server. The new tree gets a zxid after all logged ones. So
+    /// neither clients nor a later start take earlier transactions for its history. Java restores
+    /// only the tree in memory, and a restart reverts that.
+    pub(super) fn restore(&mut self, request: RestoreRequest) -> Result<(), EngineError> {
+        let RestoreRequest { mut database, result } = request;
+        let Mode::Standalone(alone) = &self.mode else {
+            let _receiver_dropped = result.send(Err(RestoreError::InEnsemble));
+            return Ok(());
+        };
+        let zxid = alone.last_proposed().max(database.last_processed()).next();
+        warn!(%zxid, nodes = database.tree.node_count(), "replacing all data with a snapshot");
+        self.stop_serving()?;
+        database.set_last_processed(zxid);
+        let (disk, tree) = (&mut self.disk, database.freeze());
+        run_with_heartbeat(&self.service, move || disk.restore(&tree))?;
+        self.set_tree(*database);
+        self.mode = Mode::Standalone(Standalone::new(zxid));
+        self.start_serving()?;
+        let _receiver_dropped = result.send(Ok(zxid));
+        Ok(())
+    }
+
+    /// Frees the tree before another one is read, because there may not be enough memory for both.
+    pub(super) fn drop_tree(&mut self) {
+        self.disk.cancel_snapshots();
+        let last = self.service.database.read().last_processed();
+        let mut empty = Database::new();
+        // Keep a negative zxid: it marks a disk without a usable history.
+        empty.set_last_processed(last.min(Zxid::ZERO));
+        self.service.replace_database(empty);
+        self.is_tree_released = true;
+    }
+
+    pub(super) fn set_tree(&mut self, database: Database) {
+        self.service.replace_database(database);
+        self.is_tree_released = false;
+    }
+
+    /// Fails if the tree was freed, so that the engine reads the disk again.
+    pub(super) fn fail_if_tree_released(&self) -> Result<(), EngineError> {
+        if self.is_tree_released {
+            return Err(EngineError::ReloadDisk(
+                "the leader's snapshot did not arrive, and this member has already freed its own tree",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Runs `work` on its own thread and waits for it, updating the heartbeat. Reading or writing a
+/// large tree can take minutes, and `/live` must fail only for a hanging engine, not for a slow
+/// disk.
+pub(super) fn run_with_heartbeat<T: Send>(
+    service: &Service,
+    work: impl FnOnce() -> Result<T, StorageError> + Send,
+) -> Result<T, EngineError> {
+    thread::scope(|scope| {
+        let (done, result) = mpsc::channel();
+        thread::Builder::new()
+            .name("disk".into())
+            .spawn_scoped(scope, move || {
+                // The receiver waits below.
+                let _ = done.send(work());
+            })
+            .map_err(|source| EngineError::System {
+                operation: "start a thread for the disk",
+                source,
+            })?;
+        loop {
+            match result.recv_timeout(HEARTBEAT) {
+                Ok(result) => return Ok(result?),
+                Err(mpsc::RecvTimeoutError::Timeout) => {
+                    service.status.write().heartbeat = Instant::now();
+                }
+                // The thread has panicked; the scope will panic too.
+                Err(mpsc::RecvTimeoutError::Disconnected) => {
+                    return Err(EngineError::EngineStopped);
+                }
+            }
+        }
+    })
+}

@@ -1,0 +1,429 @@
+//! The connection to the leader, or to the follower that an observer learns from.
+//! Source: `Learner.java` connectToLeader, readPacket.
+
+use super::leader_snapshot::{self, Input, ReceiveError};
+use super::packets::read_packets;
+use super::progress::{ProgressReader, ProgressReporter};
+use super::send_queue::SendQueue;
+use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
+use super::{PeerEvent, PeerSecurity, PeerSink};
+use parking_lot::Mutex;
+use std::convert::Infallible;
+use std::io;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::io::BufReader;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info};
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::{Reader, Record};
+use zk_protocol::server_list::HostPort;
+use zk_protocol::txn::Request;
+use zk_storage::SnapshotDir;
+use zk_tls::HandshakeError;
+use zk_zab::wire::{FromLeader, FromLearner, PacketType, QuorumPacket, read_proposals};
+use zk_zab::{LeaderMessage, LearnerMessage};
+
+/// Delay between attempts to connect to the leader.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// Delay after which a link without an address ends.
+const UNKNOWN_ADDRESS_DELAY: Duration = Duration::from_millis(200);
+
+/// KiB of transactions that a link may read before the log has written them. It bounds memory: a
+/// leader that sends faster than our disk writes has to wait.
+const READ_AHEAD_KB: usize = 64 * 1024;
+/// The total wait for the log that causes a [`PeerEvent::ReadDelayed`]. A shorter one is well
+/// within [`zk_tree::sessions::LOST_MEMBER_GRACE_MS`].
+const READ_DELAY_MAX: Duration = Duration::from_millis(250);
+
+/// What is left of `READ_AHEAD_KB`. All links of a member share it: a member whose disk hangs keeps
+/// reconnecting, and the transactions of earlier links stay in memory.
+#[derive(Clone)]
+pub struct ReadAhead(Arc<Semaphore>);
+
+impl Default for ReadAhead {
+    fn default() -> Self {
+        ReadAhead(Arc::new(Semaphore::new(READ_AHEAD_KB)))
+    }
+}
+
+impl ReadAhead {
+    /// Waits until `kilobytes` are free. Also returns how long that took.
+    async fn acquire(&self, kilobytes: usize) -> io::Result<(ReadAheadPermit, Duration)> {
+        let share = u32::try_from(kilobytes.min(READ_AHEAD_KB)).unwrap_or(u32::MAX);
+        let wait_began = (self.0.available_permits() < kilobytes).then(Instant::now);
+        let permit = Arc::clone(&self.0).acquire_many_owned(share).await;
+        let _permit = permit.map_err(io::Error::other)?;
+        let waited = wait_began.map_or(Duration::ZERO, |at| at.elapsed());
+        Ok((ReadAheadPermit { _permit }, waited))
+    }
+}
+
+/// A transaction's share of `READ_AHEAD_KB`. To be dropped once the log has written it.
+#[derive(Debug)]
+pub struct ReadAheadPermit {
+    _permit: OwnedSemaphorePermit,
+}
+
+/// Settings of a [`LeaderLink`].
+#[derive(Clone)]
+pub struct LinkSettings {
+    /// TLS and logins.
+    pub security: PeerSecurity,
+    /// Timeout of one attempt to connect.
+    pub dial_timeout: Duration,
+    /// Timeout of all attempts together.
+    pub total_dial_timeout: Duration,
+    /// The longest data of a packet, in bytes.
+    pub data_max: usize,
+    /// Limits the transactions that wait for the log.
+    pub read_ahead: ReadAhead,
+    /// Whether snapshots distinguish TTL nodes from ephemeral ones.
+    pub extended_types: bool,
+    /// Where the leader's snapshots are written.
+    pub snapshots: SnapshotDir,
+    /// initLimit: how long the leader waits for the acknowledgement of NEWLEADER while it receives
+    /// no byte.
+    pub init_limit: Duration,
+    /// Whether this member tells its leader that it can check keyed session passwords.
+    pub keyed_passwords: bool,
+}
+
+/// A member to learn from.
+#[derive(Clone, Debug)]
+pub struct Destination {
+    /// The member's address.
+    pub address: HostPort,
+    /// The member's IP address on a recent election connection, dialled first.
+    pub recent_ip: Option<IpAddr>,
+    /// How long to wait before this member is dialled. The other destinations are tried meanwhile.
+    pub delay: Duration,
+}
+
+/// A connection to a leader, or the attempt to establish one. Dropping it closes it.
+pub struct LeaderLink {
+    outgoing: Arc<Outgoing>,
+    marks_keyed_passwords: bool,
+    task: JoinHandle<()>,
+}
+
+/// What the link has to send.
+#[derive(Default)]
+struct Outgoing {
+    /// Set once the connection is established.
+    queue: OnceLock<SendQueue<PeerWriteHalf>>,
+    early_ack: Mutex<EarlyAck>,
+    leader_checks_keyed: AtomicBool,
+}
+
+impl Drop for LeaderLink {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl LeaderLink {
+    /// Dials the destinations in order until one answers. Events carry the number `link`.
+    #[must_use]
+    pub fn start(
+        runtime: &tokio::runtime::Handle,
+        link: u64,
+        destinations: Vec<Destination>,
+        settings: LinkSettings,
+        sink: PeerSink,
+    ) -> Self {
+        let outgoing = Arc::new(Outgoing::default());
+        let connected = Arc::clone(&outgoing);
+        let marks_keyed_passwords = settings.keyed_passwords;
+        let task = runtime.spawn(async move {
+            let reason = match run(link, &destinations, &settings, &sink, &connected).await {
+                Ok(never) => match never {},
+                Err((address, error)) => format!("{address}: {error}"),
+            };
+            sink(PeerEvent::LeaderDisconnected { link, reason });
+        });
+        LeaderLink { outgoing, marks_keyed_passwords, task }
+    }
+
+    /// A link to a leader whose address is unknown. It ends after a short delay, so that the next
+    /// election may know a newer configuration. Java fails at once (`Learner.java` findLeader).
+    #[must_use]
+    pub fn without_address(runtime: &tokio::runtime::Handle, link: u64, sink: PeerSink) -> Self {
+        let task = runtime.spawn(async move {
+            sleep(UNKNOWN_ADDRESS_DELAY).await;
+            let reason = "its address is not in our configuration".to_owned();
+            sink(PeerEvent::LeaderDisconnected { link, reason });
+        });
+        LeaderLink { outgoing: Arc::default(), marks_keyed_passwords: false, task }
+    }
+
+    /// Whether the leader has said that it can check keyed session passwords.
+    #[must_use]
+    pub fn leader_checks_keyed(&self) -> bool {
+        self.outgoing.leader_checks_keyed.load(Ordering::Relaxed)
+    }
+
+    /// Queues a message for the leader, for the next [`LeaderLink::flush`]. Does nothing before
+    /// [`PeerEvent::LeaderConnected`].
+    pub fn queue(&self, message: FromLearner) {
+        if let Some(queue) = self.outgoing.queue.get() {
+            let mut packet = message.encode();
+            if self.marks_keyed_passwords {
+                packet.mark_keyed_passwords();
+            }
+            let mut early_ack = self.outgoing.early_ack.lock();
+            match early_ack.complete(&packet) {
+                Ok(None) => drop(queue.push(&packet)),
+                Ok(Some(rest)) => drop(queue.push_with(|out| out.raw(&rest))),
+                Err(error) => queue.fail(error),
+            }
+        }
+    }
+
+    /// Queues a request as [`LeaderLink::queue`] does. Call it only after NEWLEADER is
+    /// acknowledged, because it bypasses the `EarlyAck`.
+    pub fn forward(&self, request: &Request) {
+        if let Some(queue) = self.outgoing.queue.get() {
+            let Request { session, xid, op, body, auth } = request;
+            queue.push_with(|out| FromLearner::write_request(*session, *xid, *op, body, auth, out));
+        }
+    }
+
+    /// Sends all queued messages.
+    pub fn flush(&self) {
+        if let Some(queue) = self.outgoing.queue.get() {
+            queue.flush();
+        }
+    }
+}
+
+async fn run(
+    link: u64,
+    destinations: &[Destination],
+    settings: &LinkSettings,
+    sink: &PeerSink,
+    outgoing: &Outgoing,
+) -> Result<Infallible, (HostPort, io::Error)> {
+    let (address, stream) = dial(destinations, settings).await?;
+    if destinations.len() > 1 {
+        info!(%address, "learning from this member");
+    }
+    let ended = run_connection(link, stream, settings, sink, outgoing).await;
+    ended.map_err(|error| (address, error))
+}
+
+/// Tries the destinations in turn until one answers or the timeout expires.
+async fn dial(
+    destinations: &[Destination],
+    settings: &LinkSettings,
+) -> Result<(HostPort, PeerStream), (HostPort, io::Error)> {
+    let begun = Instant::now();
+    let deadline = begun + settings.total_dial_timeout;
+    loop {
+        let due = destinations.iter();
+        for Destination { address, recent_ip, .. } in due.filter(|to| begun.elapsed() >= to.delay) {
+            let (security, limit) = (&settings.security, settings.dial_timeout);
+            let connected = async {
+                let mut stream = security.connect(address, *recent_ip, limit, |_| ()).await?;
+                security.log_in(&mut stream, limit).await?;
+                Ok::<_, HandshakeError>(stream)
+            };
+            match connected.await {
+                Ok(stream) => return Ok((address.clone(), stream)),
+                Err(error) if Instant::now() >= deadline => {
+                    return Err((address.clone(), io::Error::other(error)));
+                }
+                Err(error) => debug!(%address, %error, "can't connect; retrying"),
+            }
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+async fn run_connection(
+    link: u64,
+    stream: PeerStream,
+    settings: &LinkSettings,
+    sink: &PeerSink,
+    outgoing: &Outgoing,
+) -> io::Result<Infallible> {
+    let PeerStream { read, write, remote: ip } = stream;
+    let queue = outgoing.queue.get_or_init(|| SendQueue::new(write));
+    sink(PeerEvent::LeaderConnected { link, ip });
+    tokio::select! {
+        ended = read_all(link, read, settings, sink, outgoing) => ended,
+        ended = send_all(queue) => ended,
+        never = keep_alive(queue, &outgoing.early_ack, settings.init_limit / 2) => match never {},
+    }
+}
+
+/// Reads packets and snapshots. Sets the [`EarlyAck`] once the next packet that the leader expects is
+/// the acknowledgement of NEWLEADER.
+async fn read_all(
+    link: u64,
+    read: PeerReadHalf,
+    settings: &LinkSettings,
+    sink: &PeerSink,
+    outgoing: &Outgoing,
+) -> io::Result<Infallible> {
+    let progress_sink = Arc::clone(sink);
+    let report = move || progress_sink(PeerEvent::LeaderActive { link });
+    let read = ProgressReader { inner: read, progress: ProgressReporter::new(report) };
+    let mut input: Input = BufReader::with_capacity(256 * 1024, read);
+    let mut delay = Duration::ZERO;
+    let mut epoch_start = None;
+    let expect_ack = |epoch_start| *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
+    loop {
+        let mut kilobytes = 0;
+        let decode = |packet: QuorumPacket| {
+            kilobytes += packet.data.as_ref().map_or(0, |data| data.len() / 1024 + 1);
+            match packet.kind {
+                PacketType::LEADER_INFO => {
+                    epoch_start = Some(Zxid(packet.zxid).epoch().start());
+                    let checks_keyed = packet.is_marked_keyed_passwords();
+                    outgoing.leader_checks_keyed.store(checks_keyed, Ordering::Relaxed);
+                }
+                PacketType::DIFF | PacketType::TRUNC => expect_ack(epoch_start),
+                _ => {}
+            }
+            FromLeader::decode(packet)
+        };
+        let mut batch_kilobytes = 0;
+        let read_batch = |rest: &mut Reader<'_>| {
+            let batch = read_proposals(rest)?;
+            batch_kilobytes += batch.payload_bytes() / 1024 + batch.count();
+            Some(FromLeader::Zab(LeaderMessage::Proposals(batch)))
+        };
+        let mut messages = read_packets(&mut input, settings.data_max, decode, read_batch).await?;
+        kilobytes += batch_kilobytes;
+        let snapshot_zxid = match messages.last() {
+            Some(&FromLeader::Zab(LeaderMessage::Snap { zxid })) => messages.pop().map(|_| zxid),
+            _ => None,
+        };
+        if !messages.is_empty() {
+            let (read_ahead, waited) = settings.read_ahead.acquire(kilobytes).await?;
+            delay += waited;
+            if delay > READ_DELAY_MAX {
+                delay = Duration::ZERO;
+                sink(PeerEvent::ReadDelayed { link });
+            }
+            sink(PeerEvent::FromLeader { link, messages, read_ahead });
+        }
+        if let Some(zxid) = snapshot_zxid {
+            input = receive_snapshot(link, input, zxid, settings, sink).await?;
+            expect_ack(epoch_start);
+        }
+    }
+}
+
+async fn receive_snapshot(
+    link: u64,
+    input: Input,
+    zxid: Zxid,
+    settings: &LinkSettings,
+    sink: &PeerSink,
+) -> io::Result<Input> {
+    sink(PeerEvent::SnapshotStarted { link });
+    let (snapshots, extended_types) = (&settings.snapshots, settings.extended_types);
+    match leader_snapshot::receive(input, zxid, snapshots, extended_types).await {
+        Ok((input, snapshot)) => {
+            sink(PeerEvent::SnapshotReceived { link, snapshot });
+            Ok(input)
+        }
+        Err(ReceiveError::Connection(error)) => Err(error),
+        Err(ReceiveError::Disk(error)) => {
+            let reason = error.to_string();
+            sink(PeerEvent::SnapshotWriteFailed { link, error });
+            Err(io::Error::other(reason))
+        }
+    }
+}
+
+/// Sends what [`LeaderLink::flush`] leaves.
+async fn send_all(queue: &SendQueue<PeerWriteHalf>) -> io::Result<Infallible> {
+    while let Some((mut socket, part)) = queue.next().await? {
+        // A learner sends no transfers.
+        part.send(&mut socket).await?;
+        queue.return_socket(socket);
+    }
+    let reason = "this member closed the link";
+    Err(io::Error::new(io::ErrorKind::NotConnected, reason))
+}
+
+/// Sends a byte of the [`EarlyAck`] after each `pause`.
+async fn keep_alive(
+    queue: &SendQueue<PeerWriteHalf>,
+    early_ack: &Mutex<EarlyAck>,
+    pause: Duration,
+) -> Infallible {
+    loop {
+        sleep(pause).await;
+        if let Some(byte) = early_ack.lock().next_byte() {
+            queue.push_with(|out| out.byte(byte));
+        }
+        queue.flush();
+    }
+}
+
+/// The acknowledgement of NEWLEADER, sent byte by byte before it is due. A Java leader accepts no
+/// other packet before it, and times out after initLimit without a byte (`LearnerHandler.java` run,
+/// its socket's timeout). So every byte but the last is a keepalive; the last one is sent once all
+/// is durable.
+#[derive(Default)]
+struct EarlyAck {
+    packet: Vec<u8>,
+    sent: usize,
+}
+
+impl EarlyAck {
+    fn new(epoch_start: Option<Zxid>) -> Self {
+        let ack = epoch_start.map(|zxid| FromLearner::Zab(LearnerMessage::Ack { zxid }));
+        EarlyAck { packet: ack.map_or_else(Vec::new, |ack| ack.encode().to_vec()), sent: 0 }
+    }
+
+    /// The next byte, unless it is the last.
+    fn next_byte(&mut self) -> Option<u8> {
+        let byte = *self.packet.get(self.sent)?;
+        if self.sent + 1 == self.packet.len() {
+            return None;
+        }
+        self.sent += 1;
+        Some(byte)
+    }
+
+    /// Returns the rest of the first packet that is due, if some of its bytes were sent already.
+    fn complete(&mut self, due: &QuorumPacket) -> io::Result<Option<Vec<u8>>> {
+        let early = std::mem::take(self);
+        if early.sent == 0 {
+            return Ok(None);
+        }
+        if due.to_vec() != early.packet {
+            // The leader would take this packet for the rest of the acknowledgement.
+            let reason = "another packet was due before the acknowledgement of NEWLEADER";
+            return Err(io::Error::other(reason));
+        }
+        Ok(Some(early.packet[early.sent..].to_vec()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_without_an_address_ends_after_a_short_delay() {
+        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+        let (told, events) = std::sync::mpsc::channel();
+        let sink: PeerSink = Arc::new(move |event| told.send(event).expect("a receiver"));
+        let _link = LeaderLink::without_address(runtime.handle(), 7, sink);
+        let ended = events.recv_timeout(Duration::from_secs(10));
+        assert!(
+            matches!(&ended, Ok(PeerEvent::LeaderDisconnected { link: 7, .. })),
+            "the link did not end: {ended:?}"
+        );
+    }
+}

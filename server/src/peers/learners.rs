@@ -1,0 +1,638 @@
+//! Connections from learners. The quorum port always accepts, but learners wait until this member
+//! leads. The observer master port is open only while this member follows.
+//! Source: `LearnerHandler.java`, `ObserverMaster.java`.
+
+use super::BoundedTasks;
+use super::acceptor::Acceptor;
+use super::packets::{read_packet, read_packets};
+use super::progress::{ProgressReader, ProgressReporter};
+use super::send_queue::{COPIED_BYTES_MAX, SendQueue};
+use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
+use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink};
+use hashbrown::HashMap;
+use parking_lot::Mutex;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info, warn};
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_tls::HandshakeError;
+use zk_zab::wire::{FromLeader, FromLearner, PacketType, write_proposal};
+use zk_zab::{LeaderMessage, LearnerConn, LearnerMessage};
+
+/// A transfer is produced in chunks of this many bytes, a few of them ahead of the connection.
+const CHUNK_BYTES: usize = 256 * 1024;
+const CHUNKS_MAX: usize = 4;
+/// How long a closed connection may take to send its queued messages.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a learner may wait while this member follows another one. The learner may already know
+/// that our leader stepped down; otherwise it has to look for the leader again.
+const FOLLOWING_TIMEOUT: Duration = Duration::from_millis(500);
+const LEARNERS_MAX: usize = 1_024;
+/// Limits for connections that have not identified themselves: their number, and the length of the
+/// packet by which a learner does so.
+const UNIDENTIFIED_MAX: usize = 256;
+const LEARNER_INFO_BYTES_MAX: usize = 1_024;
+
+/// Data that may not fit into memory. Writes packets, on a blocking thread, and returns the last zxid
+/// in them.
+pub type Transfer = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<Zxid> + Send>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Port {
+    Quorum,
+    ObserverMaster,
+}
+
+/// Why a connection ends although the consensus has not closed it.
+#[derive(Debug, thiserror::Error)]
+enum Disconnect {
+    #[error(transparent)]
+    Io(io::Error),
+    #[error("{queued} bytes are queued for it, more than the limit of {limit}")]
+    QueueFull { queued: usize, limit: usize },
+}
+
+struct Conn {
+    member: ServerId,
+    address: SocketAddr,
+    checks_keyed_passwords: bool,
+    queue: Arc<SendQueue<PeerWriteHalf>>,
+    reader: AbortHandle,
+    writer: AbortHandle,
+    /// Cancelled when the connection is closed; aborts a transfer.
+    closing: CancellationToken,
+    established: jiff::Timestamp,
+    /// These two are only shown for observers, so they don't include batches of proposals.
+    packets_sent: usize,
+    last_zxid_sent: i64,
+    received: Arc<Mutex<Received>>,
+}
+
+impl Conn {
+    /// Queues a message. Returns the number of queued bytes.
+    fn push(&mut self, message: FromLeader, marks_keyed_passwords: bool) -> usize {
+        if let FromLeader::Zab(LeaderMessage::Proposals(batch)) = &message
+            && batch.payloads().all(|(_, it)| it.len() <= COPIED_BYTES_MAX)
+        {
+            return self.queue.push_each(batch.payloads(), |(zxid, payload), out| {
+                write_proposal(zxid, payload, out);
+            });
+        }
+        let mut queued_bytes = 0;
+        message.encode(|mut packet| {
+            if marks_keyed_passwords {
+                packet.mark_keyed_passwords();
+            }
+            self.packets_sent += 1;
+            if packet.kind == PacketType::INFORM {
+                self.last_zxid_sent = packet.zxid;
+            }
+            queued_bytes = self.queue.push(&packet);
+        });
+        queued_bytes
+    }
+}
+
+/// A learner's connection, with Java's field names. Source: `LearnerHandler.java`
+/// getLearnerHandlerInfo.
+#[derive(Debug, serde::Serialize)]
+pub struct LearnerConnection {
+    pub(crate) sid: i64,
+    pub(crate) remote_socket_address: String,
+    /// Milliseconds since 1970.
+    pub(crate) established: i64,
+    pub(crate) queued_packets_size: usize,
+    pub(crate) packets_received: usize,
+    pub(crate) packets_sent: usize,
+    pub(crate) requests: usize,
+    /// Of the last transaction that was sent; -1 before the first.
+    pub(crate) last_zxid: i64,
+}
+
+/// The counters of a connection's reader.
+#[derive(Clone, Copy, Default)]
+struct Received {
+    packets: usize,
+    requests: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ServerState {
+    Looking,
+    Following,
+    Leading,
+}
+
+struct Shared {
+    server_state: watch::Sender<ServerState>,
+    acceptor: Acceptor,
+    /// Whether the observer master port admits observers.
+    accepts_observers: AtomicBool,
+    observer_acceptor: Acceptor,
+    conns: Mutex<HashMap<LearnerConn, Conn>>,
+    next_conn: AtomicU64,
+    settings: LearnerSettings,
+    security: PeerSecurity,
+    sink: PeerSink,
+}
+
+/// Limits for learners' connections.
+#[derive(Clone, Copy, Debug)]
+pub struct LearnerSettings {
+    /// How long a learner may wait until this member leads, and then take to identify itself.
+    pub handshake_timeout: Duration,
+    /// The longest data of a packet, in bytes. A longer one closes the connection.
+    pub data_max: usize,
+    /// Bytes that may be queued for a learner. One that lags further is disconnected. It reconnects
+    /// and is sent the log, which is read only as fast as the learner receives it.
+    pub queue_bytes_max: usize,
+    /// Whether this member tells learners that it can check keyed session passwords.
+    pub keyed_passwords: bool,
+}
+
+/// All connections from learners.
+#[derive(Clone)]
+pub struct LearnerNet {
+    shared: Arc<Shared>,
+}
+
+impl LearnerNet {
+    /// Accepts learners on `listener`.
+    #[must_use]
+    pub fn start(
+        listener: TcpListener,
+        settings: LearnerSettings,
+        security: PeerSecurity,
+        sink: PeerSink,
+    ) -> Self {
+        let net = LearnerNet {
+            shared: Arc::new(Shared {
+                server_state: watch::channel(ServerState::Looking).0,
+                acceptor: Acceptor::default(),
+                accepts_observers: AtomicBool::new(false),
+                observer_acceptor: Acceptor::default(),
+                conns: Mutex::default(),
+                next_conn: AtomicU64::new(1),
+                settings,
+                security,
+                sink,
+            }),
+        };
+        let accepting = tokio::spawn(net.clone().accept(listener, Port::Quorum));
+        net.shared.acceptor.replace_task(accepting);
+        net
+    }
+
+    /// Moves the quorum port to `bind`.
+    pub fn rebind(&self, runtime: &Handle, bind: BindAddress) {
+        let net = self.clone();
+        self.shared
+            .acceptor
+            .rebind(runtime, "for learners", bind, |listener| net.accept(listener, Port::Quorum));
+    }
+
+    /// Accepts observers on `bind`, until [`LearnerNet::set_leading`] is called. Only followers
+    /// listen there, so that an observer skips other members at once.
+    pub fn accept_observers(&self, runtime: &Handle, bind: BindAddress) {
+        self.shared.accepts_observers.store(true, Ordering::Release);
+        let net = self.clone();
+        self.shared.observer_acceptor.rebind(runtime, "for observers", bind, |listener| {
+            net.accept(listener, Port::ObserverMaster)
+        });
+    }
+
+    /// Admits learners if `leading`, otherwise closes all connections. Stops accepting observers in
+    /// either case.
+    pub fn set_leading(&self, leading: bool) {
+        let state = if leading { ServerState::Leading } else { ServerState::Looking };
+        self.shared.server_state.send_replace(state);
+        self.shared.accepts_observers.store(false, Ordering::Release);
+        self.shared.observer_acceptor.stop();
+        if !leading {
+            let conns = std::mem::take(&mut *self.shared.conns.lock());
+            for (_, conn) in conns {
+                close(conn);
+            }
+        }
+    }
+
+    /// Disconnects learners that wait for this member to lead, unless it stops following soon.
+    pub fn set_following(&self) {
+        self.shared.server_state.send_replace(ServerState::Following);
+    }
+
+    /// Queues a message for a learner, for the next [`LearnerNet::flush`]. Does nothing if the learner
+    /// has disconnected.
+    ///
+    /// The queue's limit grows by `uncommitted_bytes`. Those proposals don't show that the learner
+    /// lags: on a slow network they wait for all learners, and the limits of clients bound them.
+    pub fn queue(&self, conn: LearnerConn, message: FromLeader, uncommitted_bytes: usize) {
+        let settings = &self.shared.settings;
+        let queued = match self.shared.conns.lock().get_mut(&conn) {
+            Some(conn) => conn.push(message, settings.keyed_passwords),
+            None => return,
+        };
+        let limit = settings.queue_bytes_max.saturating_add(uncommitted_bytes);
+        if queued > limit {
+            self.disconnect(conn, &Disconnect::QueueFull { queued, limit });
+        }
+    }
+
+    /// Queues a transfer like a message. [`PeerEvent::TransferSent`] reports its end.
+    pub fn queue_transfer(&self, conn: LearnerConn, transfer: Transfer) {
+        if let Some(conn) = self.shared.conns.lock().get(&conn) {
+            conn.queue.push_transfer(transfer);
+        }
+    }
+
+    /// The connected learners, and whether they can check keyed session passwords.
+    #[must_use]
+    pub fn keyed_password_support(&self) -> Vec<(ServerId, bool)> {
+        let conns = self.shared.conns.lock();
+        let support = conns.values().map(|conn| (conn.member, conn.checks_keyed_passwords));
+        support.collect()
+    }
+
+    pub(crate) fn connections(&self) -> Vec<LearnerConnection> {
+        let describe = |conn: &Conn| {
+            let received = *conn.received.lock();
+            LearnerConnection {
+                sid: conn.member.0,
+                remote_socket_address: format!("/{}", conn.address),
+                established: conn.established.as_millisecond(),
+                queued_packets_size: conn.queue.queued_bytes(),
+                packets_received: received.packets,
+                packets_sent: conn.packets_sent,
+                requests: received.requests,
+                last_zxid: conn.last_zxid_sent,
+            }
+        };
+        self.shared.conns.lock().values().map(describe).collect()
+    }
+
+    /// The address from which the member has last connected.
+    pub(crate) fn ip_of(&self, member: ServerId) -> Option<IpAddr> {
+        let conns = self.shared.conns.lock();
+        let own = conns.values().filter(|conn| conn.member == member);
+        let newest = own.max_by_key(|conn| conn.established)?;
+        Some(newest.address.ip().to_canonical())
+    }
+
+    pub(crate) fn reset_counters(&self) {
+        for conn in self.shared.conns.lock().values_mut() {
+            (conn.packets_sent, conn.last_zxid_sent) = (0, -1);
+            *conn.received.lock() = Received::default();
+        }
+    }
+
+    /// Sends all queued messages.
+    pub fn flush(&self) {
+        for conn in self.shared.conns.lock().values() {
+            conn.queue.flush();
+        }
+    }
+
+    /// Closes a learner's connection.
+    pub fn close(&self, conn: LearnerConn, reason: &str) {
+        let removed = self.shared.conns.lock().remove(&conn);
+        if let Some(removed) = removed {
+            removed.log_end(reason);
+            close(removed);
+        }
+    }
+
+    async fn accept(self, listener: TcpListener, port: Port) {
+        let mut unidentified = BoundedTasks::new(UNIDENTIFIED_MAX);
+        loop {
+            match listener.accept().await {
+                Ok((stream, from)) => {
+                    debug!(%from, "connection from a learner");
+                    unidentified.spawn(from.ip(), self.clone().admit(stream, from, port));
+                }
+                Err(error) => {
+                    warn!(%error, "can't accept a learner's connection; retrying");
+                    sleep(Duration::from_secs(1)).await;
+                }
+            }
+        }
+    }
+
+    fn is_accepting(&self, port: Port) -> bool {
+        match port {
+            Port::Quorum => *self.shared.server_state.borrow() == ServerState::Leading,
+            Port::ObserverMaster => self.shared.accepts_observers.load(Ordering::Acquire),
+        }
+    }
+
+    /// Waits until this member leads, since a learner may know of its election first. Returns false
+    /// if this member does not lead in time.
+    async fn wait_until_leading(&self) -> bool {
+        let mut states = self.shared.server_state.subscribe();
+        let mut changes = states.clone();
+        let stays_following = async {
+            let follows = |state: &ServerState| *state == ServerState::Following;
+            while changes.wait_for(follows).await.is_ok() {
+                let changed = changes.wait_for(|state| !follows(state));
+                if timeout(FOLLOWING_TIMEOUT, changed).await.is_err() {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            leads = states.wait_for(|state| *state == ServerState::Leading) => leads.is_ok(),
+            () = stays_following => false,
+            () = sleep(self.shared.settings.handshake_timeout) => false,
+        }
+    }
+
+    /// Waits until this member leads and the learner identifies itself; then starts the connection.
+    async fn admit(self, stream: TcpStream, address: SocketAddr, port: Port) {
+        let limit = self.shared.settings.handshake_timeout;
+        let security = &self.shared.security;
+        let refusals = &security.refusals;
+        let accepted = async {
+            let mut stream = security.accept(stream, address, limit).await?;
+            security.check_login(&mut stream, limit).await?;
+            Ok::<_, HandshakeError>(stream)
+        };
+        let PeerStream { mut read, write, .. } = match accepted.await {
+            Ok(stream) => stream,
+            Err(error) => {
+                refusals.report("a learner", address, &error);
+                return;
+            }
+        };
+        if port == Port::Quorum && !self.wait_until_leading().await {
+            refusals.log("a learner", address, "this member does not lead");
+            return;
+        }
+        let introduction =
+            timeout(self.shared.settings.handshake_timeout, read_learner_info(&mut read)).await;
+        let Ok(Some(introduction)) = introduction else {
+            refusals.log("a learner", address, "it did not identify itself");
+            return;
+        };
+        let conn = LearnerConn(self.shared.next_conn.fetch_add(1, Ordering::Relaxed));
+        let Introduction { member, message, checks_keyed_passwords } = introduction;
+        let queue = Arc::new(SendQueue::for_learner(write, member));
+        let closing = CancellationToken::new();
+        let mut conns = self.shared.conns.lock();
+        if conns.len() >= LEARNERS_MAX || !self.is_accepting(port) {
+            info!(
+                %member,
+                connections = conns.len(),
+                "refused a learner: too many connections, or this member changed its role"
+            );
+            return;
+        }
+        info!(%member, %address, conn = conn.0, "a learner connected");
+        (self.shared.sink)(PeerEvent::FromLearner { conn, messages: vec![message] });
+        let received = Arc::default();
+        let reader = tokio::spawn(self.clone().read(conn, read, Arc::clone(&received)));
+        let writer = self.clone().write(conn, Arc::clone(&queue), closing.clone());
+        let conn_ends = Conn {
+            member,
+            address,
+            checks_keyed_passwords,
+            queue,
+            reader: reader.abort_handle(),
+            writer: tokio::spawn(writer).abort_handle(),
+            closing,
+            established: jiff::Timestamp::now(),
+            packets_sent: 0,
+            last_zxid_sent: -1,
+            received,
+        };
+        conns.insert(conn, conn_ends);
+    }
+
+    async fn read(self, conn: LearnerConn, read: PeerReadHalf, received: Arc<Mutex<Received>>) {
+        let read = ProgressReader { inner: read, progress: self.progress_reporter(conn) };
+        let mut input = BufReader::with_capacity(64 * 1024, read);
+        let reason = loop {
+            let data_max = self.shared.settings.data_max;
+            let read = read_packets(&mut input, data_max, FromLearner::decode, |_| None);
+            let messages = match read.await {
+                Ok(messages) => messages,
+                Err(error) => break Disconnect::Io(error),
+            };
+            {
+                let is_request = |it: &&FromLearner| matches!(it, FromLearner::Request { .. });
+                let mut received = received.lock();
+                received.packets += messages.len();
+                received.requests += messages.iter().filter(is_request).count();
+            }
+            (self.shared.sink)(PeerEvent::FromLearner { conn, messages });
+        };
+        self.disconnect(conn, &reason);
+    }
+
+    async fn write(
+        self,
+        conn: LearnerConn,
+        queue: Arc<SendQueue<PeerWriteHalf>>,
+        closing: CancellationToken,
+    ) {
+        let timed_out = async {
+            closing.cancelled().await;
+            sleep(CLOSE_TIMEOUT).await;
+        };
+        let sent = tokio::select! {
+            sent = self.send_all(conn, &queue, &closing) => sent,
+            () = timed_out => Ok(()),
+        };
+        match sent {
+            // The engine closed the connection.
+            Ok(()) => {
+                if let Some(mut socket) = queue.take_socket() {
+                    // With TLS, this writes to the socket, which a frozen learner may have filled.
+                    let _closed = timeout(CLOSE_TIMEOUT, socket.shutdown()).await;
+                }
+            }
+            Err(error) => self.disconnect(conn, &Disconnect::Io(error)),
+        }
+    }
+
+    async fn send_all(
+        &self,
+        conn: LearnerConn,
+        queue: &SendQueue<PeerWriteHalf>,
+        closing: &CancellationToken,
+    ) -> io::Result<()> {
+        while let Some((mut socket, part)) = queue.next().await? {
+            if let Some(transfer) = part.send(&mut socket).await? {
+                let zxid = tokio::select! {
+                    sent = self.send_transfer(conn, &mut socket, transfer) => sent?,
+                    () = closing.cancelled() => return Ok(()),
+                };
+                info!(conn = conn.0, %zxid, "sent a learner its snapshot or log");
+                (self.shared.sink)(PeerEvent::TransferSent { conn, zxid });
+            }
+            queue.return_socket(socket);
+        }
+        Ok(())
+    }
+
+    /// Sends a transfer while it is produced, in chunks. Dropping this future stops the producer.
+    async fn send_transfer(
+        &self,
+        conn: LearnerConn,
+        write: &mut PeerWriteHalf,
+        transfer: Transfer,
+    ) -> io::Result<Zxid> {
+        let (chunks, mut received) = mpsc::channel::<Vec<u8>>(CHUNKS_MAX);
+        let making = tokio::task::spawn_blocking(move || {
+            let mut out = io::BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(chunks));
+            let zxid = transfer(&mut out)?;
+            io::Write::flush(&mut out)?;
+            Ok(zxid)
+        });
+        let mut progress = self.progress_reporter(conn);
+        while let Some(chunk) = received.recv().await {
+            let mut left = &chunk[..];
+            while !left.is_empty() {
+                let taken = write.write(left).await?;
+                left = &left[taken..];
+                progress.report_if_due();
+            }
+        }
+        write.flush().await?;
+        making.await.map_err(io::Error::other)?
+    }
+
+    fn progress_reporter(&self, conn: LearnerConn) -> ProgressReporter {
+        let sink = Arc::clone(&self.shared.sink);
+        ProgressReporter::new(move || sink(PeerEvent::LearnerActive { conn }))
+    }
+
+    fn disconnect(&self, conn: LearnerConn, reason: &Disconnect) {
+        let removed = self.shared.conns.lock().remove(&conn);
+        if let Some(removed) = removed {
+            removed.log_end(&reason.to_string());
+            let is_lagging = matches!(reason, Disconnect::QueueFull { .. });
+            (self.shared.sink)(PeerEvent::LearnerDisconnected { conn, is_lagging });
+            // Queued messages can't be delivered any more.
+            removed.writer.abort();
+            close(removed);
+        }
+    }
+}
+
+impl Conn {
+    fn log_end(&self, reason: &str) {
+        warn!(member = %self.member, address = %self.address, reason, "a learner was disconnected");
+    }
+}
+
+/// A learner's first packet.
+struct Introduction {
+    member: ServerId,
+    message: FromLearner,
+    checks_keyed_passwords: bool,
+}
+
+/// Reads FOLLOWERINFO or OBSERVERINFO; `None` if anything else arrives.
+async fn read_learner_info(read: &mut PeerReadHalf) -> Option<Introduction> {
+    // Also limits the identities, which have a much higher limit in later packets.
+    let mut read = read.take(LEARNER_INFO_BYTES_MAX as u64);
+    let packet = read_packet(&mut read, LEARNER_INFO_BYTES_MAX).await.ok()?;
+    let checks_keyed_passwords = packet.is_marked_keyed_passwords();
+    let message = FromLearner::decode(packet).ok()?;
+    match message {
+        FromLearner::Zab(LearnerMessage::Info { id, .. }) => {
+            Some(Introduction { member: id, message, checks_keyed_passwords })
+        }
+        _ => None,
+    }
+}
+
+/// Stops the reader and a transfer at once. The writer first sends the queued messages.
+fn close(conn: Conn) {
+    conn.queue.close();
+    conn.closing.cancel();
+    conn.reader.abort();
+}
+
+struct ChunkWriter(mpsc::Sender<Vec<u8>>);
+
+impl io::Write for ChunkWriter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0
+            .blocking_send(bytes.to_vec())
+            .map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))?;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::SocketAddr;
+    use zk_protocol::ids::{Epoch, ServerId};
+    use zk_protocol::jute::Record as _;
+    use zk_protocol::server_list::Role;
+
+    const TIMEOUT: Duration = Duration::from_secs(60);
+
+    async fn start() -> (LearnerNet, SocketAddr, mpsc::UnboundedReceiver<PeerEvent>) {
+        let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let (told, events) = mpsc::unbounded_channel();
+        let sink: PeerSink = Arc::new(move |event| drop(told.send(event)));
+        let settings = LearnerSettings {
+            handshake_timeout: 2 * TIMEOUT,
+            data_max: 1 << 20,
+            queue_bytes_max: 1 << 20,
+            keyed_passwords: true,
+        };
+        (LearnerNet::start(listener, settings, PeerSecurity::plain(), sink), address, events)
+    }
+
+    #[tokio::test]
+    async fn a_follower_disconnects_waiting_learners() {
+        let (net, address, _events) = start().await;
+        let mut learner = TcpStream::connect(address).await.unwrap();
+        net.set_following();
+        let closed = timeout(TIMEOUT, learner.read(&mut [0])).await;
+        assert_eq!(closed.expect("the connection is closed").unwrap(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_does_not_identify_a_learner_is_closed() {
+        let (net, address, mut events) = start().await;
+        net.set_leading(true);
+        let message = FromLearner::Zab(LearnerMessage::Info {
+            id: ServerId(2),
+            role: Role::Participant,
+            accepted_epoch: Epoch(0),
+            config_version: 0,
+            is_cumulative: true,
+        });
+        let mut stranger = TcpStream::connect(address).await.unwrap();
+        // A packet's type and zxid, and the length of its data.
+        let head = [&[0, 0, 0, 1][..], &[0; 8], &(1_i32 << 20).to_be_bytes()].concat();
+        stranger.write_all(&head).await.unwrap();
+        assert_eq!(stranger.read(&mut [0]).await.unwrap(), 0, "it is closed");
+        let mut learner = TcpStream::connect(address).await.unwrap();
+        learner.write_all(&message.clone().encode().to_vec()).await.unwrap();
+        let event = events.recv().await;
+        assert!(
+            matches!(&event, Some(PeerEvent::FromLearner { messages, .. }) if *messages == [message]),
+            "{event:?}"
+        );
+    }
+}

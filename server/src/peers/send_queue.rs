@@ -1,0 +1,293 @@
+//! The sending side of a connection between members.
+//!
+//! The engine writes a message itself, as long as the socket accepts it: waking a task
+//! takes several times as long as the write. A task sends the rest, and whatever is large.
+
+use super::Transfer;
+use super::queue_meter::QueueMeter;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use std::collections::VecDeque;
+use std::io;
+use std::mem;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::Notify;
+use zk_protocol::ids::ServerId;
+use zk_protocol::jute::{Record, Writer};
+use zk_zab::wire::QuorumPacket;
+
+/// More bytes than these are left to the task, so that the calling thread is not held up.
+const DIRECT_BYTES_MAX: usize = BUFFER_BYTES;
+/// A [`QuorumPacket`] with more data is not copied. It shares its data with the other queues and the
+/// commit log.
+pub(super) const COPIED_BYTES_MAX: usize = 16 << 10;
+/// A packet's length without its data.
+const PACKET_BYTES: usize = 20;
+/// Packets are collected into buffers of about this many bytes.
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// Something that the task sends.
+pub(super) enum Part {
+    /// Empty if the socket accepted all packets, but has not sent them: it encrypts into a buffer.
+    Packets(Vec<u8>),
+    LargePacket(QuorumPacket),
+    Transfer(Transfer),
+}
+
+impl Part {
+    fn len_bytes(&self) -> usize {
+        match self {
+            Part::Packets(packets) => packets.len(),
+            Part::LargePacket(packet) => PACKET_BYTES + packet.data.as_ref().map_or(0, Bytes::len),
+            Part::Transfer(_) => 0,
+        }
+    }
+
+    /// Sends packets. Returns a transfer, which only its connection can send.
+    pub(super) async fn send<W: AsyncWrite + Unpin>(
+        self,
+        socket: &mut W,
+    ) -> io::Result<Option<Transfer>> {
+        match self {
+            Part::Packets(packets) => socket.write_all(&packets).await?,
+            Part::LargePacket(packet) => socket.write_all_buf(&mut packet.into_buf()).await?,
+            Part::Transfer(transfer) => return Ok(Some(transfer)),
+        }
+        socket.flush().await?;
+        Ok(None)
+    }
+}
+
+/// The messages to another member that are not sent yet, and the socket for them.
+pub(super) struct SendQueue<W> {
+    state: Mutex<State<W>>,
+    /// The task has something to do.
+    wake: Notify,
+}
+
+struct State<W> {
+    /// `None` while the task uses it.
+    socket: Option<W>,
+    /// Everything before `packets`.
+    parts: VecDeque<Part>,
+    /// Bytes in `parts` and in the part that the task is sending.
+    parts_bytes: usize,
+    /// Bytes of the part that the task is sending.
+    sending_bytes: usize,
+    /// The packets after `parts`.
+    packets: Writer,
+    is_closed: bool,
+    failure: Option<io::Error>,
+    meter: Option<QueueMeter>,
+}
+
+impl<W: AsyncWrite + Unpin> SendQueue<W> {
+    pub(super) fn new(socket: W) -> Self {
+        SendQueue {
+            state: Mutex::new(State {
+                socket: Some(socket),
+                parts: VecDeque::new(),
+                parts_bytes: 0,
+                sending_bytes: 0,
+                packets: Writer::new(),
+                is_closed: false,
+                failure: None,
+                meter: None,
+            }),
+            wake: Notify::new(),
+        }
+    }
+
+    /// A queue with metrics.
+    pub(super) fn for_learner(socket: W, learner: ServerId) -> Self {
+        let mut queue = Self::new(socket);
+        queue.state.get_mut().meter = Some(QueueMeter::new(learner));
+        queue
+    }
+
+    /// Queues a packet for the next [`SendQueue::flush`]. Returns the number of queued bytes.
+    #[inline]
+    pub(super) fn push(&self, packet: &QuorumPacket) -> usize {
+        if packet.data.as_ref().map_or(0, Bytes::len) <= COPIED_BYTES_MAX {
+            return self.push_with(|out| packet.write(out));
+        }
+        let mut state = self.state.lock();
+        state.count_packet();
+        state.push_part(Part::LargePacket(packet.clone()));
+        self.wake.notify_one();
+        state.queued_bytes()
+    }
+
+    /// Queues the bytes that `write` appends, as [`SendQueue::push`] does.
+    #[inline]
+    pub(super) fn push_with(&self, write: impl FnOnce(&mut Writer)) -> usize {
+        self.push_each([write], |write, out| write(out))
+    }
+
+    /// Queues a packet for each item, as [`SendQueue::push_with`] does.
+    #[inline]
+    pub(super) fn push_each<T>(
+        &self,
+        items: impl IntoIterator<Item = T>,
+        write: impl Fn(T, &mut Writer),
+    ) -> usize {
+        let mut state = self.state.lock();
+        for item in items {
+            state.count_packet();
+            if state.packets.len() > BUFFER_BYTES {
+                // The caller may have much more to queue before it calls `flush`.
+                state.end_buffer();
+                self.wake.notify_one();
+            }
+            write(item, &mut state.packets);
+        }
+        state.queued_bytes()
+    }
+
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.state.lock().queued_bytes()
+    }
+
+    pub(super) fn push_transfer(&self, transfer: Transfer) {
+        self.state.lock().push_part(Part::Transfer(transfer));
+    }
+
+    /// Sends what the socket accepts now, and has the task send the rest.
+    pub(super) fn flush(&self) {
+        let mut state = self.state.lock();
+        // Without the socket, there is nothing to do: the task looks for more before it returns it.
+        if let Some(mut socket) = state.socket.take() {
+            let mut context = Context::from_waker(Waker::noop());
+            while state.parts.is_empty() && (1..=DIRECT_BYTES_MAX).contains(&state.packets.len()) {
+                let written =
+                    Pin::new(&mut socket).poll_write(&mut context, state.packets.as_slice());
+                let Poll::Ready(Ok(written @ 1..)) = written else {
+                    // The task waits for the socket, or gets the same error.
+                    break;
+                };
+                state.packets.remove_first(written);
+                state.measure(|meter| meter.count_sent(written));
+                let flushed = Pin::new(&mut socket).poll_flush(&mut context);
+                if !matches!(flushed, Poll::Ready(Ok(()))) {
+                    state.parts.push_back(Part::Packets(Vec::new()));
+                }
+            }
+            state.socket = Some(socket);
+            if !state.packets.is_empty() || !state.parts.is_empty() {
+                self.wake.notify_one();
+            }
+        }
+    }
+
+    /// Ends the connection once everything is sent.
+    pub(super) fn close(&self) {
+        let mut state = self.state.lock();
+        state.is_closed = true;
+        state.measure(QueueMeter::mark_closed);
+        self.wake.notify_one();
+    }
+
+    /// Ends the connection at once.
+    pub(super) fn fail(&self, error: io::Error) {
+        self.state.lock().failure = Some(error);
+        self.wake.notify_one();
+    }
+
+    /// Waits for something that [`SendQueue::flush`] has left. The socket is the caller's until
+    /// [`SendQueue::return_socket`]. `None` once the queue is closed and empty.
+    pub(super) async fn next(&self) -> io::Result<Option<(W, Part)>> {
+        loop {
+            {
+                let mut state = self.state.lock();
+                if let Some(error) = state.failure.take() {
+                    return Err(error);
+                }
+                // The part of the last call has been sent.
+                let sent_bytes = mem::take(&mut state.sending_bytes);
+                state.parts_bytes -= sent_bytes;
+                state.measure(|meter| meter.count_sent(sent_bytes));
+                if state.parts.is_empty() {
+                    state.end_buffer();
+                }
+                if let Some(part) = state.parts.pop_front() {
+                    state.sending_bytes = part.len_bytes();
+                    return Ok(state.socket.take().map(|socket| (socket, part)));
+                }
+                if state.is_closed {
+                    return Ok(None);
+                }
+            }
+            self.wake.notified().await;
+        }
+    }
+
+    pub(super) fn return_socket(&self, socket: W) {
+        self.state.lock().socket = Some(socket);
+    }
+
+    pub(super) fn take_socket(&self) -> Option<W> {
+        self.state.lock().socket.take()
+    }
+}
+
+impl<W> State<W> {
+    fn measure(&mut self, record: impl FnOnce(&mut QueueMeter)) {
+        if let Some(meter) = &mut self.meter {
+            record(meter);
+        }
+    }
+
+    fn count_packet(&mut self) {
+        let bytes_ahead = self.queued_bytes();
+        self.measure(|meter| meter.count_packet(bytes_ahead));
+    }
+
+    fn queued_bytes(&self) -> usize {
+        self.parts_bytes + self.packets.len()
+    }
+
+    fn push_part(&mut self, part: Part) {
+        self.end_buffer();
+        self.parts_bytes += part.len_bytes();
+        self.parts.push_back(part);
+    }
+
+    /// Moves `packets`, if there are any, to the end of `parts`.
+    fn end_buffer(&mut self) {
+        let packets = mem::take(&mut self.packets).into_vec();
+        if !packets.is_empty() {
+            self.parts_bytes += packets.len();
+            self.parts.push_back(Part::Packets(packets));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt as _, duplex};
+
+    #[tokio::test]
+    async fn the_task_sends_what_the_socket_did_not_accept() {
+        let (socket, mut other) = duplex(100);
+        let queue = SendQueue::new(socket);
+        let bytes: Vec<u8> = (0..=255).collect();
+        queue.push_with(|out| out.raw(&bytes));
+        queue.flush();
+        let sending = async {
+            let (mut socket, part) = queue.next().await.unwrap().expect("a part");
+            let Part::Packets(rest) = part else {
+                panic!("no transfer was queued");
+            };
+            assert_eq!(rest, bytes[100..]);
+            socket.write_all(&rest).await.unwrap();
+            queue.return_socket(socket);
+        };
+        let mut received = vec![0; bytes.len()];
+        let (read, ()) = tokio::join!(other.read_exact(&mut received), sending);
+        read.unwrap();
+        assert_eq!(received, bytes);
+    }
+}

@@ -1,0 +1,193 @@
+//! The disk of a running server. One thread owns the [`Disk`]; the threads that it starts report
+//! [`DiskEvent`]s. This file has appends and epochs, and the modules have the other operations.
+
+mod free_space;
+mod log_thread;
+mod open;
+mod replace;
+mod snapshot_schedule;
+mod snapshots;
+mod transfers;
+
+pub use open::DiskContent;
+pub use replace::Truncation;
+pub use snapshots::{LOG_TIMEOUT, SnapshotJob};
+pub use transfers::LogRange;
+
+use crate::files::epochs;
+use crate::log::TxnLog;
+use crate::retention::{MonitoredMember, start_monitor};
+use crate::{Damage, Directories, StorageError};
+use log_thread::{Guard, LogThread};
+use snapshots::Snapshots;
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
+use zk_config::ServerConfig;
+use zk_protocol::ids::{Epoch, Zxid};
+use zk_zab::{Batch, LearnerConn};
+
+/// A result of one of the disk's threads. Discard it if it is [obsolete](Disk::is_obsolete).
+#[derive(Debug)]
+pub enum DiskEvent {
+    /// The log has become durable.
+    Persisted {
+        /// Incremented whenever the end of the log is replaced.
+        generation: u64,
+        /// The last durable transaction.
+        zxid: Zxid,
+    },
+    /// An epoch file or a leader's snapshot is durable.
+    Written {
+        /// Identifies the log thread.
+        thread: u64,
+    },
+    /// The log thread has ended with [`Disk::log_failure`].
+    LogFailed {
+        /// Identifies the log thread.
+        thread: u64,
+    },
+    /// The result of [`Disk::search_log`].
+    LogSearched {
+        /// The learner's connection.
+        conn: LearnerConn,
+        /// The position after which the log can be sent.
+        found: Option<Zxid>,
+    },
+    /// A snapshot was written, failed or was cancelled. Pass it to [`Disk::finish_snapshot`].
+    SnapshotDone(Result<Zxid, StorageError>),
+}
+
+/// Receives events; must not block.
+pub type DiskSink = Arc<dyn Fn(DiskEvent) + Send + Sync>;
+
+/// A server's locked directories, with the log open for appends.
+pub struct Disk {
+    config: ServerConfig,
+    directories: Arc<Directories>,
+    sink: DiskSink,
+    log: LogThread,
+    /// Transactions that are not passed to the log thread yet.
+    queued: Vec<Batch>,
+    snapshots: Snapshots,
+    /// The last transaction that is committed and durable on this disk.
+    sendable_end: Arc<AtomicI64>,
+    damage: Option<Damage>,
+}
+
+impl Disk {
+    /// dataDir and dataLogDir.
+    pub fn directories(&self) -> &Directories {
+        &self.directories
+    }
+
+    /// Starts the threads of [`crate::retention`].
+    pub fn start_monitor(&self, member: Box<dyn MonitoredMember>) -> Result<(), StorageError> {
+        start_monitor(&self.config, Arc::clone(&self.directories), self.snapshot_dir(), member)
+            .map_err(|source| StorageError::Thread { thread: "the disk's threads", source })
+    }
+
+    /// Whether the event concerns a log that was truncated, replaced or opened again since.
+    pub fn is_obsolete(&self, event: &DiskEvent) -> bool {
+        match *event {
+            DiskEvent::Persisted { generation, .. } => generation != self.log.generation(),
+            DiskEvent::Written { thread } | DiskEvent::LogFailed { thread } => {
+                thread != self.log.id()
+            }
+            DiskEvent::LogSearched { .. } | DiskEvent::SnapshotDone(_) => false,
+        }
+    }
+
+    /// The error that ended the log thread.
+    pub fn log_failure(&self) -> StorageError {
+        self.log.failure()
+    }
+
+    /// Queues transactions for [`Disk::submit_queued`] or [`Disk::write_queued_if_idle`].
+    pub fn append(&mut self, batch: Batch) {
+        self.queued.push(batch);
+    }
+
+    /// The number of queued transactions.
+    pub fn queued_count(&self) -> usize {
+        self.queued.iter().map(Batch::count).sum()
+    }
+
+    /// Their size.
+    pub fn queued_bytes(&self) -> usize {
+        self.queued.iter().map(Batch::payload_bytes).sum()
+    }
+
+    /// Discards the queued transactions after a failure.
+    pub fn discard_queued(&mut self) {
+        self.queued.clear();
+    }
+
+    /// Passes the queued transactions to the log thread. It drops `permits` once they are written.
+    /// [`DiskEvent::Persisted`] follows.
+    pub fn submit_queued(&mut self, permits: Vec<impl Send + 'static>) -> Result<(), StorageError> {
+        if self.queued.is_empty() {
+            return Ok(());
+        }
+        self.count_logged();
+        let guard = (!permits.is_empty()).then(|| Box::new(permits) as Guard);
+        self.log.append(mem::take(&mut self.queued), guard)
+    }
+
+    /// Writes the queued transactions on this thread, if the log thread is idle and the disk is
+    /// fast. Returns how far the log is durable; no event follows.
+    pub fn write_queued_if_idle(&mut self) -> Result<Option<Zxid>, StorageError> {
+        let Some(mut log) = self.log.lock_if_idle() else {
+            return Ok(None);
+        };
+        for (zxid, payload) in self.queued.iter().flat_map(Batch::payloads) {
+            log.append(zxid, payload)?;
+        }
+        log.commit()?;
+        let zxid = log.last_durable();
+        drop(log);
+        self.count_logged();
+        self.queued.clear();
+        Ok(Some(zxid))
+    }
+
+    fn count_logged(&mut self) {
+        self.snapshots.schedule.count_logged(self.queued_count(), self.queued_bytes());
+    }
+
+    /// Call this regularly: it completes the writes of [`Disk::write_queued_if_idle`].
+    pub fn sync_watermark_if_due(&mut self) -> Result<(), StorageError> {
+        self.log.sync_watermark_if_due()
+    }
+
+    /// Starts a new log file after the submitted transactions.
+    pub fn roll_log(&self) -> Result<(), StorageError> {
+        self.log.run(TxnLog::roll)
+    }
+
+    /// Waits until the submitted transactions and jobs are durable.
+    pub fn flush_log(&self) -> Result<(), StorageError> {
+        self.log.flush()
+    }
+
+    /// Runs `job` on the log thread, after the submitted transactions. If it fails, the thread ends
+    /// without writing later transactions.
+    pub fn run_after_appends(
+        &self,
+        job: impl FnOnce() -> Result<(), StorageError> + Send + 'static,
+    ) -> Result<(), StorageError> {
+        self.log.run(move |_| job())
+    }
+
+    /// Writes `acceptedEpoch` after the submitted transactions. [`DiskEvent::Written`] follows.
+    pub fn write_accepted_epoch(&self, epoch: Epoch) -> Result<(), StorageError> {
+        let (dir, notify) = (self.directories.snapshots(), self.log.written_notifier());
+        self.run_after_appends(move || epochs::write_accepted(&dir, epoch).map(|()| notify()))
+    }
+
+    /// Writes `currentEpoch` after the submitted transactions. [`DiskEvent::Written`] follows.
+    pub fn write_current_epoch(&self, epoch: Epoch) -> Result<(), StorageError> {
+        let (dir, notify) = (self.directories.snapshots(), self.log.written_notifier());
+        self.run_after_appends(move || epochs::write_current(&dir, epoch).map(|()| notify()))
+    }
+}

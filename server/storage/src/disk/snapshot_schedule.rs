@@ -1,0 +1,184 @@
+//! Decides when a snapshot and a new log file are due. Source: `SyncRequestProcessor.java`
+//! shouldSnapshot.
+//!
+//! By Apache's rule alone, a busy member with a large tree writes snapshots without a pause. They
+//! take most of its disk's bandwidth, and hardly shorten the next start. So unless `snapCount` is
+//! set, a pause follows each snapshot.
+
+use std::time::Instant;
+
+/// Source: `ZooKeeperServer.java` DEFAULT_SNAP_COUNT.
+const DEFAULT_SNAP_COUNT: u32 = 100_000;
+/// The longest pause after a snapshot, as a multiple of the snapshot's duration.
+const PAUSE_FACTOR: f64 = 10.0;
+/// A pause ends early if the log since the snapshot exceeds this share of the tree's size. That
+/// limits what a start must replay.
+const PAUSE_LOG_SHARE: f64 = 0.25;
+/// While a snapshot is delayed, a log file ends after this many bytes of transactions. With their
+/// checksums, they almost fill the default `preAllocSize`.
+const FILE_BYTES: u64 = 48 << 20;
+
+/// Counts logged transactions.
+pub(super) struct SnapshotSchedule {
+    /// `snapCount`, if it is set.
+    snap_count: Option<u32>,
+    /// The maximum size of the log between snapshots; 0 for no limit.
+    snap_bytes: u64,
+    /// Each limit applies at a random fraction of its value, so that members don't take snapshots
+    /// at the same time.
+    random: u64,
+    /// Transactions since the last snapshot began.
+    transactions: u64,
+    /// Their size.
+    bytes: u64,
+    /// Bytes since this schedule last ended a log file.
+    file_bytes: u64,
+    /// The tree's size at the last snapshot.
+    tree_bytes: u64,
+    writing_since: Option<Instant>,
+    pause_end: Option<Instant>,
+}
+
+impl SnapshotSchedule {
+    /// Each member needs another `seed`.
+    pub(super) fn new(snap_count: Option<u32>, snap_bytes: u64, seed: u64) -> Self {
+        SnapshotSchedule {
+            snap_count,
+            snap_bytes,
+            random: next_random(seed),
+            transactions: 0,
+            bytes: 0,
+            file_bytes: 0,
+            tree_bytes: 0,
+            writing_since: None,
+            pause_end: None,
+        }
+    }
+
+    pub(super) fn count_logged(&mut self, transactions: usize, bytes: usize) {
+        self.transactions += transactions as u64;
+        self.file_bytes += bytes as u64;
+        self.bytes += bytes as u64;
+    }
+
+    pub(super) fn is_writing(&self) -> bool {
+        self.writing_since.is_some()
+    }
+
+    /// Calls `now` only during a pause.
+    pub(super) fn is_due(&self, now: impl FnOnce() -> Instant) -> bool {
+        if self.is_writing() {
+            return false;
+        }
+        if self.snap_bytes > 0 && self.exceeds(self.bytes, self.snap_bytes as f64) {
+            return true;
+        }
+        self.exceeds_snap_count()
+            && (self.exceeds(self.bytes, self.tree_bytes as f64 * PAUSE_LOG_SHARE)
+                || self.pause_end.is_none_or(|end| end <= now()))
+    }
+
+    /// Whether the caller must end the log file while a snapshot is delayed. A truncation and a
+    /// transfer to a learner read a file from its start.
+    pub(super) fn take_due_roll(&mut self) -> bool {
+        let is_due = self.file_bytes >= FILE_BYTES && self.exceeds_snap_count();
+        if is_due {
+            self.file_bytes = 0;
+        }
+        is_due
+    }
+
+    /// A snapshot of `tree_bytes` begins, with a new log file.
+    pub(super) fn start(&mut self, now: Instant, tree_bytes: u64) {
+        *self = SnapshotSchedule {
+            tree_bytes,
+            writing_since: Some(now),
+            ..Self::new(self.snap_count, self.snap_bytes, self.random)
+        };
+    }
+
+    pub(super) fn finish(&mut self, now: Instant) {
+        if let (Some(since), None) = (self.writing_since.take(), self.snap_count) {
+            self.pause_end = Some(now + (now - since).mul_f64(PAUSE_FACTOR * self.fraction()));
+        }
+    }
+
+    fn exceeds_snap_count(&self) -> bool {
+        let limit = self.snap_count.unwrap_or(DEFAULT_SNAP_COUNT);
+        self.exceeds(self.transactions, limit.into())
+    }
+
+    fn exceeds(&self, value: u64, limit: f64) -> bool {
+        value as f64 > limit * self.fraction()
+    }
+
+    /// Between 0.5 and 1. Source: `SyncRequestProcessor.java` resetSnapshotStats.
+    fn fraction(&self) -> f64 {
+        0.5 + (self.random >> 32) as f64 / (1_u64 << 33) as f64
+    }
+}
+
+fn next_random(previous: u64) -> u64 {
+    previous.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+    use std::time::Duration;
+
+    const GB: u64 = 1_000_000_000;
+
+    /// Logs transactions of 100 bytes for an hour. A snapshot takes 10 s. Returns the seconds between
+    /// the starts of snapshots, and the most transactions in one file.
+    fn run(
+        mut schedule: SnapshotSchedule,
+        per_second: usize,
+        tree_bytes: u64,
+    ) -> (Vec<u64>, usize) {
+        let (begun, mut starts) = (Instant::now(), Vec::new());
+        let (mut in_file, mut in_file_max) = (0, 0);
+        for second in 0..3_600 {
+            let now = begun + Duration::from_secs(second);
+            schedule.count_logged(per_second, per_second * 100);
+            in_file += per_second;
+            in_file_max = in_file_max.max(in_file);
+            if starts.last().is_some_and(|start| start + 10 == second) {
+                schedule.finish(now);
+            }
+            if schedule.is_due(|| now) {
+                schedule.start(now, tree_bytes);
+                starts.push(second);
+                in_file = 0;
+            } else if schedule.take_due_roll() {
+                in_file = 0;
+            }
+        }
+        (starts.windows(2).map(|two| two[1] - two[0]).collect(), in_file_max)
+    }
+
+    #[test]
+    fn a_pause_delays_only_frequent_snapshots_of_a_large_tree() {
+        for (case, snap_count, snap_bytes, per_second, tree_bytes, seconds) in [
+            ("a full pause", None, 0, 20_000, GB, 60..=110),
+            ("few writes", None, 0, 250, GB, 200..=400),
+            ("a smaller tree", None, 0, 20_000, GB / 5 * 2, 25..=50),
+            ("snapCount", Some(100_000), 0, 20_000, GB, 10..=10),
+            ("snapSizeLimitInKb", None, GB / 25, 20_000, GB, 10..=20),
+        ] {
+            let schedule = SnapshotSchedule::new(snap_count, snap_bytes, 1);
+            let (intervals, in_file_max) = run(schedule, per_second, tree_bytes);
+            let are_expected = intervals.iter().all(|it| seconds.contains(it));
+            assert!(are_expected && intervals.len() > 5, "{case}: {intervals:?}");
+            assert!(in_file_max * 100 < 50 << 20, "{case}: {in_file_max}");
+        }
+    }
+
+    #[test]
+    fn the_intervals_differ_between_members_and_between_snapshots() {
+        let intervals = |seed| run(SnapshotSchedule::new(None, 0, seed), 20_000, GB).0;
+        assert_ne!(intervals(0), intervals(1));
+        assert!(BTreeSet::from_iter(intervals(0)).len() > 10);
+    }
+}

@@ -1,0 +1,150 @@
+//! Synchronises learners with transactions from the log. They are encoded while they are sent, so
+//! that memory never holds all of them.
+
+use super::{Disk, DiskEvent};
+use crate::log::{LogCursor, search_log};
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread;
+use tracing::warn;
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::{Record, Writer};
+use zk_protocol::server_list::Role;
+use zk_zab::wire::{FromLeader, write_proposal};
+use zk_zab::{LeaderMessage, LearnerConn};
+
+/// Packets are collected up to this size and written at once.
+const BATCH_BYTES: usize = 64 * 1024;
+
+/// The part of the log that a learner lacks.
+pub struct LogRange {
+    /// The learner's position.
+    pub after: Zxid,
+    /// When the server started, the log had every transaction after this one.
+    pub log_from: Zxid,
+    /// The last transaction of each epoch since.
+    pub epoch_ends: Vec<Zxid>,
+}
+
+impl Disk {
+    /// Lets searches and transfers, running ones too, read up to `end`. It must be committed, and
+    /// durable on this disk.
+    pub fn set_sendable_end(&self, end: Zxid) {
+        self.sendable_end.store(end.0, Ordering::Release);
+    }
+
+    /// Checks on a new thread whether the log can be sent instead of a snapshot of
+    /// `snapshot_bytes`. [`DiskEvent::LogSearched`] follows.
+    pub fn search_log(&self, conn: LearnerConn, range: LogRange, snapshot_bytes: u64) {
+        let bytes_max = log_bytes_max(self.config.storage.snapshot_size_factor, snapshot_bytes);
+        let until = Zxid(self.sendable_end.load(Ordering::Acquire));
+        let (dir, sink) = (self.directories.logs(), Arc::clone(&self.sink));
+        let search = move || {
+            let found = bytes_max.map_or(Ok(None), |bytes_max| {
+                search_log(&dir, range.after, range.log_from, &range.epoch_ends, until, bytes_max)
+            });
+            let found = found.unwrap_or_else(|error| {
+                warn!(%error, "can't read the log for a learner; sending a snapshot instead");
+                None
+            });
+            sink(DiskEvent::LogSearched { conn, found });
+        };
+        if let Err(error) = thread::Builder::new().name("log-search".into()).spawn(search) {
+            warn!(%error, "can't start a thread to read the log for a learner");
+            (self.sink)(DiskEvent::LogSearched { conn, found: None });
+        }
+    }
+
+    /// A function that writes the packets for a learner with this role, and returns the last zxid.
+    pub fn log_transfer(
+        &self,
+        role: Role,
+        range: LogRange,
+    ) -> impl FnOnce(&mut dyn Write) -> io::Result<Zxid> + Send + use<> {
+        let (dir, end) = (self.directories.logs(), Arc::clone(&self.sendable_end));
+        move |out| write_log(out, &dir, role, &range, || Zxid(end.load(Ordering::Acquire)))
+    }
+}
+
+/// The maximum size of the log that is sent instead of a snapshot; `None` if the log is never sent.
+/// Source: `ZKDatabase.java` getProposalsFromTxnLog, where `snapshotSizeFactor` 0 means no limit.
+fn log_bytes_max(factor: f64, snapshot_bytes: u64) -> Option<u64> {
+    let limit = if factor == 0.0 { u64::MAX } else { (snapshot_bytes as f64 * factor) as u64 };
+    (factor >= 0.0).then_some(limit)
+}
+
+/// Writes the transactions after `range.after` up to `sendable_end`, which advances meanwhile.
+/// Returns the last one.
+fn write_log(
+    out: &mut dyn Write,
+    dir: &Path,
+    role: Role,
+    range: &LogRange,
+    mut sendable_end: impl FnMut() -> Zxid,
+) -> io::Result<Zxid> {
+    let after = range.after;
+    let cursor =
+        LogCursor::open(dir, after, range.log_from, &range.epoch_ends).map_err(io::Error::other)?;
+    let mut cursor = cursor.ok_or_else(|| {
+        io::Error::other(format!("the log no longer has the transactions after {after}"))
+    })?;
+    let mut last = after;
+    let mut batch = Writer::new();
+    loop {
+        let until = sendable_end();
+        if until <= last {
+            return Ok(last);
+        }
+        // What the cursor has read ahead is older than `until`, and may lack its transactions.
+        cursor.refresh().map_err(io::Error::other)?;
+        while let Some((zxid, payload)) = cursor.next_until(until).map_err(io::Error::other)? {
+            if role == Role::Participant {
+                write_proposal(zxid, &payload, &mut batch);
+                encode(LeaderMessage::Commit { zxid }, &mut batch);
+            } else {
+                encode(LeaderMessage::Inform { zxid, payload }, &mut batch);
+            }
+            last = zxid;
+            if batch.len() >= BATCH_BYTES {
+                out.write_all(&std::mem::take(&mut batch).into_vec())?;
+            }
+        }
+        out.write_all(&std::mem::take(&mut batch).into_vec())?;
+    }
+}
+
+fn encode(message: LeaderMessage, out: &mut Writer) {
+    FromLeader::Zab(message).encode(|packet| packet.write(out));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::testing::{append, open};
+
+    #[test]
+    fn a_transfer_includes_what_is_logged_right_before_it_reads_the_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path());
+        append(&mut log, 1..=2);
+        let range = LogRange { after: Zxid(1), log_from: Zxid::ZERO, epoch_ends: Vec::new() };
+        let mut later = 3..=5;
+        let sendable_end = || {
+            append(&mut log, later.next());
+            log.roll().unwrap();
+            log.last_durable()
+        };
+        let sent = write_log(&mut io::sink(), dir.path(), Role::Participant, &range, sendable_end);
+        assert_eq!(sent.unwrap(), Zxid(5));
+    }
+
+    #[test]
+    fn the_log_is_sent_up_to_a_fraction_of_the_snapshots_size() {
+        let bytes_max = |factor| log_bytes_max(factor, 300);
+        assert_eq!(bytes_max(0.33), Some(99));
+        assert_eq!(bytes_max(0.0), Some(u64::MAX));
+        assert_eq!(bytes_max(-1.0), None);
+    }
+}

@@ -1,0 +1,219 @@
+//! A server's `dataDir` and `dataLogDir`, checked and locked at its start.
+
+use crate::error::StorageError;
+use crate::files;
+use crate::files::VERSION_DIR;
+use crate::files::free_space;
+use std::fs::{self, File, OpenOptions};
+use std::io::{Read, Seek, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+/// A server's directories. No other zookeeper-server process can open them until this is dropped.
+#[derive(Debug)]
+pub struct Directories {
+    data_dir: PathBuf,
+    log_dir: PathBuf,
+    _locks: Vec<File>,
+}
+
+/// The lock file, in `dataDir` and `dataLogDir`. Java ignores it.
+pub const LOCK_FILE: &str = "zookeeper-server.lock";
+
+impl Directories {
+    /// Creates missing directories if `create` is set, locks them, and checks that they are
+    /// writable and not mixed up.
+    /// Source: `FileTxnSnapLog.java` constructor, ZOOKEEPER-1161 and 2967.
+    ///
+    /// # Errors
+    /// [`StorageError`] that names the directory and what to do.
+    pub fn open(data_dir: &Path, log_dir: &Path, create: bool) -> Result<Self, StorageError> {
+        let mut roots = vec![data_dir, log_dir];
+        for root in &roots {
+            let dir = root.join(VERSION_DIR);
+            if !dir.is_dir() {
+                if !create {
+                    return Err(StorageError::DirectoryMissing { path: dir });
+                }
+                fs::create_dir_all(&dir).map_err(StorageError::io("create", &dir))?;
+                files::sync_dir(root)?;
+            }
+        }
+        // A symbolic link or a mount can give one directory two paths.
+        let is_same = directory_id(data_dir)? == directory_id(log_dir)?;
+        if is_same {
+            roots.pop();
+        }
+        let mut locks = Vec::new();
+        for root in &roots {
+            locks.push(lock(root)?);
+            check_writable(&root.join(VERSION_DIR))?;
+        }
+        let directories = Directories {
+            data_dir: data_dir.to_owned(),
+            log_dir: log_dir.to_owned(),
+            _locks: locks,
+        };
+        if !is_same {
+            directories.check_not_mixed_up()?;
+        }
+        Ok(directories)
+    }
+
+    /// For reading only: a server may be using the directories.
+    pub(crate) fn unlocked(data_dir: &Path, log_dir: &Path) -> Self {
+        Directories {
+            data_dir: data_dir.to_owned(),
+            log_dir: log_dir.to_owned(),
+            _locks: Vec::new(),
+        }
+    }
+
+    fn check_not_mixed_up(&self) -> Result<(), StorageError> {
+        for (dir, prefix, found) in [
+            (self.logs(), "snapshot.", "snapshots, but is for logs"),
+            (self.snapshots(), "log.", "logs, but is for snapshots"),
+        ] {
+            if !files::list_with_prefix(&dir, prefix)?.is_empty() {
+                return Err(StorageError::DirectoriesMixedUp { path: dir, found });
+            }
+        }
+        Ok(())
+    }
+
+    /// dataDir.
+    #[must_use]
+    pub fn data_dir(&self) -> &Path {
+        &self.data_dir
+    }
+
+    /// dataLogDir.
+    #[must_use]
+    pub fn log_dir(&self) -> &Path {
+        &self.log_dir
+    }
+
+    /// Whether both directories have enough free space for a member whose log grows in steps of
+    /// `pre_alloc_bytes`.
+    ///
+    /// # Errors
+    /// [`StorageError::Io`] for any failure except a full disk.
+    pub fn have_free_space(&self, pre_alloc_bytes: u64) -> Result<bool, StorageError> {
+        for dir in [self.snapshots(), self.logs()] {
+            if !free_space::can_allocate(&dir, free_space::required_bytes(&dir, pre_alloc_bytes))? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The directory of snapshots and epoch files: `version-2` in dataDir.
+    #[must_use]
+    pub fn snapshots(&self) -> PathBuf {
+        self.data_dir.join(VERSION_DIR)
+    }
+
+    /// The directory of logs: `version-2` in dataLogDir.
+    #[must_use]
+    pub fn logs(&self) -> PathBuf {
+        self.log_dir.join(VERSION_DIR)
+    }
+}
+
+/// The directory's device and inode.
+fn directory_id(dir: &Path) -> Result<(u64, u64), StorageError> {
+    let meta = fs::metadata(dir).map_err(StorageError::io("read", dir))?;
+    Ok((meta.dev(), meta.ino()))
+}
+
+/// Fails now instead of at the first write. A full disk is not an error here.
+fn check_writable(dir: &Path) -> Result<(), StorageError> {
+    free_space::can_allocate(dir, 1).map(drop)
+}
+
+/// Locks the directory whose `version-2` contains this file. `None` if no server has locked it yet.
+pub fn lock_directory_of(file: &Path) -> Result<Option<File>, StorageError> {
+    let file = fs::canonicalize(file).map_err(StorageError::io("read", file))?;
+    let dir = file.parent().filter(|dir| dir.ends_with(VERSION_DIR));
+    // A new lock file might belong to another user than the server.
+    let root = dir.and_then(Path::parent).filter(|root| root.join(LOCK_FILE).exists());
+    root.map(lock).transpose()
+}
+
+/// Takes an advisory lock, which the kernel releases when the process ends.
+fn lock(root: &Path) -> Result<File, StorageError> {
+    let path = root.join(LOCK_FILE);
+    let mut file = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(&path)
+        .map_err(StorageError::io("write to", root))?;
+    match file.try_lock() {
+        Ok(()) => {}
+        Err(fs::TryLockError::WouldBlock) => {
+            let mut text = String::new();
+            let _ = file.read_to_string(&mut text);
+            return Err(StorageError::InUse {
+                path: root.to_owned(),
+                holder: text.trim().parse().ok(),
+            });
+        }
+        Err(fs::TryLockError::Error(error)) => return Err(StorageError::io("lock", path)(error)),
+    }
+    // The process id only helps in another server's error message: failing to write it is harmless.
+    let _ = file
+        .set_len(0)
+        .and_then(|()| file.rewind())
+        .and_then(|()| writeln!(file, "{}", std::process::id()));
+    Ok(file)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_serves_one_server_at_a_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let (data, link) = (dir.path().join("data"), dir.path().join("log"));
+        std::os::unix::fs::symlink(&data, &link).unwrap();
+        for log in [&data, &link] {
+            let first = Directories::open(&data, log, true).unwrap();
+            let refused = Directories::open(&data, log, true).unwrap_err();
+            assert!(
+                matches!(&refused, StorageError::InUse { holder: Some(pid), .. } if *pid == std::process::id()),
+                "{refused}"
+            );
+            drop(first);
+            Directories::open(&data, log, true).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_missing_directory_is_created_only_if_allowed() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("a/b");
+        let refused = Directories::open(&data, &data, false).unwrap_err();
+        assert_eq!(
+            refused.to_string(),
+            format!(
+                "{}/version-2 is missing and datadir.autocreate is false; create it, or check dataDir and dataLogDir",
+                data.display()
+            )
+        );
+        Directories::open(&data, &data, true).unwrap();
+        assert!(data.join("version-2").is_dir());
+    }
+
+    #[test]
+    fn mixed_up_directories_are_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let (data, log) = (dir.path().join("data"), dir.path().join("log"));
+        drop(Directories::open(&data, &log, true).unwrap());
+        fs::write(log.join("version-2/snapshot.0"), b"").unwrap();
+        let refused = Directories::open(&data, &log, true).unwrap_err();
+        assert!(matches!(refused, StorageError::DirectoriesMixedUp { .. }), "{refused}");
+    }
+}

@@ -1,0 +1,59 @@
+//! Ties a separate `dataLogDir` to its `dataDir`. Without its log, a snapshot looks like a complete
+//! history, so a member whose log volume is new or not mounted would vote with old data.
+//!
+//! Both directories have a file with the same random id. Java ignores these files.
+
+use crate::error::StorageError;
+use crate::files;
+use crate::files::directories::Directories;
+use crate::snapshot::list_snapshots;
+use std::hash::{BuildHasher, RandomState};
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// Beside the logs.
+const ID_FILE: &str = "logDirId";
+/// Beside the snapshots.
+const EXPECTED_ID_FILE: &str = "expectedLogDirId";
+
+/// Fails if the snapshots were continued in another directory of logs.
+pub(crate) fn check(directories: &Directories) -> Result<(), StorageError> {
+    let (snap_dir, log_dir) = (directories.snapshots(), directories.logs());
+    let expected = read(&snap_dir.join(EXPECTED_ID_FILE))?;
+    if expected.is_some()
+        && expected != read(&log_dir.join(ID_FILE))?
+        && !list_snapshots(&snap_dir)?.is_empty()
+    {
+        return Err(StorageError::LogDirChanged { log_dir, snap_dir });
+    }
+    Ok(())
+}
+
+/// Records that the snapshots continue in this directory of logs. Call it before appending there.
+pub(crate) fn record(directories: &Directories) -> Result<(), StorageError> {
+    let expected = directories.snapshots().join(EXPECTED_ID_FILE);
+    let own = directories.logs().join(ID_FILE);
+    let found = read(&own)?;
+    if found.is_some() && found == read(&expected)? {
+        return Ok(());
+    }
+    // First, so that a crash does not leave two different ids.
+    files::remove(&expected)?;
+    if directories.data_dir() == directories.log_dir() {
+        return Ok(());
+    }
+    let id = format!("{:016x}\n", RandomState::new().hash_one(()));
+    files::replace(&own, id.as_bytes())?;
+    files::replace(&expected, id.as_bytes())
+}
+
+/// A damaged file has an empty id.
+fn read(path: &Path) -> Result<Option<String>, StorageError> {
+    match files::read_text(path) {
+        Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::InvalidData => {
+            Ok(Some(String::new()))
+        }
+        Err(problem) if problem.is_damage() => Ok(Some(String::new())),
+        read => read,
+    }
+}

@@ -1,0 +1,571 @@
+//! Recovers the database from a disk at a server's start. Source: `FileTxnSnapLog.java` restore.
+
+#[cfg(test)]
+mod damage_tests;
+mod log_dir_id;
+pub(crate) mod quarantine;
+#[cfg(test)]
+mod tests;
+
+use crate::error::StorageError;
+use crate::files;
+use crate::files::directories::Directories;
+use crate::files::epochs;
+use crate::files::epochs::Epochs;
+use crate::files::gaps::list_gaps;
+use crate::files::identity;
+use crate::log::{LogOptions, TornTail, TxnLog, is_next, read_log, watermark};
+use crate::snapshot;
+use crate::snapshot::{LoadedSnapshot, SnapshotOptions, list_snapshots, save_snapshot};
+use bytes::Bytes;
+use quarantine::quarantine_files;
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+use zk_config::{ServerConfig, StorageConfig};
+use zk_metrics::METRICS;
+use zk_protocol::ids::Zxid;
+use zk_protocol::jute::Reader;
+use zk_protocol::txn::TxnEntry;
+use zk_tree::{Database, DigestCheck, Watches};
+
+/// How a disk is read.
+#[derive(Clone, Copy, Debug)]
+pub struct RecoverOptions {
+    /// `commitLogCount`: how many of the last transactions to return.
+    pub commit_log_count: usize,
+    /// `commitLogMaxBytes`: the limit of their size.
+    pub commit_log_bytes_max: usize,
+    /// `db.autocreate`: an empty disk counts as an empty database.
+    pub db_autocreate: bool,
+    /// `snapshot.trust.empty`: accept logs without a snapshot, and logs with gaps.
+    pub trust_empty_snapshot: bool,
+    /// `extendedTypesEnabled`: how owners of nodes are read.
+    pub extended_types: bool,
+    /// How the first snapshot of an empty disk is written.
+    pub snapshot: SnapshotOptions,
+}
+
+impl RecoverOptions {
+    /// The configured options.
+    #[must_use]
+    pub fn of(config: &StorageConfig, extended_types: bool) -> Self {
+        RecoverOptions {
+            commit_log_count: config.commit_log_count,
+            commit_log_bytes_max: config.commit_log_bytes_max,
+            db_autocreate: config.db_autocreate,
+            trust_empty_snapshot: config.trust_empty_snapshot,
+            extended_types,
+            snapshot: SnapshotOptions::of(config),
+        }
+    }
+}
+
+/// The recovered state.
+#[derive(Debug)]
+pub struct Recovered {
+    /// The database with every intact transaction of the log. The next leader decides which of the
+    /// last ones are committed.
+    pub database: Database,
+    /// The last transaction in it.
+    pub last_logged: Zxid,
+    /// The log has every transaction after this position.
+    pub log_from: Zxid,
+    /// Where the history ended before each change of epochs since `log_from`.
+    pub epoch_ends: Vec<Zxid>,
+    /// The last transactions, oldest first, for learners that lag a little.
+    pub recent: Vec<(Zxid, Bytes)>,
+    /// Whether the disk had data or was allowed to start empty. If not, this member must not vote
+    /// until a leader has synced it.
+    pub initialized: bool,
+    /// Why the disk may lack something that was acknowledged. The database is empty then, and
+    /// `initialized` is false.
+    pub damage: Option<Damage>,
+    /// Torn records that power cuts left. They were never acknowledged.
+    pub torn: Vec<TornTail>,
+}
+
+impl Recovered {
+    fn without_history(extended_types: bool, damage: Option<Damage>) -> Self {
+        let mut database = Database::with_extended_types(extended_types);
+        // A vote with this zxid shows that the member may lack data.
+        database.set_last_processed(Zxid(-1));
+        Recovered {
+            last_logged: database.last_processed(),
+            log_from: database.last_processed(),
+            epoch_ends: Vec::new(),
+            database,
+            recent: Vec::new(),
+            initialized: false,
+            damage,
+            torn: Vec::new(),
+        }
+    }
+
+    /// Opens the log to continue this history. Damaged files are left as they are.
+    ///
+    /// # Errors
+    /// [`StorageError::Io`].
+    pub fn open_log(
+        &self,
+        directories: &Directories,
+        options: LogOptions,
+    ) -> Result<TxnLog, StorageError> {
+        let logs = directories.logs();
+        match self.damage {
+            None => TxnLog::open(&logs, options, self.last_logged.max(Zxid::ZERO), &self.torn),
+            Some(_) => TxnLog::open_beside_damage(&logs, options),
+        }
+    }
+
+    /// Returns `self` if nothing is damaged.
+    ///
+    /// # Errors
+    /// The problem that was found.
+    pub fn ensure_undamaged(self) -> Result<Self, StorageError> {
+        match self.damage {
+            Some(damage) => Err(damage.problem),
+            None => Ok(self),
+        }
+    }
+}
+
+/// Why a history may lack something that its server has acknowledged.
+#[derive(Debug)]
+pub struct Damage {
+    /// What is damaged.
+    pub problem: StorageError,
+    /// The last transaction of the intact part; `ZERO` for none.
+    pub last_intact: Zxid,
+    /// A later transaction that was durable, if the disk records one.
+    pub last_durable: Option<Zxid>,
+}
+
+impl Damage {
+    /// Damage after `whole_to`, without a record of later transactions.
+    #[must_use]
+    pub fn new(problem: StorageError, whole_to: Zxid) -> Self {
+        Damage { problem, last_intact: whole_to.max(Zxid::ZERO), last_durable: None }
+    }
+}
+
+/// Reads the newest intact snapshot and the log after it. If the disk is empty and is allowed to
+/// start empty, writes `snapshot.0` as Java does.
+///
+/// A history that may be incomplete is neither used nor changed, unless the `initialize` marker
+/// accepts the loss.
+///
+/// # Errors
+/// [`StorageError`] if the disk can't be read or written at all.
+pub fn recover_with(
+    directories: &Directories,
+    options: &RecoverOptions,
+) -> Result<Recovered, StorageError> {
+    snapshot::remove_leftovers(&directories.snapshots())?;
+    let mut last_intact = Zxid::ZERO;
+    // Before the read, which gives an empty disk a snapshot. A failure is reported after it, because
+    // the report needs `last_intact`.
+    let log_dir_check = log_dir_id::check(directories);
+    let history = read_history(directories, options, None, &mut last_intact);
+    let history = history.and_then(|history| log_dir_check.map(|()| history));
+    let recovered = match history {
+        Err(problem) if problem.is_damage() => {
+            let durable = watermark::read(&directories.logs());
+            let damage = Damage {
+                problem,
+                last_intact,
+                last_durable: durable
+                    .filter(|durable| *durable > last_intact && *durable != watermark::UNTRUSTED),
+            };
+            if identity::is_loss_accepted(directories, last_intact)? {
+                keep_intact_part(directories, options, &damage)?
+            } else {
+                Recovered::without_history(options.extended_types, Some(damage))
+            }
+        }
+        read => read?,
+    };
+    if recovered.damage.is_none() {
+        log_dir_id::record(directories)?;
+    }
+    // The marker is valid for one start only. It is deleted after the first snapshot was written,
+    // so that a crash in between leaves a disk that may still vote.
+    identity::remove_initialize_marker(directories.data_dir(), directories.log_dir())?;
+    Ok(recovered)
+}
+
+/// Reads the history as a server's start would, but takes no lock and changes no file. `None` for an
+/// empty disk.
+pub fn inspect(data_dir: &Path, log_dir: &Path) -> Result<Option<Database>, StorageError> {
+    let directories = Directories::unlocked(data_dir, log_dir);
+    // Otherwise the caller may not know of a separate directory.
+    if data_dir != log_dir {
+        log_dir_id::check(&directories)?;
+    }
+    let options = RecoverOptions::of(&StorageConfig::default(), false);
+    let read = |end| read_existing_history(&directories, &options, end, &mut Zxid::default());
+    let durable = watermark::read(&directories.logs());
+    let recovered = match read(None) {
+        // A running server has appended to the log, so its end proves nothing.
+        Err(_) if watermark::read(&directories.logs()) != durable => read(durable)?,
+        result => result?,
+    };
+    Ok(recovered.map(|recovered| recovered.database))
+}
+
+/// Reads a member's epoch files. If they are damaged, the member may have accepted a later epoch:
+/// it has no history, and so no vote, until a leader has synced it.
+///
+/// # Errors
+/// [`StorageError::Io`].
+pub(crate) fn recover_epochs(
+    directories: &Directories,
+    config: &ServerConfig,
+    recovered: Recovered,
+) -> Result<(Recovered, Epochs), StorageError> {
+    let dir = directories.snapshots();
+    let problem = match Epochs::open(&dir, recovered.last_logged) {
+        Err(problem) if problem.is_damage() => problem,
+        epochs => return Ok((recovered, epochs?)),
+    };
+    let known = recovered.damage;
+    let damage = known.unwrap_or_else(|| Damage::new(problem, recovered.last_logged));
+    // Before the epoch files are replaced, so that the next start finds the damage too.
+    watermark::write(&directories.logs(), watermark::UNTRUSTED)?;
+    let epochs = Epochs::rebuild(&dir, damage.last_intact)?;
+    let extended_types = config.container.extended_types_enabled;
+    Ok((Recovered::without_history(extended_types, Some(damage)), epochs))
+}
+
+/// Reads the history, up to `end` if given. Sets `whole_to` to the last intact transaction.
+fn read_history(
+    directories: &Directories,
+    options: &RecoverOptions,
+    end: Option<Zxid>,
+    whole_to: &mut Zxid,
+) -> Result<Recovered, StorageError> {
+    match read_existing_history(directories, options, end, whole_to)? {
+        Some(recovered) => Ok(recovered),
+        None => start_empty(directories, options, whole_to),
+    }
+}
+
+/// Like [`read_history`], but returns `None` for an empty disk.
+fn read_existing_history(
+    directories: &Directories,
+    options: &RecoverOptions,
+    end: Option<Zxid>,
+    whole_to: &mut Zxid,
+) -> Result<Option<Recovered>, StorageError> {
+    let started = Instant::now();
+    let snapshot = load_newest_snapshot(directories, options)?;
+    METRICS.startup_snap_load_time.add_ms_since(started);
+    match snapshot {
+        Some((loaded, at_least)) => {
+            let start = ReplayRange {
+                matched: loaded.digest_matches(),
+                snapshot: Some(loaded.info.zxid),
+                at_least,
+                end,
+            };
+            replay(directories, options, loaded.database, &start, whole_to).map(Some)
+        }
+        None if has_transactions(directories)? => {
+            if !options.trust_empty_snapshot {
+                return Err(StorageError::LogsWithoutSnapshot {
+                    log_dir: directories.logs(),
+                    snap_dir: directories.snapshots(),
+                });
+            }
+            tracing::warn!(
+                "found logs but no snapshot: using them, because snapshot.trust.empty is set; set it only for upgrades"
+            );
+            let database = Database::with_extended_types(options.extended_types);
+            let start = ReplayRange { matched: false, snapshot: None, at_least: Zxid::ZERO, end };
+            replay(directories, options, database, &start, whole_to).map(Some)
+        }
+        None => Ok(None),
+    }
+}
+
+/// Makes the intact part the whole history, after an administrator accepted the loss of the rest.
+fn keep_intact_part(
+    directories: &Directories,
+    options: &RecoverOptions,
+    damage: &Damage,
+) -> Result<Recovered, StorageError> {
+    let end = damage.last_intact;
+    tracing::warn!(problem = %damage.problem, "dropping the transactions after {end}: an administrator accepted their loss");
+    let database = if end == Zxid::ZERO {
+        Database::with_extended_types(options.extended_types)
+    } else {
+        read_history(directories, options, Some(end), &mut Zxid::default())?.database
+    };
+    restart_history(directories, options, end, &database)?;
+    quarantine_files(directories, end)?;
+    watermark::write(&directories.logs(), end)?;
+    Ok(Recovered {
+        last_logged: end,
+        log_from: end,
+        epoch_ends: Vec::new(),
+        database,
+        recent: Vec::new(),
+        initialized: true,
+        damage: None,
+        torn: Vec::new(),
+    })
+}
+
+fn start_empty(
+    directories: &Directories,
+    options: &RecoverOptions,
+    whole_to: &mut Zxid,
+) -> Result<Recovered, StorageError> {
+    let may_vote = identity::may_start_empty(directories)?;
+    let durable = watermark::read(&directories.logs()).unwrap_or_default();
+    if durable > Zxid::ZERO && !may_vote {
+        return Err(StorageError::LogEndMissing {
+            path: directories.logs(),
+            found: Zxid::ZERO,
+            durable,
+        });
+    }
+    if !options.db_autocreate && !may_vote {
+        tracing::warn!(
+            "the disk is empty and was not initialized: this member does not vote until a leader has synced it"
+        );
+        return Ok(Recovered::without_history(options.extended_types, None));
+    }
+    let database = Database::with_extended_types(options.extended_types);
+    restart_history(directories, options, Zxid::ZERO, &database)?;
+    if durable > Zxid::ZERO {
+        watermark::write(&directories.logs(), Zxid::ZERO)?;
+    }
+    // A log file can still have the torn start of a first batch.
+    let start =
+        ReplayRange { matched: true, snapshot: Some(Zxid::ZERO), at_least: Zxid::ZERO, end: None };
+    replay(directories, options, database, &start, whole_to)
+}
+
+/// Saves the tree at `end` as the start of a history that lacks any later transactions of this disk.
+fn restart_history(
+    directories: &Directories,
+    options: &RecoverOptions,
+    end: Zxid,
+    database: &Database,
+) -> Result<(), StorageError> {
+    let dir = directories.snapshots();
+    epochs::lower_current(&dir, end)?;
+    // The archive may end in lost transactions, and without its logs the member could not tell.
+    files::remove(&dir.join(identity::ARCHIVE_ID_FILE))?;
+    save_snapshot(&dir, end, &database.freeze(), options.snapshot)?;
+    Ok(())
+}
+
+fn has_transactions(directories: &Directories) -> Result<bool, StorageError> {
+    match read_log(&directories.logs(), Zxid::ZERO)?.next() {
+        None => Ok(false),
+        Some(first) => first.map(|_| true),
+    }
+}
+
+/// The newest intact snapshot, and the zxid of the newest damaged one, which the log must reach.
+fn load_newest_snapshot(
+    directories: &Directories,
+    options: &RecoverOptions,
+) -> Result<Option<(LoadedSnapshot, Zxid)>, StorageError> {
+    /// Source: `FileSnap.java` deserialize.
+    const SNAPSHOTS_TRIED_MAX: usize = 100;
+    let dir = directories.snapshots();
+    let mut newest_damaged: Option<Zxid> = None;
+    let mut problems = Vec::new();
+    for file in list_snapshots(&dir)?.into_iter().take(SNAPSHOTS_TRIED_MAX) {
+        match snapshot::load(&file, options.extended_types) {
+            Ok(loaded) => {
+                return Ok(Some((loaded, newest_damaged.unwrap_or(Zxid::ZERO))));
+            }
+            Err(problem @ StorageError::InvalidFile { .. }) => {
+                tracing::error!(%problem, "a snapshot is damaged; trying the one before it");
+                newest_damaged = newest_damaged.or(Some(file.zxid));
+                problems.push(problem.to_string());
+            }
+            Err(other) => return Err(other),
+        }
+    }
+    match newest_damaged {
+        None => Ok(None),
+        // Java writes the first snapshot in place, so a crash can leave a part of an empty tree.
+        Some(Zxid::ZERO) if !has_transactions(directories)? => Ok(None),
+        Some(_) => Err(StorageError::NoUsableSnapshot { path: dir, problem: problems.join("; ") }),
+    }
+}
+
+/// The range of the log to replay.
+struct ReplayRange {
+    /// The zxid of the snapshot, if there is one.
+    snapshot: Option<Zxid>,
+    /// Whether the tree matches the snapshot's digest.
+    matched: bool,
+    /// The log must reach at least this transaction.
+    at_least: Zxid,
+    /// Stop here and ignore what follows.
+    end: Option<Zxid>,
+}
+
+/// The last transactions of a replay.
+#[derive(Default)]
+struct CommitLog {
+    transactions: VecDeque<(Zxid, Bytes)>,
+    bytes: usize,
+}
+
+impl CommitLog {
+    fn push(&mut self, zxid: Zxid, payload: Bytes, options: &RecoverOptions) {
+        self.bytes += payload.len();
+        self.transactions.push_back((zxid, payload));
+        while (self.transactions.len() > options.commit_log_count
+            || self.bytes > options.commit_log_bytes_max)
+            && let Some((_, oldest)) = self.transactions.pop_front()
+        {
+            self.bytes -= oldest.len();
+        }
+    }
+}
+
+fn replay(
+    directories: &Directories,
+    options: &RecoverOptions,
+    mut database: Database,
+    begin: &ReplayRange,
+    whole_to: &mut Zxid,
+) -> Result<Recovered, StorageError> {
+    let ReplayRange { snapshot, mut matched, at_least, end } = *begin;
+    let start = snapshot.unwrap_or(Zxid::ZERO);
+    let mut last = start;
+    let mut log_from = start;
+    let mut epoch_ends = Vec::new();
+    *whole_to = start;
+    let (started, mut replayed) = (Instant::now(), 0_u64);
+    let mut recent = CommitLog::default();
+    let (mut fired, mut watches) = (Vec::new(), Watches::new());
+    // The last change of epochs since the tree's digest last matched. Transactions missing at the
+    // end of an epoch leave no gap between zxids, but the next digest reveals them.
+    let mut changed_epoch: Option<(Zxid, Zxid, PathBuf)> = None;
+    // Positions that damaged snapshots had. If a leader sent one, the log skips it. The start of an
+    // epoch is in no log, so it counts only if it is marked as a gap.
+    let mut required = list_gaps(&directories.snapshots())?;
+    required.retain(|gap| *gap <= at_least);
+    required.extend((at_least.counter() > 0).then_some(at_least));
+    let mut reader = read_log(&directories.logs(), Zxid(start.0.saturating_add(1)))?;
+    while end != Some(last)
+        && let Some(entry) = reader.next()
+    {
+        let (zxid, payload) = entry?;
+        let (path, offset) =
+            reader.position().map(|(path, end)| (path.to_owned(), end)).unwrap_or_default();
+        let nothing_before = replayed == 0 && snapshot.is_none();
+        let is_next = is_next(last, zxid, &required);
+        if nothing_before || !is_next {
+            log_from = zxid;
+        }
+        if !nothing_before && !is_next {
+            if !options.trust_empty_snapshot {
+                return Err(StorageError::LogGap { from: last, to: zxid, path });
+            }
+            tracing::warn!(from = %last, to = %zxid, "transactions are missing in the log; continuing, because snapshot.trust.empty is set");
+        }
+        if zxid.epoch() > last.epoch() && !nothing_before {
+            changed_epoch = Some((last, zxid, path.clone()));
+            epoch_ends.push(last);
+        }
+        let entry = TxnEntry::read_borrowed(&mut Reader::new(&payload)).map_err(|error| {
+            StorageError::LogDamaged {
+                path,
+                offset,
+                problem: format!("the transaction that ends here can't be decoded: {error}"),
+            }
+        })?;
+        match database.apply(&entry, &mut fired, &mut watches).digest {
+            DigestCheck::NotCompared => {}
+            DigestCheck::Match => (matched, changed_epoch) = (true, None),
+            DigestCheck::Mismatch { .. } => {
+                if let Some((from, to, path)) = changed_epoch.take()
+                    && matched
+                    && !options.trust_empty_snapshot
+                {
+                    *whole_to = from;
+                    return Err(StorageError::LogGap { from, to, path });
+                }
+                matched = false;
+            }
+        }
+        fired.clear();
+        last = zxid;
+        *whole_to = zxid;
+        replayed += 1;
+        recent.push(zxid, payload, options);
+    }
+    if end.is_none() {
+        if last < at_least {
+            return Err(StorageError::NoUsableSnapshot {
+                path: directories.snapshots(),
+                problem: format!(
+                    "the one at {at_least} is damaged, and the logs after the one at {start} end at {last}"
+                ),
+            });
+        }
+        check_end(directories, options, last, reader.torn())?;
+    }
+    for tail in reader.torn() {
+        tracing::info!(file = %tail.path.display(), offset = tail.offset, reason = tail.reason, "a transaction log ends in an unfinished record");
+    }
+    METRICS.startup_txns_loaded.add(replayed as f64);
+    METRICS.startup_txns_load_time.add_ms_since(started);
+    tracing::debug!(snapshot = ?snapshot, replayed, last = %last, "replayed the log");
+    Ok(Recovered {
+        database,
+        last_logged: last,
+        log_from,
+        epoch_ends,
+        recent: recent.transactions.into(),
+        initialized: true,
+        damage: None,
+        torn: reader.torn().to_vec(),
+    })
+}
+
+/// Checks that a history that ends at `last`, followed by `torn` records, has all that was durable.
+fn check_end(
+    directories: &Directories,
+    options: &RecoverOptions,
+    last: Zxid,
+    torn: &[TornTail],
+) -> Result<(), StorageError> {
+    let path = directories.logs();
+    let mut uncovered = torn.iter().filter(|tail| !watermark::covers(&path, &tail.path));
+    match watermark::read(&path) {
+        Some(watermark::UNTRUSTED) => Err(StorageError::BadEpoch {
+            path: directories.snapshots(),
+            problem: "epoch files were damaged, and no leader has synced this member since".into(),
+        }),
+        Some(durable) if last < durable && options.trust_empty_snapshot => {
+            tracing::warn!(%last, %durable, "transactions are missing at the end of the log; continuing, because snapshot.trust.empty is set");
+            epochs::lower_current(&directories.snapshots(), last)?;
+            watermark::write(&path, last)
+        }
+        Some(durable) if last < durable => {
+            Err(StorageError::LogEndMissing { path, found: last, durable })
+        }
+        _ if options.trust_empty_snapshot => Ok(()),
+        // If the watermark does not cover the file, the start of the last batch is unknown: intact
+        // records after the torn one may have been durable.
+        _ => match uncovered.find_map(|tail| Some((tail, tail.later_intact?))) {
+            Some((tail, behind)) => Err(StorageError::LogDamaged {
+                path: tail.path.clone(),
+                offset: tail.offset,
+                problem: format!("{}, but the later transaction {behind} is intact", tail.reason),
+            }),
+            None => Ok(()),
+        },
+    }
+}

@@ -1,0 +1,79 @@
+//! Deletes old snapshots and logs. A serving member follows a [`Plan`]. The command `purge`, and a
+//! member whose disk is full, keep a count of snapshots.
+
+use super::plan::Plan;
+use crate::error::StorageError;
+use crate::files;
+use crate::files::directories::Directories;
+use crate::files::gaps::gap_path;
+use crate::recovery::quarantine::delete_quarantined;
+use crate::snapshot;
+use crate::snapshot::list_snapshots;
+use std::path::{Path, PathBuf};
+use zk_protocol::ids::Zxid;
+
+pub(super) fn delete_planned(directories: &Directories, plan: &Plan) -> Result<(), StorageError> {
+    if plan.deletes_quarantined {
+        delete_all_quarantined(directories)?;
+    }
+    for path in &plan.delete {
+        files::remove(path)?;
+    }
+    let kept = &plan.remaining;
+    let oldest = kept.snapshots.iter().chain(&kept.logs).map(|file| file.zxid).min();
+    for gap in kept.gaps.iter().filter(|gap| Some(**gap) < oldest) {
+        files::remove(&gap_path(&directories.snapshots(), *gap))?;
+    }
+    Ok(())
+}
+
+pub(crate) fn delete_all_quarantined(directories: &Directories) -> Result<(), StorageError> {
+    delete_quarantined(&directories.snapshots())?;
+    delete_quarantined(&directories.logs())
+}
+
+/// The result of a purge.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Purged {
+    /// The deleted files, snapshots first.
+    pub files: Vec<PathBuf>,
+    /// The oldest remaining snapshot. The logs from its zxid on remain too.
+    pub oldest_kept: Option<Zxid>,
+}
+
+/// Deletes the snapshots older than the newest `retain` intact ones, and the logs that no remaining
+/// snapshot needs. Deletes nothing if there are fewer intact snapshots. Source: `PurgeTxnLog.java`.
+///
+/// # Errors
+/// [`StorageError::Io`].
+pub fn purge(snap_dir: &Path, log_dir: &Path, retain: usize) -> Result<Purged, StorageError> {
+    let snapshots = list_snapshots(snap_dir)?;
+    // Damaged snapshots don't count. Otherwise, partial ones that a full disk caused would in time
+    // displace the intact ones.
+    let mut kept = Vec::new();
+    for file in &snapshots {
+        if kept.len() == retain.max(1) {
+            break;
+        }
+        match snapshot::check(file) {
+            Ok(_) => kept.push(file),
+            Err(StorageError::InvalidFile { .. }) => {}
+            Err(other) => return Err(other),
+        }
+    }
+    let Some(oldest) = kept.last().filter(|_| kept.len() == retain.max(1)) else {
+        return Ok(Purged::default());
+    };
+    let oldest = oldest.zxid;
+    let mut files: Vec<PathBuf> =
+        snapshots.iter().filter(|file| file.zxid < oldest).map(|file| file.path.clone()).collect();
+    let logs = files::list_logs(log_dir)?;
+    // The last log that starts at or before the snapshot can have later transactions.
+    let needed = logs.iter().rposition(|(first, _)| *first <= oldest);
+    let unneeded = logs.into_iter().take(needed.unwrap_or(0));
+    files.extend(unneeded.map(|(_, path)| path));
+    for path in &files {
+        files::remove(path)?;
+    }
+    Ok(Purged { files, oldest_kept: Some(oldest) })
+}
