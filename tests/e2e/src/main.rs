@@ -25,7 +25,6 @@ mod wait;
 mod writer;
 
 use environment::Environment;
-use harness::Outcome;
 use libtest_mimic::Arguments;
 use std::process::ExitCode;
 use std::thread;

@@ -2,13 +2,13 @@
 //! is downgraded again. One session lives through all of it.
 
 use super::encryption::is_write_readable;
-use crate::Outcome;
 use crate::ensemble::{Ensemble, NAME, READY_TIMEOUT, member_report};
 use crate::environment::Environment;
 use crate::operator;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::now;
+use harness::Outcome;
 use serde_json::json;
 use std::env;
 
