@@ -143,7 +143,7 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
 }
 
 /// How members that start with this zoo.cfg connect to each other: the inverse of `tls_settings`.
-pub(crate) fn peer_tls_in(zoo_cfg: &str) -> PeerTls {
+pub fn peer_tls_in(zoo_cfg: &str) -> PeerTls {
     let has = |wanted: &str| zoo_cfg.lines().any(|line| line == wanted);
     match (has("portUnification=true"), has("sslQuorum=true")) {
         (false, false) => PeerTls::Off,

@@ -22,11 +22,10 @@ mod user_secret;
 
 pub(crate) use cert_manager::certificate;
 pub(crate) use certificates::certificate_secrets;
-pub use config_map::zoo_cfg;
 pub(crate) use config_map::{
     BOOTSTRAP_FILE, EmptyDiskVoters, FORMED_FILE, RECOVERY_FILE, RENDERED_FILE, ZOO_CFG_FILE,
-    peer_tls_in,
 };
+pub use config_map::{peer_tls_in, zoo_cfg};
 pub(crate) use hash::short_hash;
 pub(crate) use network_policy::NetworkAccess;
 pub(crate) use pod::{INIT_CONTAINER, READY_PATH};

@@ -4,7 +4,7 @@
 //! spec, which it applies at once, from its own changes, which wait for the cluster's update.
 
 use super::merge::{three_way_merge, three_way_merge_lines};
-use super::{pod, short_hash, zoo_cfg};
+use super::{peer_tls_in, pod, short_hash, zoo_cfg};
 use crate::crd::names::{ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, SERVER_CONTAINER};
 use crate::crd::spec::{Plaintext, Tls, ZooKeeperClusterSpec};
 use crate::spec::{EffectiveCluster, PeerTls, ValidCluster};
@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 /// zoo.cfg and the pod template, with the request that they were rendered for.
+///
+/// Every later release must be able to parse it, so a new field needs `#[serde(default)]`. If a
+/// release cannot parse it, only a new image waits for the cluster's update.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct RenderedConfig {
@@ -22,6 +25,9 @@ pub(crate) struct RenderedConfig {
 }
 
 /// The part of a resource that affects its pods.
+///
+/// Every later release must be able to parse it, including the spec: a new field needs
+/// `#[serde(default)]`, and existing fields and values keep their names.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Request {
@@ -55,11 +61,11 @@ impl Request {
 
     /// Renders this request with the current release. None if this release rejects the request.
     fn render(self, cluster: &ValidCluster) -> Option<RenderedConfig> {
-        let mut cluster = EffectiveCluster::as_requested(cluster.with_spec(self.spec).ok()?);
-        cluster.valid.restart_annotation = self.restart;
-        cluster.valid.bootstrap_allowed = self.bootstrap;
-        cluster.peer_tls = self.peer_tls;
-        Some(RenderedConfig::new(&cluster))
+        let mut effective = EffectiveCluster::as_requested(cluster.with_spec(self.spec).ok()?);
+        effective.valid.restart_annotation = self.restart;
+        effective.valid.bootstrap_allowed = self.bootstrap;
+        effective.peer_tls = self.peer_tls;
+        Some(RenderedConfig::new(&effective))
     }
 }
 
@@ -109,8 +115,7 @@ impl RenderedConfig {
 
     /// Whether members accept only connections with a certificate on their own ports.
     pub(crate) fn requires_certificates(&self) -> bool {
-        let has = |wanted: &str| self.zoo_cfg.lines().any(|line| line == wanted);
-        has("sslQuorum=true") && !has("portUnification=true") && has("admin.needClientAuth=true")
+        peer_tls_in(&self.zoo_cfg) == PeerTls::Required
     }
 
     /// Whether members accept the logins of ZooKeeperUsers, and refuse the certificate of a user
@@ -153,4 +158,21 @@ fn with_hashes(mut template: Value, zoo_cfg: &str) -> Value {
     let hash = short_hash(template.to_string().as_bytes());
     template["metadata"]["annotations"][ANNOTATION_TEMPLATE_HASH] = Value::String(hash);
     template
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_of_the_first_release_is_parsed() {
+        // Clusters have stored this text. If the test fails, change the types, not the file.
+        let text = include_str!("rendered-0.1.0.json");
+        let rendered: RenderedConfig = serde_json::from_str(text).expect("it is parsed");
+        assert_eq!(rendered.request.peer_tls, PeerTls::Required);
+        assert!(rendered.request.spec.storage.is_some());
+        assert!(rendered.requires_certificates());
+        assert_eq!(rendered.image(), Some("ensemble.dev/zookeeper:test"));
+        assert_eq!(rendered.template_hash(), Some("f9cc0043442e1038"));
+    }
 }

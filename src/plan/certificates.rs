@@ -184,6 +184,8 @@ fn due(
         return Due::Now(vec![Renewal::PublishAuthorities(usage)]);
     }
     let certificate = certificate.filter(|certificate| {
+        // The issuer does not identify a provided certificate: a person can sign one with the
+        // operator's authority. It must be replaced too, which removes this file.
         let has_provided_authority =
             usage == CertificateUse::Clients && files.members.contains_key(PROVIDED_AUTHORITY_FILE);
         let is_own = !has_provided_authority

@@ -154,47 +154,38 @@ pub(crate) struct Plan {
     pub loss: Option<Loss>,
     /// Foreign objects whose names the cluster needs.
     pub foreign: Vec<ForeignObject>,
-    /// The step of a change between plaintext and TLS. None if there is no such change.
-    pub tls_step: Option<TlsStep>,
+    /// The goal of a change between plaintext and TLS. None if there is no such change.
+    pub peer_tls_goal: Option<PeerTls>,
     /// The last recovery of a lost quorum, running or complete.
     pub recovery: Option<Recovery>,
     /// The address of each ordinal's member for clients outside Kubernetes.
     pub client_addresses: BTreeMap<u8, String>,
 }
 
-/// How members connect to each other during a change between plaintext and TLS.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TlsStep {
-    /// From now on.
-    pub now: PeerTls,
-    /// In the end.
-    pub wanted: PeerTls,
-}
-
 /// Decides the next step.
-pub(crate) fn plan(cluster: &RequestedCluster, observed: &Observed) -> Plan {
-    let unsupported = version::unsupported(cluster, observed);
-    let ensemble = Ensemble::from_reports(cluster, observed);
-    let roster = Roster::new(cluster, observed, &ensemble, None);
-    let effective = effective(cluster, observed, &ensemble, &roster, unsupported.as_ref());
+pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
+    let unsupported = version::unsupported(requested, observed);
+    let ensemble = Ensemble::from_reports(requested, observed);
+    let roster = Roster::new(requested, observed, &ensemble, None);
+    let effective = effective(requested, observed, &ensemble, &roster, unsupported.as_ref());
     let reported = observed.reports.values().flatten().map(|report| report.peer_tls);
-    let changes_tls = reported.chain([effective.peer_tls]).any(|tls| tls != cluster.peer_tls);
-    let loss = recovery::loss(cluster, observed, &ensemble);
-    let recovery = recovery::recovery(cluster, observed, &ensemble, loss.as_ref());
-    let sizes = ensemble.membership.iter().flat_map(|now| scale::pending_changes(cluster, now));
+    let changes_tls = reported.chain([effective.peer_tls]).any(|tls| tls != requested.peer_tls);
+    let loss = recovery::loss(requested, observed, &ensemble);
+    let recovery = recovery::recovery(requested, observed, &ensemble, loss.as_ref());
+    let sizes = ensemble.membership.iter().flat_map(|now| scale::pending_changes(requested, now));
     let membership_changes =
-        addresses::address_changes(cluster, observed, &ensemble).chain(sizes).collect();
+        addresses::address_changes(requested, observed, &ensemble).chain(sizes).collect();
     let stale = stale::stale_pods(&roster, observed, &ensemble, recovery.as_ref());
-    let (rendered, update) = update::choose(cluster, &effective, observed, unsupported.as_ref());
+    let (rendered, update) = update::choose(requested, &effective, observed, unsupported.as_ref());
     let mut plan = Plan {
         action: Action::Nothing,
-        archiving: archive::plan(cluster, observed, &ensemble),
+        archiving: archive::plan(requested, observed, &ensemble),
         blocked_by: Vec::new(),
-        client_addresses: client_addresses(cluster, observed, &roster),
-        not_expandable: storage::not_expandable(cluster, observed, &roster),
-        unavailable_passwords: secrets::unavailable_passwords(cluster, observed),
-        client_certificate: client_certificate::find(cluster, observed),
-        foreign: ownership::foreign(cluster, observed),
+        client_addresses: client_addresses(requested, observed, &roster),
+        not_expandable: storage::not_expandable(requested, observed, &roster),
+        unavailable_passwords: secrets::unavailable_passwords(requested, observed),
+        client_certificate: client_certificate::find(requested, observed),
+        foreign: ownership::foreign(requested, observed),
         stale,
         ensemble,
         roster,
@@ -204,11 +195,10 @@ pub(crate) fn plan(cluster: &RequestedCluster, observed: &Observed) -> Plan {
         unsupported,
         loss,
         recovery,
-        tls_step: changes_tls
-            .then_some(TlsStep { now: effective.peer_tls, wanted: cluster.peer_tls }),
+        peer_tls_goal: changes_tls.then_some(requested.peer_tls),
         effective,
     };
-    plan.action = decide(cluster, observed, &mut plan);
+    plan.action = decide(requested, observed, &mut plan);
     if is_update_complete(observed, &plan) {
         plan.update = None;
     }
@@ -223,31 +213,31 @@ fn effective(
     roster: &Roster,
     unsupported: Option<&version::UnsupportedVersion>,
 ) -> EffectiveCluster {
-    let mut cluster = EffectiveCluster {
+    let mut effective = EffectiveCluster {
         peer_tls: certificates::peer_tls(requested.peer_tls, observed, ensemble, roster),
         domain: addresses::domain(requested, observed),
         ..EffectiveCluster::as_requested(requested.clone())
     };
     if let Some(unsupported) = unsupported {
-        cluster.image.clone_from(&unsupported.image);
+        effective.image.clone_from(&unsupported.image);
         if unsupported.by_spec {
             // Otherwise the stored request would record the refused image as applied.
-            cluster.spec.image = Some(unsupported.image.clone());
+            effective.spec.image = Some(unsupported.image.clone());
         }
     }
     if bootstrap::releases_restore_volume(requested, observed) {
-        (cluster.restore_from, cluster.spec.restore_from) = (None, None);
+        (effective.restore_from, effective.spec.restore_from) = (None, None);
     }
-    cluster
+    effective
 }
 
-fn decide(cluster: &RequestedCluster, observed: &Observed, plan: &mut Plan) -> Action {
-    let claims = retention::changes(cluster, observed, &plan.ensemble, &plan.roster);
+fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) -> Action {
+    let claims = retention::changes(requested, observed, &plan.ensemble, &plan.roster);
     // Nothing may delay this: until then, deleting the resource deletes the volumes.
-    if cluster.retention == Retention::Retain && !claims.is_empty() {
+    if requested.retention == Retention::Retain && !claims.is_empty() {
         return Action::ChangeClaims(claims);
     }
-    if cluster.paused {
+    if requested.paused {
         return Action::Paused;
     }
     if !plan.foreign.is_empty() {
@@ -267,15 +257,15 @@ fn decide(cluster: &RequestedCluster, observed: &Observed, plan: &mut Plan) -> A
     if let Some(change) = change {
         return Action::ChangeCertificates(change);
     }
-    let context = build_context(cluster, observed, plan, &plan.roster);
+    let context = build_context(requested, observed, plan, &plan.roster);
     if let Some(change) = users::due(&plan.effective, observed, &context) {
         return Action::IssueCredentials(change);
     }
-    let differing = objects_to_write(cluster, observed, plan, &plan.roster);
+    let differing = objects_to_write(requested, observed, plan, &plan.roster);
     if !differing.is_empty() {
         return Action::Apply(differing);
     }
-    if let Some(growth) = storage::growth(cluster, observed, &plan.roster) {
+    if let Some(growth) = storage::growth(requested, observed, &plan.roster) {
         return Action::GrowVolume(growth);
     }
     if !claims.is_empty() {
@@ -285,22 +275,22 @@ fn decide(cluster: &RequestedCluster, observed: &Observed, plan: &mut Plan) -> A
         // Until then a deleted pod would be created from the old template.
         return Action::Wait(Waiting::StatefulSetNotObserved);
     }
-    if let Some(recreation) = storage::recreation(cluster, observed, &plan.roster) {
+    if let Some(recreation) = storage::recreation(requested, observed, &plan.roster) {
         return Action::RecreateStatefulSet(recreation);
     }
-    change_members(cluster, observed, plan)
-        .unwrap_or_else(|| remaining_step(cluster, observed, plan, lagging))
+    change_members(requested, observed, plan)
+        .unwrap_or_else(|| remaining_step(requested, observed, plan, lagging))
 }
 
 /// The next restart or change of the membership, or what it waits for.
 fn change_members(
-    cluster: &RequestedCluster,
+    requested: &RequestedCluster,
     observed: &Observed,
     plan: &mut Plan,
 ) -> Option<Action> {
     if !certificates::has_old_certificate(observed)
         && let Some(action) =
-            addresses::next(cluster, observed, &plan.ensemble, &mut plan.blocked_by)
+            addresses::next(requested, observed, &plan.ensemble, &mut plan.blocked_by)
     {
         return Some(action);
     }
@@ -316,13 +306,19 @@ fn change_members(
     if next.is_some() {
         return next;
     }
-    let rolling = restarts_come_first(cluster, plan);
-    let step =
-        scale::next(cluster, observed, &plan.ensemble, &plan.roster, rolling, &mut plan.blocked_by);
+    let rolling = restarts_come_first(requested, plan);
+    let step = scale::next(
+        requested,
+        observed,
+        &plan.ensemble,
+        &plan.roster,
+        rolling,
+        &mut plan.blocked_by,
+    );
     Some(match step? {
         scale::Step::Start(member) => {
-            let grown = Roster::new(cluster, observed, &plan.ensemble, Some(&member));
-            Action::Apply(objects_to_write(cluster, observed, plan, &grown))
+            let grown = Roster::new(requested, observed, &plan.ensemble, Some(&member));
+            Action::Apply(objects_to_write(requested, observed, plan, &grown))
         }
         scale::Step::Reconfig(reconfig) => Action::Reconfig(reconfig),
         scale::Step::HandOver(request) => Action::HandOver(request),
@@ -415,12 +411,12 @@ pub(crate) fn runs_newest_template(observed: &Observed, plan: &Plan) -> bool {
 }
 
 fn objects_to_write(
-    cluster: &RequestedCluster,
+    requested: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
     roster: &Roster,
 ) -> Vec<DesiredObject> {
-    let context = build_context(cluster, observed, plan, roster);
+    let context = build_context(requested, observed, plan, roster);
     let mut desired = desired_objects(&plan.effective, &context);
     if has_foreign_discovery(observed) {
         desired.retain(|desired| desired.kind != Kind::DiscoveryConfigMap);
@@ -446,7 +442,7 @@ fn objects_to_write(
 }
 
 fn build_context<'a>(
-    cluster: &RequestedCluster,
+    requested: &RequestedCluster,
     observed: &'a Observed,
     plan: &'a Plan,
     roster: &'a Roster,
@@ -454,7 +450,7 @@ fn build_context<'a>(
     BuildContext {
         rendered: &plan.rendered,
         empty_disk_voters: bootstrap::disks_to_initialize(
-            cluster,
+            requested,
             observed,
             roster,
             plan.recovery.as_ref(),
@@ -478,7 +474,7 @@ fn build_context<'a>(
         current_auth_secret: observed.objects.auth_secret.as_ref(),
         client_authorities: certificates::client_authorities(observed),
         client_addresses: plan.client_addresses.clone(),
-        network_access: network::access(cluster, observed, plan),
+        network_access: network::access(requested, observed, plan),
         current_member_services: observed
             .objects
             .services

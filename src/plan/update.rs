@@ -37,16 +37,19 @@ pub(crate) struct Update {
 /// The zoo.cfg and pod template to write, and the update that they postpone or include.
 pub(super) fn choose(
     requested: &RequestedCluster,
-    cluster: &EffectiveCluster,
+    effective: &EffectiveCluster,
     observed: &Observed,
     unsupported: Option<&UnsupportedVersion>,
 ) -> (RenderedConfig, Option<Update>) {
     let is_unsupported = unsupported.is_some_and(|unsupported| !unsupported.by_spec);
     let newest = if is_unsupported {
         // The step towards TLS does not depend on the image.
-        RenderedConfig::new(&EffectiveCluster { image: requested.image.clone(), ..cluster.clone() })
+        RenderedConfig::new(&EffectiveCluster {
+            image: requested.image.clone(),
+            ..effective.clone()
+        })
     } else {
-        RenderedConfig::new(cluster)
+        RenderedConfig::new(effective)
     };
     // Before the first quorum an update cannot interrupt clients, and may be what the quorum needs.
     let current = observed
@@ -54,23 +57,23 @@ pub(super) fn choose(
         .config
         .rendered
         .clone()
-        .or_else(|| render_with_running_image(cluster, observed, &newest))
+        .or_else(|| render_with_running_image(effective, observed, &newest))
         .filter(|_| observed.cluster_id.is_some());
     let Some(current) = current else {
-        return (RenderedConfig::new(cluster), None);
+        return (RenderedConfig::new(effective), None);
     };
-    let kept = current.apply_spec_changes(cluster, &newest);
+    let kept = current.apply_spec_changes(effective, &newest);
     if kept.renders_same_pods(&newest) {
         let update =
             observed.updating_to().map(|_| Update { stage: Stage::RollingOut, images: None });
         return (kept, update);
     }
     let is_automatic =
-        cluster.updates == Updates::Automatic && cluster.settings.max_concurrent_updates > 0;
+        effective.updates == Updates::Automatic && effective.settings.max_concurrent_updates > 0;
     // A failed update may need the next release. But a person allows only one release.
     let continues =
         observed.updating_to().is_some_and(|release| is_automatic || release == RELEASE);
-    let is_allowed = continues || cluster.allowed_update.as_deref() == Some(RELEASE);
+    let is_allowed = continues || effective.allowed_update.as_deref() == Some(RELEASE);
     let stage = if !is_automatic && !is_allowed {
         Stage::Held
     } else if is_unsupported {
@@ -91,7 +94,7 @@ pub(super) fn choose(
 
 /// Replaces a lost ConfigMap, so that at least the new image still waits. None if no image waits.
 fn render_with_running_image(
-    cluster: &EffectiveCluster,
+    effective: &EffectiveCluster,
     observed: &Observed,
     newest: &RenderedConfig,
 ) -> Option<RenderedConfig> {
@@ -99,10 +102,10 @@ fn render_with_running_image(
     let image = stateful_set.image.as_deref()?;
     let is_current = stateful_set.template_hash.as_deref() == newest.template_hash()
         || Some(image) == newest.image();
-    if is_current || cluster.spec.image.is_some() {
+    if is_current || effective.spec.image.is_some() {
         return None;
     }
-    Some(RenderedConfig::new(&EffectiveCluster { image: image.to_owned(), ..cluster.clone() }))
+    Some(RenderedConfig::new(&EffectiveCluster { image: image.to_owned(), ..effective.clone() }))
 }
 
 /// Whether one more cluster may be updated beside the `others` of this operator. None may while a

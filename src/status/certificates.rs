@@ -79,18 +79,18 @@ fn how_to_renew(cluster: &ValidCluster, is_provided: bool) -> String {
 
 /// The hosts in the binding and in status that a certificate is not for.
 fn hosts_not_covered(plan: &Plan, pem: &str) -> Vec<String> {
-    let cluster = &plan.effective;
+    let effective = &plan.effective;
     let der = CertificateDer::from_pem_slice(pem.as_bytes());
     let Some(certificate) = der.as_ref().ok().and_then(|der| ParsedCertificate::try_from(der).ok())
     else {
         return Vec::new();
     };
-    let endpoint = cluster.client_endpoint();
+    let endpoint = effective.client_endpoint();
     let host = |address: &str| {
         let (host, _) = address.rsplit_once(':')?;
         Some(host.trim_matches(['[', ']']).to_owned())
     };
-    let members = cluster.members.iter().map(|member| cluster.host(member));
+    let members = effective.members.iter().map(|member| effective.host(member));
     let hosts: BTreeSet<String> = plan
         .client_addresses
         .values()

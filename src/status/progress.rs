@@ -1,14 +1,14 @@
 //! The condition `Progressing`.
 
 use crate::plan::ownership::ForeignOwner;
-use crate::plan::{Action, ClaimAction, ClaimChange, Plan, TlsStep, Waiting};
+use crate::plan::{Action, ClaimAction, ClaimChange, Plan, Waiting};
 use crate::reasons::{Explanation, Reason};
 use crate::spec::PeerTls;
 use std::fmt::Display;
 
 /// The step of a change between plaintext and TLS.
-fn tls_step(TlsStep { now, wanted }: TlsStep) -> String {
-    let when = if now == wanted { "after this last step" } else { "until the next step" };
+fn tls_step(now: PeerTls, goal: PeerTls) -> String {
+    let when = if now == goal { "after this last step" } else { "until the next step" };
     let now = match now {
         PeerTls::Off => "without TLS",
         PeerTls::Accepted => "without TLS, and accept TLS",
@@ -113,7 +113,7 @@ fn restarts_left(plan: &Plan) -> String {
         plan.stale.len(),
         plan.roster.members.len(),
         list(plan.stale.iter().map(|(pod, _)| pod)),
-        plan.tls_step.map(tls_step).unwrap_or_default()
+        plan.peer_tls_goal.map(|goal| tls_step(plan.effective.peer_tls, goal)).unwrap_or_default()
     )
 }
 

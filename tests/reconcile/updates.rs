@@ -100,3 +100,25 @@ async fn with_manual_updates_the_pods_keep_their_image_while_changes_of_the_spec
     cluster.assert_restarts(6);
     assert_updated(&cluster);
 }
+
+#[tokio::test]
+async fn a_config_map_without_rendered_json_is_repaired_and_a_held_image_still_waits() {
+    let mut cluster = TestCluster::ready(json!({"replicas": 3, "updates": "Manual"})).await;
+    let rendered = cluster.config_file("rendered.json");
+    for state in [Value::Null, json!("Held")] {
+        if state == "Held" {
+            upgrade(&mut cluster, 1);
+        }
+        cluster.edit_object(CONFIG_MAP, |config_map| {
+            config_map["data"].as_object_mut().expect("files").remove("rendered.json");
+        });
+        cluster.touch();
+        cluster.settle_ready().await;
+        assert_eq!(cluster.config_file("rendered.json"), rendered);
+        assert_eq!(update_state(&cluster), state);
+        cluster.assert_restarts(0);
+    }
+    cluster.annotate("update", RELEASE);
+    cluster.settle().await;
+    assert_updated(&cluster);
+}
