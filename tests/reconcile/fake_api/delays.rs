@@ -99,6 +99,11 @@ impl State {
     fn started(&mut self) -> BTreeSet<u8> {
         let mut running = self.running();
         running.retain(|id| !self.delays().is_starting(*id));
+        // The kubelet may not have reported the crash yet.
+        running.retain(|id| {
+            let ordinal = u64::from(*id) - 1;
+            !self.server_crashes(ordinal, &self.objects[&pod_path(ordinal)])
+        });
         running
     }
 

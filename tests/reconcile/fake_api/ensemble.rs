@@ -15,7 +15,7 @@ use zookeeper_operator::certificates::{CertificateFacts, CertificateFiles, Certi
 use zookeeper_operator::crd::names::ANNOTATION_TEMPLATE_HASH;
 use zookeeper_operator::members::tls::OperatorTls;
 use zookeeper_operator::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
-use zookeeper_operator::objects::{Password, text_files};
+use zookeeper_operator::objects::{Password, peer_tls_in, text_files};
 use zookeeper_operator::observe::MemberReader;
 use zookeeper_operator::plan::archive::ArchiveCommand;
 use zookeeper_operator::plan::membership::Membership;
@@ -260,7 +260,9 @@ impl State {
             claim["spec"]["storageClassName"] = json!("standard");
             self.insert(&path, claim);
             let id = server_id(ordinal);
-            if self.ensemble.roles.contains_key(&id) {
+            // With delays, a joining member's disk is empty until the member has synchronised.
+            let joins = self.delays.is_some() && !self.ensemble.roles.is_empty();
+            if joins || self.ensemble.roles.contains_key(&id) {
                 self.ensemble.empty_disks.insert(id);
             }
         }
@@ -291,16 +293,26 @@ impl State {
         self.insert(&path, pod);
     }
 
+    /// Whether the pod's server crashes at its start. With delays, it runs while it reads its disk.
+    pub(super) fn server_crashes(&self, ordinal: u64, pod: &Value) -> bool {
+        pod["spec"]["containers"][0]["image"] == "crashes" || self.failing_pods.contains(&ordinal)
+    }
+
     /// The kubelet's report about a pod whose server, if it runs, passes or fails its readiness probe.
     pub(super) fn pod_status(&self, ordinal: u64, pod: &Value, is_ready: bool) -> Value {
         let is_pending = self.delays.as_ref().is_some_and(|delays| delays.is_pending(ordinal));
+        let is_starting = self.delays.as_ref().is_some_and(|it| it.is_starting(server_id(ordinal)));
         let mut statuses = Vec::new();
         for container in pod["spec"]["containers"].as_array().into_iter().flatten() {
             let is_server = statuses.is_empty();
-            let failing = if is_server { &self.failing_pods } else { &self.failing_sidecars };
+            let has_crashed = if is_server {
+                !is_starting && self.server_crashes(ordinal, pod)
+            } else {
+                container["image"] == "crashes" || self.failing_sidecars.contains(&ordinal)
+            };
             let state = if is_server && is_pending {
                 json!({"waiting": {"reason": "ContainerCreating"}})
-            } else if container["image"] == "crashes" || failing.contains(&ordinal) {
+            } else if has_crashed {
                 json!({"waiting": {"reason": "CrashLoopBackOff", "message": "back-off"}})
             } else {
                 json!({"running": {"startedAt": CREATED}})
@@ -504,14 +516,7 @@ impl State {
     }
 
     fn peer_tls(&self, id: u8) -> PeerTls {
-        let config = &self.ensemble.initial_config[&id];
-        let has = |line: &str| config.lines().any(|found| found == line);
-        match (has("portUnification=true"), has("sslQuorum=true")) {
-            (false, false) => PeerTls::Off,
-            (true, false) => PeerTls::Accepted,
-            (true, true) => PeerTls::Used,
-            (false, true) => PeerTls::Required,
-        }
+        peer_tls_in(&self.ensemble.initial_config[&id])
     }
 
     /// Checks that every two members can connect to each other, also after a container's restart.

@@ -8,6 +8,7 @@ mod delays;
 mod ensemble;
 mod role;
 
+use crate::reconcile::test_cluster::CLUSTER;
 use delays::Delays;
 use ensemble::Ensemble;
 use http::{Method, Request, Response, StatusCode, Uri};
@@ -338,6 +339,10 @@ impl State {
 
     fn delete(&mut self, path: &str, body: &Value) -> (StatusCode, Value) {
         self.writes.push(format!("delete {path}"));
+        let ordinal = path.rsplit('-').next().and_then(|number| number.parse().ok());
+        let is_claim = path.contains("/persistentvolumeclaims/");
+        // No spec of the simulation makes any other object unnecessary.
+        assert!(self.delays.is_none() || is_claim || path.contains("/pods/"), "{path} was deleted");
         let Some(object) = self.objects.get(path) else {
             return failure(StatusCode::NOT_FOUND);
         };
@@ -349,12 +354,16 @@ impl State {
             }
         }
         if path.contains("/pods/") {
-            let (pod, ordinal) =
-                (object.clone(), path.rsplit('-').next().and_then(|n| n.parse().ok()));
-            let ordinal = ordinal.expect("a member's pod");
+            let (pod, ordinal) = (object.clone(), ordinal.expect("a member's pod"));
             self.assert_restart_is_safe(server_id(ordinal));
             self.delete_pod(ordinal, 2);
             return (StatusCode::OK, pod);
+        }
+        if is_claim {
+            let id = server_id(ordinal.expect("a member's claim"));
+            let retention = &self.objects[CLUSTER]["spec"]["storage"]["retention"];
+            assert_eq!(retention, "Delete", "{path} was deleted");
+            assert!(!self.ensemble.roles.contains_key(&id), "{path} of a member was deleted");
         }
         if path.contains("/statefulsets/") {
             assert_eq!(body["propagationPolicy"], "Orphan", "the pods would be deleted, too");
