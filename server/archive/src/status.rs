@@ -2,12 +2,14 @@
 
 use crate::catalog::{Catalog, Object};
 use crate::{ArchiveError, BackupRefused, Result};
-use serde_json::{Value, json};
 use std::time::{Duration, Instant};
+use zk_admin_api::archive::{
+    ArchiveFailure, ArchiveReport, BackupReport, BackupState, Period, VerificationReport,
+};
 use zk_metrics::{METRICS, Report};
 use zk_os::now;
 use zk_protocol::ids::{WallMs, Zxid};
-use zk_protocol::moment::{Position, Range, format_time};
+use zk_protocol::moment::{Position, Range};
 
 const GAPS_SHOWN: usize = 20;
 const BACKUPS_MAX: usize = 32;
@@ -147,50 +149,51 @@ impl Status {
     }
 
     /// The field `archive` of `/member`. `applied` is the tree's last transaction.
-    pub fn page(&self, applied: Zxid) -> Value {
-        let span = |range: &Range| json!({"from": range.from, "until": range.to});
+    pub fn page(&self, applied: Zxid) -> ArchiveReport {
+        let period = |range: &Range| Period { from: range.from, until: range.to };
         let summary = self.summary.as_ref();
         let gaps =
             summary.map_or(&[][..], |it| &it.gaps[it.gaps.len().saturating_sub(GAPS_SHOWN)..]);
-        let restorable = summary
-            .and_then(|it| Some(Range { from: it.ranges.first()?.from, to: it.ranges.last()?.to }));
+        let restorable = summary.and_then(|it| {
+            Some(Period { from: it.ranges.first()?.from, until: it.ranges.last()?.to })
+        });
         let backups = self.backups.iter().map(|backup| {
             let (state, done, error) = match &backup.outcome {
-                None => ("running", None, None),
-                Some(Ok(done)) => ("completed", Some(done), None),
-                Some(Err(error)) => ("failed", None, Some(error.to_string())),
+                None => (BackupState::Running, None, None),
+                Some(Ok(done)) => (BackupState::Completed, Some(done), None),
+                Some(Err(error)) => (BackupState::Failed, None, Some(error.to_string())),
             };
-            json!({
-                "name": backup.name,
-                "state": state,
-                "started": format_time(backup.started),
-                "error": error,
-                "zxid": done.map(|done| done.range.to.zxid.to_string()),
-                "sizeBytes": done.map(|done| done.bytes),
-                "durationSeconds": done.map(|done| done.duration.as_secs_f64()),
-                "range": done.map(|done| span(&done.range)),
-            })
+            BackupReport {
+                name: backup.name.clone(),
+                state,
+                started: backup.started,
+                error,
+                zxid: done.map(|done| done.range.to.zxid),
+                size_bytes: done.map(|done| done.bytes),
+                duration_seconds: done.map(|done| done.duration.as_secs_f64()),
+                range: done.map(|done| period(&done.range)),
+            }
         });
-        json!({
-            "active": self.is_active,
-            "canContinue": self.can_continue,
-            "lagSeconds": self.is_active.then(|| self.lag_seconds(applied)),
-            "error": self.errors.iter().flatten().next().map(|(error, since)| json!({
-                "reason": error.reason(),
-                "message": error.to_string(),
-                "since": format_time(*since),
-            })),
-            "expiryError": self.expiry_error.as_ref().map(ToString::to_string),
-            "restorable": restorable.as_ref().map(span),
-            "gaps": gaps.iter().map(span).collect::<Vec<_>>(),
-            "newestSnapshot": summary.and_then(|it| it.newest_snapshot),
-            "sizeBytes": summary.map_or(0, |it| it.bytes),
-            "verification": self.verification.as_ref().map(|(time, result)| json!({
-                "time": format_time(*time),
-                "error": result.as_ref().err().map(ToString::to_string),
-            })),
-            "backups": backups.collect::<Vec<_>>(),
-        })
+        ArchiveReport {
+            active: self.is_active,
+            can_continue: self.can_continue,
+            lag_seconds: self.is_active.then(|| self.lag_seconds(applied)),
+            error: self.errors.iter().flatten().next().map(|(error, since)| ArchiveFailure {
+                reason: error.reason().to_owned(),
+                message: error.to_string(),
+                since: *since,
+            }),
+            expiry_error: self.expiry_error.as_ref().map(ToString::to_string),
+            restorable,
+            gaps: gaps.iter().map(period).collect(),
+            newest_snapshot: summary.and_then(|it| it.newest_snapshot),
+            size_bytes: summary.map_or(0, |it| it.bytes),
+            verification: self.verification.as_ref().map(|(time, result)| VerificationReport {
+                time: *time,
+                error: result.as_ref().err().map(ToString::to_string),
+            }),
+            backups: backups.collect(),
+        }
     }
 
     pub fn report(&self, applied: Zxid, report: &mut Report) {

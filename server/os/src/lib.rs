@@ -17,10 +17,12 @@
 //! ```
 
 pub mod low_priority;
+mod progress;
 #[cfg_attr(target_os = "linux", path = "linux.rs")]
 #[cfg_attr(target_os = "macos", path = "macos.rs")]
 mod target;
 
+pub use progress::Progress;
 pub use target::*;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};

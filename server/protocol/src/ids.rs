@@ -2,6 +2,7 @@
 //!
 //! Those on the wire are signed, so that they sort as in Java.
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
 
 /// A transaction's position in the ensemble's history: the epoch in the high 32 bits, a counter
@@ -54,9 +55,28 @@ impl fmt::Display for Zxid {
     }
 }
 
+/// The same text as `Display`.
+impl Serialize for Zxid {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Zxid {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        // Unsigned, because -1 is written as 0xffffffffffffffff.
+        let bits = text.strip_prefix("0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
+        let bits = bits.ok_or_else(|| de::Error::custom("a zxid must be hexadecimal, with 0x"))?;
+        Ok(Zxid(bits.cast_signed()))
+    }
+}
+
 /// The number of a leader's term; each new leader has a higher one. 32 bits on the wire inside a
 /// [`Zxid`], a Java `long` in the epoch files.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Epoch(pub i64);
 
 impl Epoch {
@@ -81,7 +101,9 @@ impl fmt::Display for Epoch {
 
 /// A member's number, `N` of `server.N` and the content of `myid`: 1 to 255 in practice, a Java
 /// `long` on the wire.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct ServerId(pub i64);
 
 impl fmt::Display for ServerId {

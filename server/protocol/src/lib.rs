@@ -8,6 +8,7 @@
 //! | [`client`] | requests and replies |
 //! | [`txn`] | transactions, and writes on their way to the leader |
 //! | [`paths`], [`ephemeral`] | the rules for a node's path and owner |
+//! | [`quota`] | the nodes below `/zookeeper/quota` |
 //! | [`server_list`], [`properties`] | the `server.N` lines and their quorums; Java's properties files |
 //! | [`moment`] | points of a history, as people write them |
 //!
@@ -32,5 +33,6 @@ pub mod jute;
 pub mod moment;
 pub mod paths;
 pub mod properties;
+pub mod quota;
 pub mod server_list;
 pub mod txn;

@@ -3,7 +3,7 @@
 use crate::ids::{WallMs, Zxid};
 use crate::jute::{JuteError, Reader, Record, Writer};
 use jiff::{Span, SpanRelativeTo, Timestamp};
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::fmt;
 
 /// The point of a history that a person asks for.
@@ -90,7 +90,7 @@ impl fmt::Display for Moment {
 }
 
 /// The place of a transaction or snapshot in a history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     /// Its zxid.
     pub zxid: Zxid,
@@ -113,13 +113,6 @@ impl Record for Position {
     fn write(&self, out: &mut Writer) {
         out.long(self.zxid.0);
         out.long(self.time.0);
-    }
-}
-
-impl Serialize for Position {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let (zxid, time) = (self.zxid.to_string(), format_time(self.time));
-        serializer.collect_map([("zxid", zxid), ("time", time)])
     }
 }
 
@@ -153,4 +146,39 @@ impl fmt::Display for Range {
 pub fn format_time(time: WallMs) -> String {
     Timestamp::from_millisecond(time.0)
         .map_or_else(|_| format!("{} ms", time.0), |time| format!("{time:.3}"))
+}
+
+/// The text of [`format_time`].
+impl Serialize for WallMs {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&format_time(*self))
+    }
+}
+
+impl<'de> Deserialize<'de> for WallMs {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let time = String::deserialize(deserializer)?.parse::<Timestamp>();
+        Ok(WallMs(time.map_err(de::Error::custom)?.as_millisecond()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_written_as_the_calendar_has_them() {
+        for (ms, text) in [
+            (0, "1970-01-01T00:00:00.000Z"),
+            (-1, "1969-12-31T23:59:59.999Z"),
+            (951_782_399_999, "2000-02-28T23:59:59.999Z"),
+            (951_782_400_000, "2000-02-29T00:00:00.000Z"),
+            (951_868_800_000, "2000-03-01T00:00:00.000Z"),
+            (1_770_841_080_123, "2026-02-11T20:18:00.123Z"),
+            (4_107_542_399_000, "2100-02-28T23:59:59.000Z"),
+            (4_107_542_400_000, "2100-03-01T00:00:00.000Z"),
+        ] {
+            assert_eq!(format_time(WallMs(ms)), text);
+        }
+    }
 }

@@ -1,5 +1,8 @@
 //! Validates and splits paths. Source: `PathUtils.java`.
 
+/// The node that holds the ensemble's configuration. Source: `ZooDefs.java` CONFIG_NODE.
+pub const CONFIG_NODE: &str = "/zookeeper/config";
+
 /// Why a path is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {

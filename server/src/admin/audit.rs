@@ -10,8 +10,9 @@ use axum::response::Response;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
-use zk_frontend::audit::{AuditLog, Event, Outcome, cut};
+use zk_frontend::audit::{AuditLog, Event, Outcome};
 use zk_protocol::client::Id;
+use zk_protocol::client::describe::cut;
 
 /// Is recorded when dropped: a client that disconnects cancels the handler, but not its effect.
 struct AuditedRequest {

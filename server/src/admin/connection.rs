@@ -11,7 +11,7 @@ use zk_metrics::METRICS;
 use zk_protocol::server_list::HostPort;
 use zk_tls::{HandshakeError, PeerTls, begins_with_handshake};
 
-pub(crate) type Stream = Either<TlsStream<TcpStream>, TcpStream>;
+pub(super) type Stream = Either<TlsStream<TcpStream>, TcpStream>;
 
 /// What a connection tells about its client.
 #[derive(Clone, Debug, Default)]

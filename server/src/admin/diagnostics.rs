@@ -8,7 +8,6 @@ use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -16,6 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
+use zk_admin_api::commands::{Diagnostics, LargestNodes, Lookup, NodeSize};
 use zk_protocol::server_list::Ensemble;
 use zk_tree::{FrozenDatabase, NodeRef};
 
@@ -25,25 +25,6 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 const LOOKUP_REUSE: Duration = Duration::from_secs(5);
 const LARGEST_NODES: usize = 5;
 const PATH_CHARS_MAX: usize = 1024;
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Diagnostics {
-    /// The member's clock when the request arrived and when it was answered, since 1970.
-    pub(crate) received_ms: i64,
-    pub(crate) answered_ms: i64,
-    /// The same for all processes and containers of one running kernel.
-    pub(crate) boot_id: Option<String>,
-    pub(crate) lookups: Vec<Lookup>,
-    /// The time since `snapshot` last began to send a backup, or else since the member's start.
-    pub(crate) without_backup_ms: u64,
-}
-
-/// The result of resolving a member's host name.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Lookup {
-    pub(crate) host: String,
-    pub(crate) problem: Option<String>,
-}
 
 pub(super) type RecentLookups = Mutex<Option<(Instant, Vec<Lookup>)>>;
 
@@ -89,35 +70,15 @@ async fn resolve(host: String) -> Lookup {
     Lookup { host, problem }
 }
 
-/// The nodes with the longest replies, longest first.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct LargestNodes {
-    /// By the length of their data.
-    pub(crate) by_data: Vec<NodeSize>,
-    /// By the length of the list of their children's names.
-    pub(crate) by_children: Vec<NodeSize>,
-    /// `jute.maxbuffer`.
-    pub(crate) limit_bytes: usize,
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct NodeSize {
-    pub(crate) path: String,
-    pub(crate) bytes: usize,
-    pub(crate) children: usize,
-}
-
-impl LargestNodes {
-    /// Visits every node.
-    pub(crate) fn of(tree: &FrozenDatabase, limit_bytes: usize) -> Self {
-        LargestNodes {
-            by_data: largest(tree, |node| node.data().map_or(0, <[u8]>::len)),
-            // Each name is preceded by its length.
-            by_children: largest(tree, |node| {
-                node.children().map(|child| 4 + child.name().len()).sum()
-            }),
-            limit_bytes,
-        }
+/// Visits every node.
+pub(crate) fn find_largest_nodes(tree: &FrozenDatabase, limit_bytes: usize) -> LargestNodes {
+    LargestNodes {
+        by_data: largest(tree, |node| node.data().map_or(0, <[u8]>::len)),
+        // Each name is preceded by its length.
+        by_children: largest(tree, |node| {
+            node.children().map(|child| 4 + child.name().len()).sum()
+        }),
+        limit_bytes,
     }
 }
 
@@ -154,7 +115,7 @@ pub(super) async fn largest_nodes(
     let limit_bytes = admin.service.settings.client.jute_buffer_bytes_max;
     let found = tokio::task::spawn_blocking(move || {
         let _permit = permit;
-        LargestNodes::of(&tree, limit_bytes)
+        find_largest_nodes(&tree, limit_bytes)
     });
     match found.await {
         Ok(nodes) => page(StatusCode::OK, NAME, object(json!(nodes))),

@@ -1,33 +1,9 @@
-//! The state of the disks, for `/member` and as metrics.
+//! The state of the disks as metrics.
 
-use serde_json::{Value, json};
 use zk_frontend::MemberStatus;
 use zk_metrics::{METRICS, Report};
 use zk_os::now;
 use zk_protocol::ids::WallMs;
-use zk_protocol::moment::format_time;
-
-pub(super) fn page(status: &MemberStatus) -> Option<Value> {
-    let disk = status.disk.as_ref()?;
-    let damage = disk.last_damage.as_ref().map(|damage| {
-        json!({
-            "time": format_time(damage.time),
-            "problem": damage.problem,
-            "repaired": damage.is_repaired,
-        })
-    });
-    Some(json!({
-        "undoFrom": disk.undo_from,
-        "freeBytes": disk.free_bytes,
-        "sizeBytes": disk.size_bytes,
-        "reserveBytes": disk.reserve_bytes,
-        "low": disk.is_low,
-        "fullAt": disk.full_at.map(format_time),
-        "refusingWrites": status.refuses_writes,
-        "lastCheck": disk.last_check.map(format_time),
-        "lastDamage": damage,
-    }))
-}
 
 pub(super) fn report(status: &MemberStatus, report: &mut Report) {
     let disk = status.disk.clone().unwrap_or_default();

@@ -2,15 +2,17 @@
 //! over at once, for example before the leader's restart.
 
 use super::backup::{refuse, require_superuser};
+use super::commands::object;
 use super::http::{AdminState, error_body, page};
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
-use serde_json::{Map, Value};
+use serde_json::json;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tracing::info;
+use zk_admin_api::commands::HandOver;
 use zk_frontend::MemberState;
 use zk_protocol::ids::ServerId;
 
@@ -44,8 +46,7 @@ pub(super) async fn hand_over(admin: &AdminState, request: &Parts, from: SocketA
     let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(leader) = next_leader(admin) {
-            let answer = Map::from_iter([("leader".to_owned(), Value::from(leader.0))]);
-            return page(StatusCode::OK, NAME, answer);
+            return page(StatusCode::OK, NAME, object(json!(HandOver { leader })));
         }
         if Instant::now() >= deadline {
             let text = "no other member leads yet; check again with GET /member";

@@ -3,8 +3,8 @@
 
 use super::AdminContext;
 use super::backup::{refuse, require_superuser};
+use super::commands::object;
 use super::http::{AdminState, page};
-use crate::admin::history_items::{ITEMS_TYPE, Item};
 use crate::admin::subtree::{Sink, SubtreeReader};
 use axum::body::Body;
 use axum::extract::Query;
@@ -13,7 +13,7 @@ use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use serde_json::Map;
+use serde_json::json;
 use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
@@ -22,8 +22,10 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use zk_admin_api::commands::HasSession;
+use zk_admin_api::history::{ITEMS_TYPE, Item, JournalEntry};
 use zk_archive::Archive;
-use zk_frontend::{JournalEntry, Serving};
+use zk_frontend::Serving;
 use zk_os::low_priority;
 use zk_protocol::ids::{SessionId, WallMs};
 use zk_protocol::jute::{Record, Writer};
@@ -58,7 +60,7 @@ pub(super) fn has_session(
     let exists = id.map(SessionId).is_some_and(|id| {
         service.has_session(id) || service.database.read().sessions().contains_key(&id)
     });
-    page(StatusCode::OK, name, Map::from_iter([("exists".to_owned(), exists.into())]))
+    page(StatusCode::OK, name, object(json!(HasSession { exists })))
 }
 
 /// Responds with what `read` sends from a low-priority thread.

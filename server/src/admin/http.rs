@@ -2,7 +2,6 @@
 //! Source for the commands: `Commands.java`, `JettyAdminServer.java`.
 
 use super::AdminContext;
-use super::VERSION;
 use super::archive;
 use super::audit::audit_request;
 use super::backup::{RateLimits, restore, snapshot};
@@ -13,6 +12,7 @@ use super::hand_over::hand_over;
 use super::history::{self, read_history, read_journal};
 use super::leave::{self, leave};
 use super::log_level;
+use super::member::member_report;
 use super::page_text::render_page;
 use super::serve::serve;
 use super::usage::{count_seconds, usage};
@@ -38,9 +38,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use zk_config::AdminConfig;
 use zk_frontend::listen::{BACKLOG, listen_on};
-use zk_frontend::{LearnerStatus, MemberState, Serving};
+use zk_frontend::{MemberState, Serving};
 use zk_tls::TlsServer;
-use zk_tree::sessions::SessionPasswords;
 
 /// `/live` fails if the engine loop's last heartbeat is older.
 const HEARTBEAT_MAX: Duration = Duration::from_secs(15);
@@ -238,55 +237,7 @@ async fn ready(State(admin): Shared) -> Response {
 
 /// The status page that the operator reads.
 async fn member(State(admin): Shared) -> Json<Value> {
-    Json(member_page(&admin.service, &admin.certificates))
-}
-
-fn member_page(service: &AdminContext, certificates: &Certificates) -> Value {
-    let Certificates { clients, members } = certificates;
-    let serving = service.serving();
-    let connections = service.connection_count();
-    let (last_zxid, passwords) = {
-        let database = service.database.read();
-        (database.last_processed(), SessionPasswords::of(&database))
-    };
-    let archive = service.archiver.as_ref();
-    let archive = archive.map(|archiver| archiver.status.lock().page(last_zxid));
-    let status = service.status.read();
-    let learner = |learner: &LearnerStatus| {
-        json!({
-            "id": learner.id.0,
-            "role": learner.role,
-            "synced": status.is_in_sync(learner),
-            "zxid": learner.zxid.to_string(),
-        })
-    };
-    json!({
-        "serverId": status.server_id.0,
-        "state": status.state,
-        "role": status.role,
-        "serving": serving.is_some_and(|serving| serving != Serving::ReadOnly),
-        "leaderId": status.leader_id.map(|id| id.0),
-        "version": VERSION,
-        "lastZxid": last_zxid.to_string(),
-        "currentEpoch": status.current_epoch.0,
-        "acceptedEpoch": status.accepted_epoch.0,
-        "configVersion": format!("{:#x}", status.config_version),
-        "config": status.config_text,
-        "clusterId": status.cluster_id,
-        "voters": status.voters.iter().map(|id| id.0).collect::<Vec<_>>(),
-        "learners": status.learners.iter().map(learner).collect::<Vec<_>>(),
-        "connections": connections,
-        "plaintextClients": service.stats.plaintext_clients(),
-        "fault": status.fault,
-        "disk": super::disk::page(&status),
-        "sessionPasswords": passwords.mode(),
-        "archive": archive,
-        "peerTls": members.mode(),
-        "certificates": {
-            "clients": clients.as_ref().map(|tls| tls.certificates()),
-            "members": members.tls().map(|tls| tls.certificates()),
-        },
-    })
+    Json(json!(member_report(&admin.service, &admin.certificates)))
 }
 
 async fn list_commands(State(admin): Shared) -> Html<String> {

@@ -10,9 +10,7 @@ use super::connection::AdminSecurity;
 use super::http::AdminState;
 use axum::Json;
 use axum::extract::{ConnectInfo, Query, State};
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -20,6 +18,8 @@ use std::time::{Duration, Instant};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tracing::info;
+use zk_admin_api::leave::{LeavePermission, LeaveResponse};
+use zk_client::http::{Method, Response};
 use zk_frontend::{MemberState, MemberStatus};
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::Role;
@@ -29,59 +29,13 @@ use zk_zab::shutdown_permission::{Exemption, QuorumView, StopRequestAges, Verdic
 /// The time limit for resolving a member's names. The member waits two seconds for the response.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whether a member may stop.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum LeavePermission {
-    /// It may stop, whatever happens to the others.
-    Free,
-    /// It may stop now. A later answer can revoke this.
-    Go,
-    /// It must keep running: the quorum needs it.
-    Hold,
-    /// No leader has decided.
-    Unknown,
-}
-
-/// The response of `/leave`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LeaveResponse {
-    pub(crate) answer: LeavePermission,
-    /// The reason, as a sentence for people.
-    pub(crate) because: String,
-    /// Members that were asked to stop, and how many milliseconds ago each last requested
-    /// permission. After an election, members pass these requests on to the new leader.
-    #[serde(default)]
-    pub(crate) leaving: BTreeMap<i64, u64>,
-    /// The member still follows a leader, but its request to that leader failed.
-    #[serde(default, rename = "leaderUnreachable")]
-    pub(crate) is_leader_unreachable: bool,
-}
-
-impl LeaveResponse {
-    fn new(answer: LeavePermission, because: impl fmt::Display) -> Self {
-        LeaveResponse {
-            answer,
-            because: because.to_string(),
-            leaving: BTreeMap::new(),
-            is_leader_unreachable: false,
-        }
-    }
-
-    pub(crate) fn unknown(because: impl fmt::Display) -> Self {
-        LeaveResponse::new(LeavePermission::Unknown, because)
-    }
-}
-
-impl From<Verdict> for LeaveResponse {
-    fn from(verdict: Verdict) -> Self {
-        let answer = match &verdict {
-            Verdict::Exempt(_) => LeavePermission::Free,
-            Verdict::Granted => LeavePermission::Go,
-            Verdict::Wait(_) => LeavePermission::Hold,
-        };
-        LeaveResponse::new(answer, verdict)
-    }
+fn response_for(verdict: Verdict) -> LeaveResponse {
+    let answer = match &verdict {
+        Verdict::Exempt(_) => LeavePermission::Free,
+        Verdict::Granted => LeavePermission::Go,
+        Verdict::Wait(_) => LeavePermission::Hold,
+    };
+    LeaveResponse::new(answer, verdict)
 }
 
 /// Handles `/leave`, which asks for this member, and `/leave?id=N&leaving=N:MS,N:MS`, which a
@@ -130,7 +84,7 @@ async fn request_permission(admin: &AdminState) -> LeaveResponse {
             MemberState::Looking => return LeaveResponse::unknown("there is no leader to ask"),
             MemberState::Leading => None,
             // It has no vote, and the member that it learns from may not be the leader.
-            MemberState::Observing => return Verdict::Exempt(Exemption::NoVote).into(),
+            MemberState::Observing => return response_for(Verdict::Exempt(Exemption::NoVote)),
             MemberState::Following => {
                 Some((status.server_id, leader_admin_server(&status, admin.address.port())))
             }
@@ -225,7 +179,7 @@ fn decide(
     }
     LeaveResponse {
         leaving: leaving.map(|(id, ago)| (id.0, millis(ago))).collect(),
-        ..verdict.into()
+        ..response_for(verdict)
     }
 }
 
@@ -289,12 +243,12 @@ pub(crate) async fn post_leave(
     at: &HostPort,
     path: &str,
 ) -> io::Result<LeaveResponse> {
-    parse_response(&client::request(security, at, "POST", path).await?)
+    parse_response(&client::request(security, at, Method::POST, path).await?)
 }
 
-fn parse_response(answer: &client::Response) -> io::Result<LeaveResponse> {
+fn parse_response(answer: &Response) -> io::Result<LeaveResponse> {
     if answer.status != 200 {
-        return Err(io::Error::other(format!("HTTP {}", answer.status)));
+        return Err(io::Error::other(format!("HTTP {}", answer.status.as_u16())));
     }
     serde_json::from_str(&answer.body).map_err(io::Error::from)
 }
@@ -446,7 +400,10 @@ mod tests {
 
     #[test]
     fn a_response_is_parsed_and_anything_else_is_an_error() {
-        let answer = |status, body: &str| client::Response { status, body: body.to_owned() };
+        let answer = |status: u16, body: &str| Response {
+            status: status.try_into().unwrap(),
+            body: body.to_owned(),
+        };
         let good = answer(200, "{\"answer\":\"hold\",\"because\":\"b\"}");
         let response = parse_response(&good).unwrap();
         assert_eq!((response.answer, response.because.as_str()), (LeavePermission::Hold, "b"));

@@ -9,9 +9,9 @@ use std::fs;
 use zk_frontend::Serving;
 use zk_metrics::{METRICS, OTHER_LABEL, PROPOSAL_SIZES, RESPONSE_SIZES, Report, namespace};
 use zk_protocol::client::Perms;
+use zk_protocol::quota::{LIMIT_NODE, QUOTA_ROOT, STAT_NODE, StatsTrack};
 use zk_protocol::server_list::Role;
 use zk_tree::Database;
-use zk_tree::quota::{LIMIT_NODE, QUOTA_ROOT, STAT_NODE, StatsTrack};
 
 /// Nodes with quotas that are visited for one report.
 const QUOTA_NODES_MAX: usize = 2_000;

@@ -15,11 +15,11 @@ pub mod four_letter;
 mod four_letter_tests;
 mod hand_over;
 mod history;
-pub(crate) mod history_items;
 mod http;
 pub(crate) mod leave;
 pub(crate) mod log_level;
 pub mod maintenance;
+mod member;
 mod metrics;
 mod page_text;
 mod prometheus;
@@ -31,9 +31,7 @@ mod values;
 pub use context::AdminContext;
 pub use http::{AdminServer, Certificates};
 pub(crate) use prometheus::serve_metrics;
-
-/// The Apache ZooKeeper version that this server is compatible with, then its own version.
-pub const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));
+pub use zk_admin_api::member::VERSION;
 
 /// [`VERSION`] with the date that `build.rs` sets. Some clients parse it only in the form that Java
 /// used until 3.5 (MM/DD/YYYY and GMT).

@@ -1,11 +1,12 @@
 //! Selects one subtree from snapshots, transactions and the current tree, without building a tree.
 
-use crate::admin::history_items::{Item, Node};
+use bytes::Bytes;
 use std::collections::HashMap;
 use std::io::{self, Read};
 use std::time::{Duration, Instant};
+use zk_admin_api::history::{Item, Node};
 use zk_os::now;
-use zk_protocol::client::OpCode;
+use zk_protocol::client::{Acl, OpCode};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::Zxid;
 use zk_protocol::jute::text;
@@ -14,7 +15,7 @@ use zk_protocol::paths::{is_same_or_below, parent};
 use zk_protocol::txn::{Txn, TxnEntry, TxnHeader};
 use zk_storage::snapshot::scan_parts;
 use zk_storage::timeline::{HistoryError, Snapshot, Source, Transaction};
-use zk_tree::{FrozenDatabase, NodeRef, OPEN_UNSAFE_ID, SnapshotPart, open_unsafe};
+use zk_tree::{FrozenDatabase, NodeRef, OPEN_UNSAFE_ID, SnapshotPart, StatPersisted, open_unsafe};
 
 /// A member applies what a quorum has stored, so its own log can be behind its tree for this long.
 const LOG_DELAY_MAX: Duration = Duration::from_secs(30);
@@ -133,7 +134,7 @@ impl SubtreeReader<'_> {
                 if self.selects(&path) {
                     let acl = lists.get(&acl).map(Vec::as_slice).unwrap_or_default();
                     let kind = EphemeralKind::of(stat.ephemeral_owner, self.extended_types);
-                    self.sink.send(&Item::Node(path.into(), Node::new(data, acl, kind, stat)));
+                    self.sink.send(&Item::Node(path.into(), node_item(data, acl, kind, stat)));
                 }
             }
         });
@@ -245,7 +246,7 @@ impl SubtreeReader<'_> {
         let send = |node: &NodeRef<'_>| {
             let path = node.path();
             if self.selects(&path) {
-                let node = Node::new(node.data(), node.acl(), node.kind(), &node.stat_persisted());
+                let node = node_item(node.data(), node.acl(), node.kind(), &node.stat_persisted());
                 self.sink.send(&Item::Node(path, node));
             }
         };
@@ -276,5 +277,17 @@ impl<R: Read> Read for ReportingReader<'_, R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         self.sink.report("reading a snapshot", self.done as f64 / self.total as f64)?;
         self.input.read(out).inspect(|bytes| self.done += bytes)
+    }
+}
+
+fn node_item(data: Option<&[u8]>, acl: &[Acl], kind: EphemeralKind, stat: &StatPersisted) -> Node {
+    Node {
+        data: data.map(Bytes::copy_from_slice),
+        acl: acl.to_vec(),
+        kind,
+        counter: stat.cversion,
+        czxid: stat.czxid,
+        version: stat.version,
+        aversion: stat.aversion,
     }
 }

@@ -12,8 +12,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval};
+use zk_admin_api::usage::Window;
 use zk_frontend::Service;
-use zk_frontend::load::Window;
 
 const NAME: &str = "usage";
 

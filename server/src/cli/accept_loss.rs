@@ -12,7 +12,7 @@ pub(super) struct AcceptLoss {
     #[command(flatten)]
     data_dirs: DataDirs,
     /// The last transaction to keep, as a hexadecimal zxid. The server's error message names it.
-    #[arg(long, value_name = "ZXID", value_parser = super::disk::zxid)]
+    #[arg(long, value_name = "ZXID", value_parser = zk_tools::arguments::zxid)]
     after: Zxid,
 }
 

@@ -1,17 +1,19 @@
 //! `zookeeper-server archive`: lists, verifies, restores and creates archives.
 
-use super::disk::{Output, PrintError, Printing, run_listing, version_dir};
-use super::text::{format_bytes, printable};
+use super::disk::{PrintError, run_listing, version_dir};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use zk_archive::{Archive, Location, Scope};
+use zk_os::Progress;
 use zk_protocol::moment::{Moment, Range};
 use zk_storage::timeline;
-use zk_storage::timeline::{DataDir, Progress, Source};
+use zk_storage::timeline::{DataDir, Source};
 use zk_storage::{Directories, list_logs, list_snapshots};
+use zk_tools::arguments::{Output, Printing};
+use zk_tools::text::{format_bytes, printable};
 
 #[derive(Subcommand)]
 pub(super) enum ArchiveCommand {
@@ -128,7 +130,7 @@ pub(super) struct Verify {
 pub(super) struct Restore {
     /// A time (2026-12-17T10:00:00Z), an age ("10 minutes ago"), the zxid of the last transaction
     /// to keep (0x100000a2f), or `latest`.
-    #[arg(long, value_name = "MOMENT", value_parser = crate::cli::moment)]
+    #[arg(long, value_name = "MOMENT", value_parser = zk_tools::arguments::moment)]
     at: Moment,
     /// The new dataDir. Its version-2 must be missing or empty.
     #[arg(long, value_name = "DIR")]

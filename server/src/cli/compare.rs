@@ -1,7 +1,7 @@
 //! `zookeeper-server snapshot compare`: prints the differences between two snapshots.
 //! Source for the thresholds: `SnapshotComparer.java`.
 
-use super::disk::{Output, PrintError, Printing, snapshot_at};
+use super::disk::{PrintError, snapshot_at};
 use clap::Args;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use zk_storage::open_snapshot;
+use zk_tools::arguments::{Output, Printing};
 use zk_tree::{Database, NodeRef, Tree};
 
 #[derive(Args)]

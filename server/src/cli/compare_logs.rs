@@ -1,6 +1,6 @@
 //! `zookeeper-server txnlog compare`: compares two transaction logs.
 
-use super::disk::{Output, PrintError, Printing};
+use super::disk::PrintError;
 use super::txnlog::open_log;
 use bytes::Bytes;
 use clap::Args;
@@ -12,6 +12,7 @@ use zk_protocol::ids::Zxid;
 use zk_protocol::jute::Record;
 use zk_protocol::txn::TxnEntry;
 use zk_storage::{LogReader, StorageError};
+use zk_tools::arguments::{Output, Printing};
 
 #[derive(Args)]
 pub(super) struct CompareLogs {

@@ -1,8 +1,6 @@
 //! `zookeeper-server dev`: three members on this machine, for developers of applications.
 
-use super::target::{DevEnsemble, DevMember};
-use super::text::shell_quoted;
-use super::{FAILED, block_on, fail, open_private, state_dir};
+use super::{FAILED, block_on, fail};
 use crate::admin::client::request;
 use crate::admin::connection::AdminSecurity;
 use clap::{Args, value_parser};
@@ -17,8 +15,12 @@ use std::time::{Duration, Instant};
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use zk_auth::password_hash::PasswordHash;
+use zk_client::http::Method;
 use zk_os::random_nonce;
 use zk_protocol::server_list::HostPort;
+use zk_tools::state_dir::{open_private, state_dir};
+use zk_tools::target::{DevEnsemble, DevMember};
+use zk_tools::text::shell_quoted;
 
 const HOST: &str = DevEnsemble::HOST;
 const MEMBERS: u16 = 3;
@@ -69,7 +71,7 @@ fn system(operation: &'static str) -> impl FnOnce(io::Error) -> DevError {
     move |error| DevError::System(operation, error)
 }
 
-struct Member {
+struct MemberProcess {
     id: u16,
     pid: u32,
     log: PathBuf,
@@ -80,7 +82,7 @@ struct Member {
 
 impl Dev {
     pub(super) fn execute(self) -> ExitCode {
-        let result = block_on(async { Ok(self.run().await) }).map_err(system("start the runtime"));
+        let result = block_on(self.run()).map_err(system("start the runtime"));
         match result.flatten() {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => fail(FAILED, error),
@@ -115,7 +117,7 @@ impl Dev {
     }
 
     /// Starts the members, and reports each member that stops.
-    async fn supervise(&self, dir: &Path, members: &mut Vec<Member>) -> Outcome {
+    async fn supervise(&self, dir: &Path, members: &mut Vec<MemberProcess>) -> Outcome {
         let unwritable = |error| DevError::Directory(dir.to_owned(), error);
         let program = std::env::current_exe().map_err(system("find this program's file"))?;
         let mut ensemble = DevEnsemble {
@@ -124,7 +126,8 @@ impl Dev {
         };
         for id in 1..=MEMBERS {
             self.write_config(id, dir, &ensemble.password).map_err(unwritable)?;
-            members.push(Member::start(id, &program, dir).map_err(system("start a member"))?);
+            members
+                .push(MemberProcess::start(id, &program, dir).map_err(system("start a member"))?);
             let [client_port, admin_port, ..] = self.ports(id);
             ensemble.members.push(DevMember { client_port, admin_port });
         }
@@ -137,7 +140,7 @@ impl Dev {
         print(&introduction(&ensemble, &program, dir, leader_pid, record.as_ref().err()));
         while !members.is_empty() {
             let (index, status) = wait_for_exit(members).await;
-            let (Member { id, log, .. }, status) = (members.remove(index), status?);
+            let (MemberProcess { id, log, .. }, status) = (members.remove(index), status?);
             let effect = match members.len() {
                 2 => "The other two keep serving",
                 _ => "The ensemble has no quorum",
@@ -180,7 +183,7 @@ impl Dev {
             let [_, admin_port, ..] = self.ports(id);
             let admin = HostPort::new(HOST, admin_port);
             let state = loop {
-                match request(&AdminSecurity::default(), &admin, "GET", "/ready").await {
+                match request(&AdminSecurity::default(), &admin, Method::GET, "/ready").await {
                     Ok(page) if page.status == 200 => break page.body,
                     _ if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
                     page => {
@@ -199,7 +202,7 @@ impl Dev {
     }
 }
 
-impl Member {
+impl MemberProcess {
     fn start(id: u16, program: &Path, dir: &Path) -> io::Result<Self> {
         let log = log_file(dir, id);
         let mut process = Command::new(program)
@@ -213,7 +216,7 @@ impl Member {
             .spawn()?;
         let _stdin = process.stdin.take();
         let pid = process.id().ok_or(ErrorKind::NotFound)?;
-        Ok(Member { id, pid, log, process, _stdin })
+        Ok(MemberProcess { id, pid, log, process, _stdin })
     }
 
     fn start_error(&self, status: ExitStatus) -> DevError {
@@ -233,7 +236,7 @@ fn log_file(dir: &Path, id: u16) -> PathBuf {
 }
 
 /// Returns the index of the first member that exits. `members` must not be empty.
-async fn wait_for_exit(members: &mut [Member]) -> (usize, Outcome<ExitStatus>) {
+async fn wait_for_exit(members: &mut [MemberProcess]) -> (usize, Outcome<ExitStatus>) {
     let exits = members.iter_mut().map(|it| Box::pin(it.process.wait()));
     let (status, index, _) = select_all(exits).await;
     (index, status.map_err(system("wait for a member")))

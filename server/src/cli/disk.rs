@@ -1,29 +1,12 @@
 //! Arguments, output and errors that the commands for files share.
 
 use super::{FAILED, USAGE, fail};
-use clap::{Args, ValueEnum};
+use clap::Args;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use zk_config::{IdNeed, PurgeConfig, read_config};
-use zk_protocol::ids::{WallMs, Zxid};
 use zk_storage::{SnapshotFile, VERSION_DIR};
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(super) enum Output {
-    /// Human-readable text.
-    #[default]
-    Text,
-    /// One JSON object per line.
-    Json,
-}
-
-#[derive(Args)]
-pub(super) struct Printing {
-    /// Output format.
-    #[arg(short, long, value_enum, default_value = "text")]
-    pub(super) output: Output,
-}
 
 #[derive(Args)]
 pub(super) struct DataDirs {
@@ -87,14 +70,6 @@ pub(super) fn snapshot_at(path: &Path) -> Result<SnapshotFile, PrintError> {
     })
 }
 
-/// Parses a hexadecimal zxid, with or without `0x`.
-pub(super) fn zxid(text: &str) -> Result<Zxid, String> {
-    let digits = text.strip_prefix("0x").unwrap_or(text);
-    i64::from_str_radix(digits, 16)
-        .map(Zxid)
-        .map_err(|_| format!("`{text}` is not a zxid, a hexadecimal number such as 0x100000002"))
-}
-
 /// Runs a command that prints to standard output. Exits with 0 if `work` found no problem, with 1
 /// if it found one or failed, and with 2 if its arguments are wrong. A closed pipe (`| head`) is no
 /// failure.
@@ -129,30 +104,4 @@ pub(super) enum PrintError {
     Output(#[from] io::Error),
     #[error("{0}")]
     Usage(String),
-}
-
-/// Formats milliseconds since 1970 as `2026-02-11T20:18:00.123Z`.
-pub(super) fn format_time(ms: i64) -> String {
-    zk_protocol::moment::format_time(WallMs(ms))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_are_written_as_the_calendar_has_them() {
-        for (ms, text) in [
-            (0, "1970-01-01T00:00:00.000Z"),
-            (-1, "1969-12-31T23:59:59.999Z"),
-            (951_782_399_999, "2000-02-28T23:59:59.999Z"),
-            (951_782_400_000, "2000-02-29T00:00:00.000Z"),
-            (951_868_800_000, "2000-03-01T00:00:00.000Z"),
-            (1_770_841_080_123, "2026-02-11T20:18:00.123Z"),
-            (4_107_542_399_000, "2100-02-28T23:59:59.000Z"),
-            (4_107_542_400_000, "2100-03-01T00:00:00.000Z"),
-        ] {
-            assert_eq!(format_time(ms), text);
-        }
-    }
 }

@@ -185,7 +185,7 @@ impl Init {
         }
         // Parsed only here, so that an invalid moment never stops a member that has data.
         let moment = self.restore_at.as_deref().unwrap_or_default();
-        let moment = super::moment(moment).map_err(InitError::Moment)?;
+        let moment = zk_tools::arguments::moment(moment).map_err(InitError::Moment)?;
         let archive = Archive::open(&Location {
             url: url.to_owned(),
             endpoint: self.restore_endpoint.clone(),

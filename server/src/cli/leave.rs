@@ -3,11 +3,12 @@
 use super::{FAILED, USAGE, block_on, fail, own_admin_server};
 use crate::admin::client;
 use crate::admin::connection::AdminSecurity;
-use crate::admin::leave::{LeavePermission, LeaveResponse, post_leave};
+use crate::admin::leave::post_leave;
 use clap::Args;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
+use zk_admin_api::leave::{LeavePermission, LeaveResponse};
 use zk_config::{IdNeed, read_config};
 use zk_protocol::server_list::HostPort;
 
@@ -41,7 +42,7 @@ impl Leave {
         };
         let tick = Duration::from_millis(config.tick_time_ms.unsigned_abs().into());
         let sync_limit = tick * config.quorum.sync_limit_ticks.unsigned_abs();
-        match block_on(async { Ok(self.wait(&server, &security, sync_limit).await) }) {
+        match block_on(self.wait(&server, &security, sync_limit)) {
             Ok(reason) => println!("{reason}"),
             Err(error) => return fail(FAILED, error),
         }

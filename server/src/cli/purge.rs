@@ -1,12 +1,13 @@
 //! `zookeeper-server purge`: deletes old snapshots and logs, like Java's zkCleanup. A server may be
 //! running in the same directories.
 
-use super::disk::{DataDirs, Output, Printing};
+use super::disk::DataDirs;
 use super::{FAILED, USAGE, fail};
 use clap::Args;
 use serde_json::json;
 use std::process::ExitCode;
 use zk_storage::{VERSION_DIR, purge};
+use zk_tools::arguments::{Output, Printing};
 
 #[derive(Args)]
 pub(super) struct Purge {

@@ -9,6 +9,8 @@ use serde_json::Value;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use zk_admin_api::member::MemberReport;
+use zk_client::http::{Method, Response};
 use zk_config::{IdNeed, ServerConfig, read_config};
 use zk_protocol::server_list::HostPort;
 
@@ -46,42 +48,42 @@ impl Ready {
             Ok(server) => server,
             Err(error) => return fail(FAILED, error),
         };
-        match block_on(check_ready(&server, &security, &config)) {
-            Ok((is_ready, text)) => {
-                print!("{text}");
-                ExitCode::from(if is_ready { 0 } else { FAILED })
+        match block_on(read_ready(&server, &security, &config)).flatten() {
+            Ok(Response { status, body }) => {
+                print!("{body}");
+                ExitCode::from(if status == 200 { 0 } else { FAILED })
             }
             Err(error) => fail(FAILED, format!("{server}: {error}")),
         }
     }
 }
 
-/// Whether the server is ready, and the text of `/ready`.
-async fn check_ready(
+/// Reads `/ready`, unless the AdminServer is another server's.
+async fn read_ready(
     server: &HostPort,
     security: &AdminSecurity,
     config: &ServerConfig,
-) -> io::Result<(bool, String)> {
+) -> io::Result<Response> {
+    let get = async |path: &str| request(security, server, Method::GET, path).await;
     // Servers on the same host have the same default port, so this may be another one's. Standalone
     // servers often have the same id, but different client ports.
-    let (path, key, own) = match config.server_id {
-        Some(id) if config.is_distributed() => ("/member".to_owned(), "serverId", id.0),
+    let (key, found, own) = match config.server_id {
+        Some(id) if config.is_distributed() => {
+            let report: MemberReport = serde_json::from_str(&get("/member").await?.body)?;
+            ("serverId", Value::from(report.server_id.0), id.0)
+        }
         _ => {
             let commands = config.admin.command_url.trim_matches('/');
             let path = format!("/{commands}/configuration").replace("//", "/");
-            let address = config.client.address.as_ref();
-            let port = address.map_or(-1, |address| address.port.into());
-            (path, "client_port", port)
+            let page: Value = serde_json::from_str(&get(&path).await?.body)?;
+            let port = config.client.address.as_ref().map_or(-1, |address| address.port.into());
+            ("client_port", page["client_port"].clone(), port)
         }
     };
-    let page = request(security, server, "GET", &path).await?;
-    let page: Value = serde_json::from_str(&page.body)?;
-    let found = &page[key];
-    if *found != own {
+    if found != own {
         let text =
             format!("this is the AdminServer of another server: {key} is {found}, not {own}");
         return Err(io::Error::other(text));
     }
-    let answer = request(security, server, "GET", "/ready").await?;
-    Ok((answer.status == 200, answer.body))
+    get("/ready").await
 }

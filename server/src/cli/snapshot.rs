@@ -1,15 +1,15 @@
 //! `zookeeper-server snapshot`: prints and verifies snapshots.
 
 use super::compare::Compare;
-use super::disk::{
-    Output, PrintError, Printing, format_time, run_listing, snapshot_at, version_dir,
-};
+use super::disk::{PrintError, run_listing, snapshot_at, version_dir};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use zk_protocol::moment::format_time;
 use zk_storage::{StorageError, list_snapshots, open_snapshot, verify_snapshot};
+use zk_tools::arguments::{Output, Printing};
 use zk_tree::NodeRef;
 
 #[derive(Subcommand)]
@@ -95,8 +95,8 @@ impl Dump {
                     stat.czxid,
                     stat.mzxid,
                     stat.pzxid,
-                    format_time(stat.ctime.0),
-                    format_time(stat.mtime.0)
+                    format_time(stat.ctime),
+                    format_time(stat.mtime)
                 )?;
                 writeln!(
                     out,

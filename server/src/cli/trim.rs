@@ -2,7 +2,7 @@
 //! Source: `TxnLogToolkit.java` `chop` and `recover`. Unlike `recover`, it never corrects the
 //! checksum of a damaged record.
 
-use super::disk::{Output, PrintError, Printing};
+use super::disk::PrintError;
 use clap::Args;
 use serde_json::json;
 use std::io::Write;
@@ -11,6 +11,7 @@ use zk_protocol::ids::Zxid;
 use zk_storage::{
     StorageError, copy_log_start, lock_directory_of, read_log_file, truncate_log_file,
 };
+use zk_tools::arguments::{Output, Printing};
 
 #[derive(Args)]
 pub(super) struct Trim {
@@ -18,7 +19,7 @@ pub(super) struct Trim {
     file: PathBuf,
     /// The last transaction to keep, as a hexadecimal zxid. Default: the last one before the first
     /// damaged record.
-    #[arg(long, value_name = "ZXID", value_parser = super::disk::zxid)]
+    #[arg(long, value_name = "ZXID", value_parser = zk_tools::arguments::zxid)]
     to: Option<Zxid>,
     /// The file for the trimmed log. Default: the name of the log file with .trimmed appended.
     #[arg(long, value_name = "FILE", conflicts_with = "in_place")]

@@ -1,7 +1,7 @@
 //! `zookeeper-server txnlog`: prints and verifies transaction logs.
 
 use super::compare_logs::CompareLogs;
-use super::disk::{Output, PrintError, Printing, format_time, run_listing, version_dir};
+use super::disk::{PrintError, run_listing, version_dir};
 use super::trim::Trim;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -11,8 +11,10 @@ use std::process::ExitCode;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::Zxid;
 use zk_protocol::jute::Record;
+use zk_protocol::moment::format_time;
 use zk_protocol::txn::{Txn, TxnEntry};
 use zk_storage::{LogReader, StorageError, read_log, read_log_file};
+use zk_tools::arguments::{Output, Printing};
 
 #[derive(Subcommand)]
 pub(super) enum TxnLog {
@@ -31,7 +33,7 @@ pub(super) struct Dump {
     /// A log file, or a directory with log files.
     path: PathBuf,
     /// The first transaction to print, as a hexadecimal zxid. Default: the first one in the log.
-    #[arg(long, value_name = "ZXID", value_parser = super::disk::zxid)]
+    #[arg(long, value_name = "ZXID", value_parser = zk_tools::arguments::zxid)]
     from: Option<Zxid>,
     #[command(flatten)]
     printing: Printing,
@@ -102,7 +104,7 @@ impl Dump {
                 out,
                 "{} {} session {} cxid {:#x} {}",
                 header.zxid,
-                format_time(header.time.0),
+                format_time(header.time),
                 header.client_id,
                 header.cxid.0,
                 describe(header.op, &entry.txn)

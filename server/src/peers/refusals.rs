@@ -3,7 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 use tracing::info;
 use zk_frontend::RefusalLogLimit;
-use zk_frontend::audit::{AuditLog, Event, Outcome, cut};
+use zk_frontend::audit::{AuditLog, Event, Outcome};
+use zk_protocol::client::describe::cut;
 use zk_tls::HandshakeError;
 
 /// Where refusals are reported.

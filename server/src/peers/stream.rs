@@ -17,6 +17,7 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 use tokio_rustls::TlsStream;
 use tokio_util::task::AbortOnDropHandle;
+use zk_admin_api::member::PeerTlsMode;
 use zk_config::{AdminConfig, PeerAuthConfig, PeerTlsConfig};
 use zk_frontend::audit::AuditLog;
 use zk_protocol::server_list::HostPort;
@@ -82,12 +83,12 @@ impl PeerSecurity {
 
     /// How this member connects to others and accepts them, as `/member` shows it.
     #[must_use]
-    pub fn mode(&self) -> &'static str {
+    pub fn mode(&self) -> PeerTlsMode {
         match (self.accepts_plain, self.connects_with_tls) {
-            (true, true) => "used",
-            (_, true) => "required",
-            _ if self.accepts_tls => "accepted",
-            _ => "off",
+            (true, true) => PeerTlsMode::Used,
+            (_, true) => PeerTlsMode::Required,
+            _ if self.accepts_tls => PeerTlsMode::Accepted,
+            _ => PeerTlsMode::Off,
         }
     }
 

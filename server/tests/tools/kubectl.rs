@@ -3,14 +3,16 @@
 
 use crate::tools::shell::{assert_fails, enter};
 use crate::tools::terminal::Terminal;
-use crate::tools::{PROGRAM, SUPERUSER_CONFIG, run, start};
+use crate::tools::{SUPERUSER_CONFIG, run, start};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use harness::{Ensemble, PATIENCE, scratch, wait_until};
 use serde_json::json;
 use std::fs;
-use std::os::unix::{fs::symlink, process::CommandExt};
+use std::os::unix::fs::symlink;
 use std::process::Command;
 use tempfile::TempDir;
+
+const PLUGIN: &str = env!("CARGO_BIN_EXE_kubectl-zk-for-tests");
 
 /// The cluster `shop/demo`. Its pod `demo-0` is not running, and `demo-1` is a real server.
 struct Cluster {
@@ -55,9 +57,8 @@ impl Cluster {
     }
 
     fn zk(&self, tool: &str, arguments: &str) -> Command {
-        let (mut command, dir) = (Command::new(PROGRAM), self.dir.path());
+        let (mut command, dir) = (Command::new(PLUGIN), self.dir.path());
         command
-            .arg0("/bin/kubectl-zk")
             .args([tool, "--timeout=60"])
             .args(arguments.split_whitespace())
             .current_dir(dir)

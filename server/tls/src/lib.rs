@@ -53,7 +53,6 @@ mod tests;
 
 pub use client::TlsClient;
 pub use error::{HandshakeError, TlsError};
-pub use material::CertificateReport;
 pub use peers::PeerTls;
 pub use server::TlsServer;
 pub use server::begins_with_handshake;

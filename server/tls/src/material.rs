@@ -19,6 +19,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::{info, warn};
+use zk_admin_api::member::CertificateReport;
 use zk_config::{StoreFile, TlsFiles};
 
 /// How often the files are checked for changes.
@@ -66,25 +67,6 @@ impl Material {
             problem: None,
         }
     }
-}
-
-/// The certificates that a port uses, as `/member` shows them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct CertificateReport {
-    /// The subject of this server's certificate.
-    pub subject: String,
-    /// The SHA-256 hash of this server's certificate, in hexadecimal.
-    pub fingerprint: String,
-    /// When this server's certificate becomes valid, in seconds since 1970.
-    pub starts: i64,
-    /// When this server's certificate expires, in seconds since 1970.
-    pub expires: i64,
-    /// The SHA-256 hashes of the trusted certificates, in hexadecimal.
-    pub trusted: Vec<String>,
-    /// Why the files can't be used as they are now. The last usable certificates stay in use.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
 }
 
 /// Settings for handshakes that are made from files, and made again when the files change.

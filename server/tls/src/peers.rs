@@ -2,7 +2,7 @@
 
 use crate::certificate::Certificate;
 use crate::error::{HandshakeError, TlsError};
-use crate::material::{CertificateReport, Material, Reloaded};
+use crate::material::{Material, Reloaded};
 use crate::refusal::explain_refusal;
 use crate::server::{KeyResolver, server_config, subject};
 use crate::trust::PeerVerifier;
@@ -16,6 +16,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use zk_admin_api::member::CertificateReport;
 use zk_config::{ClientAuth, PeerTlsConfig};
 
 /// Performs TLS handshakes with other members. Both sides present a certificate.

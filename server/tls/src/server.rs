@@ -2,7 +2,7 @@
 
 use crate::certificate::Certificate;
 use crate::error::{HandshakeError, TlsError};
-use crate::material::{CertificateReport, Material, Reloaded};
+use crate::material::{Material, Reloaded};
 use crate::refusal::explain_refusal;
 use crate::trust::ClientVerifier;
 use rustls::client::{ResolvesClientCert, verify_server_name};
@@ -18,6 +18,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+use zk_admin_api::member::CertificateReport;
 use zk_config::{ClientAuth, TlsConfig};
 
 /// Performs TLS handshakes with clients.

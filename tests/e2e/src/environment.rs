@@ -24,8 +24,8 @@ pub(crate) struct Environment {
     pub(crate) cert_manager: Outcome<PathBuf>,
     /// The program `s3s-fs`.
     pub(crate) s3_server: Outcome<PathBuf>,
-    /// The server's program, which is also `kubectl zk`.
-    pub(crate) server: PathBuf,
+    /// The program `kubectl-zk`, which is built beside the server.
+    pub(crate) plugin: PathBuf,
     /// The server's image. The operator's has the same name with `-operator`. Every node has both.
     pub(crate) image: String,
     /// The program behind `cargo xtask`, which stops and isolates nodes.
@@ -56,7 +56,7 @@ impl Environment {
             python: variable("E2E_PYTHON")?.into(),
             cert_manager: variable("E2E_CERT_MANAGER").map(PathBuf::from),
             s3_server: variable("S3_SERVER").map(PathBuf::from),
-            server: variable("ZOOKEEPER_SERVER")?.into(),
+            plugin: PathBuf::from(variable("ZOOKEEPER_SERVER")?).with_file_name("kubectl-zk"),
             image: variable("E2E_IMAGE")?,
             xtask: variable("E2E_XTASK")?.into(),
             instance: variable("E2E_INSTANCE")?,

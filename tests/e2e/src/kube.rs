@@ -5,7 +5,6 @@ use harness::Outcome;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
-use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use tempfile::NamedTempFile;
 
@@ -51,9 +50,8 @@ impl Kube {
 
     /// Runs `kubectl zk`.
     pub(crate) fn plugin(&self, arguments: &[&str]) -> Outcome<String> {
-        let mut command = Command::new(&self.environment.server);
+        let mut command = Command::new(&self.environment.plugin);
         command
-            .arg0("kubectl-zk")
             .args(arguments)
             .args(["--namespace", &self.namespace])
             .env("KUBECONFIG", &self.environment.kubeconfig)

@@ -18,10 +18,10 @@ use crate::cargo;
 /// glibc before 2.34 loads its resolver from these files, which are next to `libc.so.6`.
 const RESOLVER: [&str; 3] = ["libnss_dns.so.2", "libnss_files.so.2", "libresolv.so.2"];
 
-/// Builds both programs, and returns their directory.
+/// Builds the server, the operator and the plugin, and returns their directory.
 pub(crate) fn build_programs(project: &Project, progress: &Progress) -> Result<PathBuf> {
     let mut build = cargo::command(project, &["build", "--locked"]);
-    build.args(["-p", "zookeeper-server", "-p", "zookeeper-operator"]);
+    build.args(["-p", "zookeeper-server", "-p", "zookeeper-operator", "-p", "zk-tools"]);
     progress.step("Build the server and the operator", |step| {
         cargo::build(&mut build, &project.logs().join("image.log"), step)
     })?;

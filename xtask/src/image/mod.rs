@@ -81,7 +81,7 @@ impl Pair {
     }
 }
 
-/// Builds both programs, and returns their directory.
+/// Builds the server, the operator and the plugin, and returns their directory.
 fn build_programs(project: &Project, progress: &Progress, platform: Platform) -> Result<PathBuf> {
     platform.install_prerequisites(project, progress)?;
     let step = format!("Build the server and the operator for {}", platform.name());

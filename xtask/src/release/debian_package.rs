@@ -1,7 +1,6 @@
 //! The server's Debian package.
 
 use std::os::unix::fs::PermissionsExt;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -10,6 +9,7 @@ use fs_err as fs;
 use local_cluster::command;
 use local_cluster::project::{Project, create_empty_dir};
 
+use super::plugin;
 use crate::image::Platform;
 use crate::names::{SOURCE_DATE_EPOCH, VERSION};
 
@@ -70,7 +70,7 @@ pub(super) fn file_name(platform: Platform) -> String {
     format!("zookeeper-server_{VERSION}_{}.deb", platform.name())
 }
 
-/// Builds the package from the image's program and returns its path.
+/// Builds the package from the image's program and the plugin, and returns its path.
 pub(super) fn build(
     project: &Project,
     platform: Platform,
@@ -88,14 +88,15 @@ pub(super) fn build(
         platform.name()
     );
     let source = |name: &str| fs::read(project.root.join("deploy/systemd").join(name));
-    let program = fs::read(platform.programs(project).join("zookeeper-server"))?;
+    let program = |name: &str| fs::read(platform.programs(project).join(name));
     for (path, mode, content) in [
         ("DEBIAN/control", 0o644, control.into_bytes()),
         ("DEBIAN/conffiles", 0o644, b"/etc/zookeeper-server/zoo.cfg\n".to_vec()),
         ("DEBIAN/postinst", 0o755, POSTINST.into()),
         ("DEBIAN/prerm", 0o755, PRERM.into()),
         ("DEBIAN/postrm", 0o755, POSTRM.into()),
-        ("usr/bin/zookeeper-server", 0o755, program),
+        ("usr/bin/zookeeper-server", 0o755, program("zookeeper-server")?),
+        ("usr/bin/kubectl-zk", 0o755, program(plugin::PROGRAM)?),
         ("usr/share/doc/zookeeper-server/copyright", 0o644, licenses),
         ("etc/zookeeper-server/zoo.cfg", 0o644, source("zoo.cfg")?),
         ("lib/systemd/system/zookeeper-server.service", 0o644, source("zookeeper-server.service")?),
@@ -105,9 +106,7 @@ pub(super) fn build(
         fs::write(&path, content)?;
         fs::set_permissions(&path, PermissionsExt::from_mode(mode))?;
     }
-    for name in ["kubectl-zk", "kubectl_complete-zk"] {
-        fs::os::unix::fs::symlink("zookeeper-server", root.join("usr/bin").join(name))?;
-    }
+    fs::os::unix::fs::symlink(plugin::PROGRAM, root.join("usr/bin/kubectl_complete-zk"))?;
     write_manuals(project, &root.join("usr/share"))?;
     let package = to.join(file_name(platform));
     command::run(
@@ -119,21 +118,22 @@ pub(super) fn build(
     Ok(package)
 }
 
-/// Writes completions and man pages. The program for amd64 generates them, because it runs on this machine.
+/// Writes completions and man pages. The programs for amd64 generate them, because they run on this machine.
 fn write_manuals(project: &Project, share: &Path) -> Result<()> {
-    let program = Platform::Amd64.programs(project).join("zookeeper-server");
+    let programs = Platform::Amd64.programs(project);
+    let server = programs.join("zookeeper-server");
     for (shell, dir, file) in [
         ("bash", "bash-completion/completions", "zookeeper-server"),
         ("zsh", "zsh/vendor-completions", "_zookeeper-server"),
         ("fish", "fish/vendor_completions.d", "zookeeper-server.fish"),
     ] {
-        let script = command::output(Command::new(&program).args(["completions", shell]))?;
+        let script = command::output(Command::new(&server).args(["completions", shell]))?;
         fs::create_dir_all(share.join(dir))?;
         fs::write(share.join(dir).join(file), script)?;
     }
     let pages = share.join("man/man1");
-    for name in ["zookeeper-server", "kubectl-zk"] {
-        command::run(Command::new(&program).arg0(name).arg("man").arg(&pages))?;
+    for name in ["zookeeper-server", plugin::PROGRAM] {
+        command::run(Command::new(programs.join(name)).arg("man").arg(&pages))?;
     }
     let options = ["--best", "--no-name", "--recursive"];
     command::run(Command::new("gzip").args(options).arg(&pages))

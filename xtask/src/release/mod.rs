@@ -105,7 +105,7 @@ pub(crate) fn release(
     fs::write(dir.join("compose.yaml"), compose)?;
 
     if options.platforms.first() != Some(&Platform::Amd64) {
-        // Its server generates the man pages of all packages.
+        // Its programs generate the man pages of all packages.
         image::build_pair(project, progress, Platform::Amd64)?;
     }
     let (mut servers, mut operators) = (Vec::new(), Vec::new());
@@ -114,9 +114,11 @@ pub(crate) fn release(
         servers.push(server);
         operators.push(operator);
         let metadata = sbom::metadata(project, platform.target())?;
-        let licenses = sbom::licenses(&project.root, &metadata, "zookeeper-server")?;
+        let licenses = sbom::licenses(&project.root, &metadata, plugin::PACKAGE)?;
         let archive = dir.join(plugin::file_name(plugin::LINUX, *platform));
         plugin::write_archive(&platform.programs(project), &licenses, &archive)?;
+        // The server contains all crates of the plugin.
+        let licenses = sbom::licenses(&project.root, &metadata, "zookeeper-server")?;
         let package = debian_package::build(project, *platform, licenses, &dir)?;
         progress.note(&package.display().to_string());
         for program in ["zookeeper-server", "zookeeper-operator"] {

@@ -16,7 +16,9 @@ use crate::cargo;
 use crate::image::{Platform, sbom};
 use crate::names::{SOURCE_DATE_EPOCH, VERSION};
 
-/// Under this name, the server's program is the plugin.
+/// The package that has the program.
+pub(super) const PACKAGE: &str = "zk-tools";
+/// kubectl runs the program of this name for `kubectl zk`.
 pub(super) const PROGRAM: &str = "kubectl-zk";
 /// Krew requires the plugin's name as the name of the manifest.
 pub(super) const MANIFEST: &str = "zk.yaml";
@@ -35,13 +37,13 @@ pub(super) fn file_name(os: &str, platform: Platform) -> String {
 pub(crate) fn build(project: &Project, progress: &Progress) -> Result<()> {
     let os = if OS == "macos" { MACOS } else { OS };
     let platform = Platform::host()?;
-    let build = ["build", "--release", "--locked", "-p", "zookeeper-server"];
+    let build = ["build", "--release", "--locked", "-p", PACKAGE];
     let log = project.logs().join("plugin.log");
     progress.step("Build the plugin", |step| {
         cargo::build(&mut cargo::command(project, &build), &log, step)
     })?;
     let metadata = sbom::metadata(project, sbom::HOST)?;
-    let licenses = sbom::licenses(&project.root, &metadata, "zookeeper-server")?;
+    let licenses = sbom::licenses(&project.root, &metadata, PACKAGE)?;
     let dir = project.target.join("plugin");
     fs::create_dir_all(&dir)?;
     let archive = dir.join(file_name(os, platform));
@@ -50,9 +52,9 @@ pub(crate) fn build(project: &Project, progress: &Progress) -> Result<()> {
     Ok(())
 }
 
-/// Packs the server's program from the directory `programs`. Equal content gives equal bytes.
+/// Packs the plugin from the directory `programs`. Equal content gives equal bytes.
 pub(super) fn write_archive(programs: &Path, licenses: &[u8], to: &Path) -> Result<()> {
-    let program = fs::read(programs.join("zookeeper-server"))?;
+    let program = fs::read(programs.join(PROGRAM))?;
     let mut tar = Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
     for (name, mode, content) in [(PROGRAM, 0o755, &*program), ("LICENSES", 0o644, licenses)] {
         let mut header = Header::new_gnu();

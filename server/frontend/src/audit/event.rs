@@ -1,18 +1,17 @@
 //! What the audit log records about a request.
 
-use super::line::{TEXT_BYTES_MAX, cut, cut_list};
-use std::collections::BTreeSet;
 use std::iter;
 use std::net::IpAddr;
 use std::sync::Arc;
+use zk_protocol::client::describe::{TEXT_BYTES_MAX, acl_texts, cut, operation_name};
 use zk_protocol::client::multi::MultiHeader;
 use zk_protocol::client::record::skip_multi_op;
 use zk_protocol::client::watches::read_path;
 use zk_protocol::client::{Acl, ErrorCode, Id, OpCode};
 use zk_protocol::ids::SessionId;
 use zk_protocol::jute::{Reader, Record as _};
+use zk_protocol::paths::CONFIG_NODE;
 use zk_protocol::txn::{Request, Txn};
-use zk_tree::CONFIG_NODE;
 
 /// The operation of a login.
 pub(super) const LOGIN: &str = "login";
@@ -209,36 +208,6 @@ fn from_txn(client: Event, op: OpCode, txn: &Txn) -> Option<Event> {
     })
 }
 
-/// Source: `AuditConstants.java` for changes, and for others the name of the client's method.
-pub fn operation_name(op: OpCode) -> &'static str {
-    match op {
-        OpCode::CREATE | OpCode::CREATE2 | OpCode::CREATE_CONTAINER | OpCode::CREATE_TTL => {
-            "create"
-        }
-        OpCode::DELETE => "delete",
-        OpCode::SET_DATA => "setData",
-        OpCode::SET_ACL => "setAcl",
-        OpCode::MULTI => "multiOperation",
-        OpCode::RECONFIG => "reconfig",
-        OpCode::CLOSE_SESSION => "closeSession",
-        OpCode::EXISTS => "exists",
-        OpCode::GET_DATA => "getData",
-        OpCode::GET_ACL => "getAcl",
-        OpCode::GET_CHILDREN | OpCode::GET_CHILDREN2 => "getChildren",
-        OpCode::GET_ALL_CHILDREN_NUMBER => "getAllChildrenNumber",
-        OpCode::MULTI_READ => "multiRead",
-        OpCode::SYNC => "sync",
-        OpCode::GET_EPHEMERALS => "getEphemerals",
-        OpCode::ADD_WATCH => "addWatch",
-        OpCode::SET_WATCHES | OpCode::SET_WATCHES2 => "setWatches",
-        OpCode::CHECK_WATCHES => "checkWatches",
-        OpCode::REMOVE_WATCHES => "removeWatches",
-        OpCode::WHO_AM_I => "whoAmI",
-        OpCode::NOTIFICATION => "notification",
-        _ => "other",
-    }
-}
-
 /// The path in a request's body.
 pub fn path_in_request(op: OpCode, body: &[u8]) -> Option<String> {
     match op {
@@ -272,30 +241,6 @@ fn parts_of_multi(body: &[u8]) -> impl Iterator<Item = (OpCode, Option<String>)>
         skip_multi_op(header.op, &mut input).ok()?;
         Some((header.op, path))
     })
-}
-
-/// Everybody's permissions come first and only once, so that no other entries push them out of the line.
-pub fn acl_texts(acl: &[Acl]) -> Vec<String> {
-    let (everybody, others) = acl.iter().partition::<Vec<_>, _>(|acl| acl.id.scheme == "world");
-    let everybody: BTreeSet<_> = everybody.into_iter().map(entry_text).collect();
-    cut_list(everybody.into_iter().chain(others.into_iter().map(entry_text)))
-}
-
-/// An identity without secrets: the hash in a `digest` would help to guess the password.
-pub(super) fn identity_text(id: &Id) -> String {
-    let name = match id.scheme.as_str() {
-        "digest" => id.id.split(':').next().unwrap_or_default(),
-        _ => &id.id,
-    };
-    match name {
-        "" => id.scheme.clone(),
-        name => format!("{}:{name}", id.scheme),
-    }
-}
-
-/// An entry of an access list, such as `sasl:alice:cdrwa`. Source: `ZKUtil.java` aclToString.
-fn entry_text(acl: &Acl) -> String {
-    format!("{}:{}", identity_text(&acl.id), acl.perms.letters())
 }
 
 #[cfg(test)]
@@ -376,16 +321,5 @@ mod tests {
         assert_eq!(recorded[0].outcome, Outcome::Invoked);
         let first = ["world:anyone:r", "world:anyone:w", "digest:bob:cdrwa"];
         assert_eq!(recorded[0].acl.as_ref().unwrap()[..3], first);
-    }
-
-    #[test]
-    fn identities_are_shown_without_the_hashes_of_passwords() {
-        for (scheme, id, text) in [
-            ("digest", "bob:hash", "digest:bob"),
-            ("super", "", "super"),
-            ("x509", "CN=a:b,O=c", "x509:CN=a:b,O=c"),
-        ] {
-            assert_eq!(identity_text(&Id::new(scheme, id)), text);
-        }
     }
 }

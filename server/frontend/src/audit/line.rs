@@ -1,51 +1,11 @@
 //! The text of a line.
 
-use super::event::{Event, Outcome, identity_text};
+use super::event::{Event, Outcome};
 use jiff::Timestamp;
 use serde::Serialize;
 use std::fmt::Write as _;
-use zk_protocol::client::Id;
+use zk_protocol::client::describe::identity_texts;
 use zk_protocol::ids::SessionId;
-
-/// The longest path, and the longest list of identities, in a line. Longer ones end in `…`.
-pub(super) const TEXT_BYTES_MAX: usize = 1024;
-const CUT: &str = "…";
-
-/// Limits the length of a text that a client chooses.
-pub fn cut(text: &str) -> String {
-    cut_to(text, TEXT_BYTES_MAX)
-}
-
-fn cut_to(text: &str, bytes_max: usize) -> String {
-    if text.len() <= bytes_max {
-        return text.to_owned();
-    }
-    let end = text.floor_char_boundary(bytes_max);
-    format!("{}{CUT}", &text[..end])
-}
-
-/// Limits the length of all texts together. Does not evaluate those that are left out.
-pub(super) fn cut_list(texts: impl Iterator<Item = String>) -> Vec<String> {
-    let mut remaining = TEXT_BYTES_MAX;
-    let mut list = Vec::new();
-    for text in texts {
-        if remaining == 0 {
-            list.push(CUT.to_owned());
-            break;
-        }
-        list.push(cut_to(&text, remaining));
-        remaining = remaining.saturating_sub(text.len().max(1));
-    }
-    list
-}
-
-/// A client's identities, without its address and without secrets.
-pub fn identity_texts(ids: &[Id]) -> Vec<String> {
-    let users = ids.iter().filter(|id| id.scheme != "ip");
-    // Anybody can add a `digest` identity of any length, which must not push out the others.
-    let (digest, proven) = users.partition::<Vec<_>, _>(|id| id.scheme == "digest");
-    cut_list(proven.into_iter().chain(digest).map(identity_text))
-}
 
 /// `timestamp` and `target` are also in the lines of `--log-format json`.
 #[derive(Serialize)]
@@ -151,16 +111,5 @@ mod tests {
             "dropped_lines": 3,
         });
         assert_eq!(fields, expected);
-    }
-
-    #[test]
-    fn long_texts_and_lists_are_cut() {
-        assert_eq!(cut(&"x".repeat(TEXT_BYTES_MAX)).len(), TEXT_BYTES_MAX);
-        let long = "ü".repeat(TEXT_BYTES_MAX);
-        assert_eq!(cut(&long).len(), TEXT_BYTES_MAX + CUT.len());
-        let list = cut_list(std::iter::repeat_n("x".repeat(1000), 1_000_000));
-        assert_eq!(list.len(), 3);
-        assert_eq!(list[1], format!("{}{CUT}", "x".repeat(24)));
-        assert_eq!(list[2], CUT);
     }
 }

@@ -13,6 +13,5 @@ mod line;
 #[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 mod log;
 
-pub use event::{Event, Login, Outcome, acl_texts, operation_name, path_in_request};
-pub use line::{cut, identity_texts};
+pub use event::{Event, Login, Outcome, path_in_request};
 pub use log::AuditLog;

@@ -1,8 +1,8 @@
 //! The load of the last minute and hour. Each window consists of slots that expire one by one.
 
 use super::sketch::{Sketch, heaviest};
-use super::{Client, Counts, Report, Window};
 use std::sync::Arc;
+use zk_admin_api::usage::{Client, Counts, UsageReport, Window};
 
 const SLOTS: usize = 6;
 /// A request counts for the subtrees of its path's first names.
@@ -68,13 +68,13 @@ impl History {
         }
     }
 
-    pub fn report(&self, window: Window) -> Report {
+    pub fn report(&self, window: Window) -> UsageReport {
         let slots = || self.windows[window as usize].iter();
         let mut total = Counts::default();
         slots().for_each(|slot| total.add(slot.total, 1));
         let length = slot_seconds(window);
         let covered = (SLOTS as u64 - 1) * length + self.now_s % length;
-        Report {
+        UsageReport {
             // The current second has begun.
             seconds: covered.min(self.now_s) + 1,
             total,

@@ -3,11 +3,9 @@
 
 mod history;
 mod rate;
-mod report;
 mod sampler;
 mod sketch;
 
 pub use history::{History, shorten};
 pub use rate::Bucket;
-pub use report::{Client, Counts, Entry, Measure, Report, Window};
 pub use sampler::{Sampler, SamplingPeriod};

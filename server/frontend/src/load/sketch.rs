@@ -4,11 +4,11 @@
 //! A key's counts are never too high. Each is too low by at most the sum over all keys divided by
 //! [`KEPT`] + 1, because every reduction takes the same amount from that many keys.
 
-use super::{Counts, Entry, Measure};
 use hashbrown::HashMap;
 use std::borrow::Borrow;
 use std::cmp::Reverse;
 use std::hash::Hash;
+use zk_admin_api::usage::{Counts, Entry, Measure};
 
 /// Keys that remain after a reduction, for each measure.
 const KEPT: usize = 64;

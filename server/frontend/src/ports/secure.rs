@@ -2,7 +2,7 @@
 
 use super::task::{ConnectionGuard, Task};
 use super::writer::SharedWriter;
-use crate::audit::{Login, Outcome, cut};
+use crate::audit::{Login, Outcome};
 use crate::listen::is_over_loopback;
 use std::io;
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zk_metrics::METRICS;
 use zk_protocol::client::Id;
+use zk_protocol::client::describe::cut;
 use zk_tls::{HandshakeError, TlsServer, begins_with_handshake};
 
 /// Whether the connections of a port use TLS.

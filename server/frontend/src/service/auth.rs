@@ -3,7 +3,7 @@
 
 use super::connection::{CloseReason, ConnState, Connection};
 use super::journal::recorded_identities;
-use crate::audit::{Login, Outcome, cut};
+use crate::audit::{Login, Outcome};
 use std::net::IpAddr;
 use tracing::{info, warn};
 use zk_auth::digest_md5::{CLIENT_REALM, Exchange, LoginError, Reply};
@@ -11,6 +11,7 @@ use zk_config::AuthConfig;
 use zk_metrics::METRICS;
 use zk_os::random_nonce;
 use zk_protocol::client::auth::AuthPacket;
+use zk_protocol::client::describe::cut;
 use zk_protocol::client::reply::{Frame, write_bare_reply};
 use zk_protocol::client::{ErrorCode, Id};
 use zk_protocol::ids::{Xid, Zxid};

@@ -6,8 +6,6 @@
 
 use super::Service;
 use super::connection::{ConnState, Connection};
-use crate::audit::identity_texts;
-use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -15,10 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
+use zk_admin_api::history::JournalEntry;
 use zk_config::JOURNAL_RENEWAL_INTERVAL;
 use zk_os::now;
 use zk_protocol::client::Id;
-use zk_protocol::moment::format_time;
+use zk_protocol::client::describe::identity_texts;
 
 const JOURNAL_DIR: &str = "sessions";
 /// A file that has reached this size is complete.
@@ -48,17 +47,6 @@ fn shorten_digest(identity: String) -> String {
         Some(end) if identity.starts_with("digest:") => format!("{}…", &identity[..end]),
         _ => identity,
     }
-}
-
-/// One line of the journal.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct JournalEntry {
-    time: String,
-    /// The entry applies to the session's transactions after this zxid.
-    pub after: String,
-    pub session: String,
-    pub address: String,
-    pub identities: Vec<String>,
 }
 
 enum Message {
@@ -115,8 +103,8 @@ impl Service {
             };
             let ids = Vec::from_iter(recorded_identities(&state.auth).cloned());
             permit.send(Message::Entry(JournalEntry {
-                time: format_time(now()),
-                after: self.applied().max(state.newest_zxid).to_string(),
+                time: now(),
+                after: self.applied().max(state.newest_zxid),
                 session: state.session.to_string(),
                 address: connection.peer.ip().to_canonical().to_string(),
                 identities: identity_texts(&ids).into_iter().map(shorten_digest).collect(),

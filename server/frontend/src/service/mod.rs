@@ -50,7 +50,6 @@ pub use connection::PendingReply;
 pub use connection::{CloseReason, Connection};
 pub use connection::{IDLE_CAPACITY, Phase, Queued, TryWrite};
 pub use incoming::{NextFrame, next_frame};
-pub use journal::JournalEntry;
 pub use log_limit::RefusalLogLimit;
 pub use long_reads::Permit;
 pub use memory::ConnectionMemory;

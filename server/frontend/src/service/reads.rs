@@ -2,8 +2,8 @@
 
 use super::auth::user_name;
 use super::long_reads::ReadBudget;
-use crate::audit::cut;
 use parking_lot::{Mutex, MutexGuard};
+use zk_protocol::client::describe::cut;
 use zk_protocol::client::multi::{MultiHeader, MultiRead};
 use zk_protocol::client::record;
 use zk_protocol::client::watches::{SetWatches, WatchedRead, read_path, read_watched_path};

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::time::Instant;
+pub use zk_admin_api::member::MemberState;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 use zk_storage::retention::DiskStatus;
@@ -56,25 +57,6 @@ impl Serving {
             Serving::ReadOnly => "read-only",
         }
     }
-}
-
-/// The member's part in the ensemble: the `state` of `/member`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum MemberState {
-    /// Leads.
-    Leading,
-    /// Follows with a vote.
-    Following,
-    /// Follows without a vote.
-    Observing,
-    /// Looks for a leader.
-    Looking,
-    /// Runs without an ensemble.
-    Standalone,
-    /// Reads its disk.
-    #[default]
-    Starting,
 }
 
 /// A learner, as the member that it learns from sees it.

@@ -2,11 +2,12 @@
 
 use super::auth::user_name;
 use super::connection::{ConnState, Connection};
-use crate::audit::operation_name;
-use crate::load::{Client, Counts, History, Report, SamplingPeriod, Window, shorten};
+use crate::load::{History, SamplingPeriod, shorten};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Instant;
+use zk_admin_api::usage::{Client, Counts, UsageReport, Window};
+use zk_protocol::client::describe::operation_name;
 use zk_protocol::client::{Id, OpCode};
 
 /// Requests and replies of this size always count: they may be too rare for the samples.
@@ -41,7 +42,7 @@ impl Usage {
         self.period.store(period.start_second(), Relaxed);
     }
 
-    pub fn report(&self, window: Window) -> Report {
+    pub fn report(&self, window: Window) -> UsageReport {
         let history = self.recorded.lock().0.clone();
         history.report(window)
     }

@@ -8,6 +8,7 @@ pub mod change;
 pub mod connect;
 pub mod create;
 pub mod data;
+pub mod describe;
 mod error_code;
 pub mod multi;
 mod op_code;

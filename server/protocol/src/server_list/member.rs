@@ -39,7 +39,9 @@ impl fmt::Display for Bracketed<'_> {
 }
 
 /// Whether a member votes. Source: `QuorumPeer.java` LearnerType.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default, serde::Serialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Default, serde::Serialize, serde::Deserialize,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// It votes and may lead.

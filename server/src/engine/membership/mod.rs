@@ -19,11 +19,12 @@ use zk_frontend::Service;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::jute::Record;
+use zk_protocol::paths::CONFIG_NODE;
 use zk_protocol::server_list::{Ensemble, HostPort, PeerAddress};
 use zk_protocol::txn::{Txn, TxnEntry};
 use zk_storage::{Disk, DynamicConfigFiles, StorageError};
+use zk_tree::Database;
 use zk_tree::prepare::EnsembleView;
-use zk_tree::{CONFIG_NODE, Database};
 use zk_zab::{Codec, Config, Output, Zab, ZabSettings, ZabState};
 
 /// Offset of the type in an encoded transaction: after session, cxid, zxid and time.

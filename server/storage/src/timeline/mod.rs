@@ -2,11 +2,9 @@
 //! directory or an archive. All functions block.
 
 mod data_dir;
-mod progress;
 mod restore;
 
 pub use data_dir::DataDir;
-pub use progress::Progress;
 pub use restore::{RestoreError, Restored, restore};
 
 use crate::StorageError;

@@ -1,7 +1,7 @@
 //! Creates the disk of a new ensemble from a moment of an old one's history. The disk gets one
 //! snapshot and no log, so it has either all of the data or none.
 
-use super::{HistoryError, Progress, Snapshot, Source, Transactions, bases, transactions_until};
+use super::{HistoryError, Snapshot, Source, Transactions, bases, transactions_until};
 use crate::files::epochs::Epochs;
 use crate::snapshot;
 use crate::snapshot::LoadedSnapshot;
@@ -9,6 +9,7 @@ use crate::{Directories, SnapshotOptions, SnapshotWriter, StorageError};
 use std::io::{self, Read};
 use std::path::PathBuf;
 use std::{fmt, fs};
+use zk_os::Progress;
 use zk_os::now;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{Epoch, WallMs, Zxid};

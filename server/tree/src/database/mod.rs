@@ -17,7 +17,7 @@ mod joined;
 mod node;
 mod path_set;
 mod prefetch;
-pub mod quota;
+mod quotas;
 mod read;
 mod recount;
 mod reply;
@@ -50,7 +50,7 @@ pub use snapshot::{
     SnapshotCounts, SnapshotError, check_snapshot, read_snapshot, read_snapshot_with,
 };
 pub use snapshot::{SnapshotPart, read_leader_snapshot, scan_snapshot};
-pub use store::{CONFIG_NODE, Tree};
+pub use store::Tree;
 pub use watch_memory::{WatchLimits, WatchesFull};
 pub use watches::{
     EventKind, EventSink, FiredEvent, PreviousWatches, WatchEvent, WatchMode, WatcherType, Watches,
@@ -59,6 +59,7 @@ pub use watches::{
 use std::collections::VecDeque;
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::{WallMs, Zxid};
+use zk_protocol::paths::CONFIG_NODE;
 
 /// The tree and the sessions after the transaction [`Database::last_processed`].
 #[derive(Debug)]

@@ -5,7 +5,6 @@
 //! a lock, while writes keep updating the counts. Until it finishes, members may have different
 //! counts: no digest covers these nodes.
 
-use super::quota::{self, StatsTrack};
 use super::read::NodeSlot;
 use super::store::{Tree, bytes_of};
 use super::{Database, FrozenDatabase};
@@ -13,6 +12,7 @@ use std::collections::HashSet;
 use std::mem;
 use zk_protocol::ids::Zxid;
 use zk_protocol::paths::split;
+use zk_protocol::quota::{self, StatsTrack};
 
 /// Nodes that one transaction may count, for all quotas that it sets.
 const VISITS_MAX: usize = 1_000;

@@ -5,7 +5,7 @@ use super::acl_table::{AclTable, OPEN_UNSAFE_INDEX, read_unsafe};
 use super::digest;
 use super::index::Index;
 use super::node::{Extra, NAME_BYTES_MAX, Node, OwnedList, Slot, StatPersisted};
-use super::quota::{self, Quotas, StatsTrack};
+use super::quotas::Quotas;
 use super::read::{NodeRef, Nodes};
 use super::recount::Recounts;
 use super::secret::Secret;
@@ -15,10 +15,8 @@ use std::sync::Arc;
 use zk_protocol::client::{Acl, ErrorCode, Stat};
 use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::{SessionId, WallMs, Zxid};
-use zk_protocol::paths::{canonical, java_length, split};
-
-/// The node that holds the ensemble's configuration. Source: `ZooDefs.java` CONFIG_NODE.
-pub const CONFIG_NODE: &str = "/zookeeper/config";
+use zk_protocol::paths::{CONFIG_NODE, canonical, java_length, split};
+use zk_protocol::quota::{self, StatsTrack};
 
 /// The tree of nodes.
 #[derive(Debug)]

@@ -3,7 +3,6 @@
 use super::changes::NodeState;
 use super::small_writes::REFUSED;
 use super::{PrepareContext, Prepared, marshalling_error, to_i64};
-use crate::database::{CONFIG_NODE, quota};
 use std::borrow::Cow;
 use zk_protocol::client::borrowed::SetData;
 use zk_protocol::client::watches::read_path;
@@ -12,6 +11,8 @@ use zk_protocol::ephemeral::EphemeralKind;
 use zk_protocol::ids::SessionId;
 use zk_protocol::jute::Reader;
 use zk_protocol::paths;
+use zk_protocol::paths::CONFIG_NODE;
+use zk_protocol::quota;
 use zk_protocol::txn::Txn;
 
 /// The version after a change. Source: checkAndIncVersion; 3.9.5 wraps from the largest number to

@@ -19,8 +19,6 @@ pub use session::ENDING_TIMEOUT_MS;
 
 use crate::database::acl;
 use crate::database::acl::{AuthExpansionLimit, Schemes};
-use crate::database::quota;
-use crate::database::quota::StatsTrack;
 use crate::database::{DIGEST_VERSION, Database, SECRET_NODE, secret_access_list};
 use crate::limit::Limit;
 use changes::{Changes, NodeState};
@@ -31,6 +29,8 @@ use zk_protocol::client::{Acl, AclBytes, ErrorCode, OpCode, Perms};
 use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::JuteError;
 use zk_protocol::paths;
+use zk_protocol::quota;
+use zk_protocol::quota::StatsTrack;
 use zk_protocol::txn::{Request, SessionCheck, Txn, TxnDigest, TxnEntry, TxnHeader};
 
 /// The settings in `zoo.cfg` that affect the preparation of requests.

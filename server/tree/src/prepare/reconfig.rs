@@ -1,12 +1,12 @@
 //! Prepares reconfig. Source: `PrepRequestProcessor.java` pRequest2Txn, reconfig.
 
 use super::{PrepareContext, Prepared, marshalling_error};
-use crate::database::CONFIG_NODE;
 use std::collections::{BTreeMap, BTreeSet};
 use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::{ErrorCode, OpCode, Perms, record};
 use zk_protocol::ids::ServerId;
 use zk_protocol::jute::Record;
+use zk_protocol::paths::CONFIG_NODE;
 use zk_protocol::server_list::{Ensemble, HostPort, Member};
 use zk_protocol::txn::Txn;
 

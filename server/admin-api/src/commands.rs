@@ -1,0 +1,71 @@
+//! The answers of this server's own commands below `/commands`.
+
+use serde::{Deserialize, Serialize};
+use zk_protocol::ids::ServerId;
+
+/// What the answer of every command has, beside its own fields.
+#[derive(Debug, Deserialize)]
+pub struct CommandStatus {
+    /// Why the command failed. An unknown command has an error and the status 200, as in Java.
+    pub error: Option<String>,
+}
+
+/// `POST /commands/hand_over`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct HandOver {
+    /// The member that leads now.
+    pub leader: ServerId,
+}
+
+/// `GET /commands/has_session?id=N`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct HasSession {
+    /// Whether the member knows the session.
+    pub exists: bool,
+}
+
+/// `GET /commands/diagnostics`: facts for `doctor` that only a member can gather.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Diagnostics {
+    /// The member's clock when the request arrived, since 1970.
+    pub received_ms: i64,
+    /// The same clock when the member answered.
+    pub answered_ms: i64,
+    /// The same for all processes and containers of one running kernel.
+    pub boot_id: Option<String>,
+    /// One for each host name in the configuration.
+    pub lookups: Vec<Lookup>,
+    /// The time since `snapshot` last began to send a backup, or else since the member's start.
+    pub without_backup_ms: u64,
+}
+
+/// The result of resolving a member's host name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Lookup {
+    /// The name.
+    pub host: String,
+    /// Why it does not resolve.
+    pub problem: Option<String>,
+}
+
+/// `GET /commands/largest_nodes`: the nodes with the longest replies, longest first.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct LargestNodes {
+    /// By the length of their data.
+    pub by_data: Vec<NodeSize>,
+    /// By the length of the list of their children's names.
+    pub by_children: Vec<NodeSize>,
+    /// `jute.maxbuffer`.
+    pub limit_bytes: usize,
+}
+
+/// A large node.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct NodeSize {
+    /// Its path, which may be cut.
+    pub path: String,
+    /// The length of its data, or of the list of its children.
+    pub bytes: usize,
+    /// The number of its children.
+    pub children: usize,
+}

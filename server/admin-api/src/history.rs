@@ -1,0 +1,183 @@
+//! What a member streams to the tools `history` and `restore`. Each item is a jute buffer. An empty
+//! buffer only shows that the member is still working.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use zk_protocol::client::Acl;
+use zk_protocol::ephemeral::EphemeralKind;
+use zk_protocol::ids::{SessionId, WallMs, Zxid};
+use zk_protocol::jute::{JuteError, Reader, Record, Writer};
+use zk_protocol::moment::Position;
+use zk_protocol::txn::TxnEntry;
+
+/// The content type of the stream. It changes with the format.
+pub const ITEMS_TYPE: &str = "application/vnd.zookeeper.history.v1";
+
+/// The state of a node.
+#[derive(Clone, Debug)]
+pub struct Node {
+    /// Its data.
+    pub data: Option<Bytes>,
+    /// Its access control list.
+    pub acl: Vec<Acl>,
+    /// When it is deleted automatically.
+    pub kind: EphemeralKind,
+    /// The number of the next sequential child.
+    pub counter: i32,
+    /// The transaction that created it.
+    pub czxid: Zxid,
+    /// The version of its data.
+    pub version: i32,
+    /// The version of its access control list.
+    pub aversion: i32,
+}
+
+/// An item of the stream.
+#[derive(Debug)]
+pub enum Item {
+    /// The nodes of this snapshot follow. All earlier items are void: their snapshot was unusable.
+    Snapshot(Position),
+    /// A node and its path.
+    Node(String, Node),
+    /// A committed change of one node.
+    Change(TxnEntry<'static>),
+    /// A node's sequence counter after a create that is not sent.
+    Counter(String, i32),
+    /// The last transaction up to the requested moment, and the one after it, or 0.
+    Reached(Position, Zxid),
+    /// Why the counters after the moment are incomplete.
+    Incomplete(String),
+    /// The nodes of the current tree follow. With its zxid and `jute.maxbuffer`.
+    Current(Zxid, i64),
+    /// A line of the session journal: a [`JournalEntry`] as JSON.
+    Session(String),
+    /// What is being read, and how many thousandths of it are done.
+    Progress(String, i32),
+    /// The last item, with the error if there was one. A stream without it is incomplete.
+    End(Option<String>),
+}
+
+/// One line of the session journal, which records the client behind each session that writes.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct JournalEntry {
+    /// When the member recorded it.
+    pub time: WallMs,
+    /// The entry applies to the session's transactions after this zxid.
+    pub after: Zxid,
+    /// The session id, such as `0x100000a`.
+    pub session: String,
+    /// The client's IP address.
+    pub address: String,
+    /// The client's identities, without secrets.
+    pub identities: Vec<String>,
+}
+
+fn unknown<T>(what: &'static str, tag: u8) -> Result<T, JuteError> {
+    let value = tag.into();
+    Err(JuteError::BadValue { what, value })
+}
+
+impl Record for Item {
+    fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+        Ok(match input.byte()? {
+            0 => Item::Snapshot(Position::read(input)?),
+            1 => Item::Node(input.string()?, Node::read(input)?),
+            2 => Item::Change(TxnEntry::read(input)?),
+            3 => Item::Counter(input.string()?, input.int()?),
+            4 => Item::Reached(Position::read(input)?, Zxid(input.long()?)),
+            5 => Item::Incomplete(input.string()?),
+            6 => Item::Current(Zxid(input.long()?), input.long()?),
+            7 => Item::Session(input.string()?),
+            8 => Item::Progress(input.string()?, input.int()?),
+            9 => Item::End(input.string_or_null()?),
+            tag => return unknown("an item's type", tag),
+        })
+    }
+
+    fn write(&self, out: &mut Writer) {
+        match self {
+            Item::Snapshot(position) => {
+                out.byte(0);
+                position.write(out);
+            }
+            Item::Node(path, node) => {
+                out.byte(1);
+                out.string(path);
+                node.write(out);
+            }
+            Item::Change(entry) => {
+                out.byte(2);
+                entry.write(out);
+            }
+            Item::Counter(path, counter) => {
+                out.byte(3);
+                out.string(path);
+                out.int(*counter);
+            }
+            Item::Reached(position, next) => {
+                out.byte(4);
+                position.write(out);
+                out.long(next.0);
+            }
+            Item::Incomplete(reason) => {
+                out.byte(5);
+                out.string(reason);
+            }
+            Item::Current(zxid, bytes_max) => {
+                out.byte(6);
+                out.long(zxid.0);
+                out.long(*bytes_max);
+            }
+            Item::Session(line) => {
+                out.byte(7);
+                out.string(line);
+            }
+            Item::Progress(label, done) => {
+                out.byte(8);
+                out.string(label);
+                out.int(*done);
+            }
+            Item::End(error) => {
+                out.byte(9);
+                out.string_or_null(error.as_deref());
+            }
+        }
+    }
+}
+
+impl Record for Node {
+    fn read(input: &mut Reader<'_>) -> Result<Self, JuteError> {
+        Ok(Node {
+            data: input.buffer_or_null()?.map(Bytes::copy_from_slice),
+            acl: input.vector()?,
+            kind: match (input.byte()?, input.long()?) {
+                (0, _) => EphemeralKind::Persistent,
+                (1, session) => EphemeralKind::Session(SessionId(session)),
+                (2, _) => EphemeralKind::Container,
+                (3, ttl_ms) => EphemeralKind::Ttl(ttl_ms),
+                (tag, _) => return unknown("a node's kind", tag),
+            },
+            counter: input.int()?,
+            czxid: Zxid(input.long()?),
+            version: input.int()?,
+            aversion: input.int()?,
+        })
+    }
+
+    fn write(&self, out: &mut Writer) {
+        out.buffer_or_null(self.data.as_deref());
+        out.vector(&self.acl);
+        let (tag, value) = match self.kind {
+            EphemeralKind::Persistent => (0, 0),
+            EphemeralKind::Session(session) => (1, session.0),
+            EphemeralKind::Container => (2, 0),
+            EphemeralKind::Ttl(ttl_ms) => (3, ttl_ms),
+        };
+        out.byte(tag);
+        out.long(value);
+        out.int(self.counter);
+        out.long(self.czxid.0);
+        out.int(self.version);
+        out.int(self.aversion);
+    }
+}

@@ -1,0 +1,270 @@
+//! `GET /member`: what a member reports about itself. The operator decides by it.
+//!
+//! To add a field:
+//! 1. Add it to [`MemberReport`], as an `Option` or with `#[serde(default)]`. Members of an earlier
+//!    build don't send it.
+//! 2. Fill it in `server/src/admin/member.rs`.
+//! 3. To show it in a ZooKeeperCluster's status, add it to `src/crd/status.rs` and copy it in the
+//!    operator's `src/status`. If it changes all the time, clear it in `src/controller/idle.rs`.
+//!    Otherwise the operator never considers a cluster idle.
+
+use crate::OrUnknown;
+use crate::archive::ArchiveReport;
+use crate::disk::DiskReport;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use zk_protocol::ids::{Epoch, ServerId, Zxid};
+use zk_protocol::server_list::Role;
+
+/// The Apache ZooKeeper version that this build is compatible with, then its own version.
+pub const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));
+
+/// The body of `GET /member`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberReport {
+    /// The member's id.
+    pub server_id: ServerId,
+    /// Its part in the ensemble.
+    pub state: OrUnknown<MemberState>,
+    /// Whether it votes.
+    pub role: OrUnknown<Role>,
+    /// Whether it serves reads and writes.
+    pub serving: bool,
+    /// The id of its leader, which may be itself.
+    pub leader_id: Option<ServerId>,
+    /// Its [`VERSION`].
+    pub version: String,
+    /// The last transaction that it has applied.
+    pub last_zxid: Zxid,
+    /// From its epoch file.
+    #[serde(default)]
+    pub current_epoch: Epoch,
+    /// From its epoch file.
+    #[serde(default)]
+    pub accepted_epoch: Epoch,
+    /// The version of its active configuration.
+    pub config_version: Zxid,
+    /// Its active configuration, as in `/zookeeper/config`.
+    #[serde(default)]
+    pub config: String,
+    /// The cluster that its disk was created for.
+    pub cluster_id: Option<String>,
+    /// The voters in its active configuration.
+    #[serde(default)]
+    pub voters: Vec<ServerId>,
+    /// On the leader: its learners. On a follower: the observers that learn from it.
+    #[serde(default)]
+    pub learners: Vec<LearnerReport>,
+    /// The number of its clients' connections.
+    #[serde(default)]
+    pub connections: usize,
+    /// The number of clients without TLS.
+    pub plaintext_clients: usize,
+    /// The error that keeps it from serving, such as a full disk.
+    pub fault: Option<String>,
+    /// Its disk. `None`: not measured yet.
+    pub disk: Option<DiskReport>,
+    /// The passwords that new sessions get.
+    #[serde(default)]
+    pub session_passwords: OrUnknown<SessionPasswordMode>,
+    /// Its archiver. `None`: it started without `archive.url`.
+    pub archive: Option<ArchiveReport>,
+    /// How it connects to other members.
+    pub peer_tls: OrUnknown<PeerTlsMode>,
+    /// The certificates that it uses.
+    pub certificates: CertificateReports,
+}
+
+impl MemberReport {
+    /// Whether other members ignore its votes, since its disk may lack acknowledged writes: it is
+    /// damaged, or empty and not initialised.
+    pub fn has_no_vote(&self) -> bool {
+        self.last_zxid == Zxid(-1)
+    }
+
+    /// Whether the member has applied any transaction.
+    pub fn has_data(&self) -> bool {
+        self.last_zxid > Zxid::ZERO
+    }
+}
+
+/// The member's part in the ensemble.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum MemberState {
+    /// Leads.
+    Leading,
+    /// Follows with a vote.
+    Following,
+    /// Follows without a vote.
+    Observing,
+    /// Looks for a leader.
+    Looking,
+    /// Runs without an ensemble.
+    Standalone,
+    /// Reads its disk.
+    #[default]
+    Starting,
+}
+
+impl fmt::Display for MemberState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
+    }
+}
+
+/// A follower or observer, as the member that it learns from sees it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LearnerReport {
+    /// Its id.
+    pub id: ServerId,
+    /// Whether it votes.
+    pub role: OrUnknown<Role>,
+    /// Whether it has received the leader's whole history, and is not far behind a majority.
+    pub synced: bool,
+    /// The last zxid that it acknowledged.
+    #[serde(default)]
+    pub zxid: Zxid,
+}
+
+/// Which passwords new sessions get.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SessionPasswordMode {
+    /// Apache's: a member can check no others.
+    #[default]
+    Apache,
+    /// Apache's, although all members can check keyed ones.
+    Waiting,
+    /// Keyed ones.
+    Keyed,
+}
+
+/// How members connect to each other. Members with neighbouring values understand each other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum PeerTlsMode {
+    /// Without TLS.
+    #[default]
+    Off,
+    /// Without TLS, but they accept connections with TLS.
+    Accepted,
+    /// With TLS, but they accept connections without it.
+    Used,
+    /// With TLS only.
+    Required,
+}
+
+impl PeerTlsMode {
+    /// The next value on the way to another one.
+    #[must_use]
+    pub fn next(self, wanted: Self) -> Self {
+        use PeerTlsMode::{Accepted, Off, Required, Used};
+        match (self, wanted) {
+            (now, wanted) if now == wanted => now,
+            (Off, _) | (Used, Off) => Accepted,
+            (Accepted, Off) => Off,
+            (Accepted, _) | (Required, _) => Used,
+            (Used, _) => wanted,
+        }
+    }
+}
+
+/// The certificates of a member's ports. `None`: the ports use no TLS.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateReports {
+    /// For connections of clients.
+    pub clients: Option<CertificateReport>,
+    /// For connections between members, and the AdminServer.
+    pub members: Option<CertificateReport>,
+}
+
+/// The certificates that a port uses.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CertificateReport {
+    /// The subject of this server's certificate.
+    #[serde(default)]
+    pub subject: String,
+    /// The SHA-256 hash of this server's certificate, in hexadecimal.
+    pub fingerprint: String,
+    /// When this server's certificate becomes valid, in seconds since 1970.
+    #[serde(default)]
+    pub starts: i64,
+    /// When this server's certificate expires, in seconds since 1970.
+    pub expires: i64,
+    /// The SHA-256 hashes of the trusted certificates, in hexadecimal.
+    pub trusted: Vec<String>,
+    /// Why the files can't be used as they are now. The last usable certificates stay in use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    /// The fields that every build sends. Add none: a new field needs a default.
+    fn required_fields() -> Value {
+        json!({
+            "serverId": 1, "state": "looking", "role": "participant", "serving": false,
+            "version": "3.9.5-0.1.0", "lastZxid": "0xffffffffffffffff", "configVersion": "0x0",
+            "plaintextClients": 0, "peerTls": "off", "certificates": {},
+        })
+    }
+
+    #[test]
+    fn the_page_of_an_earlier_build_is_readable() {
+        let report: MemberReport = serde_json::from_value(required_fields()).unwrap();
+        assert!(report.has_no_vote() && !report.has_data());
+        assert_eq!(report.state.to_string(), "looking");
+    }
+
+    #[test]
+    fn the_page_of_a_later_build_is_readable() {
+        let mut page = required_fields();
+        for key in ["state", "role", "peerTls", "sessionPasswords", "newField"] {
+            page[key] = json!("new");
+        }
+        page["archive"] = json!({"backups": [{"name": "a", "state": "new"}]});
+        let report: MemberReport = serde_json::from_value(page).unwrap();
+        assert_eq!((report.state.known(), report.state.to_string()), (None, "new".to_owned()));
+    }
+
+    #[test]
+    fn a_complete_page_is_written_as_it_was_read() {
+        let time = "2026-01-01T00:00:00.120Z";
+        let position = json!({"zxid": "0x100000001", "time": time});
+        let span = json!({"from": position, "until": position});
+        let archive = json!({
+            "active": true, "canContinue": true, "lagSeconds": 0.5, "expiryError": null,
+            "error": {"reason": "StorageFailed", "message": "down", "since": time},
+            "restorable": span, "gaps": [span], "newestSnapshot": position, "sizeBytes": 1,
+            "verification": {"time": time, "error": null},
+            "backups": [{
+                "name": "a", "state": "completed", "started": time, "error": null, "zxid": "0x1",
+                "sizeBytes": 1, "durationSeconds": 0.5, "range": span,
+            }],
+        });
+        let page = json!({
+            "serverId": 1, "state": "leading", "role": "participant", "serving": true, "leaderId": 1,
+            "version": VERSION, "lastZxid": "0x100000002", "currentEpoch": 1, "acceptedEpoch": 1,
+            "configVersion": "0x100000000", "config": "version=0", "clusterId": null, "voters": [1],
+            "learners": [{"id": 2, "role": "observer", "synced": true, "zxid": "0x0"}],
+            "connections": 2, "plaintextClients": 1, "fault": null, "sessionPasswords": "keyed",
+            "disk": {
+                "undoFrom": position, "freeBytes": 2, "sizeBytes": 3, "reserveBytes": 1, "low": false,
+                "fullAt": time, "refusingWrites": false, "lastCheck": null,
+                "lastDamage": {"time": time, "problem": "checksum", "repaired": true},
+            },
+            "archive": archive, "peerTls": "used",
+            "certificates": {
+                "clients": null,
+                "members": {"subject": "CN=a", "fingerprint": "0a", "starts": 1, "expires": 2, "trusted": ["0b"]},
+            },
+        });
+        assert_eq!(json!(MemberReport::deserialize(&page).unwrap()), page);
+    }
+}

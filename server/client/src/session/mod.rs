@@ -1,0 +1,313 @@
+//! A client session. Concurrent requests are pipelined, in the order of their first poll. A task keeps
+//! the session alive, and moves it to another server if the connection is lost.
+
+mod task;
+mod watches;
+
+pub use watches::WatchKind;
+
+use crate::connect::{Connector, Handshake, SessionOptions};
+use std::time::Duration;
+use tokio::sync::{broadcast, mpsc, oneshot};
+use zk_protocol::client::change::ReconfigRequest;
+use zk_protocol::client::create::CreateMode;
+use zk_protocol::client::multi::MultiHeader;
+use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Stat};
+use zk_protocol::ids::SessionId;
+use zk_protocol::jute::{JuteError, Reader, Record, Writer};
+use zk_protocol::paths::CONFIG_NODE;
+
+/// Events that wait for a slow reader. The reader learns how many more were dropped.
+const EVENTS_MAX: usize = 4096;
+
+/// What a session learns without asking.
+#[derive(Clone, Debug)]
+pub enum Event {
+    /// A watch fired.
+    Watch {
+        /// Java's name of the event, such as `NodeDeleted`.
+        name: &'static str,
+        /// The node.
+        path: String,
+    },
+    /// The connection is lost.
+    Disconnected,
+    /// The same session has a connection again.
+    Reconnected,
+    /// The session has expired. See [`SessionOptions::replaces_expired`].
+    Expired,
+}
+
+/// Why a request failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{path}: {code}")]
+pub struct RequestError {
+    /// The server's error, or the client's for a lost connection or a timeout.
+    pub code: ErrorCode,
+    /// The node, or what else the request was about.
+    pub path: String,
+}
+
+struct Request {
+    op: OpCode,
+    body: Vec<u8>,
+    reply: oneshot::Sender<Result<Vec<u8>, ErrorCode>>,
+}
+
+/// A session with an ensemble. Dropping it closes the session in the background.
+pub struct Session {
+    /// A session that replaces an expired one has another id.
+    pub first_id: SessionId,
+    requests: mpsc::UnboundedSender<Request>,
+    events: broadcast::WeakSender<Event>,
+    root: String,
+    timeout: Duration,
+}
+
+impl Session {
+    /// Connects, and starts the session's task.
+    ///
+    /// # Errors
+    /// The connector's error.
+    pub async fn open<C: Connector>(
+        mut connector: C,
+        options: SessionOptions,
+    ) -> Result<Self, C::Error> {
+        let mut handshake = Handshake::new(&options);
+        let stream = connector.connect(&mut handshake).await?;
+        let SessionOptions { root, request_timeout, replaces_expired, .. } = options;
+        let (requests, queue) = mpsc::unbounded_channel();
+        let events = broadcast::Sender::new(EVENTS_MAX);
+        let session = Session {
+            first_id: handshake.request.session,
+            requests,
+            events: events.downgrade(),
+            root: root.clone(),
+            timeout: request_timeout,
+        };
+        let watches = watches::Watches::default();
+        let state = task::State { handshake, watches, replaces_expired, root, events };
+        tokio::spawn(state.run(connector, stream, queue));
+        Ok(session)
+    }
+
+    /// The identities that the server knows this session by.
+    pub async fn identities(&self) -> Result<Vec<Id>, RequestError> {
+        let read = |reply: &mut Reader<'_>| reply.vector::<Id>();
+        self.request(OpCode::WHO_AM_I, "whoami", Vec::new(), read).await
+    }
+
+    /// The events from now on. `None` if the session is closed.
+    pub fn events(&self) -> Option<broadcast::Receiver<Event>> {
+        self.events.upgrade().map(|events| events.subscribe())
+    }
+
+    /// The server's name for a path of this session.
+    pub fn absolute(&self, path: &str) -> String {
+        match path {
+            "/" if !self.root.is_empty() => self.root.clone(),
+            _ => format!("{}{path}", self.root),
+        }
+    }
+
+    /// This session's name for a path of the server.
+    pub fn relative(&self, path: &str) -> String {
+        relative(&self.root, path)
+    }
+
+    /// Sends a request. `subject` is for the error.
+    pub async fn request<T>(
+        &self,
+        op: OpCode,
+        subject: &str,
+        body: Vec<u8>,
+        read: impl FnOnce(&mut Reader<'_>) -> Result<T, JuteError>,
+    ) -> Result<T, RequestError> {
+        let (reply, receiver) = oneshot::channel();
+        // If the task has ended, this drops `reply`.
+        drop(self.requests.send(Request { op, body, reply }));
+        let reply = match tokio::time::timeout(self.timeout, receiver).await {
+            Ok(reply) => reply.unwrap_or(Err(ErrorCode::CONNECTION_LOSS)),
+            Err(_) => Err(ErrorCode::OPERATION_TIMEOUT),
+        };
+        reply
+            .and_then(|body| read(&mut Reader::new(&body)).or(Err(ErrorCode::MARSHALLING_ERROR)))
+            .map_err(|code| RequestError { code, path: subject.to_owned() })
+    }
+
+    /// Sends a request that begins with a path. `write` appends the other fields.
+    pub async fn request_on<T>(
+        &self,
+        op: OpCode,
+        path: &str,
+        write: impl FnOnce(&mut Writer),
+        read: impl FnOnce(&mut Reader<'_>) -> Result<T, JuteError>,
+    ) -> Result<T, RequestError> {
+        let mut body = Writer::new();
+        body.string(&self.absolute(path));
+        write(&mut body);
+        self.request(op, path, body.into_vec(), read).await
+    }
+
+    /// Sends a read that can set a watch.
+    pub async fn read<T>(
+        &self,
+        op: OpCode,
+        path: &str,
+        watch: bool,
+        read: impl FnOnce(&mut Reader<'_>) -> Result<T, JuteError>,
+    ) -> Result<T, RequestError> {
+        self.request_on(op, path, |body| body.boolean(watch), read).await
+    }
+
+    /// The names of the children, sorted.
+    pub async fn children(&self, path: &str) -> Result<(Vec<String>, Stat), RequestError> {
+        self.read(OpCode::GET_CHILDREN2, path, false, read_children).await
+    }
+
+    /// The data of a node.
+    pub async fn data(&self, path: &str) -> Result<(Option<Vec<u8>>, Stat), RequestError> {
+        self.read(OpCode::GET_DATA, path, false, read_data).await
+    }
+
+    /// The stat of a node.
+    pub async fn stat(&self, path: &str) -> Result<Stat, RequestError> {
+        self.read(OpCode::EXISTS, path, false, Stat::read).await
+    }
+
+    /// The access control list of a node.
+    pub async fn acl(&self, path: &str) -> Result<(Vec<Acl>, Stat), RequestError> {
+        let read = |reply: &mut Reader<'_>| Ok((reply.vector()?, Stat::read(reply)?));
+        self.request_on(OpCode::GET_ACL, path, |_| (), read).await
+    }
+
+    /// Creates a persistent node.
+    pub async fn create(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+    ) -> Result<(), RequestError> {
+        let created = self.create_as(CreateMode::Persistent, None, path, data, acl);
+        created.await.map(drop)
+    }
+
+    /// Returns the path of the new node.
+    pub async fn create_as(
+        &self,
+        mode: CreateMode,
+        ttl_ms: Option<i64>,
+        path: &str,
+        data: Option<&[u8]>,
+        acl: &[Acl],
+    ) -> Result<String, RequestError> {
+        let mut body = Writer::new();
+        if mode.is_sequential() {
+            // The prefix `/` names a child of the root.
+            body.string(&format!("{}{path}", self.root));
+        } else {
+            body.string(&self.absolute(path));
+        }
+        body.buffer_or_null(data);
+        body.vector(acl);
+        body.int(mode as i32);
+        let op = match ttl_ms {
+            Some(ttl_ms) => {
+                body.long(ttl_ms);
+                OpCode::CREATE_TTL
+            }
+            None if mode == CreateMode::Container => OpCode::CREATE_CONTAINER,
+            None => OpCode::CREATE,
+        };
+        let created = self.request(op, path, body.into_vec(), |reply| reply.string());
+        Ok(self.relative(&created.await?))
+    }
+
+    /// Replaces the data of a node. The version -1 matches every version.
+    pub async fn set_data(
+        &self,
+        path: &str,
+        data: Option<&[u8]>,
+        version: i32,
+    ) -> Result<Stat, RequestError> {
+        let write = |body: &mut Writer| {
+            body.buffer_or_null(data);
+            body.int(version);
+        };
+        self.request_on(OpCode::SET_DATA, path, write, Stat::read).await
+    }
+
+    /// Replaces the access control list of a node. The version -1 matches every version.
+    pub async fn set_acl(
+        &self,
+        path: &str,
+        acl: &[Acl],
+        version: i32,
+    ) -> Result<Stat, RequestError> {
+        let write = |body: &mut Writer| {
+            body.vector(acl);
+            body.int(version);
+        };
+        self.request_on(OpCode::SET_ACL, path, write, Stat::read).await
+    }
+
+    /// Deletes a node. The version -1 matches every version.
+    pub async fn delete(&self, path: &str, version: i32) -> Result<(), RequestError> {
+        self.request_on(OpCode::DELETE, path, |body| body.int(version), |_| Ok(())).await
+    }
+
+    /// Changes the ensemble's members. Returns the new configuration.
+    pub async fn reconfig(
+        &self,
+        request: &ReconfigRequest,
+    ) -> Result<(Option<Vec<u8>>, Stat), RequestError> {
+        self.request(OpCode::RECONFIG, CONFIG_NODE, request.to_vec(), read_data).await
+    }
+
+    /// Ends the session. If no server is reachable, the session expires instead.
+    pub async fn close(&self) {
+        let closed = self.request(OpCode::CLOSE_SESSION, "", Vec::new(), |_| Ok(()));
+        drop(closed.await);
+    }
+}
+
+/// Reads the reply to `getChildren2`, and sorts the names.
+pub fn read_children(reply: &mut Reader<'_>) -> Result<(Vec<String>, Stat), JuteError> {
+    let mut names = reply.strings()?;
+    names.sort_unstable();
+    Ok((names, Stat::read(reply)?))
+}
+
+/// Reads the reply to `getData`.
+pub fn read_data(reply: &mut Reader<'_>) -> Result<(Option<Vec<u8>>, Stat), JuteError> {
+    Ok((reply.buffer_or_null()?.map(Vec::from), Stat::read(reply)?))
+}
+
+/// Reads the reply to a multi. Returns the index and the error of the operation that failed. No
+/// operation was applied then.
+pub fn read_multi_error(reply: &mut Reader<'_>) -> Result<Option<(usize, ErrorCode)>, JuteError> {
+    for index in 0.. {
+        let header = MultiHeader::read(reply)?;
+        if header.done {
+            break;
+        }
+        // In a refused multi, all results have this type.
+        if header.op != OpCode::ERROR {
+            return Ok(None);
+        }
+        match ErrorCode(reply.int()?) {
+            ErrorCode::OK => {}
+            code => return Ok(Some((index, code))),
+        }
+    }
+    Ok(Some((0, ErrorCode::MARSHALLING_ERROR)))
+}
+
+/// `path` as seen with `root` as `/`. A path outside of `root` stays as it is.
+pub fn relative(root: &str, path: &str) -> String {
+    match path.strip_prefix(root) {
+        Some("") => "/".to_owned(),
+        Some(rest) if rest.starts_with('/') => rest.to_owned(),
+        _ => path.to_owned(),
+    }
+}

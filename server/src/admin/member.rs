@@ -1,0 +1,77 @@
+//! `GET /member`. `zk_admin_api::member` defines the page, and explains how to add a field.
+
+use super::{AdminContext, Certificates, VERSION};
+use zk_admin_api::disk::{DamageReport, DiskReport};
+use zk_admin_api::member::{CertificateReports, LearnerReport, MemberReport, SessionPasswordMode};
+use zk_frontend::{MemberStatus, Serving};
+use zk_protocol::ids::Zxid;
+use zk_tree::sessions::{KeyingMode, SessionPasswords};
+
+pub(super) fn member_report(service: &AdminContext, certificates: &Certificates) -> MemberReport {
+    let Certificates { clients, members } = certificates;
+    let serving = service.serving();
+    let connections = service.connection_count();
+    let (last_zxid, passwords) = {
+        let database = service.database.read();
+        (database.last_processed(), SessionPasswords::of(&database))
+    };
+    let session_passwords = match passwords.mode() {
+        KeyingMode::Apache => SessionPasswordMode::Apache,
+        KeyingMode::Waiting => SessionPasswordMode::Waiting,
+        KeyingMode::Keyed => SessionPasswordMode::Keyed,
+    };
+    let archive = service.archiver.as_ref().map(|archiver| archiver.status.lock().page(last_zxid));
+    let status = service.status.read();
+    let learners = status.learners.iter().map(|learner| LearnerReport {
+        id: learner.id,
+        role: learner.role.into(),
+        synced: status.is_in_sync(learner),
+        zxid: learner.zxid,
+    });
+    MemberReport {
+        server_id: status.server_id,
+        state: status.state.into(),
+        role: status.role.into(),
+        serving: serving.is_some_and(|serving| serving != Serving::ReadOnly),
+        leader_id: status.leader_id,
+        version: VERSION.to_owned(),
+        last_zxid,
+        current_epoch: status.current_epoch,
+        accepted_epoch: status.accepted_epoch,
+        config_version: Zxid(status.config_version),
+        config: status.config_text.clone(),
+        cluster_id: status.cluster_id.clone(),
+        voters: status.voters.clone(),
+        learners: learners.collect(),
+        connections,
+        plaintext_clients: service.stats.plaintext_clients().try_into().unwrap_or_default(),
+        fault: status.fault.clone(),
+        disk: disk_report(&status),
+        session_passwords: session_passwords.into(),
+        archive,
+        peer_tls: members.mode().into(),
+        certificates: CertificateReports {
+            clients: clients.as_ref().map(|tls| tls.certificates()),
+            members: members.tls().map(|tls| tls.certificates()),
+        },
+    }
+}
+
+fn disk_report(status: &MemberStatus) -> Option<DiskReport> {
+    let disk = status.disk.as_ref()?;
+    Some(DiskReport {
+        undo_from: disk.undo_from,
+        free_bytes: disk.free_bytes,
+        size_bytes: disk.size_bytes,
+        reserve_bytes: disk.reserve_bytes,
+        low: disk.is_low,
+        full_at: disk.full_at,
+        refusing_writes: status.refuses_writes,
+        last_check: disk.last_check,
+        last_damage: disk.last_damage.as_ref().map(|damage| DamageReport {
+            time: damage.time,
+            problem: damage.problem.clone(),
+            repaired: damage.is_repaired,
+        }),
+    })
+}

@@ -1,0 +1,74 @@
+//! The part of `doctor` that reads a data directory. The checks are in `zk_tools::doctor`.
+
+use crate::admin::diagnostics::find_largest_nodes;
+use clap::Args;
+use std::error::Error;
+use std::io;
+use std::path::{Path, PathBuf};
+use zk_config::ClientConfig;
+use zk_storage::{StorageError, VERSION_DIR, list_snapshots, verify_snapshot};
+use zk_tools::doctor::{DataDirectory, DirectoryFacts, Disk};
+
+#[derive(Args)]
+pub(super) struct DirectoryOptions {
+    /// Examine a server's dataDir instead of an ensemble. Changes no file.
+    #[arg(long, value_name = "DIR", conflicts_with = "manifest")]
+    data_dir: Option<PathBuf>,
+    /// The dataLogDir. Default: the dataDir.
+    #[arg(long, value_name = "DIR", requires = "data_dir")]
+    data_log_dir: Option<PathBuf>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum DirectoryError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error("can't read {0}: {1}")]
+    Read(PathBuf, io::Error),
+    #[error("{0} has no ZooKeeper data; name the directory that contains {VERSION_DIR}")]
+    NoData(PathBuf),
+}
+
+impl DataDirectory for DirectoryOptions {
+    fn read(&self) -> Option<Result<DirectoryFacts, Box<dyn Error>>> {
+        let data = self.data_dir.as_ref()?;
+        Some(gather(data, self.data_log_dir.as_ref().unwrap_or(data)).map_err(Box::from))
+    }
+}
+
+fn gather(data: &Path, log: &Path) -> Result<DirectoryFacts, DirectoryError> {
+    let mut disks = Vec::new();
+    for dir in [data, log] {
+        let space = rustix::fs::statvfs(dir)
+            .map_err(|error| DirectoryError::Read(dir.into(), error.into()))?;
+        if !dir.join(VERSION_DIR).is_dir() {
+            return Err(DirectoryError::NoData(dir.into()));
+        }
+        disks.push(Disk {
+            name: format!("The disk of {}", dir.display()),
+            free_bytes: space.f_bavail.saturating_mul(space.f_frsize),
+            size_bytes: space.f_blocks.saturating_mul(space.f_frsize),
+        });
+    }
+    let snapshots = list_snapshots(&data.join(VERSION_DIR))?;
+    let errors = snapshots.iter().filter_map(|file| verify_snapshot(file).err());
+    // Other errors are no damage: a running server may have purged the file.
+    let damaged = errors.filter(|error| matches!(error, StorageError::InvalidFile { .. }));
+    let limit_bytes = ClientConfig::default().jute_buffer_bytes_max;
+    let database = match zk_storage::inspect(data, log) {
+        Ok(Some(database)) => Ok(database),
+        Ok(None) => return Err(DirectoryError::NoData(data.into())),
+        Err(error) if error.is_damage() => Err(error.into()),
+        Err(error) => return Err(error.into()),
+    };
+    Ok(DirectoryFacts {
+        name: data.display().to_string(),
+        digest_mismatches: database.as_ref().map_or(0, |it| it.digest_mismatches()),
+        tree: database.map(|it| find_largest_nodes(&it.freeze(), limit_bytes)),
+        damaged_snapshots: damaged.map(|error| error.to_string()).collect(),
+        disks,
+        has_log: zk_storage::read_log(&log.join(VERSION_DIR), zk_protocol::ids::Zxid::ZERO)?
+            .next()
+            .is_some(),
+    })
+}

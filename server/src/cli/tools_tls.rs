@@ -1,0 +1,30 @@
+//! TLS for the tools, with the same key stores and checks as the members'.
+
+use futures::future::BoxFuture;
+use std::error::Error;
+use std::io;
+use std::path::Path;
+use tokio::net::TcpStream;
+use zk_tls::TlsClient;
+use zk_tools::target::{Connection, TlsConnector};
+
+pub(super) struct ToolsTls(TlsClient);
+
+impl TlsConnector for ToolsTls {
+    fn load(
+        trusted: &Path,
+        certificate: Option<&Path>,
+        key: Option<&Path>,
+        password: &str,
+    ) -> Result<Self, Box<dyn Error + Send + Sync>> {
+        Ok(ToolsTls(TlsClient::new(trusted, certificate, key, password)?))
+    }
+
+    fn connect<'a>(
+        &'a self,
+        stream: TcpStream,
+        host: &'a str,
+    ) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
+        Box::pin(async { Ok(Box::new(self.0.connect(stream, host).await?) as _) })
+    }
+}

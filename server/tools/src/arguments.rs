@@ -1,0 +1,36 @@
+//! Options and values that several commands have.
+
+use clap::{Args, ValueEnum};
+use zk_protocol::ids::Zxid;
+use zk_protocol::moment::{InvalidMoment, Moment};
+
+/// The format of results.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub enum Output {
+    /// Human-readable text.
+    #[default]
+    Text,
+    /// One JSON object per line.
+    Json,
+}
+
+/// The option `--output`.
+#[derive(Args)]
+pub struct Printing {
+    /// Output format.
+    #[arg(short, long, value_enum, default_value = "text")]
+    pub output: Output,
+}
+
+/// Parses a hexadecimal zxid, with or without `0x`.
+pub fn zxid(text: &str) -> Result<Zxid, String> {
+    let digits = text.strip_prefix("0x").unwrap_or(text);
+    i64::from_str_radix(digits, 16)
+        .map(Zxid)
+        .map_err(|_| format!("`{text}` is not a zxid, a hexadecimal number such as 0x100000002"))
+}
+
+/// Parses a moment. An age counts from now.
+pub fn moment(text: &str) -> Result<Moment, InvalidMoment> {
+    Moment::parse(text, zk_os::now())
+}

@@ -1,0 +1,59 @@
+//! What the checks know.
+
+use serde_json::Value;
+use std::error::Error;
+use zk_admin_api::commands::{Diagnostics, LargestNodes};
+use zk_admin_api::member::MemberReport;
+use zk_admin_api::usage::UsageReport;
+
+/// Why a fact is missing, as a sentence for people. The checks that need it are skipped.
+pub(super) struct SkipReason(pub(super) String);
+
+pub(super) struct EnsembleFacts {
+    pub(super) name: String,
+    pub(super) members: Vec<MemberFacts>,
+    /// The error of each member that did not answer.
+    pub(super) unreachable: Vec<String>,
+    pub(super) largest_nodes: Result<LargestNodes, SkipReason>,
+    /// The ZooKeeperCluster, on Kubernetes.
+    pub(super) resource: Option<Value>,
+    pub(super) now: jiff::Timestamp,
+}
+
+pub(super) struct MemberFacts {
+    pub(super) name: String,
+    /// The Kubernetes node of its pod.
+    pub(super) node: Option<String>,
+    pub(super) status: MemberReport,
+    pub(super) monitor: Result<Value, SkipReason>,
+    pub(super) usage: Result<UsageReport, SkipReason>,
+    pub(super) diagnostics: Result<Diagnostics, SkipReason>,
+    /// This machine's clock before and after the request for `diagnostics`, since 1970.
+    pub(super) request_ms: (i64, i64),
+}
+
+/// What the checks know about a server's data directory.
+pub struct DirectoryFacts {
+    /// Its path.
+    pub name: String,
+    /// The tree's largest nodes, or the damage that keeps a server from loading it.
+    pub tree: Result<LargestNodes, Box<dyn Error>>,
+    /// Replayed transactions whose digest differs from that of the tree.
+    pub digest_mismatches: u64,
+    /// The error of each damaged snapshot.
+    pub damaged_snapshots: Vec<String>,
+    /// The disks of the snapshots and of the log.
+    pub disks: Vec<Disk>,
+    /// Whether the log has a transaction.
+    pub has_log: bool,
+}
+
+/// A disk of a server.
+pub struct Disk {
+    /// How a finding begins, such as "The disk of /data".
+    pub name: String,
+    /// Its free space.
+    pub free_bytes: u64,
+    /// Its size.
+    pub size_bytes: u64,
+}

@@ -1,0 +1,158 @@
+//! Findings, and their text.
+
+use super::facts::SkipReason;
+use crate::text::printable;
+use clap::ValueEnum;
+use crossterm::style::{Color, Stylize};
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// The names of the checks. Scripts rely on them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Check {
+    Quorum,
+    Members,
+    Damage,
+    Dns,
+    Lag,
+    DiskSpace,
+    Fsync,
+    Certificates,
+    Clocks,
+    Load,
+    Watches,
+    LargeNodes,
+    Size,
+    Placement,
+    Backups,
+    Storage,
+    CpuLimit,
+}
+
+impl Check {
+    fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Severity {
+    /// Something fails now.
+    Error,
+    /// Something is slow, or a risk.
+    Warning,
+}
+
+impl Severity {
+    pub(super) fn error_if(fails_now: bool) -> Self {
+        if fails_now { Self::Error } else { Self::Warning }
+    }
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Finding {
+    pub(super) severity: Severity,
+    pub(super) check: Check,
+    pub(super) problem: String,
+    advice: &'static str,
+}
+
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct DoctorReport {
+    pub(super) subject: String,
+    pub(super) findings: Vec<Finding>,
+    /// Checks that lacked facts, with the first reason.
+    pub(super) not_checked: BTreeMap<Check, String>,
+}
+
+/// The width of the labels in front of the text.
+const INDENT: usize = 9;
+
+impl DoctorReport {
+    pub(super) fn add(
+        &mut self,
+        severity: Severity,
+        check: Check,
+        problem: String,
+        advice: &'static str,
+    ) {
+        self.findings.push(Finding { severity, check, problem, advice });
+    }
+
+    pub(super) fn skip(&mut self, check: Check, reason: &str) {
+        self.not_checked.entry(check).or_insert(reason.to_owned());
+    }
+
+    /// Returns the facts, or records that `check` lacks them.
+    pub(super) fn require<'a, T>(
+        &mut self,
+        check: Check,
+        facts: &'a Result<T, SkipReason>,
+    ) -> Option<&'a T> {
+        if let Err(SkipReason(reason)) = facts {
+            self.skip(check, reason);
+        }
+        facts.as_ref().ok()
+    }
+
+    pub(super) fn text(&self, columns: usize, has_colour: bool) -> String {
+        let paragraph = |label: &str, colour, text: &str| {
+            let (label, text) = (format!("{label:INDENT$}"), wrap(&printable(text), columns));
+            if has_colour {
+                format!("{}{text}\n", label.with(colour))
+            } else {
+                format!("{label}{text}\n")
+            }
+        };
+        let mut out = String::new();
+        for group in self.findings.chunk_by(|a, b| a.advice == b.advice) {
+            for finding in group {
+                let text = format!("{} [{}]", finding.problem, finding.check.name());
+                out += &match finding.severity {
+                    Severity::Error => paragraph("error", Color::Red, &text),
+                    Severity::Warning => paragraph("warning", Color::Yellow, &text),
+                };
+            }
+            out += &paragraph("  to do", Color::Cyan, group[0].advice);
+            out.push('\n');
+        }
+        for (check, reason) in &self.not_checked {
+            out += &paragraph("skipped", Color::Blue, &format!("{reason} [{}]", check.name()));
+            out.push('\n');
+        }
+        let found =
+            |severity| self.findings.iter().filter(|finding| finding.severity == severity).count();
+        let mut summary = match (found(Severity::Error), found(Severity::Warning)) {
+            (0, 0) => "no problems found".to_owned(),
+            (errors, warnings) => {
+                format!("{}, {}", count(errors, "error"), count(warnings, "warning"))
+            }
+        };
+        if !self.not_checked.is_empty() {
+            summary += &format!(", {} skipped", count(self.not_checked.len(), "check"));
+        }
+        format!("{out}{}: {summary}\n", printable(&self.subject))
+    }
+}
+
+fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// Breaks text that follows a label into lines, between words.
+fn wrap(text: &str, columns: usize) -> String {
+    let (mut out, mut column) = (String::new(), INDENT);
+    for word in text.split_inclusive(' ') {
+        let width = word.chars().count();
+        if column > INDENT && column + width > columns {
+            out += &format!("\n{:INDENT$}", "");
+            column = INDENT;
+        }
+        out += word;
+        column += width;
+    }
+    out
+}

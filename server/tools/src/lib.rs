@@ -1,0 +1,47 @@
+//! The tools for people who run an ensemble. Two programs have them: `zookeeper-server`, which reaches
+//! members by their addresses, and `kubectl-zk` ([`plugin`]), which reaches a ZooKeeperCluster through
+//! kubectl. The tools are only clients: they read no data directory, know no consensus, and run on
+//! Linux and macOS. The server's program passes in what only it has: TLS, and `doctor`'s access to
+//! a data directory.
+//!
+//! | module | content |
+//! | --- | --- |
+//! | [`plugin`], `tool` | the program `kubectl-zk`; [`Tool`], the commands of both programs |
+//! | [`target`] | finds the members, reads their pages, and opens sessions |
+//! | `shell` | reads and changes nodes |
+//! | `top` | shows the load |
+//! | [`doctor`] | finds problems |
+//! | `undo` | `history` and `restore` |
+//! | `manuals` | completions and man pages |
+//! | [`arguments`], [`process`], [`state_dir`], [`text`] | what the server's own commands use, too |
+//!
+//! ```
+//! use clap::{CommandFactory, Parser};
+//! use zk_tools::{Tool, doctor::NoDataDirectory, target::ClusterOptions};
+//!
+//! #[derive(Parser)]
+//! struct Program {
+//!     #[command(subcommand)]
+//!     tool: Tool<ClusterOptions, NoDataDirectory>,
+//! }
+//!
+//! let Program { tool } = Program::parse_from(["zk", "doctor", "--manifest", "missing.yaml"]);
+//! let failure = tool.execute(Program::command).unwrap_err();
+//! assert!(failure.message.starts_with("can't read missing.yaml"));
+//! ```
+
+pub mod arguments;
+pub mod doctor;
+mod manuals;
+pub mod plugin;
+pub mod process;
+mod shell;
+pub mod state_dir;
+pub mod target;
+pub mod text;
+mod tool;
+mod top;
+mod undo;
+
+pub use shell::with_long_options;
+pub use tool::Tool;

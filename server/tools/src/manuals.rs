@@ -1,0 +1,36 @@
+//! Completions and man pages, generated from the definitions of the commands.
+
+use crate::process::{FAILED, Failure, print};
+use clap::Command;
+use std::path::Path;
+
+pub(crate) fn print_completions(
+    mut program: Command,
+    shell: clap_complete::Shell,
+) -> Result<(), Failure> {
+    let (name, mut script) = (program.get_name().to_owned(), Vec::new());
+    clap_complete::generate(shell, &mut program, &name, &mut script);
+    // clap_complete 4.6 spells a program's hyphen in two ways, so bash would complete no option.
+    let (wrong, right) = (name.replace('-', "__subcmd__"), name.replace('-', "__"));
+    print(&String::from_utf8_lossy(&script).replace(&wrong, &right), FAILED)
+}
+
+pub(crate) fn write_man_pages(program: Command, dir: &Path) -> Result<(), Failure> {
+    std::fs::create_dir_all(dir)
+        .and_then(|()| clap_mangen::generate_to(program, dir))
+        .map_err(|error| Failure::new(FAILED, format!("can't write to {}: {error}", dir.display())))
+}
+
+/// The subcommands or options that may follow `before` and begin with `prefix`.
+pub(crate) fn candidates(mut root: Command, before: &[&str], prefix: &str) -> Vec<String> {
+    root.build();
+    let command =
+        before.iter().fold(&root, |command, word| command.find_subcommand(word).unwrap_or(command));
+    let options = command.get_arguments().filter(|_| prefix.starts_with('-'));
+    let options = options.filter_map(|option| match option.get_long() {
+        Some(long) => Some(format!("--{long}")),
+        None => option.get_short().map(|short| format!("-{short}")),
+    });
+    let commands = command.get_subcommands().map(Command::to_string);
+    commands.chain(options).filter(|name| name.starts_with(prefix)).collect()
+}

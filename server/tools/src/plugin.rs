@@ -1,0 +1,58 @@
+//! The program `kubectl-zk`, which kubectl runs for `kubectl zk`.
+
+use crate::doctor::NoDataDirectory;
+use crate::manuals::candidates;
+use crate::process::{FAILED, Failure, print};
+use crate::shell::with_long_options;
+use crate::target::ClusterOptions;
+use crate::tool::Tool;
+use clap::{Command, CommandFactory, Parser};
+use std::env;
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::ExitCode;
+use zk_admin_api::member::VERSION;
+
+/// kubectl completes `kubectl zk` with the program of this name: a link to the plugin.
+const COMPLETION_NAME: &str = "kubectl_complete-zk";
+
+/// Inspect a ZooKeeperCluster. Finds its members, forwards their ports and logs in by running kubectl.
+#[derive(Parser)]
+#[command(name = "kubectl-zk", bin_name = "kubectl zk", version = VERSION)]
+#[command(mut_subcommand("doctor", omit_data_directory))]
+struct Plugin {
+    #[command(subcommand)]
+    tool: Tool<ClusterOptions, NoDataDirectory>,
+}
+
+fn omit_data_directory(doctor: Command) -> Command {
+    let [about, long_about] = [doctor.get_about(), doctor.get_long_about()].map(|text| {
+        let text = text.map(ToString::to_string).unwrap_or_default();
+        text.replace(", a manifest or a data directory", " or a manifest")
+    });
+    doctor.about(about).long_about(long_about)
+}
+
+/// Runs the command line of this process.
+#[must_use]
+pub fn main() -> ExitCode {
+    let program = env::args_os().next().unwrap_or_default();
+    let result = if Path::new(&program).ends_with(COMPLETION_NAME) {
+        complete().map(|()| ExitCode::SUCCESS)
+    } else {
+        Plugin::parse_from(with_long_options(env::args_os())).tool.execute(Plugin::command)
+    };
+    result.unwrap_or_else(|Failure { exit_code, message }| {
+        let _closed = writeln!(io::stderr(), "kubectl zk: {message}");
+        ExitCode::from(exit_code)
+    })
+}
+
+/// Prints the candidates for the last argument, as kubectl's own completion expects from a plugin.
+fn complete() -> Result<(), Failure> {
+    let words: Vec<_> = env::args_os().skip(1).collect();
+    let mut words: Vec<_> = words.iter().filter_map(|word| word.to_str()).collect();
+    let last = words.pop().unwrap_or_default();
+    let lines = candidates(Plugin::command(), &words, last).into_iter().map(|it| it + "\n");
+    print(&lines.collect::<String>(), FAILED)
+}

@@ -1,0 +1,107 @@
+//! Results as text or JSON.
+
+use super::Outcome;
+use crate::arguments::Output;
+use crate::text::{printable, printable_json};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use serde_json::{Value, json};
+use std::io::{self, IsTerminal, Write};
+use zk_protocol::client::Stat;
+use zk_protocol::moment::format_time;
+
+/// A result in both formats.
+pub(super) struct Printout {
+    json: Value,
+    lines: Vec<String>,
+}
+
+impl Printout {
+    pub(super) fn new(json: Value, lines: impl IntoIterator<Item = String>) -> Self {
+        let lines = lines.into_iter().collect();
+        Printout { json, lines }
+    }
+
+    /// JSON always has the stat, text only if `is_shown`. The text has zkCli's names, and JSON the
+    /// protocol's.
+    pub(super) fn with_stat(mut self, stat: &Stat, is_shown: bool) -> Self {
+        for (label, key, value) in [
+            ("cZxid", "czxid", json!(stat.czxid.to_string())),
+            ("ctime", "ctime", json!(format_time(stat.ctime))),
+            ("mZxid", "mzxid", json!(stat.mzxid.to_string())),
+            ("mtime", "mtime", json!(format_time(stat.mtime))),
+            ("pZxid", "pzxid", json!(stat.pzxid.to_string())),
+            ("cversion", "cversion", json!(stat.cversion)),
+            ("dataVersion", "version", json!(stat.version)),
+            ("aclVersion", "aversion", json!(stat.aversion)),
+            ("ephemeralOwner", "ephemeralOwner", json!(stat.ephemeral_owner.to_string())),
+            ("dataLength", "dataLength", json!(stat.data_length)),
+            ("numChildren", "numChildren", json!(stat.num_children)),
+        ] {
+            if is_shown {
+                self.lines.push(format!("{label} = {value}").replace('"', ""));
+            }
+            self.json["stat"][key] = value;
+        }
+        self
+    }
+
+    /// Complete lines that are safe for a terminal.
+    pub(super) fn render(&self, format: Output) -> String {
+        let safe = |line: &String| line.split('\t').map(printable).collect::<Vec<_>>().join("\t");
+        match format {
+            Output::Text => self.lines.iter().map(|line| safe(line) + "\n").collect(),
+            Output::Json => printable_json(&self.json.to_string()) + "\n",
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Printer {
+    pub(super) format: Output,
+    /// Whether the process runs only one command.
+    pub(super) is_one_shot: bool,
+}
+
+impl Printer {
+    pub(super) fn print(self, printout: Printout) -> Outcome {
+        Ok(io::stdout().write_all(printout.render(self.format).as_bytes())?)
+    }
+
+    /// Prints data unchanged if text goes to a pipe or a file, and otherwise returns its lines.
+    pub(super) fn pass_through(self, data: &[u8], is_last: bool) -> Outcome<Vec<String>> {
+        let mut out = io::stdout();
+        if self.format == Output::Json || out.is_terminal() {
+            return Ok(match str::from_utf8(data) {
+                Ok(text) => text.lines().map(str::to_owned).collect(),
+                Err(_) => hex_dump(data),
+            });
+        }
+        out.write_all(data)?;
+        if !(self.is_one_shot && is_last) {
+            writeln!(out)?;
+        }
+        out.flush()?;
+        Ok(Vec::new())
+    }
+}
+
+/// A node with `data` if its data is text, and otherwise with `dataBase64`.
+pub(super) fn node_json(path: &str, data: Option<&[u8]>, is_binary: bool) -> Value {
+    match data.map(str::from_utf8).transpose() {
+        Ok(text) if !is_binary => json!({"path": path, "data": text}),
+        _ => json!({"path": path, "dataBase64": data.map(|data| BASE64_STANDARD.encode(data))}),
+    }
+}
+
+pub(super) fn hex_dump(data: &[u8]) -> Vec<String> {
+    let line = |(index, bytes): (usize, &[u8])| {
+        let hex: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        let shown = |byte: &u8| match byte {
+            b' '..=b'~' => char::from(*byte),
+            _ => '.',
+        };
+        let text: String = bytes.iter().map(shown).collect();
+        format!("{:08x}  {:47}  |{text}|", index * 16, hex.join(" "))
+    };
+    data.chunks(16).enumerate().map(line).collect()
+}

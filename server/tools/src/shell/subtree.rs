@@ -1,0 +1,244 @@
+//! Commands that visit all nodes of a subtree.
+
+use super::commands::{Executor, unless};
+use super::print::Printout;
+use super::syntax::Find;
+use super::{Outcome, refuse};
+use crate::text::{explain, format_bytes};
+use futures::future::join_all;
+use serde_json::json;
+use std::cmp::Reverse;
+use wildmatch::WildMatch;
+use zk_client::read_children;
+use zk_client::{RequestError, Session};
+use zk_protocol::client::{ErrorCode, OpCode, Stat};
+use zk_protocol::jute::text;
+use zk_protocol::paths::CONFIG_NODE;
+use zk_protocol::quota::QUOTA_ROOT;
+
+/// Requests in flight. Through a forwarded port, round trips would otherwise take most of the time.
+pub(super) const PIPELINE_DEPTH: usize = 64;
+
+#[derive(Default)]
+struct Node {
+    path: String,
+    /// 0 for the root of the walk.
+    depth: usize,
+    is_last_sibling: bool,
+    stat: Stat,
+    /// Empty unless the walk reads data.
+    data: Vec<u8>,
+    /// `None` until the node has been read.
+    children: Option<Result<Vec<String>, RequestError>>,
+}
+
+impl Node {
+    fn name(&self) -> &str {
+        self.path.rsplit('/').next().unwrap_or_default()
+    }
+
+    fn printout(&self, text: String) -> Printout {
+        Printout::new(json!({"path": self.path}), [text]).with_stat(&self.stat, false)
+    }
+
+    async fn read(
+        &mut self,
+        session: &Session,
+        options: WalkOptions,
+    ) -> Result<Vec<String>, RequestError> {
+        let (path, watch) = (&self.path, options.watches);
+        let mut children = Vec::new();
+        if options.depth_max == Some(self.depth) {
+            self.stat = session.stat(path).await?;
+        } else {
+            (children, self.stat) =
+                session.read(OpCode::GET_CHILDREN2, path, watch, read_children).await?;
+        }
+        if options.reads_data {
+            self.data = session.data(path).await?.0.unwrap_or_default();
+        }
+        Ok(children)
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct WalkOptions {
+    depth_max: Option<usize>,
+    reads_data: bool,
+    watches: bool,
+    skips_system_nodes: bool,
+}
+
+/// Returns parents before their children, and siblings by name. Skips nodes that are deleted meanwhile.
+struct Walk<'a> {
+    session: &'a Session,
+    options: WalkOptions,
+    stack: Vec<Node>,
+}
+
+impl<'a> Walk<'a> {
+    fn new(session: &'a Session, root: &str, options: WalkOptions) -> Self {
+        let stack = vec![Node { path: root.to_owned(), ..Node::default() }];
+        Walk { session, options, stack }
+    }
+
+    async fn next(&mut self) -> Option<Result<Node, RequestError>> {
+        loop {
+            let Some(children) = self.stack.last_mut()?.children.take() else {
+                self.read_ahead().await;
+                continue;
+            };
+            let node = self.stack.pop()?;
+            let mut children = match children {
+                Err(error) if error.code == ErrorCode::NO_NODE && node.depth > 0 => continue,
+                Err(error) => return Some(Err(error)),
+                Ok(children) => children,
+            };
+            if self.options.skips_system_nodes && self.session.absolute(&node.path) == "/" {
+                children.retain(|name| name != "zookeeper");
+            }
+            let children = children.iter().rev().enumerate();
+            self.stack.extend(children.map(|(index, name)| Node {
+                path: format!("{}/{name}", node.path.trim_end_matches('/')),
+                depth: node.depth + 1,
+                is_last_sibling: index == 0,
+                ..Node::default()
+            }));
+            return Some(Ok(node));
+        }
+    }
+
+    async fn read_ahead(&mut self) {
+        let (session, options) = (self.session, self.options);
+        let next = self.stack.iter_mut().rev().take(PIPELINE_DEPTH);
+        let unread = next.filter(|node| node.children.is_none());
+        join_all(
+            unread
+                .map(|node| async move { node.children = Some(node.read(session, options).await) }),
+        )
+        .await;
+    }
+
+    /// Continues after nodes that the user may not read, and then fails.
+    async fn visit(mut self, mut visit: impl FnMut(Node) -> Outcome) -> Outcome {
+        let mut result = Ok(());
+        while let Some(node) = self.next().await {
+            match node {
+                Err(error) if error.code == ErrorCode::NO_AUTH => {
+                    eprintln!("{}", explain(&error));
+                    result = refuse("the result lacks the subtrees that you may not read");
+                }
+                node => visit(node?)?,
+            }
+        }
+        result
+    }
+}
+
+impl Executor<'_> {
+    /// All paths of a subtree, parents first. Those of `/` lack `/zookeeper`.
+    pub(super) async fn paths(self, root: &str) -> Result<Vec<String>, RequestError> {
+        let options = WalkOptions { skips_system_nodes: true, ..WalkOptions::default() };
+        let (mut walk, mut paths) = (Walk::new(self.session, root, options), Vec::new());
+        while let Some(node) = walk.next().await {
+            paths.push(node?.path);
+        }
+        Ok(paths)
+    }
+
+    pub(super) async fn list_subtree(self, root: &str, watches: bool) -> Outcome {
+        let options = WalkOptions { watches, ..WalkOptions::default() };
+        let print = |node: Node| self.out.print(node.printout(node.path.clone()));
+        Walk::new(self.session, root, options).visit(print).await
+    }
+
+    pub(super) async fn delete_all(self, root: &str, batch: usize) -> Outcome {
+        let absolute = self.session.absolute(root);
+        if root == "/" || ["/zookeeper", QUOTA_ROOT, CONFIG_NODE].contains(&absolute.as_str()) {
+            return refuse(format!("{root} can't be deleted; name a node below it"));
+        }
+        let delete = async |path| unless(ErrorCode::NO_NODE, self.session.delete(path, -1).await);
+        let paths = self.paths(root).await?;
+        let (mut deleted, total) = (0, paths.len());
+        for batch in paths.rchunks(batch) {
+            let results = join_all(batch.iter().rev().map(|path| delete(path))).await;
+            deleted += results.iter().flatten().count();
+            if let Some(error) = results.into_iter().find_map(Result::err) {
+                let error = explain(&error);
+                return refuse(format!("{deleted} of {total} nodes are already deleted: {error}"));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn tree(self, root: &str, depth_max: Option<usize>) -> Outcome {
+        let options = WalkOptions { depth_max, ..WalkOptions::default() };
+        let mut indents = Vec::new();
+        let print = |node: Node| {
+            let (branch, indent, name) = match (node.depth, node.is_last_sibling) {
+                (0, _) => ("", "", root),
+                (_, false) => ("├── ", "│   ", node.name()),
+                (_, true) => ("└── ", "    ", node.name()),
+            };
+            indents.truncate(node.depth);
+            let mut line = format!("{}{branch}{name}", indents.concat());
+            indents.push(indent);
+            if let Ok(bytes @ 1..) = node.stat.data_length.try_into() {
+                line += &format!("  {}", format_bytes(bytes));
+            }
+            if node.stat.ephemeral_owner.0 != 0 {
+                line += "  ephemeral";
+            }
+            if depth_max == Some(node.depth) && node.stat.num_children > 0 {
+                line += &format!("  children: {}", node.stat.num_children);
+            }
+            self.out.print(node.printout(line))
+        };
+        Walk::new(self.session, root, options).visit(print).await
+    }
+
+    pub(super) async fn find(self, find: Find) -> Outcome {
+        let options = WalkOptions { reads_data: find.data.is_some(), ..WalkOptions::default() };
+        let pattern = WildMatch::new(find.name.as_deref().unwrap_or("*"));
+        let print = |node: Node| {
+            if pattern.matches(node.name())
+                && text(&node.data).contains(find.data.as_deref().unwrap_or_default())
+                && (!find.ephemeral || node.stat.ephemeral_owner.0 != 0)
+                && node.stat.data_length >= find.min_bytes
+                && node.stat.num_children >= find.min_children
+            {
+                self.out.print(node.printout(node.path.clone()))?;
+            }
+            Ok(())
+        };
+        Walk::new(self.session, &find.root.path, options).visit(print).await
+    }
+
+    pub(super) async fn sizes(self, root: &str, depth_max: usize) -> Outcome {
+        let mut rows: Vec<(u64, u64, String)> = Vec::new();
+        // The rows whose subtrees contain the current node.
+        let mut enclosing = Vec::new();
+        let count = |node: Node| {
+            enclosing.truncate(node.depth);
+            if node.depth <= depth_max {
+                enclosing.push(rows.len());
+                rows.push((0, 0, node.path));
+            }
+            for row in &enclosing {
+                let (bytes, nodes, _) = &mut rows[*row];
+                *bytes += u64::from(node.stat.data_length.unsigned_abs());
+                *nodes += 1;
+            }
+            Ok(())
+        };
+        let result = Walk::new(self.session, root, WalkOptions::default()).visit(count).await;
+        rows.sort_by_key(|(bytes, nodes, _)| Reverse((*bytes, *nodes)));
+        for (bytes, nodes, path) in rows {
+            let unit = if nodes == 1 { "node" } else { "nodes" };
+            let text = format!("{:>10} {nodes:>8} {unit:5}  {path}", format_bytes(bytes));
+            let json = json!({"path": path, "bytes": bytes, "nodes": nodes});
+            self.out.print(Printout::new(json, [text]))?;
+        }
+        result
+    }
+}

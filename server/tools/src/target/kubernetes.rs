@@ -1,0 +1,304 @@
+//! A ZooKeeperCluster, reached by running kubectl. So every kubeconfig and login method works, and
+//! the plugin needs no Kubernetes client.
+
+use super::{
+    ADMIN_PORT, Location, MemberAddress, Route, SUPERUSER, Target, TargetError, login_with,
+};
+use crate::text::printable;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use clap::Args;
+use parking_lot::Mutex;
+use serde_json::Value;
+use std::collections::HashMap;
+use std::io;
+use std::net::SocketAddr;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
+use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
+use zk_auth::Credentials;
+use zk_client::{Login, within};
+use zk_protocol::server_list::HostPort;
+
+const CLUSTERS: &str = "zookeeperclusters.zookeeper.ensemble.dev";
+
+/// Selects a ZooKeeperCluster and a login.
+#[derive(Args)]
+pub struct ClusterOptions {
+    /// The ZooKeeperCluster, as NAME or zk/NAME. Default: the only one in the namespace.
+    cluster: Option<String>,
+    /// The cluster's namespace. Default: that of the context.
+    #[arg(short, long)]
+    namespace: Option<String>,
+    /// The context of the kubeconfig to use.
+    #[arg(long)]
+    context: Option<String>,
+    /// The kubeconfig file to use.
+    #[arg(long, value_name = "FILE")]
+    kubeconfig: Option<String>,
+    /// Log in as this user of spec.auth.users. Default: the superuser, if you may read its Secret.
+    #[arg(short, long, value_name = "NAME")]
+    user: Option<String>,
+    /// Do not log in, and read no Secret.
+    #[arg(long, conflicts_with = "user")]
+    anonymous: bool,
+}
+
+impl Location for ClusterOptions {
+    async fn resolve(self, timeout: Duration) -> Result<Target, TargetError> {
+        let cluster = self.find(timeout).await?;
+        let login = self.login(&cluster).await?;
+        Ok(Target::new(Route::Kubernetes(Arc::new(cluster)), login, timeout))
+    }
+}
+
+impl ClusterOptions {
+    async fn find(&self, timeout: Duration) -> Result<Kubernetes, TargetError> {
+        let mut kubectl = Kubectl::default();
+        kubectl.set("kubeconfig", self.kubeconfig.as_deref());
+        kubectl.set("namespace", self.namespace.as_deref());
+        // The context and the namespace are fixed now: a later `kubectl config use-context` must not
+        // move a running shell to another cluster. In a pod, there is no context.
+        let context = match &self.context {
+            Some(context) => Some(context.clone()),
+            None => kubectl.run(&["config", "current-context"]).await.ok(),
+        };
+        kubectl.set("context", context.as_deref().map(str::trim));
+        let resource = match &self.cluster {
+            Some(name) => kubectl.get(&[CLUSTERS, name.trim_start_matches("zk/")]).await?,
+            None => only_cluster(&kubectl.get(&[CLUSTERS]).await?)?,
+        };
+        if self.namespace.is_none() {
+            kubectl.set("namespace", resource["metadata"]["namespace"].as_str());
+        }
+        kubectl.timeout = Some(timeout);
+        Ok(Kubernetes { resource, kubectl, forwarders: Mutex::default() })
+    }
+
+    async fn login(&self, cluster: &Kubernetes) -> Result<Option<Login>, TargetError> {
+        if self.anonymous {
+            return Ok(None);
+        }
+        let name = self.user.as_deref().unwrap_or(SUPERUSER).to_owned();
+        match cluster.password(&name).await {
+            Ok(password) => Ok(Some(login_with(Credentials { name, password }, false))),
+            Err(error) if self.user.is_none() => {
+                eprintln!("kubectl zk: continuing without a login: {error}");
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn only_cluster(list: &Value) -> Result<Value, TargetError> {
+    Err(TargetError::Kubernetes(match elements(&list["items"]) {
+        [cluster] => return Ok(cluster.clone()),
+        [] => "the namespace has no ZooKeeperCluster; choose another with --namespace".to_owned(),
+        clusters => {
+            let names: Vec<_> = clusters.iter().map(name).collect();
+            format!("name one of the namespace's ZooKeeperClusters: {}", names.join(", "))
+        }
+    }))
+}
+
+fn elements(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+fn name(object: &Value) -> &str {
+    object["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+pub(super) fn members(cluster: &Value) -> Result<Vec<MemberAddress>, TargetError> {
+    let members: Vec<_> = elements(&cluster["status"]["members"])
+        .iter()
+        .filter_map(|member| member["pod"].as_str())
+        .map(|pod| MemberAddress {
+            name: pod.to_owned(),
+            ..MemberAddress::at(pod, ADMIN_PORT, false)
+        })
+        .collect();
+    if members.is_empty() {
+        let name = name(cluster);
+        let text = format!("{name} has no members yet; see `kubectl describe zk {name}`");
+        return Err(TargetError::Kubernetes(text));
+    }
+    Ok(members)
+}
+
+/// Locked while the forwarder starts, so that concurrent requests share it.
+type ForwarderSlot = Arc<tokio::sync::Mutex<Option<Forwarder>>>;
+
+pub(crate) struct Kubernetes {
+    /// The ZooKeeperCluster at the start of the program.
+    pub(crate) resource: Value,
+    kubectl: Kubectl,
+    /// By pod and port.
+    forwarders: Mutex<HashMap<HostPort, ForwarderSlot>>,
+}
+
+impl Kubernetes {
+    pub(super) fn name(&self) -> &str {
+        name(&self.resource)
+    }
+
+    pub(super) fn namespace(&self) -> &str {
+        let namespace = &self.resource["metadata"]["namespace"];
+        namespace.as_str().unwrap_or_default()
+    }
+
+    pub(crate) async fn pods(&self) -> Result<Vec<Value>, TargetError> {
+        let selector = format!("--selector=zookeeper.ensemble.dev/cluster={}", self.name());
+        let list = self.kubectl.get(&["pods", &selector]).await?;
+        Ok(elements(&list["items"]).to_vec())
+    }
+
+    pub(super) async fn read_members(&self) -> Result<Vec<MemberAddress>, TargetError> {
+        members(&self.kubectl.get(&[CLUSTERS, self.name()]).await?)
+    }
+
+    async fn password(&self, user: &str) -> Result<String, TargetError> {
+        let (cluster, auth) = (self.name(), &self.resource["spec"]["auth"]);
+        let mut users = elements(&auth["users"]).iter();
+        let (spec, generated) = match users.find(|spec| spec["name"] == user) {
+            Some(spec) => (spec, format!("{cluster}-user-{user}")),
+            None if user == SUPERUSER => (&auth["superuser"], format!("{cluster}-superuser")),
+            None => {
+                let text = format!("{cluster} has no user {user} in spec.auth.users");
+                return Err(TargetError::Kubernetes(text));
+            }
+        };
+        let name = spec["secretName"].as_str().unwrap_or(&generated);
+        // In this form, kubectl can't take a name from the spec for an option.
+        let secret = self.kubectl.get(&[&format!("secret/{name}")]).await?;
+        secret["data"]["password"]
+            .as_str()
+            .and_then(|text| BASE64_STANDARD.decode(text).ok())
+            .map(|password| String::from_utf8_lossy(&password).trim().to_owned())
+            .ok_or_else(|| TargetError::Kubernetes(format!("the Secret {name} has no password")))
+    }
+
+    /// Connects to a pod's port. Starts a forwarder if none is running.
+    pub(super) async fn connect(&self, to: &HostPort) -> io::Result<TcpStream> {
+        let slot = Arc::clone(self.forwarders.lock().entry(to.clone()).or_default());
+        let mut slot = slot.lock().await;
+        slot.take_if(|forwarder| !matches!(forwarder.process.try_wait(), Ok(None)));
+        let address = match &*slot {
+            Some(forwarder) => forwarder.address,
+            None => slot.insert(self.kubectl.forward(to).await?).address,
+        };
+        TcpStream::connect(address).await
+    }
+
+    pub(super) fn stop_forwarding(&self, to: &HostPort) {
+        self.forwarders.lock().remove(to);
+    }
+}
+
+/// A running `kubectl port-forward`, which is killed on drop.
+struct Forwarder {
+    process: Child,
+    address: SocketAddr,
+    _watchdog: Child,
+}
+
+/// Starts a process group that is killed when the watchdog's input closes: on drop, or when this
+/// program ends in any way. A parent-death signal would miss a kubectl behind a wrapper, such as
+/// snap's. The group also keeps the terminal's Ctrl-C away from kubectl.
+fn start_watchdog() -> io::Result<(Child, i32)> {
+    let watchdog = Command::new("/bin/sh")
+        .args(["-c", "trap '' HUP TTIN TTOU; read -r _; kill -s KILL 0"])
+        .process_group(0)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
+    let group = watchdog.id().ok_or(io::ErrorKind::NotFound)?;
+    Ok((watchdog, group.cast_signed()))
+}
+
+#[derive(Default)]
+struct Kubectl {
+    options: Vec<String>,
+    /// None for the first request, during which a person may have to log in to Kubernetes.
+    timeout: Option<Duration>,
+}
+
+impl Kubectl {
+    fn set(&mut self, option: &str, value: Option<&str>) {
+        self.options.extend(value.map(|value| format!("--{option}={value}")));
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new("kubectl");
+        command.args(arguments).args(&self.options).kill_on_drop(true);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+
+    async fn run(&self, arguments: &[&str]) -> Result<String, TargetError> {
+        let output = self.command(arguments).output();
+        match within(self.timeout.unwrap_or(Duration::MAX), output).await {
+            Ok(output) if output.status.success() => {
+                Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+            }
+            Ok(output) => Err(TargetError::Kubernetes(failure(&output))),
+            Err(error) => Err(TargetError::Kubernetes(format!("can't run kubectl: {error}"))),
+        }
+    }
+
+    async fn get(&self, what: &[&str]) -> Result<Value, TargetError> {
+        let text = self.run(&[&["get"], what, &["--output=json"]].concat()).await?;
+        serde_json::from_str(&text)
+            .map_err(|error| TargetError::Kubernetes(format!("kubectl printed no JSON: {error}")))
+    }
+
+    async fn forward(&self, to: &HostPort) -> io::Result<Forwarder> {
+        let (pod, port) = (format!("pod/{}", to.host), format!(":{}", to.port));
+        let mut command = self.command(&["port-forward", &pod, &port, "--address=127.0.0.1"]);
+        let (watchdog, group) = start_watchdog()?;
+        let mut process = command.process_group(group).spawn()?;
+        let output = process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        let mut lines = BufReader::new(output).lines();
+        // "Forwarding from 127.0.0.1:40123 -> 8080"
+        while let Some(line) = lines.next_line().await? {
+            if let Some(address) = line.split(' ').find_map(|word| word.parse().ok()) {
+                // kubectl prints a line for each connection, and would block on a full pipe.
+                discard(lines.into_inner());
+                process.stderr.take().into_iter().for_each(discard);
+                return Ok(Forwarder { process, address, _watchdog: watchdog });
+            }
+        }
+        Err(io::Error::other(failure(&process.wait_with_output().await?)))
+    }
+}
+
+fn discard(mut output: impl AsyncRead + Send + Unpin + 'static) {
+    tokio::spawn(async move { tokio::io::copy(&mut output, &mut tokio::io::sink()).await });
+}
+
+/// kubectl's error, and any explanation from its credential plugin.
+fn failure(output: &std::process::Output) -> String {
+    let text = String::from_utf8_lossy(&output.stderr);
+    let mut lines: Vec<String> = Vec::new();
+    for line in text.lines().filter(|line| !is_log_line(line)) {
+        let line = printable(line.trim().trim_start_matches("error: "));
+        // kubectl runs a failing plugin several times.
+        if !line.is_empty() && !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    if lines.is_empty() {
+        return format!("kubectl ended with {}", output.status);
+    }
+    lines.join("; ")
+}
+
+/// klog begins a line with its level and date, such as `E1229`.
+fn is_log_line(line: &str) -> bool {
+    let date = line.strip_prefix(['I', 'W', 'E']).and_then(|it| it.get(..4));
+    date.is_some_and(|date| date.bytes().all(|byte| byte.is_ascii_digit()))
+}

@@ -1,0 +1,346 @@
+//! The ensemble that a tool works on: its members, their AdminServers' pages, and client sessions.
+//! The members are reached by their addresses, or through `kubectl port-forward`.
+
+mod dev;
+mod items;
+mod kubernetes;
+mod options;
+mod session;
+mod tls;
+
+pub use dev::{DevEnsemble, DevMember};
+pub use kubernetes::ClusterOptions;
+pub use options::{AddressOptions, Location};
+pub(crate) use options::{ConnectString, TargetOptions};
+pub use tls::{Connection, TlsConnector};
+
+use crate::text::printable;
+use kubernetes::Kubernetes;
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
+use zk_admin_api::commands::CommandStatus;
+use zk_admin_api::member::MemberReport;
+use zk_auth::Credentials;
+use zk_client::http::{Method, Request, Response};
+use zk_client::{Login, RESPONSE_BYTES_MAX, within};
+use zk_protocol::server_list::{Ensemble, HostPort};
+
+type Stream = Box<dyn Connection>;
+
+const CLIENT_PORT: u16 = 2181;
+const ADMIN_PORT: u16 = 8080;
+const SUPERUSER: &str = "super";
+/// How long a list of members is used before it is read again.
+const MEMBERS_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// Why a tool can't reach or use the ensemble.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs)] // See the messages.
+pub enum TargetError {
+    #[error(transparent)]
+    Tls(Box<dyn std::error::Error + Send + Sync>),
+    #[error("--user needs a password: use --password-file, or set ZOOKEEPER_PASSWORD")]
+    NoPassword,
+    #[error("can't read the password from {}: {}", .0.display(), .1)]
+    PasswordFile(PathBuf, io::Error),
+    #[error("{0} refuses the superuser's login; check the user and the password")]
+    NotSuperuser(String),
+    #[error("the password is not sent to {0} without TLS; use --admin https://HOST:PORT")]
+    PasswordNeedsTls(String),
+    #[error("{0}")]
+    Kubernetes(String),
+    #[error("can't reach {member}: {}", printable(&.source.to_string()))]
+    Unreachable { member: String, source: io::Error },
+    #[error("can't read {path} of {member} (HTTP {status}): {text}")]
+    Page { member: String, path: String, status: u16, text: String },
+    #[error("only the superuser may do this; log in with --user super")]
+    NeedsSuperuser,
+    /// The member and its error.
+    #[error("{0}: {1}")]
+    Stream(String, String),
+    /// One reason for each server.
+    #[error("can't open a session: {}", printable(&.0.join("; ")))]
+    NoSession(Vec<String>),
+}
+
+/// A port of a host, or of a pod.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Endpoint {
+    address: HostPort,
+    uses_tls: bool,
+}
+
+/// A member's AdminServer.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct MemberAddress {
+    /// The pod's name, or the address of the AdminServer.
+    pub(crate) name: String,
+    endpoint: Endpoint,
+}
+
+impl MemberAddress {
+    fn at(host: &str, port: u16, uses_tls: bool) -> Self {
+        let address = HostPort::new(host, port);
+        MemberAddress { name: address.to_string(), endpoint: Endpoint { address, uses_tls } }
+    }
+}
+
+/// The superuser always logs in with the scheme `digest`.
+fn login_with(credentials: Credentials, is_digest: bool) -> Login {
+    if is_digest || credentials.name == SUPERUSER {
+        Login::Digest(format!("{}:{}", credentials.name, credentials.password))
+    } else {
+        Login::Sasl(credentials)
+    }
+}
+
+#[derive(Clone)]
+enum Route {
+    Direct {
+        servers: ConnectString,
+        /// Whether `servers` expect TLS.
+        uses_tls: bool,
+        admins: Vec<MemberAddress>,
+        tls: Option<Arc<dyn TlsConnector>>,
+    },
+    Kubernetes(Arc<Kubernetes>),
+}
+
+#[derive(Clone)]
+struct KnownMembers {
+    members: Vec<MemberAddress>,
+    read_at: Instant,
+}
+
+/// An ensemble, the way to its members, and a login.
+#[derive(Clone)]
+pub struct Target {
+    route: Route,
+    login: Option<Login>,
+    /// Set if `login` has the password of this ensemble, which no other server may receive.
+    dev: Option<DevEnsemble>,
+    timeout: Duration,
+    known_members: Arc<Mutex<Option<KnownMembers>>>,
+}
+
+impl Target {
+    fn new(route: Route, login: Option<Login>, timeout: Duration) -> Self {
+        Target { route, login, dev: None, timeout, known_members: Arc::default() }
+    }
+
+    /// `namespace/name` of the cluster, or the addresses of the AdminServers.
+    pub(crate) fn name(&self) -> String {
+        match &self.route {
+            Route::Kubernetes(cluster) => format!("{}/{}", cluster.namespace(), cluster.name()),
+            Route::Direct { admins, .. } => {
+                let names: Vec<_> = admins.iter().map(|admin| admin.name.as_str()).collect();
+                names.join(",")
+            }
+        }
+    }
+
+    pub(crate) fn kubernetes(&self) -> Option<&Kubernetes> {
+        match &self.route {
+            Route::Kubernetes(cluster) => Some(cluster),
+            Route::Direct { .. } => None,
+        }
+    }
+
+    pub(crate) fn has_chroot(&self) -> bool {
+        matches!(&self.route, Route::Direct { servers, .. } if !servers.root.is_empty())
+    }
+
+    /// The same login and certificates for other servers. `None` for a Kubernetes cluster, whose
+    /// credentials must not reach other servers. The login of `dev` is dropped for the same reason.
+    pub(crate) fn with_servers(&self, others: ConnectString) -> Option<Target> {
+        let mut target = self.clone();
+        let Route::Direct { servers, .. } = &mut target.route else {
+            return None;
+        };
+        *servers = others;
+        if target.dev.take().is_some() {
+            target.login = None;
+        }
+        Some(target)
+    }
+
+    /// All members, also those that are down. If the list can't be read again, the last one stays.
+    pub(crate) async fn members(&self) -> Result<Vec<MemberAddress>, TargetError> {
+        let known = match self.known_members.lock().clone() {
+            Some(known) if known.read_at.elapsed() < MEMBERS_AGE_MAX => return Ok(known.members),
+            known => known.map(|known| known.members),
+        };
+        let members = match (&self.route, known) {
+            (Route::Kubernetes(cluster), None) => kubernetes::members(&cluster.resource)?,
+            (Route::Kubernetes(cluster), Some(known)) => {
+                cluster.read_members().await.unwrap_or(known)
+            }
+            (Route::Direct { admins, .. }, known) => {
+                let [first] = admins.as_slice() else {
+                    return Ok(admins.clone());
+                };
+                let report = self.member_report(first).await.ok();
+                let members = report.and_then(|report| configured_members(first, &report));
+                members.or(known).unwrap_or_else(|| admins.clone())
+            }
+        };
+        *self.known_members.lock() =
+            Some(KnownMembers { members: members.clone(), read_at: Instant::now() });
+        Ok(members)
+    }
+
+    pub(crate) async fn member_report(
+        &self,
+        member: &MemberAddress,
+    ) -> Result<MemberReport, TargetError> {
+        self.get(member, "/member").await
+    }
+
+    /// Reads a JSON page of a member's AdminServer, without the password.
+    pub(crate) async fn get<T: DeserializeOwned>(
+        &self,
+        member: &MemberAddress,
+        path: &str,
+    ) -> Result<T, TargetError> {
+        self.get_with_proof(member, path, None).await
+    }
+
+    /// Reads a page that may need the superuser. With any TLS option, the password is sent only
+    /// over TLS.
+    pub(crate) async fn get_protected<T: DeserializeOwned>(
+        &self,
+        member: &MemberAddress,
+        path: &str,
+    ) -> Result<T, TargetError> {
+        let has_password = matches!(self.login, Some(Login::Digest(_)));
+        match self.get_with_proof(member, path, self.proof_for(member)).await {
+            Err(TargetError::Page { status: 401 | 403, .. }) if has_password => {
+                Err(self.login_error(member))
+            }
+            page => page,
+        }
+    }
+
+    fn proof_for(&self, member: &MemberAddress) -> Option<&str> {
+        let Some(Login::Digest(proof)) = &self.login else {
+            return None;
+        };
+        let requires_tls = matches!(self.route, Route::Direct { tls: Some(_), .. });
+        (member.endpoint.uses_tls || !requires_tls).then_some(proof)
+    }
+
+    /// Why a member has refused a page that needs the superuser.
+    fn login_error(&self, member: &MemberAddress) -> TargetError {
+        match (&self.login, self.proof_for(member)) {
+            (_, Some(_)) => TargetError::NotSuperuser(member.name.clone()),
+            (Some(Login::Digest(_)), None) => TargetError::PasswordNeedsTls(member.name.clone()),
+            _ => TargetError::NeedsSuperuser,
+        }
+    }
+
+    async fn get_with_proof<T: DeserializeOwned>(
+        &self,
+        member: &MemberAddress,
+        path: &str,
+        proof: Option<&str>,
+    ) -> Result<T, TargetError> {
+        let host = member.endpoint.address.to_string();
+        let request = Request { method: Method::GET, host: &host, path, digest: proof };
+        let Response { status, body } = self
+            .connect(&member.endpoint, |stream| request.fetch(stream, RESPONSE_BYTES_MAX))
+            .await
+            .map_err(|source| TargetError::Unreachable { member: member.name.clone(), source })?;
+        let text = match serde_json::from_str(&body) {
+            Ok(CommandStatus { error: Some(error) }) => error,
+            Ok(_) if status == 200 => match serde_json::from_str(&body) {
+                Ok(page) => return Ok(page),
+                Err(error) => error.to_string(),
+            },
+            _ => body,
+        };
+        Err(TargetError::Page {
+            member: member.name.clone(),
+            path: path.to_owned(),
+            status: status.as_u16(),
+            text: printable(&text.trim().chars().take(300).collect::<String>()),
+        })
+    }
+
+    /// Connects and runs `exchange`, both within the timeout.
+    async fn connect<T, F: Future<Output = io::Result<T>>>(
+        &self,
+        to: &Endpoint,
+        exchange: impl FnOnce(Stream) -> F,
+    ) -> io::Result<T> {
+        let result =
+            within(self.timeout, async { exchange(self.open_stream(to).await?).await }).await;
+        if let (Err(_), Some(cluster)) = (&result, self.kubernetes()) {
+            // kubectl may keep forwarding to a pod that has been replaced.
+            cluster.stop_forwarding(&to.address);
+        }
+        result
+    }
+
+    async fn open_stream(&self, to: &Endpoint) -> io::Result<Stream> {
+        let HostPort { host, port } = &to.address;
+        let stream = match self.kubernetes() {
+            Some(cluster) => cluster.connect(&to.address).await?,
+            None => TcpStream::connect((host.as_str(), *port)).await?,
+        };
+        // After the connect, so that the port can't change its owner between the check and its use.
+        if let Some(dev) = &self.dev {
+            dev.ensure_running()?;
+        }
+        stream.set_nodelay(true)?;
+        match &self.route {
+            Route::Direct { tls: Some(tls), .. } if to.uses_tls => tls.connect(stream, host).await,
+            _ => Ok(Box::new(stream)),
+        }
+    }
+}
+
+/// The members on the page `/member` of `first`. `None` if members share a host, because their
+/// AdminServers then have ports that no configuration lists.
+fn configured_members(first: &MemberAddress, report: &MemberReport) -> Option<Vec<MemberAddress>> {
+    let ensemble = Ensemble::parse(&report.config).ok()?;
+    let Endpoint { address, uses_tls } = &first.endpoint;
+    let mut hosts = BTreeSet::new();
+    let mut members = vec![first.clone()];
+    for member in ensemble.members.values() {
+        let host = &member.address().host;
+        hosts.insert(host).then_some(())?;
+        if report.server_id != member.id {
+            members.push(MemberAddress::at(host, address.port, *uses_tls));
+        }
+    }
+    Some(members)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zk_protocol::ids::ServerId;
+
+    #[test]
+    fn one_admin_server_names_the_others_unless_they_share_a_host() {
+        let first = MemberAddress::at("localhost", 9090, true);
+        let members = |config: &str| {
+            let (server_id, config) = (ServerId(2), config.to_owned());
+            configured_members(
+                &first,
+                &MemberReport { server_id, config, ..MemberReport::default() },
+            )
+        };
+        assert_eq!(
+            members("server.1=a:1:2\nserver.2=b:1:2"),
+            Some(vec![first.clone(), MemberAddress::at("a", 9090, true)])
+        );
+        assert_eq!(members("server.1=a:1:2\nserver.2=a:3:4"), None);
+    }
+}

@@ -1,0 +1,81 @@
+//! Opens sessions with a target.
+
+use super::{CLIENT_PORT, Endpoint, MemberAddress, Route, SUPERUSER, Stream, Target, TargetError};
+use std::io::ErrorKind;
+use zk_client::{Connector, Handshake, Login, Session, SessionOptions};
+
+impl Target {
+    /// The target adds its login, root and timeouts to `options`.
+    pub(crate) async fn open_session(
+        &self,
+        mut options: SessionOptions,
+    ) -> Result<Session, TargetError> {
+        options.login.clone_from(&self.login);
+        options.session_timeout = options.session_timeout.max(self.timeout * 3);
+        options.request_timeout = self.timeout;
+        if let Route::Direct { servers, .. } = &self.route {
+            options.root.clone_from(&servers.root);
+        }
+        let session =
+            Session::open(RoundRobin { target: self.clone(), attempts: 0 }, options).await?;
+        let expects_superuser = matches!(&self.login, Some(Login::Digest(proof)) if proof.split(':').next() == Some(SUPERUSER));
+        // The scheme digest accepts every password. Apache's servers before 3.7 list no identities.
+        if expects_superuser
+            && let Ok(ids) = session.identities().await
+            && !ids.iter().any(|id| id.scheme == "super")
+        {
+            session.close().await;
+            return Err(TargetError::NotSuperuser("the server".to_owned()));
+        }
+        Ok(session)
+    }
+
+    async fn client_endpoints(&self) -> Result<Vec<Endpoint>, TargetError> {
+        if let Route::Direct { servers, uses_tls, .. } = &self.route {
+            return Ok(servers.endpoints(*uses_tls));
+        }
+        // A forwarded connection comes from the pod itself, for which plaintext is always allowed.
+        let client_port = |mut member: MemberAddress| {
+            member.endpoint.address.port = CLIENT_PORT;
+            member.endpoint
+        };
+        Ok(self.members().await?.into_iter().map(client_port).collect())
+    }
+}
+
+/// Sends each connection attempt to the next server.
+struct RoundRobin {
+    target: Target,
+    attempts: usize,
+}
+
+impl Connector for RoundRobin {
+    type Stream = Stream;
+    type Error = TargetError;
+
+    /// Tries each server once.
+    async fn connect(&mut self, handshake: &mut Handshake) -> Result<Stream, TargetError> {
+        let servers = self.target.client_endpoints().await?;
+        let mut reasons = Vec::new();
+        for _ in &servers {
+            let server = &servers[self.attempts % servers.len()];
+            self.attempts += 1;
+            let error = match self.target.connect(server, |stream| handshake.perform(stream)).await
+            {
+                Ok(stream) => return Ok(stream),
+                Err(error) => error,
+            };
+            let at = &server.address;
+            reasons.push(match error.kind() {
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => {
+                    let expected = if server.uses_tls { "plaintext or --cert" } else { "TLS" };
+                    format!(
+                        "{at} closed the connection: it may have no quorum, or expect {expected}"
+                    )
+                }
+                _ => format!("{at}: {error}"),
+            });
+        }
+        Err(TargetError::NoSession(reasons))
+    }
+}

@@ -1,0 +1,98 @@
+//! Text for terminals.
+
+use zk_client::RequestError;
+use zk_protocol::client::ErrorCode;
+
+/// The text as one word of a POSIX shell, for a person to copy.
+pub fn shell_quoted(text: &str) -> String {
+    if text.chars().all(|c| c.is_alphanumeric() || "/-_.".contains(c)) {
+        return text.to_owned();
+    }
+    format!("'{}'", printable(text).replace('\'', r"'\''"))
+}
+
+/// Escapes the characters by which a client's text could control a terminal or reorder a line.
+pub fn printable(text: &str) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for c in text.chars() {
+        if c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+            safe.extend(c.escape_default());
+        } else {
+            safe.push(c);
+        }
+    }
+    safe
+}
+
+/// Escapes the control characters that JSON allows in strings.
+pub(crate) fn printable_json(json: &str) -> String {
+    let mut safe = String::with_capacity(json.len());
+    for c in json.chars() {
+        if c.is_control() {
+            safe += &format!("\\u{:04x}", u32::from(c));
+        } else {
+            safe.push(c);
+        }
+    }
+    safe
+}
+
+/// Formats a size as `12 B` or `1.5 MiB`.
+pub fn format_bytes(bytes: u64) -> String {
+    const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    let power = bytes.max(1).ilog(1024);
+    let value = bytes as f64 / 1024_u64.pow(power) as f64;
+    let decimals = usize::from(power > 0);
+    format!("{value:.decimals$} {}", UNITS[power as usize])
+}
+
+/// The error of a request, with what it means and what to do.
+pub(crate) fn explain(RequestError { code, path }: &RequestError) -> String {
+    format!("{}: {} ({code})", printable(path), explain_code(*code))
+}
+
+fn explain_code(code: ErrorCode) -> &'static str {
+    match code {
+        ErrorCode::NO_NODE => "the node does not exist",
+        ErrorCode::NODE_EXISTS => "the node already exists",
+        ErrorCode::NOT_EMPTY => "the node has children; deleteall deletes them, too",
+        ErrorCode::NO_AUTH => "permission denied; check --user and the password",
+        ErrorCode::BAD_VERSION => "the version does not match",
+        ErrorCode::NO_CHILDREN_FOR_EPHEMERALS => "an ephemeral node can't have children",
+        ErrorCode::INVALID_ACL => "the access control list is invalid",
+        ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH => {
+            "the server requires a login; check --user and the password"
+        }
+        ErrorCode::SESSION_EXPIRED => "the session has expired",
+        ErrorCode::NO_WATCHER => "the session has no such watch",
+        ErrorCode::NOT_READ_ONLY => {
+            "the server has no quorum and serves only reads, or the disks are almost full"
+        }
+        ErrorCode::RECONFIG_DISABLED => "the servers need reconfigEnabled=true",
+        ErrorCode::QUOTA_EXCEEDED | ErrorCode::THROTTLED_OP => "a quota or limit is exceeded",
+        ErrorCode::UNIMPLEMENTED => {
+            "not supported; nodes with a TTL need extendedTypesEnabled=true"
+        }
+        ErrorCode::CONNECTION_LOSS => {
+            "the connection was lost; a write may have been applied, unless it was too large"
+        }
+        ErrorCode::OPERATION_TIMEOUT => "no reply within --timeout; a write may still be applied",
+        _ => "the request failed",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_control_characters_are_escaped() {
+        assert_eq!(printable("ä\x1b[2J\n\u{202e}"), r"ä\u{1b}[2J\n\u{202e}");
+    }
+
+    #[test]
+    fn sizes_have_the_largest_unit_that_fits() {
+        let sizes = [0, 1023, 3 << 19, u64::MAX].map(format_bytes);
+        assert_eq!(sizes, ["0 B", "1023 B", "1.5 MiB", "16.0 EiB"]);
+    }
+}

@@ -1,0 +1,63 @@
+//! The list of the tools.
+
+use crate::doctor::{DataDirectory, Doctor};
+use crate::manuals;
+use crate::process::Failure;
+use crate::shell::Shell;
+use crate::target::Location;
+use crate::top::Top;
+use crate::undo::{HistoryCommand, RestoreCommand};
+use clap::{Command, Subcommand};
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+/// The commands of both programs. `L` has the options that select the ensemble, and `D` those that
+/// select a data directory for `doctor`.
+#[derive(Subcommand)]
+pub enum Tool<L: Location, D: DataDirectory> {
+    /// Examine an ensemble, a manifest or a data directory, and say what is wrong and what to do.
+    ///
+    /// Exits with 0 if it finds nothing, 1 for errors, 3 for warnings only, and 2 if it can't start.
+    Doctor(Box<Doctor<L, D>>),
+    /// Read and change nodes, with the commands of zkCli.sh and more.
+    ///
+    /// Without a command, reads commands from the terminal or from standard input.
+    Shell(Box<Shell<L>>),
+    /// Show the members of an ensemble, and the clients and paths that cause its load.
+    Top(Box<Top<L>>),
+    /// List who changed a node, when, and from what to what. Needs the superuser.
+    History(Box<HistoryCommand<L>>),
+    /// Return a subtree to an earlier moment, while clients continue. Needs the superuser.
+    ///
+    /// Shows what was added, changed and deleted since then, and asks before it changes anything.
+    Restore(Box<RestoreCommand<L>>),
+    /// Print a script that completes this program's commands and options.
+    Completions {
+        /// The shell that will load the script.
+        shell: clap_complete::Shell,
+    },
+    /// Write a man page for each command.
+    Man {
+        /// The directory for the pages, such as ~/.local/share/man/man1.
+        dir: PathBuf,
+    },
+}
+
+impl<L: Location, D: DataDirectory> Tool<L, D> {
+    /// Runs the tool. `program` defines all commands of the program, for its completions and man pages.
+    ///
+    /// # Errors
+    /// The caller prints the failure.
+    pub fn execute(self, program: fn() -> Command) -> Result<ExitCode, Failure> {
+        match self {
+            Tool::Doctor(doctor) => return doctor.execute(),
+            Tool::Shell(shell) => shell.execute()?,
+            Tool::Top(top) => top.execute()?,
+            Tool::History(history) => history.execute()?,
+            Tool::Restore(restore) => restore.execute()?,
+            Tool::Completions { shell } => manuals::print_completions(program(), shell)?,
+            Tool::Man { dir } => manuals::write_man_pages(program(), &dir)?,
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}

@@ -1,0 +1,116 @@
+//! `top`: the members of an ensemble and the sources of its load. `poll` reads the AdminServers,
+//! `view` derives rates, `tables` formats them, and `live` draws them on a terminal.
+
+mod live;
+mod poll;
+mod tables;
+mod view;
+
+use crate::arguments::{Output, Printing};
+use crate::process::{FAILED, Failure, block_on};
+use crate::target::{Location, Target, TargetError, TargetOptions};
+use crate::text::printable_json;
+use clap::{Args, value_parser};
+use poll::Poller;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::time::Duration;
+use zk_admin_api::usage::{Measure, Window};
+
+/// Rows of each list in text that is not drawn on a screen.
+const PRINTED_ROWS: usize = 10;
+
+#[derive(Args)]
+pub struct Top<L: Location> {
+    /// Print one view, measured over one interval, and exit.
+    #[arg(long)]
+    once: bool,
+    /// Seconds between two views.
+    #[arg(long, value_name = "SECONDS", default_value_t = 1, value_parser = value_parser!(u64).range(1..=3600))]
+    interval: u64,
+    /// The period over which the load of clients, users, paths and operations is averaged.
+    #[arg(long, value_enum, default_value = "minute")]
+    window: Window,
+    /// The column by which they are sorted.
+    #[arg(long, value_enum, default_value = "requests")]
+    sort: Measure,
+    #[command(flatten)]
+    printing: Printing,
+    #[command(flatten)]
+    target: TargetOptions<L>,
+}
+
+/// What is shown, and how often.
+#[derive(Clone, Copy)]
+struct Options {
+    interval: Duration,
+    window: Window,
+    sort: Measure,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum TopError {
+    #[error(transparent)]
+    Target(#[from] TargetError),
+    #[error("no member answers: {0}")]
+    NoAnswer(String),
+    #[error("can't print the view: {0}")]
+    Output(#[from] io::Error),
+}
+
+impl<L: Location> Top<L> {
+    pub(crate) fn execute(self) -> Result<(), Failure> {
+        match block_on(self.run()).map_err(|error| Failure::new(FAILED, error))? {
+            Err(TopError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+            result => result.map_err(|error| Failure::new(FAILED, error)),
+        }
+    }
+
+    async fn run(self) -> Result<(), TopError> {
+        let target = self.target.resolve().await?;
+        let options = Options {
+            interval: Duration::from_secs(self.interval),
+            window: self.window,
+            sort: self.sort,
+        };
+        let output = self.printing.output;
+        let is_dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
+        let has_screen = io::stdout().is_terminal() && io::stdin().is_terminal() && !is_dumb;
+        if has_screen && !self.once && output == Output::Text {
+            live::run(&target, options).await
+        } else {
+            print(&target, options, output, self.once).await
+        }
+    }
+}
+
+async fn print(
+    target: &Target,
+    options: Options,
+    output: Output,
+    once: bool,
+) -> Result<(), TopError> {
+    let mut poller = Poller::new(target).await?;
+    poller.read_all(options.window).await;
+    poller.require_an_answer()?;
+    let mut out = io::stdout();
+    loop {
+        tokio::time::sleep(options.interval).await;
+        poller.read_all(options.window).await;
+        let view = poller.view(options);
+        match output {
+            Output::Json => {
+                let json = serde_json::to_string(&view).map_err(io::Error::from)?;
+                write!(out, "{}", printable_json(&json))?;
+            }
+            Output::Text => {
+                for line in tables::lines(&view, options.sort, PRINTED_ROWS, usize::MAX) {
+                    writeln!(out, "{}", line.content())?;
+                }
+            }
+        }
+        writeln!(out)?;
+        if once {
+            return poller.require_an_answer();
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! What `top` shows, derived from each member's last two readings. Also its JSON output.
+
+use super::Options;
+use crate::target::TargetError;
+use serde::Serialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::Instant;
+use zk_admin_api::member::MemberReport;
+use zk_admin_api::usage::{Client, Counts, Entry, Measure, UsageReport, Window};
+use zk_protocol::paths;
+
+/// A member's values are hidden once a request has been pending for this many seconds.
+const STALE_S: u64 = 3;
+
+/// The pages `/member`, `monitor` and `usage` of one member.
+pub(super) struct Reading {
+    pub(super) status: MemberReport,
+    pub(super) monitor: Value,
+    pub(super) at: Instant,
+    pub(super) window: Window,
+    pub(super) usage: Result<UsageReport, TargetError>,
+}
+
+#[derive(Default)]
+pub(super) struct MemberReadings {
+    pub(super) previous: Option<Reading>,
+    pub(super) latest: Option<Reading>,
+    /// Why there is no latest reading.
+    pub(super) error: Option<String>,
+    pub(super) pending_since: Option<Instant>,
+}
+
+#[derive(Serialize)]
+pub(super) struct View {
+    pub(super) ensemble: String,
+    pub(super) window: Window,
+    pub(super) members: Vec<MemberRow>,
+    pub(super) total: Rates,
+    pub(super) clients: Vec<LoadRow<Client>>,
+    pub(super) users: Vec<LoadRow<String>>,
+    pub(super) paths: Vec<LoadRow<String>>,
+    pub(super) operations: Vec<LoadRow<String>>,
+}
+
+/// Rates and mean times are those between the two readings. `None`: not measured.
+#[derive(Default, Serialize)]
+pub(super) struct MemberRow {
+    pub(super) name: String,
+    pub(super) role: String,
+    pub(super) lag_transactions: Option<u64>,
+    pub(super) requests_per_second: Option<f64>,
+    pub(super) read_ms: Option<f64>,
+    pub(super) write_ms: Option<f64>,
+    pub(super) fsync_ms: Option<f64>,
+    pub(super) connections: Option<usize>,
+    pub(super) disk_free_bytes: Option<u64>,
+    pub(super) problem: Option<String>,
+}
+
+#[derive(Serialize)]
+pub(super) struct LoadRow<K> {
+    pub(super) key: K,
+    #[serde(flatten)]
+    pub(super) rates: Rates,
+}
+
+/// By [`Measure`], per second, summed over the members. Time is in milliseconds.
+#[derive(Default)]
+pub(super) struct Rates([f64; Measure::ALL.len()]);
+
+impl Rates {
+    pub(super) fn get(&self, measure: Measure) -> f64 {
+        self.0[measure as usize]
+    }
+
+    fn add(&mut self, counts: Counts, seconds: u64) {
+        for (rate, measure) in self.0.iter_mut().zip(Measure::ALL) {
+            let unit = if measure == Measure::Time { 1e6 } else { 1.0 };
+            *rate += counts.get(measure) as f64 / unit / seconds.max(1) as f64;
+        }
+    }
+}
+
+impl Serialize for Rates {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let names = ["requests", "bytes", "watches", "time_ms", "refused"];
+        let names = names.iter().map(|name| format!("{name}_per_second"));
+        serializer.collect_map(names.zip(self.0))
+    }
+}
+
+impl View {
+    pub(super) fn new(
+        ensemble: String,
+        members: &[(&str, &MemberReadings)],
+        options: Options,
+        now: Instant,
+    ) -> Self {
+        let Options { window, sort, .. } = options;
+        let current = || members.iter().filter_map(|(_, readings)| readings.current(now));
+        let leader = current().find(|reading| reading.monitor["server_state"] == "leader");
+        let reports = current().filter(|reading| reading.window == window);
+        let reports: Vec<_> = reports.flat_map(|reading| &reading.usage).collect();
+        let mut total = Rates::default();
+        for report in &reports {
+            total.add(report.total, report.seconds);
+        }
+        View {
+            ensemble,
+            window,
+            members: members
+                .iter()
+                .map(|(name, readings)| readings.row(name, leader, now))
+                .collect(),
+            total,
+            clients: merge(&reports, sort, |report| &report.clients),
+            users: merge(&reports, sort, |report| &report.users),
+            paths: without_repeats(merge(&reports, sort, |report| &report.paths)),
+            operations: merge(&reports, sort, |report| &report.operations),
+        }
+    }
+}
+
+fn merge<K: Ord + Clone>(
+    reports: &[&UsageReport],
+    sort: Measure,
+    list: fn(&UsageReport) -> &[Entry<K>],
+) -> Vec<LoadRow<K>> {
+    let mut sums = BTreeMap::<K, Rates>::new();
+    for report in reports {
+        for Entry { key, counts } in list(report) {
+            sums.entry(key.clone()).or_default().add(*counts, report.seconds);
+        }
+    }
+    let mut rows: Vec<_> = sums.into_iter().map(|(key, rates)| LoadRow { key, rates }).collect();
+    rows.sort_by(|a, b| b.rates.get(sort).total_cmp(&a.rates.get(sort)));
+    rows
+}
+
+/// Removes each subtree whose whole load is that of one child.
+fn without_repeats(mut rows: Vec<LoadRow<String>>) -> Vec<LoadRow<String>> {
+    let parent = |row: &LoadRow<String>| Some((paths::split(&row.key)?.0.to_owned(), row.rates.0));
+    let repeats: Vec<_> = rows.iter().filter_map(parent).collect();
+    rows.retain(|row| !repeats.contains(&(row.key.clone(), row.rates.0)));
+    rows
+}
+
+impl MemberReadings {
+    fn stale_seconds(&self, now: Instant) -> Option<u64> {
+        Some((now - self.pending_since?).as_secs()).filter(|seconds| *seconds >= STALE_S)
+    }
+
+    fn current(&self, now: Instant) -> Option<&Reading> {
+        self.latest.as_ref().filter(|_| self.stale_seconds(now).is_none())
+    }
+
+    fn row(&self, name: &str, leader: Option<&Reading>, now: Instant) -> MemberRow {
+        let name = name.to_owned();
+        let Some(Reading { status, monitor, at, usage, .. }) = self.current(now) else {
+            let stale = self
+                .stale_seconds(now)
+                .map(|seconds| format!("{name} has not answered for {seconds} s"));
+            let problem = self.error.clone().or(stale);
+            let role = if problem.is_some() { "unreachable" } else { "connecting" };
+            return MemberRow { name, role: role.to_owned(), problem, ..MemberRow::default() };
+        };
+        let rate = |key: &str| {
+            let previous = self.previous.as_ref()?;
+            let increase = monitor[key].as_f64()? - previous.monitor[key].as_f64()?;
+            // A restart or `srst` resets the counters.
+            (increase >= 0.0).then(|| increase / (*at - previous.at).as_secs_f64())
+        };
+        let mean = |key: &str| {
+            let count = rate(&format!("cnt_{key}")).filter(|count| *count > 0.0)?;
+            Some(rate(&format!("sum_{key}"))? / count)
+        };
+        let role = monitor["server_state"].as_str();
+        let lag_key = format!("{}_learner_lag_transactions", status.server_id);
+        let free = ["data_disk_free_bytes", "log_disk_free_bytes"].map(|key| monitor[key].as_u64());
+        let fault = status.fault.as_ref().map(|fault| format!("{name}: {fault}"));
+        MemberRow {
+            name,
+            role: role.map_or_else(|| status.state.to_string(), str::to_owned),
+            lag_transactions: leader.and_then(|leader| leader.monitor[&lag_key].as_u64()),
+            requests_per_second: rate("packets_received"),
+            read_ms: mean("readlatency"),
+            write_ms: mean("updatelatency"),
+            fsync_ms: mean("fsync_duration_seconds").map(|seconds| seconds * 1000.0),
+            connections: Some(status.connections),
+            disk_free_bytes: free.into_iter().flatten().min(),
+            problem: fault.or(usage.as_ref().err().map(ToString::to_string)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+    use std::time::Duration;
+
+    #[test]
+    fn rates_and_latencies_are_those_between_two_readings_and_unknown_after_a_reset() {
+        let start = Instant::now();
+        let reading = |second, requests: u64, total_ms: u64| {
+            Some(Reading {
+                status: MemberReport::default(),
+                monitor: json!({"packets_received": requests, "cnt_updatelatency": requests, "sum_updatelatency": total_ms}),
+                at: start + Duration::from_secs(second),
+                window: Window::Minute,
+                usage: Ok(UsageReport::default()),
+            })
+        };
+        let values = |latest| {
+            let readings = MemberReadings {
+                previous: reading(0, 100, 100),
+                latest,
+                ..MemberReadings::default()
+            };
+            let row = readings.row("a", None, start);
+            (row.requests_per_second, row.write_ms)
+        };
+        assert_eq!(values(reading(2, 120, 200)), (Some(10.0), Some(5.0)));
+        assert_eq!(values(reading(2, 100, 100)), (Some(0.0), None));
+        assert_eq!(values(reading(2, 5, 5)), (None, None));
+    }
+}

@@ -1,0 +1,127 @@
+//! Replays changes on a subtree, and describes how two states of a node differ.
+
+use crate::text::format_bytes;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use zk_admin_api::history::Node;
+use zk_protocol::client::describe::acl_texts;
+use zk_protocol::ephemeral::EphemeralKind;
+use zk_protocol::paths;
+use zk_protocol::txn::{Txn, TxnEntry};
+
+/// Characters of a node's data in a line of text.
+const PREVIEW_CHARS: usize = 48;
+
+/// By path.
+pub(super) type Nodes = BTreeMap<String, Node>;
+
+pub(super) fn raise_counter(nodes: &mut Nodes, path: &str, counter: i32) {
+    if let Some(node) = nodes.get_mut(path) {
+        node.counter = node.counter.max(counter);
+    }
+}
+
+/// After a fuzzy snapshot, a change may be applied already, or its node may be missing.
+pub(super) fn replay(nodes: &mut Nodes, TxnEntry { header, txn, .. }: TxnEntry) {
+    let kind = match txn {
+        Txn::Create { ephemeral: true, .. } => EphemeralKind::Session(header.client_id),
+        Txn::CreateContainer { .. } => EphemeralKind::Container,
+        Txn::CreateTtl { ttl_ms, .. } => EphemeralKind::Ttl(ttl_ms),
+        _ => EphemeralKind::Persistent,
+    };
+    match txn {
+        Txn::Create { path, data, acl, parent_cversion, .. }
+        | Txn::CreateContainer { path, data, acl, parent_cversion }
+        | Txn::CreateTtl { path, data, acl, parent_cversion, .. } => {
+            raise_counter(nodes, paths::parent(&path), parent_cversion);
+            let node = Node {
+                data: data.map(|data| data.into_owned().into()),
+                acl: acl.into_owned(),
+                kind,
+                counter: 0,
+                czxid: header.zxid,
+                version: 0,
+                aversion: 0,
+            };
+            nodes.insert(path.into_owned(), node);
+        }
+        Txn::Delete { path } => drop(nodes.remove(&*path)),
+        Txn::SetData { path, data, version } => {
+            if let Some(node) = nodes.get_mut(&*path) {
+                (node.data, node.version) = (data.map(|data| data.into_owned().into()), version);
+            }
+        }
+        Txn::SetAcl { path, acl, version } => {
+            if let Some(node) = nodes.get_mut(&*path) {
+                (node.acl, node.aversion) = (acl.into_owned(), version);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn kind_name(node: &Node) -> &'static str {
+    match node.kind {
+        EphemeralKind::Persistent => "persistent",
+        EphemeralKind::Session(_) => "ephemeral",
+        EphemeralKind::Container => "container",
+        EphemeralKind::Ttl(_) => "ttl",
+    }
+}
+
+/// The access control list has no password hashes.
+pub(super) fn node_json(node: &Node) -> Value {
+    let mut json =
+        json!({"kind": kind_name(node), "acl": acl_texts(&node.acl), "version": node.version});
+    match node.data.as_deref().map(str::from_utf8).transpose() {
+        Ok(text) => json["data"] = text.into(),
+        Err(_) => json["dataBase64"] = BASE64_STANDARD.encode(data(node)).into(),
+    }
+    json
+}
+
+pub(super) fn data(node: &Node) -> &[u8] {
+    node.data.as_deref().unwrap_or_default()
+}
+
+/// Shows short data completely, and long data around the byte `focus`.
+fn preview(data: &[u8], focus: usize) -> String {
+    let size = format_bytes(data.len() as u64);
+    match str::from_utf8(data) {
+        Err(_) => format!("({size}, binary)"),
+        Ok(text) if text.chars().nth(PREVIEW_CHARS).is_none() => format!("'{text}'"),
+        Ok(text) => {
+            let start = text.floor_char_boundary(focus.saturating_sub(PREVIEW_CHARS / 3));
+            let part: String = text[start..].chars().take(PREVIEW_CHARS).collect();
+            let cut = [start > 0, start + part.len() < text.len()];
+            let [left, right] = cut.map(|is_cut| if is_cut { "…" } else { "" });
+            format!("'{left}{part}{right}' ({size})")
+        }
+    }
+}
+
+/// The caller escapes the text.
+pub(super) fn describe(from: Option<&Node>, to: Option<&Node>) -> String {
+    let mut parts = Vec::new();
+    if let (Some(from), Some(to)) = (from, to) {
+        let both = [from, to];
+        if from.data != to.data {
+            let same = data(from).iter().zip(data(to)).take_while(|(a, b)| a == b).count();
+            parts.push(both.map(|node| preview(data(node), same)).join(" -> "));
+        }
+        if from.acl != to.acl {
+            parts.push(both.map(|node| acl_texts(&node.acl).join(",")).join(" -> "));
+        }
+        if from.kind != to.kind {
+            parts.push(both.map(kind_name).join(" -> "));
+        }
+        if from.counter > to.counter {
+            parts.push(format!("sequence counter {} -> {}", from.counter, to.counter));
+        }
+    } else if let Some(node) = from.or(to) {
+        parts.extend((!data(node).is_empty()).then(|| preview(data(node), 0)));
+        parts.extend((node.kind != EphemeralKind::Persistent).then(|| kind_name(node).to_owned()));
+    }
+    parts.join("; ")
+}

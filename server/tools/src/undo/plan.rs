@@ -1,0 +1,203 @@
+//! Compares a subtree's old and current state, and derives the writes that restore it. No I/O.
+
+use super::nodes::{Nodes, data};
+use std::collections::HashSet;
+use zk_admin_api::history::Node;
+use zk_protocol::client::{Acl, Perms};
+use zk_protocol::ephemeral::EphemeralKind;
+use zk_protocol::ids::SessionId;
+use zk_protocol::paths::{is_same_or_below, parent};
+
+/// What has happened to a node since the moment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Status {
+    Added,
+    Changed,
+    Deleted,
+    /// The kind of the node or of an ancestor differs, and only a create sets a kind.
+    Replaced,
+    /// The node differs, but restoring all of it would delete an ephemeral node.
+    Kept,
+}
+
+pub(super) struct Difference<'a> {
+    pub(super) path: &'a str,
+    pub(super) status: Status,
+    pub(super) then: Option<&'a Node>,
+    pub(super) now: Option<&'a Node>,
+}
+
+/// A write. `now` is what the node must still be.
+#[derive(Clone, Copy)]
+pub(super) enum Step<'a> {
+    Delete {
+        now: &'a Node,
+    },
+    Create {
+        then: &'a Node,
+        parent_counter: i32,
+    },
+    SetData {
+        then: &'a Node,
+        now: &'a Node,
+        aversion: i32,
+    },
+    SetAcl {
+        then: &'a Node,
+        now: &'a Node,
+        version: i32,
+    },
+    /// For a node whose counter no create of a child raises.
+    RaiseCounter {
+        then: &'a Node,
+    },
+}
+
+pub(super) type PathStep<'a> = (&'a str, Step<'a>);
+
+/// Steps that may share a multi. Quota that a multi frees is available only after it.
+pub(super) struct Stage<'a> {
+    pub(super) steps: Vec<PathStep<'a>>,
+    /// An interruption would leave intact nodes deleted, so the steps need as few multis as possible.
+    pub(super) is_replacement: bool,
+}
+
+impl<'a> Stage<'a> {
+    /// `deletions` has parents before their children.
+    fn new(deletions: Vec<PathStep<'a>>, writes: Vec<PathStep<'a>>, is_replacement: bool) -> Self {
+        let steps = deletions.into_iter().rev().chain(writes).collect();
+        Stage { steps, is_replacement }
+    }
+}
+
+pub(super) struct Plan<'a> {
+    pub(super) differences: Vec<Difference<'a>>,
+    pub(super) stages: Vec<Stage<'a>>,
+}
+
+/// `then` and `now` also have the ancestors of `root`. The counters in `then` are the highest since.
+pub(super) fn plan<'a>(root: &str, then: &'a Nodes, now: &'a Nodes) -> Plan<'a> {
+    let added = now.keys().filter(|path| !then.contains_key(*path));
+    let mut paths: Vec<&str> = then.keys().chain(added).map(String::as_str).collect();
+    // Depth first, so that a parent and its first child are created together.
+    paths.sort_by(|a, b| a.split('/').cmp(b.split('/')));
+    let restorable = |path: &str| then.get(path).filter(|node| !node.kind.is_session());
+    let needs_ancestors = restorable(root).is_some();
+    let pinned = ancestors_of_ephemerals(now);
+    let (mut blocked, mut shrinks) = (HashSet::new(), Vec::new());
+    // The root, the deletions and the writes of each replaced subtree.
+    let mut replacements = Vec::<(&str, _, Vec<PathStep<'a>>)>::new();
+    let (mut differences, mut deletions, mut writes) = (Vec::new(), Vec::new(), Vec::new());
+    for path in paths {
+        let parent_counter = || then.get(parent(path)).map_or(0, |node| node.counter);
+        let (then, now) = (restorable(path), now.get(path));
+        let is_blocked =
+            now.is_some_and(|now| now.kind.is_session()) || blocked.contains(parent(path));
+        blocked.extend(is_blocked.then_some(path));
+        if !is_same_or_below(path, root) && (now.is_some() || !needs_ancestors) {
+            continue;
+        }
+        let mut is_replaced =
+            replacements.last().is_some_and(|(top, ..)| is_same_or_below(path, top));
+        let has_other_kind = then.zip(now).is_some_and(|(then, now)| then.kind != now.kind);
+        if has_other_kind && !is_replaced && !is_blocked && !pinned.contains(path) {
+            replacements.push((path, Vec::new(), Vec::new()));
+            is_replaced = true;
+        }
+        let (deletions, writes) = match replacements.last_mut() {
+            Some((_, deletions, writes)) if is_replaced => (deletions, writes),
+            _ => (&mut deletions, &mut writes),
+        };
+        let mut create = |then: &'a Node| {
+            let parent_counter = parent_counter();
+            // The create raises the counter too. But it is skipped if a client deletes a replaced node.
+            writes.pop_if(|(last, step)| {
+                now.is_none() && matches!(step, Step::RaiseCounter { .. }) && *last == parent(path)
+            });
+            writes.push((path, Step::Create { then, parent_counter }));
+            writes.extend((then.counter > 0).then_some((path, Step::RaiseCounter { then })));
+        };
+        let status = match (then, now) {
+            (Some(_), _) if is_blocked => Status::Kept,
+            (None, Some(_)) if pinned.contains(path) => Status::Kept,
+            (None, Some(now)) if !is_blocked => {
+                deletions.push((path, Step::Delete { now }));
+                Status::Added
+            }
+            (None, _) => continue,
+            (Some(then), None) => {
+                create(then);
+                Status::Deleted
+            }
+            (Some(then), Some(now)) if is_replaced => {
+                deletions.push((path, Step::Delete { now }));
+                create(then);
+                Status::Replaced
+            }
+            (Some(then), Some(now)) => {
+                let (steps, is_counter_low) = (updates(then, now), then.counter > now.counter);
+                if steps.is_empty() && !is_counter_low && !has_other_kind {
+                    continue;
+                }
+                let steps = steps.into_iter().map(|step| (path, step));
+                if data(then).len() < data(now).len() {
+                    shrinks.extend(steps);
+                } else {
+                    writes.extend(steps);
+                }
+                writes.extend(is_counter_low.then_some((path, Step::RaiseCounter { then })));
+                if has_other_kind { Status::Kept } else { Status::Changed }
+            }
+        };
+        differences.push(Difference { path, status, then, now });
+    }
+    // The first stage frees quota.
+    let mut stages = vec![Stage::new(deletions, shrinks, false)];
+    for (_, deletions, writes) in replacements {
+        stages.push(Stage::new(deletions, writes, true));
+    }
+    stages.push(Stage::new(Vec::new(), writes, false));
+    stages.retain(|stage| !stage.steps.is_empty());
+    Plan { differences, stages }
+}
+
+impl Plan<'_> {
+    /// An ephemeral node that prevents the return of an old node, and its session.
+    pub(super) fn find_obstacle<'n>(&self, now: &'n Nodes) -> Option<(&'n str, SessionId)> {
+        let mut differences = self.differences.iter();
+        let kept = differences.find(|it| it.status == Status::Kept && it.then.is_some())?.path;
+        now.iter().find_map(|(path, node)| match node.kind {
+            EphemeralKind::Session(session)
+                if is_same_or_below(path, kept) || is_same_or_below(kept, path) =>
+            {
+                Some((path.as_str(), session))
+            }
+            _ => None,
+        })
+    }
+}
+
+fn ancestors_of_ephemerals(nodes: &Nodes) -> HashSet<&str> {
+    let mut ancestors = HashSet::new();
+    for (path, _) in nodes.iter().filter(|(_, node)| node.kind.is_session()) {
+        let mut path = parent(path);
+        while ancestors.insert(path) {
+            path = parent(path);
+        }
+    }
+    ancestors
+}
+
+fn updates<'a>(then: &'a Node, now: &'a Node) -> Vec<Step<'a>> {
+    // Private data must never be stored under a public list.
+    let is_public = |acl: &Acl| acl.id.scheme == "world" && acl.perms.allows(Perms::READ);
+    let is_acl_first = then.acl != now.acl && !then.acl.iter().any(is_public);
+    let aversion = now.aversion.wrapping_add(is_acl_first.into());
+    let version = now.version.wrapping_add((then.data != now.data && !is_acl_first).into());
+    let steps = [
+        is_acl_first.then_some(Step::SetAcl { then, now, version }),
+        (then.data != now.data).then_some(Step::SetData { then, now, aversion }),
+        (then.acl != now.acl && !is_acl_first).then_some(Step::SetAcl { then, now, version }),
+    ];
+    steps.into_iter().flatten().collect()
+}
