@@ -6,4 +6,6 @@ mod java_client;
 mod member_report;
 mod pains;
 mod reconcile;
+mod reconfig;
+mod session;
 mod shared_nodes;

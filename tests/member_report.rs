@@ -4,8 +4,8 @@
 use harness::http::{SUPER_DIGEST, SUPERUSER};
 use harness::{Ensemble, Programs, wait_for};
 use std::time::Duration;
-use zookeeper_operator::plan::observed::MemberReport;
-use zookeeper_operator::plan::reports::BackupState;
+use zk_admin_api::archive::BackupState;
+use zk_admin_api::member::MemberReport;
 
 const LIMIT: Duration = Duration::from_secs(120);
 

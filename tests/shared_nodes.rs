@@ -1,7 +1,11 @@
 //! The nodes of ZooKeeperUsers in a real ensemble. Needs this project's server in
 //! `ZOOKEEPER_SERVER`.
 
+use crate::session::log_in_as_superuser;
 use harness::{Ensemble, Programs};
+use std::time::Duration;
+use tokio::time::timeout;
+use zk_protocol::client::OPEN_ACL;
 use zookeeper_client::{Acls, Client, CreateMode, Error};
 use zookeeper_operator::crd::names::SHARED_ROOT;
 use zookeeper_operator::members::zookeeper::{EnsembleError, maintain_nodes};
@@ -38,10 +42,11 @@ async fn a_users_nodes_are_closed_to_others_and_limited_and_unchanged_ones_are_n
     let address = ensemble.connect_string();
     let superuser = Client::connector().with_auth("digest", b"super:test");
     let superuser = superuser.connect(&address).await.expect("a session");
+    let operator = log_in_as_superuser(ensemble.members[0].client, "test").await;
     let stranger = Client::connect(&address).await.expect("a session");
 
     create(&stranger, SHARED_ROOT).await.expect("a node");
-    let refused = maintain_nodes(&superuser, Some(&orders())).await;
+    let refused = maintain_nodes(&operator, Some(&orders())).await;
     assert!(matches!(refused, Err(EnsembleError::Refused(_))), "{refused:?}");
     stranger.delete(SHARED_ROOT, None).await.expect("deleted");
 
@@ -56,12 +61,12 @@ async fn a_users_nodes_are_closed_to_others_and_limited_and_unchanged_ones_are_n
     set.expect("a quota");
     create(&superuser, "/solr/a").await.expect("it limits nobody");
 
-    maintain_nodes(&superuser, None).await.expect("nodes");
+    maintain_nodes(&operator, None).await.expect("nodes");
     for root in [SHARED_ROOT, "/zookeeper/quota/namespaces"] {
         let refused = stranger.delete(root, None).await;
         assert_eq!(refused, Err(Error::NotEmpty), "{root}");
     }
-    maintain_nodes(&superuser, Some(&orders())).await.expect("nodes");
+    maintain_nodes(&operator, Some(&orders())).await.expect("nodes");
     let path = orders().path();
     let quota = format!("/zookeeper/quota{path}");
     for closed in [SHARED_ROOT, "/namespaces/team-a", &path, &quota] {
@@ -76,11 +81,18 @@ async fn a_users_nodes_are_closed_to_others_and_limited_and_unchanged_ones_are_n
 
     // Other clients' sessions write nothing meanwhile.
     let before = create(&superuser, "/before").await.expect("a node");
-    maintain_nodes(&superuser, Some(&orders())).await.expect("nodes");
+    maintain_nodes(&operator, Some(&orders())).await.expect("nodes");
     let after = create(&superuser, "/after").await.expect("a node");
     assert_eq!(after, before + 1);
 
     let unlimited = UserNodes { nodes_max: None, ..orders() };
-    maintain_nodes(&superuser, Some(&unlimited)).await.expect("nodes");
+    maintain_nodes(&operator, Some(&unlimited)).await.expect("nodes");
     create(&superuser, &format!("{path}/c")).await.expect("a node");
+
+    // A dropped session is closed at once: it does not wait for its timeout.
+    let (ephemeral, acl) = (zk_protocol::client::create::CreateMode::Ephemeral, &*OPEN_ACL);
+    operator.create_as(ephemeral, None, "/lock", None, acl).await.expect("a node");
+    let (_, deleted) = stranger.check_and_watch_stat("/lock").await.expect("a watch");
+    drop(operator);
+    timeout(Duration::from_secs(20), deleted.changed()).await.expect("an event");
 }

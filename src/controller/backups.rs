@@ -5,11 +5,11 @@ use crate::crd::backup::BackupPhase;
 use crate::crd::{ZooKeeperBackup, ZooKeeperBackupStatus, ZooKeeperCluster};
 use crate::observe::{ObserveError, observe, read_cluster};
 use crate::plan::archive::ArchiveCommand;
-use crate::plan::reports::{BackupReport, BackupState};
 use crate::spec::RequestedCluster;
 use crate::status::backup_status;
 use kube::ResourceExt;
 use std::time::Duration;
+use zk_admin_api::archive::{BackupReport, BackupState};
 
 fn pending(message: impl Into<String>) -> ZooKeeperBackupStatus {
     ZooKeeperBackupStatus { message: Some(message.into()), ..Default::default() }

@@ -5,8 +5,7 @@ use crate::crd::ZooKeeperCluster;
 use crate::members::tls::OperatorTls;
 use crate::observe::{has_deleted_user, read_secrets};
 use crate::plan::archive::due_snapshot;
-use crate::plan::observed::{MemberReport, Secrets};
-use crate::plan::reports::DiskReport;
+use crate::plan::observed::Secrets;
 use crate::plan::storage::pending_expansions;
 use crate::plan::{Action, Observed, Plan};
 use crate::spec::{ClusterMember, Schedule, ValidCluster};
@@ -15,6 +14,9 @@ use kube::runtime::reflector::ObjectRef;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use zk_admin_api::disk::DiskReport;
+use zk_admin_api::member::MemberReport;
+use zk_protocol::ids::Zxid;
 
 /// The time between two checks of an idle cluster, with few clusters.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -65,23 +67,25 @@ pub(super) struct IdleCluster {
     secrets: Option<(ValidCluster, Secrets)>,
 }
 
-/// The report without what changes all the time: the last zxid, the number of clients, the order of
+/// The report without what changes all the time: zxids, numbers of clients and bytes, the order of
 /// the learners, and times that advance.
 fn without_volatile_fields(mut report: MemberReport) -> MemberReport {
-    report.last_zxid.clear();
-    report.plaintext_clients = 0;
+    (report.last_zxid, report.connections, report.plaintext_clients) = Default::default();
+    report.learners.iter_mut().for_each(|learner| learner.zxid = Zxid::ZERO);
     report.learners.sort_by_key(|learner| learner.id);
     if let Some(disk) = &mut report.disk {
-        disk.full_at = None;
+        (disk.free_bytes, disk.size_bytes, disk.reserve_bytes) = Default::default();
+        (disk.full_at, disk.last_check) = Default::default();
         if let Some(oldest) = &mut disk.undo_from {
-            (oldest.zxid, oldest.time.0) = Default::default();
+            (oldest.zxid, oldest.time) = Default::default();
         }
     }
     report.disk.take_if(|disk| *disk == DiskReport::default());
     if let Some(archive) = &mut report.archive {
+        archive.size_bytes = 0;
         archive.lag_seconds = archive.lags().then_some(f64::INFINITY);
         if let Some(range) = &mut archive.restorable {
-            range.until = range.from.clone();
+            range.until = range.from;
         }
     }
     report

@@ -4,8 +4,6 @@ use crate::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, MEMBER_NAME, fingerprint,
     issue_for_operator,
 };
-use crate::plan::observed::MemberReport;
-use crate::spec::PeerTls;
 use k8s_openapi::jiff::Timestamp;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -16,17 +14,13 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, Signatur
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::io::{copy, split};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::time::timeout;
+use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
-
-/// How long a forwarded connection waits for its client.
-const ACCEPT_TIMEOUT: Duration = Duration::from_secs(10);
+use zk_admin_api::member::MemberReport;
+use zk_admin_api::member::PeerTlsMode;
 
 /// The authorities of the members' certificates, and a certificate of the operator.
 #[derive(Clone)]
@@ -35,7 +29,7 @@ pub struct OperatorTls {
     admin: Option<Arc<ClientConfig>>,
     /// None if the members' certificates are lost.
     client_verifier: Option<MemberVerifier>,
-    peer_tls: PeerTls,
+    peer_tls: PeerTlsMode,
 }
 
 impl fmt::Debug for OperatorTls {
@@ -46,7 +40,7 @@ impl fmt::Debug for OperatorTls {
 
 impl OperatorTls {
     /// Issues a certificate that lives as long as this value. Connections that need a lost file fail.
-    pub fn new(files: &CertificateFiles, peer_tls: PeerTls, now: Timestamp) -> Self {
+    pub fn new(files: &CertificateFiles, peer_tls: PeerTlsMode, now: Timestamp) -> Self {
         let own = certificate_verifier(files, CertificateUse::Clients);
         let used = files.certificate(CertificateUse::Clients);
         let used = used.and_then(CertificateFacts::of);
@@ -73,45 +67,36 @@ impl OperatorTls {
 
     /// Whether a member that does not use TLS may be asked in plaintext.
     pub(crate) fn allows_plaintext(&self) -> bool {
-        self.peer_tls != PeerTls::Required
+        self.peer_tls != PeerTlsMode::Required
     }
 
     /// Whether the members' AdminServers are configured for TLS.
     pub(crate) fn is_used_by_admin_server(&self) -> bool {
-        self.peer_tls != PeerTls::Off
+        self.peer_tls != PeerTlsMode::Off
     }
 
     /// Performs the handshake with an AdminServer.
-    pub(crate) async fn connect(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    pub(crate) async fn connect_admin(
+        &self,
+        stream: TcpStream,
+    ) -> io::Result<TlsStream<TcpStream>> {
         connect(self.admin.as_ref().ok_or_else(lost_files)?, stream).await
     }
 
-    /// Encrypts one connection to a member's secure client port. Returns the address of this process
-    /// at which it begins. The client library could do this itself only with host names, which a
-    /// wrong cluster domain makes useless.
-    pub(crate) async fn forward_client(&self, member: SocketAddr) -> io::Result<SocketAddr> {
+    /// Connects to a member's secure client port. The operator logs in with the superuser's password
+    /// there, so it shows no certificate.
+    pub(crate) async fn connect_client(
+        &self,
+        member: SocketAddr,
+    ) -> io::Result<TlsStream<TcpStream>> {
         let verifier = self.client_verifier.clone().ok_or_else(lost_files)?;
-        // With a superuser's certificate, any local process could use the forwarded port as such.
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_no_client_auth();
-        let far = connect(&Arc::new(config), TcpStream::connect(member).await?).await?;
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-        let address = listener.local_addr()?;
-        tokio::spawn(async move {
-            let (mut near, _) = timeout(ACCEPT_TIMEOUT, listener.accept()).await??;
-            let ((mut from_near, mut to_near), (mut from_far, mut to_far)) =
-                (near.split(), split(far));
-            // Either side ends both directions: a member that has lost power never closes its own.
-            tokio::select! {
-                copied = copy(&mut from_near, &mut to_far) => copied,
-                copied = copy(&mut from_far, &mut to_near) => copied,
-            }
-        });
-        Ok(address)
+        connect(&Arc::new(config), TcpStream::connect(member).await?).await
     }
 }
 
@@ -213,6 +198,8 @@ mod tests {
     use crate::certificates::{Renewal, Subject, renew};
     use k8s_openapi::jiff::SignedDuration;
     use rustls::ServerConfig;
+    use std::net::Ipv4Addr;
+    use tokio::net::TcpListener;
     use tokio_rustls::TlsAcceptor;
 
     fn renewed(files: &CertificateFiles, renewals: &[Renewal]) -> CertificateFiles {
@@ -226,7 +213,7 @@ mod tests {
     }
 
     /// Connects as the operator to a member with the key and the certificate in this text.
-    async fn connect_to(tls: &OperatorTls, member: &str) -> io::Result<SocketAddr> {
+    async fn connect_to(tls: &OperatorTls, member: &str) -> io::Result<TlsStream<TcpStream>> {
         let certificate = CertificateDer::from_pem_slice(member.as_bytes()).expect("PEM");
         let key = PrivateKeyDer::from_pem_slice(member.as_bytes()).expect("PEM");
         let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
@@ -241,7 +228,7 @@ mod tests {
             let (stream, _) = listener.accept().await?;
             TlsAcceptor::from(Arc::new(config)).accept(stream).await
         };
-        let (_ended, connected) = tokio::join!(accepted, tls.forward_client(address));
+        let (_ended, connected) = tokio::join!(accepted, tls.connect_client(address));
         connected
     }
 
@@ -256,7 +243,7 @@ mod tests {
             |files: &CertificateFiles| files.certificate(Clients).expect("one").to_owned();
         let (own, foreign) = (certificate(&files), certificate(&company));
         files.members.insert(Clients.key_file(), foreign.clone());
-        let tls = OperatorTls::new(&files, PeerTls::Required, Timestamp::now());
+        let tls = OperatorTls::new(&files, PeerTlsMode::Required, Timestamp::now());
         assert!(connect_to(&tls, &foreign).await.is_ok());
         // The member has not read the new one yet.
         assert!(connect_to(&tls, &own).await.is_ok());
@@ -265,7 +252,7 @@ mod tests {
         assert!(connect_to(&tls, &other).await.is_err());
         // The secure client port needs neither TLS between members nor the authorities' keys.
         files.authorities.clear();
-        let tls = OperatorTls::new(&files, PeerTls::Off, Timestamp::now());
+        let tls = OperatorTls::new(&files, PeerTlsMode::Off, Timestamp::now());
         assert!(connect_to(&tls, &own).await.is_ok());
     }
 }

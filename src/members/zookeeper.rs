@@ -7,7 +7,7 @@ mod nodes;
 pub use nodes::maintain_nodes;
 
 use crate::crd::names::PORT_SECURE_CLIENT;
-use crate::members::http::{Response, send_request, socket_address};
+use crate::members::http::{ConnectionError, send_request, socket_address};
 use crate::members::tls::OperatorTls;
 use crate::objects::Password;
 use crate::plan::archive::ArchiveCommand;
@@ -15,13 +15,24 @@ use crate::plan::scale::Change;
 use crate::plan::shared_users::UserNodes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use http_body_util::Empty;
+use serde::de::DeserializeOwned;
 use std::future::Future;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::time::Duration;
-use zookeeper_client::{Client, EnsembleUpdate, Error};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
+use zk_admin_api::commands::{CommandStatus, HandOver};
+use zk_client::http::{Method, Response};
+use zk_client::{Connector, Handshake, Login, RequestError, Session, SessionOptions, within};
+use zk_protocol::client::ErrorCode;
+use zk_protocol::client::change::ReconfigRequest;
 
 const RECONFIG_TIMEOUT: Duration = Duration::from_secs(20);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A connection counts as lost after two thirds of this without a reply: 5 s.
+const SESSION_TIMEOUT: Duration = Duration::from_millis(7500);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(8);
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: usize = 16 * 1024;
@@ -105,7 +116,12 @@ impl EnsembleAdmin for EnsembleClient {
         password: &'a Password,
         change: &'a MembershipChange,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        with_timeout(RECONFIG_TIMEOUT, reconfigure(leader_ip, tls, password, change))
+        with_timeout(RECONFIG_TIMEOUT, async move {
+            match with_timeout(CONNECT_TIMEOUT, connect(leader_ip, tls, password)).await {
+                Err(EnsembleError::Unconfirmed(why)) => Err(EnsembleError::Unreachable(why)),
+                session => reconfigure(&session?, change).await,
+            }
+        })
     }
 
     fn maintain_nodes<'a>(
@@ -125,7 +141,7 @@ impl EnsembleAdmin for EnsembleClient {
         leader_ip: &'a str,
         tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
-        let request = post(leader_ip, tls, "hand_over", |page| page["leader"].is_number());
+        let request = post(leader_ip, tls, "hand_over", |_: HandOver| true);
         with_timeout(HAND_OVER_TIMEOUT, request)
     }
 
@@ -141,7 +157,7 @@ impl EnsembleAdmin for EnsembleClient {
                 ArchiveCommand::Stop => "archive?active=false",
                 ArchiveCommand::Backup(name) => &format!("backup?name={name}"),
             };
-            post(ip, tls, command, |page| page["error"].is_null()).await
+            post(ip, tls, command, |page: CommandStatus| page.error.is_none()).await
         })
     }
 }
@@ -159,92 +175,113 @@ fn with_timeout<'a, T>(
     .boxed()
 }
 
-async fn reconfigure(
-    leader_ip: &str,
-    tls: &OperatorTls,
-    password: &Password,
+/// Sends a `reconfig` in a session of the superuser. The session never repeats a request.
+///
+/// # Errors
+/// The ensemble did not confirm the change.
+pub async fn reconfigure(
+    session: &Session,
     change: &MembershipChange,
 ) -> Result<(), EnsembleError> {
-    let client = match with_timeout(CONNECT_TIMEOUT, connect(leader_ip, tls, password)).await {
-        Err(EnsembleError::Unconfirmed(why)) => return Err(EnsembleError::Unreachable(why)),
-        connected => connected?,
+    let MembershipChange { id, address, .. } = change;
+    let (joining_servers, leaving_servers) = match change.change {
+        Change::SetRole(_) | Change::SetAddress(_) => {
+            (Some(format!("server.{id}={address}")), None)
+        }
+        Change::Remove => (None, Some(id.to_string())),
     };
-    let line = format!("server.{}={}", change.id, change.address);
-    let leaving = change.id.to_string();
-    let (joining, leaving): (Vec<&str>, Vec<&str>) = match change.change {
-        Change::SetRole(_) | Change::SetAddress(_) => (vec![&line], vec![]),
-        Change::Remove => (vec![], vec![&leaving]),
+    let request = ReconfigRequest {
+        joining_servers,
+        leaving_servers,
+        new_members: None,
+        current_config_id: change.from_version,
     };
-    let update = EnsembleUpdate::Incremental {
-        joinings: joining.into_iter(),
-        leavings: leaving.into_iter(),
-    };
-    client
-        .update_ensemble(update, Some(change.from_version))
-        .await
-        .map(drop)
-        .map_err(|error| classify_error(&error))
+    session.reconfig(&request).await?;
+    Ok(())
 }
 
-/// Connects to the leader as the superuser. A failed handshake never leads to plaintext: anybody on
-/// the path can cause one.
+/// Connects to the leader as the superuser.
 async fn connect(
     leader_ip: &str,
     tls: &OperatorTls,
     password: &Password,
-) -> Result<Client, EnsembleError> {
+) -> Result<Session, EnsembleError> {
     let port = u16::try_from(PORT_SECURE_CLIENT).expect("a port");
-    let address = socket_address(leader_ip, port).map_err(EnsembleError::Unconfirmed)?;
-    let leader = tls.forward_client(address).await;
-    let leader = leader.map_err(|error| EnsembleError::Unconfirmed(format!("TLS: {error}")))?;
-    Client::connector()
-        .with_connection_timeout(Duration::from_secs(5))
-        .with_auth("digest", format!("super:{}", password.0).as_bytes())
-        .connect(&leader.to_string())
-        .await
-        .map_err(|error| classify_error(&error))
+    let address = socket_address(leader_ip, port).map_err(unconfirmed)?;
+    let options = SessionOptions {
+        login: Some(Login::Digest(format!("super:{}", password.0))),
+        session_timeout: SESSION_TIMEOUT,
+        request_timeout: RECONFIG_TIMEOUT,
+        ..SessionOptions::default()
+    };
+    Session::open(SecureClientPort { address, tls: tls.clone() }, options).await
 }
 
-fn classify_error(error: &Error) -> EnsembleError {
-    match error {
-        Error::BadVersion => EnsembleError::Outdated,
-        Error::NoAuth | Error::AuthFailed => EnsembleError::Refused(
-            "the members reject the superuser's password. A changed password reaches them within \
-             about a minute"
-                .to_owned(),
-        ),
-        Error::ConnectionLoss | Error::Timeout | Error::SessionExpired | Error::NoHosts => {
-            EnsembleError::Unconfirmed(error.to_string())
-        }
-        // NEWCONFIGNOQUORUM and RECONFIGINPROGRESS in `KeeperException.java`.
-        Error::UnexpectedErrorCode(-13) => EnsembleError::Refused(
-            "too few voters of the new membership are in sync with the leader".to_owned(),
-        ),
-        Error::UnexpectedErrorCode(-14) => {
-            EnsembleError::Unconfirmed("another membership change is in progress".to_owned())
-        }
-        other => EnsembleError::Refused(other.to_string()),
+/// A failed TLS handshake never leads to plaintext: anybody on the path can cause one.
+struct SecureClientPort {
+    address: SocketAddr,
+    tls: OperatorTls,
+}
+
+impl Connector for SecureClientPort {
+    type Stream = TlsStream<TcpStream>;
+    type Error = EnsembleError;
+
+    async fn connect(&mut self, handshake: &mut Handshake) -> Result<Self::Stream, EnsembleError> {
+        let stream = self.tls.connect_client(self.address).await;
+        let stream = stream.map_err(|error| unconfirmed(ConnectionError::Tls(error)))?;
+        within(HANDSHAKE_TIMEOUT, handshake.perform(stream)).await.map_err(|error| {
+            match error.kind() {
+                ErrorKind::PermissionDenied => wrong_password(),
+                _ => unconfirmed(error.into()),
+            }
+        })
     }
 }
 
-async fn post(
+fn unconfirmed(error: ConnectionError) -> EnsembleError {
+    EnsembleError::Unconfirmed(error.to_string())
+}
+
+fn wrong_password() -> EnsembleError {
+    EnsembleError::Refused(
+        "the members reject the superuser's password. A changed password reaches them within \
+         about a minute"
+            .to_owned(),
+    )
+}
+
+impl From<RequestError> for EnsembleError {
+    fn from(error: RequestError) -> Self {
+        match error.code {
+            ErrorCode::BAD_VERSION => Self::Outdated,
+            ErrorCode::NO_AUTH | ErrorCode::AUTH_FAILED => wrong_password(),
+            ErrorCode::CONNECTION_LOSS
+            | ErrorCode::OPERATION_TIMEOUT
+            | ErrorCode::SESSION_EXPIRED => Self::Unconfirmed(error.to_string()),
+            ErrorCode::NEW_CONFIG_NO_QUORUM => Self::Refused(
+                "too few voters of the new membership are in sync with the leader".to_owned(),
+            ),
+            ErrorCode::RECONFIG_IN_PROGRESS => {
+                Self::Unconfirmed("another membership change is in progress".to_owned())
+            }
+            _ => Self::Refused(error.to_string()),
+        }
+    }
+}
+
+async fn post<T: DeserializeOwned>(
     ip: &str,
     tls: &OperatorTls,
     command: &str,
-    confirms: fn(&serde_json::Value) -> bool,
+    confirms: fn(T) -> bool,
 ) -> Result<(), EnsembleError> {
-    let request = http::Request::post(format!("/commands/{command}"))
-        .header("host", "member")
-        .header("content-length", "0")
-        .body(Empty::new());
-    let answer = send_request(ip, tls, request, ANSWER_BYTES_MAX).await;
-    let Response { status, body } = answer.map_err(EnsembleError::Unconfirmed)?;
-    let bytes = body.map_err(EnsembleError::Unconfirmed)?;
-    let page: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
+    let path = format!("/commands/{command}");
+    let answer = send_request(ip, tls, Method::POST, &path, ANSWER_BYTES_MAX).await;
+    let Response { status, body } = answer.map_err(unconfirmed)?;
     // An unknown command is answered with 200 as well, as in Java.
-    if status.is_success() && confirms(&page) {
+    if status.is_success() && serde_json::from_str(&body).is_ok_and(confirms) {
         return Ok(());
     }
-    let text = String::from_utf8_lossy(&bytes);
-    Err(EnsembleError::Refused(format!("HTTP {status}: {}", text.trim())))
+    Err(EnsembleError::Refused(format!("HTTP {status}: {}", body.trim())))
 }

@@ -6,10 +6,11 @@ use super::{BuildContext, Kind, archive, metadata};
 use crate::certificates::CertificateUse;
 use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT, SHARED_ROOT};
 use crate::crd::spec::Plaintext;
-use crate::spec::{EffectiveCluster, PeerTls, ServerId};
+use crate::spec::{EffectiveCluster, ServerId};
 use k8s_openapi::api::core::v1::ConfigMap;
 use std::fmt;
 use std::fmt::Write;
+use zk_admin_api::member::PeerTlsMode;
 
 /// The file with zoo.cfg and the server list.
 pub(crate) const ZOO_CFG_FILE: &str = "zoo.cfg";
@@ -143,13 +144,13 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
 }
 
 /// How members that start with this zoo.cfg connect to each other: the inverse of `tls_settings`.
-pub fn peer_tls_in(zoo_cfg: &str) -> PeerTls {
+pub fn peer_tls_in(zoo_cfg: &str) -> PeerTlsMode {
     let has = |wanted: &str| zoo_cfg.lines().any(|line| line == wanted);
     match (has("portUnification=true"), has("sslQuorum=true")) {
-        (false, false) => PeerTls::Off,
-        (true, false) => PeerTls::Accepted,
-        (true, true) => PeerTls::Used,
-        (false, true) => PeerTls::Required,
+        (false, false) => PeerTlsMode::Off,
+        (true, false) => PeerTlsMode::Accepted,
+        (true, true) => PeerTlsMode::Used,
+        (false, true) => PeerTlsMode::Required,
     }
 }
 
@@ -170,18 +171,18 @@ fn tls_settings(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt:
         let trust_file = format!("{CERTIFICATE_DIRECTORY}/{}", usage.trust_file());
         line(&format!("{prefix}.trustStore.location"), &trust_file);
     }
-    if matches!(cluster.peer_tls, PeerTls::Accepted | PeerTls::Used) {
+    if matches!(cluster.peer_tls, PeerTlsMode::Accepted | PeerTlsMode::Used) {
         line("portUnification", &true);
     }
-    if cluster.peer_tls >= PeerTls::Used {
+    if cluster.peer_tls >= PeerTlsMode::Used {
         line("sslQuorum", &true);
     }
-    if cluster.peer_tls >= PeerTls::Accepted {
+    if cluster.peer_tls >= PeerTlsMode::Accepted {
         // Probes and `kubectl port-forward` use no TLS.
         line("admin.portUnification", &true);
         line("admin.superUser", &format!("CN={OPERATOR}"));
     }
-    if cluster.peer_tls >= PeerTls::Used {
+    if cluster.peer_tls >= PeerTlsMode::Used {
         // By now, all members ask each other with their certificates.
         line("admin.needClientAuth", &true);
         // Kubernetes has checked the permission of whoever forwards a port or runs a command.

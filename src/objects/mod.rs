@@ -41,7 +41,7 @@ pub(crate) use user_secret::{shared_user_secret, user_identity};
 use crate::crd::names::{
     ANNOTATION_APPLIED_HASH, CREATION_MANAGER, GROUP, LABEL_CLUSTER, OPERATOR,
 };
-use crate::spec::{ClusterMember, EffectiveCluster, Role, ValidCluster, user_secret_prefix};
+use crate::spec::{ClusterMember, EffectiveCluster, ValidCluster, user_secret_prefix};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{
     LabelSelector, ManagedFieldsEntry, ObjectMeta,
@@ -50,6 +50,7 @@ use kube::core::{ApiResource, GroupVersionKind};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use zk_protocol::server_list::Role;
 
 /// The objects that a cluster may own, in the order of writing.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]

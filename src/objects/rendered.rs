@@ -7,9 +7,10 @@ use super::merge::{three_way_merge, three_way_merge_lines};
 use super::{peer_tls_in, pod, short_hash, zoo_cfg};
 use crate::crd::names::{ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, SERVER_CONTAINER};
 use crate::crd::spec::{Plaintext, Tls, ZooKeeperClusterSpec};
-use crate::spec::{EffectiveCluster, PeerTls, ValidCluster};
+use crate::spec::{EffectiveCluster, ValidCluster};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use zk_admin_api::member::PeerTlsMode;
 
 /// zoo.cfg and the pod template, with the request that they were rendered for.
 ///
@@ -34,7 +35,7 @@ struct Request {
     spec: ZooKeeperClusterSpec,
     restart: Option<String>,
     bootstrap: bool,
-    peer_tls: PeerTls,
+    peer_tls: PeerTlsMode,
 }
 
 impl Request {
@@ -115,7 +116,7 @@ impl RenderedConfig {
 
     /// Whether members accept only connections with a certificate on their own ports.
     pub(crate) fn requires_certificates(&self) -> bool {
-        peer_tls_in(&self.zoo_cfg) == PeerTls::Required
+        peer_tls_in(&self.zoo_cfg) == PeerTlsMode::Required
     }
 
     /// Whether members accept the logins of ZooKeeperUsers, and refuse the certificate of a user
@@ -169,7 +170,7 @@ mod tests {
         // Clusters have stored this text. If the test fails, change the types, not the file.
         let text = include_str!("rendered-0.1.0.json");
         let rendered: RenderedConfig = serde_json::from_str(text).expect("it is parsed");
-        assert_eq!(rendered.request.peer_tls, PeerTls::Required);
+        assert_eq!(rendered.request.peer_tls, PeerTlsMode::Required);
         assert!(rendered.request.spec.storage.is_some());
         assert!(rendered.requires_certificates());
         assert_eq!(rendered.image(), Some("ensemble.dev/zookeeper:test"));

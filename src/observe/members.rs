@@ -1,16 +1,18 @@
 //! The members' reports about themselves: `GET /member`.
 
 use crate::crd::names::PORT_ADMIN;
-use crate::members::http::{Response, send_request};
+use crate::members::http::send_request;
 use crate::members::tls::OperatorTls;
-use crate::plan::observed::{MemberReport, ReportError};
+use crate::plan::observed::ReportError;
 use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use http_body_util::Empty;
+use std::fmt::Display;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::net::lookup_host;
+use zk_admin_api::member::MemberReport;
+use zk_client::http::{Method, Response};
 
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 const MEMBER_BODY_BYTES_MAX: usize = 64 * 1024;
@@ -66,15 +68,29 @@ impl MemberReader for HttpMemberReader {
 }
 
 async fn get_member(ip: &str, tls: &OperatorTls) -> Result<MemberReport, ReportError> {
-    let request = http::Request::get("/member").header("host", "member").body(Empty::new());
-    let answer = send_request(ip, tls, request, MEMBER_BODY_BYTES_MAX).await;
-    let Response { status, body } = answer.map_err(ReportError::Unreachable)?;
+    let answer = send_request(ip, tls, Method::GET, "/member", MEMBER_BODY_BYTES_MAX).await;
+    let Response { status, body } =
+        answer.map_err(|error| ReportError::Unreachable(error.to_string()))?;
     if !status.is_success() {
         return Err(ReportError::Unreachable(format!("HTTP {status}")));
     }
-    let bytes = body.map_err(ReportError::Unreachable)?;
-    serde_json::from_slice(&bytes)
-        .map_err(|error| ReportError::Unreachable(format!("invalid report: {error}")))
+    let invalid = |why: &dyn Display| ReportError::Unreachable(format!("invalid report: {why}"));
+    let report = serde_json::from_str(&body).map_err(|error| invalid(&error))?;
+    if !is_understood(&report) {
+        return Err(invalid(&"it has an unknown state, role or peerTls, or an id above 255"));
+    }
+    Ok(report)
+}
+
+/// Whether this build knows all values that the planner decides by. A guess could cost the quorum.
+fn is_understood(report: &MemberReport) -> bool {
+    let learners = || report.learners.iter();
+    let mut ids = report.voters.iter().chain(&report.leader_id).chain(learners().map(|it| &it.id));
+    let mut roles = learners().map(|it| &it.role).chain([&report.role]);
+    report.state.known().is_some()
+        && report.peer_tls.known().is_some()
+        && roles.all(|role| role.known().is_some())
+        && ids.all(|id| ServerId::from_report(*id).is_some())
 }
 
 /// Checks that the report is this member's. Another pod may have taken over its address.
@@ -83,7 +99,7 @@ pub(super) fn check_identity(
     member: &ClusterMember,
     report: MemberReport,
 ) -> Result<MemberReport, ReportError> {
-    if ServerId(report.server_id) != member.id {
+    if report.server_id != member.id.into() {
         return Err(ReportError::WrongMember(format!(
             "{} answers as server {} instead of {}",
             member.pod, report.server_id, member.id
@@ -95,5 +111,25 @@ pub(super) fn check_identity(
             member.pod, cluster.cluster_id
         ))),
         _ => Ok(report),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zk_admin_api::OrUnknown;
+
+    #[test]
+    fn a_report_with_an_unknown_value_is_not_understood() {
+        let known = MemberReport::default;
+        assert!(is_understood(&known()));
+        for report in [
+            MemberReport { state: OrUnknown::Unknown("new".into()), ..known() },
+            MemberReport { role: OrUnknown::Unknown("new".into()), ..known() },
+            MemberReport { peer_tls: OrUnknown::Unknown("new".into()), ..known() },
+            MemberReport { voters: vec![zk_protocol::ids::ServerId(256)], ..known() },
+        ] {
+            assert!(!is_understood(&report), "{report:?}");
+        }
     }
 }

@@ -26,7 +26,7 @@ use crate::members::tls::OperatorTls;
 use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, claim_name, member_of_claim};
 use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership};
 use crate::plan::bootstrap::has_formed;
-use crate::plan::observed::{CertManager, ClaimView, MemberReport, Observed, PodView, ReportError};
+use crate::plan::observed::{CertManager, ClaimView, Observed, PodView, ReportError};
 use crate::plan::own_objects::{LiveObject, OwnObjects};
 use crate::plan::ownership::{CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner};
 use crate::plan::storage::requested_size;
@@ -48,6 +48,7 @@ use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
+use zk_admin_api::member::MemberReport;
 
 /// The current time. Tests use a simulated clock.
 pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;

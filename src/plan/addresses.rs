@@ -5,13 +5,15 @@
 //! each member's address by `reconfig` as soon as the new name resolves to its pod.
 
 use super::membership::Membership;
-use super::observed::{MemberReport, Observed};
+use super::observed::Observed;
 use super::quorum::Ensemble;
 use super::restart_permit::no_quorum_without;
 use super::rollout::{FailedPredicate, required_hand_over};
 use super::scale::{Change, Reconfig};
 use super::{Action, Waiting};
-use crate::spec::{ClusterMember, Role, ValidCluster};
+use crate::spec::{ClusterMember, ValidCluster};
+use zk_admin_api::member::MemberReport;
+use zk_protocol::server_list::Role;
 
 /// A member whose host name in the ensemble's configuration is outdated.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -47,7 +49,7 @@ pub(crate) fn renamed_members<'a>(
 pub(crate) fn reported_membership<'a>(
     reports: impl IntoIterator<Item = &'a MemberReport>,
 ) -> Option<Membership> {
-    let texts = reports.into_iter().filter_map(|report| report.config.as_deref());
+    let texts = reports.into_iter().map(|report| report.config.as_str());
     texts.filter_map(Membership::parse).max_by_key(|membership| membership.version)
 }
 

@@ -4,10 +4,11 @@
 //! and no change waits for the archive.
 
 use super::observed::Observed;
+use super::observed::timestamp;
 use super::quorum::Ensemble;
-use super::reports::{ArchiveReport, BackupState};
 use crate::spec::{ClusterMember, Schedule, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use zk_admin_api::archive::{ArchiveReport, BackupState};
 
 /// The condition that says whether the archive is up to date.
 pub(crate) const CONDITION: &str = "ContinuousArchiving";
@@ -81,14 +82,13 @@ fn choose<'a>(
     let known = observed.archive_status();
     let active = all.iter().filter(|(_, report)| report.active);
     let archived = active
-        .filter_map(|(_, report)| Some(&report.restorable.as_ref()?.until.zxid))
-        .chain(known.and_then(|known| known.last_zxid.as_ref()))
-        .filter_map(|zxid| parse_zxid(zxid))
+        .filter_map(|(_, report)| Some(report.restorable?.until.zxid.0))
+        .chain(known.and_then(|known| parse_zxid(known.last_zxid.as_ref()?)))
         .max();
     // Where the member's logs begin, if that is after the end of the archive.
     let gap = |member: &ClusterMember| {
         let oldest = observed.disk(member.id).and_then(|disk| disk.undo_from.as_ref());
-        let oldest = oldest.and_then(|oldest| parse_zxid(&oldest.zxid)).unwrap_or(i64::MAX);
+        let oldest = oldest.map_or(i64::MAX, |oldest| oldest.zxid.0);
         (oldest > archived?).then_some(oldest)
     };
     let leads = |member: &ClusterMember| ensemble.leader == Some(member.id);
@@ -145,9 +145,9 @@ fn covers_new_gap(observed: &Observed, report: &ArchiveReport, member: &ClusterM
         let chosen = observed.archive_status()?.member_since.as_ref()?;
         let oldest = observed.disk(member.id)?.undo_from.as_ref()?;
         Some(
-            chosen.0.as_second() < gap.until.time.0.as_second()
-                && observed.now.duration_since(gap.until.time.0) < GAP_AGE_MAX
-                && parse_zxid(&oldest.zxid)? <= parse_zxid(&gap.from.zxid)?,
+            chosen.0.as_second() < timestamp(gap.until.time).as_second()
+                && observed.now.duration_since(timestamp(gap.until.time)) < GAP_AGE_MAX
+                && oldest.zxid <= gap.from.zxid,
         )
     };
     covers() == Some(true)
@@ -163,9 +163,9 @@ fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
     let (timeout, since) = match &report.error {
         _ if !report.active => (MEMBER_TIMEOUT, outage),
         Some(error) if matches!(&*error.reason, "MemberFailed" | "ForeignArchive") => {
-            (MEMBER_TIMEOUT, error.since.0)
+            (MEMBER_TIMEOUT, timestamp(error.since))
         }
-        Some(error) if error.reason == "StorageFailed" => (STORAGE_TIMEOUT, error.since.0),
+        Some(error) if error.reason == "StorageFailed" => (STORAGE_TIMEOUT, timestamp(error.since)),
         // A hung mount causes no error. A slow first snapshot is not interrupted.
         None if report.lags()
             && observed.archive_status().is_some_and(|it| it.last_zxid.is_some()) =>
@@ -186,7 +186,7 @@ pub(crate) fn due_snapshot(
     now: Timestamp,
 ) -> Option<String> {
     // The archiver takes the first snapshot by itself.
-    let newest = report.newest_snapshot.as_ref()?.time.0;
+    let newest = timestamp(report.newest_snapshot?.time);
     let is_busy = report.backups.iter().any(|backup| backup.state == BackupState::Running);
     if !report.active || report.error.is_some() || is_busy {
         return None;

@@ -6,7 +6,8 @@ use super::observed::{ContainerView, Observed, ReportError};
 use super::quorum::{Ensemble, majority};
 use super::recovery::Recovery;
 use crate::objects::EmptyDiskVoters;
-use crate::spec::{RequestedCluster, Role, ServerId, ValidCluster};
+use crate::spec::{RequestedCluster, ServerId, ValidCluster};
+use zk_protocol::server_list::Role;
 
 /// Whether a quorum has ever served. Status does not count: it may be lost or not written yet.
 ///

@@ -6,7 +6,7 @@
 use super::addresses::reported_membership;
 use super::client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use super::membership::{Membership, Roster};
-use super::observed::{CertificateReport, Observed};
+use super::observed::Observed;
 use super::quorum::Ensemble;
 use crate::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, MEMBER_NAME, PROVIDED_AUTHORITY_FILE,
@@ -14,11 +14,13 @@ use crate::certificates::{
 };
 use crate::crd::spec::ServiceType;
 use crate::objects::{DesiredObject, Kind, ObjectVersion, certificate_secrets};
-use crate::spec::{ClusterMember, EffectiveCluster, PeerTls, ValidCluster};
+use crate::spec::{ClusterMember, EffectiveCluster, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use rustls::pki_types::ServerName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use zk_admin_api::member::CertificateReport;
+use zk_admin_api::member::PeerTlsMode;
 
 /// Certificates to renew.
 #[derive(Clone, Debug, PartialEq)]
@@ -250,7 +252,7 @@ impl Members<'_> {
         usage: CertificateUse,
         holds: impl Fn(&CertificateReport) -> bool,
     ) -> Vec<String> {
-        if usage == CertificateUse::Members && self.cluster.peer_tls == PeerTls::Off {
+        if usage == CertificateUse::Members && self.cluster.peer_tls == PeerTlsMode::Off {
             return Vec::new();
         }
         let lagging = |member: &ClusterMember| {
@@ -355,11 +357,11 @@ pub(super) fn has_old_certificate(observed: &Observed) -> bool {
 /// How members are to connect to each other now. A running ensemble changes in steps. A step begins
 /// once every member reports the one before, because only neighbouring steps understand each other.
 pub(super) fn peer_tls(
-    wanted: PeerTls,
+    wanted: PeerTlsMode,
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
-) -> PeerTls {
+) -> PeerTlsMode {
     if observed.cluster_id.is_none() {
         return wanted;
     }
@@ -367,7 +369,7 @@ pub(super) fn peer_tls(
     let reported = |member: &ClusterMember| {
         let report = observed.report(member.id)?;
         let serves = ensemble.serving.contains(&member.id);
-        serves.then_some(report.peer_tls)
+        report.peer_tls.known().filter(|_| serves)
     };
     let mut serving = roster.members.iter().filter_map(reported);
     // The ConfigMap was lost or changed by somebody else. A member that starts with it could not

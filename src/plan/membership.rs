@@ -7,8 +7,11 @@ use super::addresses::reported_membership;
 use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, rebootstrap};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
-use crate::spec::{ClusterMember, RequestedCluster, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, RequestedCluster, ServerId, ValidCluster};
 use std::collections::{BTreeMap, BTreeSet};
+use zk_protocol::properties::{self, Property};
+use zk_protocol::server_list;
+use zk_protocol::server_list::Role;
 
 /// A membership in the format of `/zookeeper/config`.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -23,24 +26,20 @@ pub struct Membership {
 
 impl Membership {
     /// Reads `server.N=host:2888:3888:role;…` lines and `version=` in hexadecimal.
-    /// None where the text has no member. Source: `QuorumMaj.java` toString.
+    /// None where the text has no member.
     pub fn parse(text: &str) -> Option<Self> {
-        let mut membership = Self::default();
-        for line in text.lines() {
-            let Some((key, value)) = line.split_once('=') else {
-                continue;
-            };
-            if key == "version" {
-                membership.version = i64::from_str_radix(value.trim(), 16).ok()?;
-            } else if let Some(id) = key.strip_prefix("server.") {
-                let servers = value.split(';').next().unwrap_or_default();
-                let role =
-                    if servers.ends_with(":observer") { Role::Observer } else { Role::Participant };
-                let id = ServerId(id.trim().parse().ok()?);
-                let host = servers.split(':').next().unwrap_or_default();
-                membership.roles.insert(id, role);
-                membership.hosts.insert(id, host.trim().to_owned());
+        let mut list = server_list::Ensemble::default();
+        for Property { key, value, .. } in properties::parse(text.as_bytes()) {
+            // The text may be a whole zoo.cfg.
+            if key == "version" || key.starts_with("server.") {
+                list.add_property(&key, &value, true).ok()?;
             }
+        }
+        let mut membership = Self { version: list.version, ..Self::default() };
+        for server in list.members.values() {
+            let id = ServerId::from_report(server.id)?;
+            membership.roles.insert(id, server.role);
+            membership.hosts.insert(id, server.address().host.clone());
         }
         (!membership.roles.is_empty()).then_some(membership)
     }

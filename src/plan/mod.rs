@@ -18,7 +18,6 @@ pub(crate) mod own_objects;
 pub(crate) mod ownership;
 pub(crate) mod quorum;
 pub(crate) mod recovery;
-pub mod reports;
 pub(crate) mod restart_permit;
 pub(crate) mod retention;
 pub(crate) mod rollout;
@@ -48,7 +47,7 @@ use crate::objects::{
     BuildContext, DesiredObject, Kind, RenderedConfig, desired_objects, expand_placeholders,
 };
 use crate::reasons::Predicate;
-use crate::spec::{ClusterMember, EffectiveCluster, PeerTls, RequestedCluster, ValidCluster};
+use crate::spec::{ClusterMember, EffectiveCluster, RequestedCluster, ValidCluster};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use observed::SuperuserPassword;
 use ownership::ForeignObject;
@@ -57,6 +56,7 @@ use recovery::{Loss, Recovery};
 use secrets::UnavailablePassword;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
+use zk_admin_api::member::PeerTlsMode;
 
 /// The next step.
 #[derive(Clone, Debug, PartialEq)]
@@ -155,7 +155,7 @@ pub(crate) struct Plan {
     /// Foreign objects whose names the cluster needs.
     pub foreign: Vec<ForeignObject>,
     /// The goal of a change between plaintext and TLS. None if there is no such change.
-    pub peer_tls_goal: Option<PeerTls>,
+    pub peer_tls_goal: Option<PeerTlsMode>,
     /// The last recovery of a lost quorum, running or complete.
     pub recovery: Option<Recovery>,
     /// The address of each ordinal's member for clients outside Kubernetes.
@@ -168,7 +168,7 @@ pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
     let ensemble = Ensemble::from_reports(requested, observed);
     let roster = Roster::new(requested, observed, &ensemble, None);
     let effective = effective(requested, observed, &ensemble, &roster, unsupported.as_ref());
-    let reported = observed.reports.values().flatten().map(|report| report.peer_tls);
+    let reported = observed.reports.values().flatten().filter_map(|report| report.peer_tls.known());
     let changes_tls = reported.chain([effective.peer_tls]).any(|tls| tls != requested.peer_tls);
     let loss = recovery::loss(requested, observed, &ensemble);
     let recovery = recovery::recovery(requested, observed, &ensemble, loss.as_ref());

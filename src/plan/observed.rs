@@ -5,19 +5,21 @@
 use super::membership::Membership;
 use super::own_objects::OwnObjects;
 use super::ownership::ForeignOwner;
-use super::reports::{ArchiveReport, DiskReport};
 use crate::crd::ZooKeeperClusterStatus;
 use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
 use crate::objects::{DATA_VOLUME, Kind, LOG_VOLUME, Password, claim_name};
-use crate::spec::{ClusterMember, PeerTls, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::jiff::Timestamp;
 use kube::core::Selector;
-use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use zk_admin_api::archive::ArchiveReport;
+use zk_admin_api::disk::DiskReport;
+use zk_admin_api::member::{MemberReport, MemberState};
+use zk_protocol::ids::WallMs;
 
 /// The observed state of one cluster.
 #[derive(Clone, Debug)]
@@ -363,128 +365,7 @@ pub enum ReportError {
     WrongMember(String),
 }
 
-/// The body of `GET /member`.
-#[derive(Clone, Debug, Deserialize, PartialEq)]
-#[serde(rename_all = "camelCase")]
-pub struct MemberReport {
-    /// The member's server id.
-    pub server_id: u8,
-    /// The member's state.
-    pub state: MemberState,
-    /// participant or observer.
-    pub role: Role,
-    /// Whether it serves clients.
-    pub serving: bool,
-    /// The id of its leader, which may be itself.
-    pub leader_id: Option<u8>,
-    /// The server's version.
-    pub version: String,
-    /// The zxid of the last applied transaction, in hexadecimal.
-    pub last_zxid: String,
-    /// The version of its active configuration, in hexadecimal.
-    pub config_version: String,
-    /// The error that keeps it from serving, such as a full disk.
-    #[serde(default)]
-    pub fault: Option<String>,
-    /// Its active configuration, as in `/zookeeper/config`.
-    #[serde(default)]
-    pub config: Option<String>,
-    /// The ensemble's id on its disk.
-    pub cluster_id: Option<String>,
-    /// The ids of the voters in its active configuration.
-    #[serde(default)]
-    pub voters: Vec<u8>,
-    /// The followers and observers of a leader.
-    #[serde(default)]
-    pub learners: Vec<Learner>,
-    /// The number of clients without TLS.
-    pub plaintext_clients: u32,
-    /// How it connects to other members.
-    pub peer_tls: PeerTls,
-    /// The certificates that it uses.
-    pub certificates: CertificateReports,
-    /// Its archiver. None: it started without an archive.
-    pub archive: Option<ArchiveReport>,
-    /// Its disk. None: not measured yet.
-    pub disk: Option<DiskReport>,
-}
-
-/// The certificates that a member uses.
-#[derive(Clone, Debug, Default, Deserialize, PartialEq)]
-pub struct CertificateReports {
-    /// For connections between members.
-    pub members: Option<CertificateReport>,
-    /// For connections of clients.
-    pub clients: Option<CertificateReport>,
-}
-
-/// A member's own certificate, and those that it trusts, by their SHA-256 hashes in hexadecimal.
-#[derive(Clone, Debug, Deserialize, PartialEq)]
-pub struct CertificateReport {
-    /// Its own certificate.
-    pub fingerprint: String,
-    /// The trusted certificates.
-    pub trusted: Vec<String>,
-    /// Why the newest files can't be used.
-    #[serde(default)]
-    pub problem: Option<String>,
-}
-
-/// A follower or observer, as its leader reports it.
-#[derive(Clone, Debug, Deserialize, PartialEq)]
-#[serde(rename_all = "camelCase")]
-pub struct Learner {
-    /// The learner's server id.
-    pub id: u8,
-    /// participant or observer.
-    pub role: Role,
-    /// Whether the learner has received the leader's whole history, and is not far behind a majority.
-    pub synced: bool,
-}
-
-/// A member's state.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq)]
-#[serde(rename_all = "lowercase")]
-pub enum MemberState {
-    /// It is the leader.
-    Leading,
-    /// It is a follower, which votes.
-    Following,
-    /// It is an observer, which has no vote.
-    Observing,
-    /// It is looking for a leader.
-    Looking,
-    /// It is a standalone server.
-    Standalone,
-    /// It reads its disk.
-    Starting,
-}
-
-/// The zxid -1 of a member whose disk is damaged, or empty and not initialised.
-const NO_VOTE: &str = "0xffffffffffffffff";
-
-impl MemberReport {
-    /// Whether other members ignore its votes, since its disk may lack acknowledged writes.
-    pub fn has_no_vote(&self) -> bool {
-        self.last_zxid == NO_VOTE
-    }
-
-    /// Whether the member has applied any transaction.
-    pub fn has_data(&self) -> bool {
-        !self.has_no_vote() && self.last_zxid != "0x0"
-    }
-}
-
-impl MemberState {
-    /// The state's name in `/member` and in the resource's status.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Leading => "leading",
-            Self::Following => "following",
-            Self::Observing => "observing",
-            Self::Looking => "looking",
-            Self::Standalone => "standalone",
-            Self::Starting => "starting",
-        }
-    }
+/// A time in a member's report. It is in range, because it was parsed as a `Timestamp`.
+pub(crate) fn timestamp(time: WallMs) -> Timestamp {
+    Timestamp::from_millisecond(time.0).unwrap_or_default()
 }

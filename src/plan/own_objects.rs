@@ -4,12 +4,12 @@ use super::membership::Membership;
 use super::recovery::Recovery;
 use crate::certificates::CertificateFiles;
 use crate::objects::{Kind, ObjectVersion, RenderedConfig};
-use crate::spec::PeerTls;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use zk_admin_api::member::PeerTlsMode;
 
 /// The cluster's own objects that exist.
 #[derive(Clone, Debug, Default)]
@@ -99,7 +99,7 @@ pub(crate) struct StoredConfig {
     /// The server list for members whose disks have no configuration.
     pub membership: Option<Membership>,
     /// How members connect to each other.
-    pub peer_tls: Option<PeerTls>,
+    pub peer_tls: Option<PeerTlsMode>,
     /// Whether a quorum has ever served.
     pub had_quorum: bool,
     /// zoo.cfg and the pod template.

@@ -1,10 +1,12 @@
 //! Derives the state of the quorum from the reports of the leader and of each member.
 
 use super::membership::Membership;
-use super::observed::{MemberReport, MemberState, Observed, ReportError};
-use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
+use super::observed::{Observed, ReportError};
+use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
+use zk_admin_api::member::{MemberReport, MemberState};
+use zk_protocol::server_list::Role;
 
 /// The state of the ensemble on which its members' reports agree.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -46,7 +48,11 @@ impl Ensemble {
             observed.reports.iter().filter_map(|(id, report)| Some((*id, report.as_ref().ok()?)))
         };
         let mut leaders = reports().filter(|(_, report)| {
-            report.serving && matches!(report.state, MemberState::Leading | MemberState::Standalone)
+            report.serving
+                && matches!(
+                    report.state.known(),
+                    Some(MemberState::Leading | MemberState::Standalone)
+                )
         });
         // At most one of two reported leaders is right. Neither counts until one steps down.
         let (Some((leader, leader_report)), None) = (leaders.next(), leaders.next()) else {
@@ -59,7 +65,7 @@ impl Ensemble {
             };
         };
         let voters: BTreeSet<ServerId> =
-            leader_report.voters.iter().copied().map(ServerId).collect();
+            leader_report.voters.iter().copied().filter_map(ServerId::from_report).collect();
         let voters = if voters.is_empty() { expected() } else { voters };
         let mut serving: BTreeSet<ServerId> = reports()
             .filter(|(id, report)| follows(*id, report, leader, leader_report))
@@ -77,17 +83,14 @@ impl Ensemble {
             })
             .count();
         // A configuration that only the leader has may still be lost with it.
-        let membership = leader_report
-            .config
-            .as_deref()
+        let membership = Membership::parse(&leader_report.config)
             .filter(|_| agreeing >= majority(voters.len()))
-            .and_then(Membership::parse)
             .filter(|membership| membership.voters() == voters);
         let terminating = leader_report
             .learners
             .iter()
             .filter(|learner| learner.synced)
-            .map(|learner| ServerId(learner.id))
+            .filter_map(|learner| ServerId::from_report(learner.id))
             .filter(|id| voters.contains(id) && is_terminating(observed, *id));
         Self {
             has_quorum_with_terminating: synced_voters.len() + terminating.count()
@@ -146,8 +149,8 @@ fn has_terminating_leader(observed: &Observed, voters: &BTreeSet<ServerId>) -> b
     let reports = voters.iter().filter_map(|id| observed.report(*id));
     reports
         .filter(|report| report.serving && report.state == MemberState::Following)
-        .filter_map(|report| report.leader_id)
-        .any(|leader| is_terminating(observed, ServerId(leader)))
+        .filter_map(|report| ServerId::from_report(report.leader_id?))
+        .any(|leader| is_terminating(observed, leader))
 }
 
 fn ready_by_probe(
@@ -189,14 +192,14 @@ fn follows(
     leader_report: &MemberReport,
 ) -> bool {
     report.serving
-        && report.leader_id == Some(leader.0)
+        && report.leader_id == Some(leader.into())
         && leader_report.learners.iter().any(|learner| {
-            let role = match report.state {
-                MemberState::Following => Role::Participant,
-                MemberState::Observing => Role::Observer,
+            let role = match report.state.known() {
+                Some(MemberState::Following) => Role::Participant,
+                Some(MemberState::Observing) => Role::Observer,
                 _ => return false,
             };
-            learner.id == id.0 && learner.synced && learner.role == role
+            learner.id == id.into() && learner.synced && learner.role == role
         })
 }
 

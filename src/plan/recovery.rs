@@ -2,11 +2,12 @@
 
 use super::addresses::reported_membership;
 use super::bootstrap::may_bootstrap;
-use super::observed::{MemberReport, MemberState, Observed};
+use super::observed::Observed;
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
-use crate::spec::{ClusterMember, RequestedCluster, ServerId, ValidCluster, parse_zxid};
+use crate::spec::{ClusterMember, RequestedCluster, ServerId, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
+use zk_admin_api::member::{MemberReport, MemberState};
 
 /// What is lost if the ensemble continues without a majority of its disks.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -89,7 +90,7 @@ pub(crate) fn loss(
     {
         return None;
     }
-    let zxid = |report: &MemberReport| parse_zxid(&report.last_zxid).filter(|_| report.has_data());
+    let zxid = |report: &MemberReport| report.has_data().then_some(report.last_zxid);
     let newest = survivors.iter().filter_map(|(_, it)| zxid(it)).max();
     let unknown_observers = observed
         .reports

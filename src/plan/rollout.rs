@@ -10,8 +10,9 @@ use super::quorum::Ensemble;
 use super::restart_permit::{self, Candidate, RestartContext, RestartPermit};
 use super::stale::RestartReason;
 use crate::reasons::Predicate;
-use crate::spec::{ClusterMember, PeerTls, ServerId};
+use crate::spec::{ClusterMember, ServerId};
 use k8s_openapi::jiff::SignedDuration;
+use zk_admin_api::member::PeerTlsMode;
 
 /// While there is no leader, a member is restarted only after it has not served for this long. A
 /// restart must not interrupt an election or the reading of a snapshot.
@@ -34,7 +35,7 @@ pub(crate) struct Restart {
     /// The member's id.
     pub id: ServerId,
     /// leader, follower, observer, or the member's state.
-    pub role: &'static str,
+    pub role: String,
     /// Why the member restarts.
     pub reason: RestartReason,
 }
@@ -138,8 +139,12 @@ pub(super) fn required_hand_over(
     };
     // A hand-over needs another synced voter, and the request needs the operator's certificate. A
     // leader without TLS hands over when it stops.
-    let tls = report.peer_tls.min(observed.objects.config.peer_tls.unwrap_or_default());
-    if ensemble.synced_voters.len() < 2 || tls == PeerTls::Off {
+    let tls = report
+        .peer_tls
+        .known()
+        .unwrap_or_default()
+        .min(observed.objects.config.peer_tls.unwrap_or_default());
+    if ensemble.synced_voters.len() < 2 || tls == PeerTlsMode::Off {
         return Ok(None);
     }
     let last = set.last_hand_over.as_ref().filter(|last| last.pod_uid == pod.uid);
@@ -158,14 +163,14 @@ pub(super) fn required_hand_over(
     }
 }
 
-fn role(observed: &Observed, ensemble: &Ensemble, id: ServerId) -> &'static str {
+fn role(observed: &Observed, ensemble: &Ensemble, id: ServerId) -> String {
     if ensemble.leader == Some(id) {
-        return "leader";
+        return "leader".to_owned();
     }
     match observed.reports.get(&id) {
-        Some(Ok(_)) if ensemble.synced_voters.contains(&id) => "follower",
-        Some(Ok(_)) if ensemble.serving.contains(&id) => "observer",
-        Some(Ok(report)) => report.state.as_str(),
-        _ => "unresponsive",
+        Some(Ok(_)) if ensemble.synced_voters.contains(&id) => "follower".to_owned(),
+        Some(Ok(_)) if ensemble.serving.contains(&id) => "observer".to_owned(),
+        Some(Ok(report)) => report.state.to_string(),
+        _ => "unresponsive".to_owned(),
     }
 }

@@ -9,8 +9,9 @@ use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
 use super::rollout::{FailedPredicate, HandOver, required_hand_over};
 use crate::reasons::Predicate;
-use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, ServerId, ValidCluster};
 use std::fmt;
+use zk_protocol::server_list::Role;
 
 /// A change of one member.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

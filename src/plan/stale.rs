@@ -1,12 +1,13 @@
 //! Finds the pods that need a restart, with the reasons.
 
 use super::membership::{Membership, Roster};
-use super::observed::{MemberState, Observed, PodView};
+use super::observed::{Observed, PodView};
 use super::quorum::Ensemble;
 use super::recovery::Recovery;
 use super::rollout::IDLE_GRACE;
 use crate::spec::ClusterMember;
 use std::fmt;
+use zk_admin_api::member::MemberState;
 
 /// Why a pod needs a restart.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -52,7 +53,7 @@ pub(crate) fn stale_pods(
     let why = |member: &ClusterMember, pod: &PodView| {
         // With the newest hash but another setting, it has read an outdated ConfigMap.
         let has_old_tls =
-            observed.report(member.id).is_some_and(|report| Some(report.peer_tls) != tls);
+            observed.report(member.id).is_some_and(|report| report.peer_tls.known() != tls);
         if pod.config_hash != set.config_hash || has_old_tls {
             Some(RestartReason::ConfigChanged)
         } else if pod.template_hash != set.template_hash {
@@ -111,7 +112,7 @@ fn has_old_addresses(
     pod: &PodView,
 ) -> bool {
     let report = observed.report(member.id);
-    let known = report.and_then(|report| Membership::parse(report.config.as_deref()?));
+    let known = report.and_then(|report| Membership::parse(&report.config));
     let (Some(known), Some(newest)) = (known, observed.stored_membership()) else {
         return false;
     };

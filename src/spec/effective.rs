@@ -1,10 +1,12 @@
 //! The settings that are in effect, from which the objects are built.
 
-use super::{ClusterMember, PeerTls, RequestedCluster, Role, ValidCluster};
+use super::{ClusterMember, RequestedCluster, ValidCluster};
 use crate::crd::ZooKeeperClusterSpec;
 use crate::crd::backup::RestoreFrom;
 use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
 use std::ops::Deref;
+use zk_admin_api::member::PeerTlsMode;
+use zk_protocol::server_list::Role;
 
 /// A cluster as the planner lets it take effect now.
 #[derive(Clone, Debug)]
@@ -16,7 +18,7 @@ pub struct EffectiveCluster {
     /// The server's image. The running one stays if the requested version may not follow it.
     pub image: String,
     /// How members connect to each other in the current step towards the requested value.
-    pub peer_tls: PeerTls,
+    pub peer_tls: PeerTlsMode,
     /// The archive that new pods get access to.
     pub restore_from: Option<RestoreFrom>,
     /// The DNS domain of the members' names. A new one takes effect once its names resolve.
@@ -52,7 +54,7 @@ impl EffectiveCluster {
 
     /// A member's address as the value of `server.N`.
     pub fn server_entry(&self, member: &ClusterMember, role: Role) -> String {
-        let (host, role) = (self.host(member), role.as_str());
+        let host = self.host(member);
         // Members bind the client port on every address, whatever their names resolve to.
         format!("{host}:{PORT_QUORUM}:{PORT_ELECTION}:{role};0.0.0.0:{PORT_CLIENT}")
     }

@@ -39,11 +39,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::{Resource, ResourceExt};
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Deref;
+use zk_admin_api::member::PeerTlsMode;
+use zk_protocol::server_list::Role;
 
 /// The operator's settings, the same for all clusters.
 #[derive(Clone, Debug)]
@@ -67,58 +68,22 @@ pub struct OperatorSettings {
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct ServerId(pub u8);
 
+impl ServerId {
+    /// An id in a member's report. None if no member of the operator can have it.
+    pub(crate) fn from_report(id: zk_protocol::ids::ServerId) -> Option<Self> {
+        id.0.try_into().ok().map(Self)
+    }
+}
+
+impl From<ServerId> for zk_protocol::ids::ServerId {
+    fn from(id: ServerId) -> Self {
+        Self(id.0.into())
+    }
+}
+
 impl fmt::Display for ServerId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(formatter)
-    }
-}
-
-/// Whether a member votes.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    /// A member that votes.
-    Participant,
-    /// A member that does not vote.
-    Observer,
-}
-
-impl Role {
-    /// The role as written in a server list.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Participant => "participant",
-            Self::Observer => "observer",
-        }
-    }
-}
-
-/// How members connect to each other. Members with neighbouring values understand each other.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum PeerTls {
-    /// Without TLS.
-    #[default]
-    Off,
-    /// Without TLS, but they accept connections with TLS.
-    Accepted,
-    /// With TLS, but they accept connections without it.
-    Used,
-    /// With TLS only.
-    Required,
-}
-
-impl PeerTls {
-    /// The next value on the way to another one.
-    pub fn next(self, wanted: Self) -> Self {
-        use PeerTls::{Accepted, Off, Required, Used};
-        match (self, wanted) {
-            (now, wanted) if now == wanted => now,
-            (Off, _) | (Used, Off) => Accepted,
-            (Accepted, Off) => Off,
-            (Accepted, _) | (Required, _) => Used,
-            (Used, _) => wanted,
-        }
     }
 }
 
@@ -206,7 +171,7 @@ pub struct RequestedCluster {
     /// The server's image.
     pub image: String,
     /// How members are to connect to each other in the end.
-    pub peer_tls: PeerTls,
+    pub peer_tls: PeerTlsMode,
     /// The data that the ensemble starts with.
     pub restore_from: Option<RestoreFrom>,
 }
@@ -329,8 +294,8 @@ impl RequestedCluster {
             spec: spec.clone(),
             image: spec.image.clone().unwrap_or_else(|| settings.default_image.clone()),
             peer_tls: match spec.tls.as_ref().and_then(|tls| tls.members) {
-                Some(MemberTls::Disabled) => PeerTls::Off,
-                Some(MemberTls::Required) | None => PeerTls::Required,
+                Some(MemberTls::Disabled) => PeerTlsMode::Off,
+                Some(MemberTls::Required) | None => PeerTlsMode::Required,
             },
             restore_from: backup::parse_restore(spec)?,
         })

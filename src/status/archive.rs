@@ -6,12 +6,11 @@ use crate::crd::backup::{
     ArchiveGap, ArchiveStatus, BackupPhase, RestoredFrom, Verification, ZooKeeperBackupStatus,
 };
 use crate::plan::archive::CONDITION;
-use crate::plan::observed::RestoreView;
-use crate::plan::reports::{ArchiveReport, BackupReport, BackupState, LAG_SECONDS_MAX};
+use crate::plan::observed::{RestoreView, timestamp};
 use crate::plan::{Observed, Plan};
 use crate::reasons::Reason;
 use crate::spec::ValidCluster;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use zk_admin_api::archive::{ArchiveReport, BackupReport, BackupState, LAG_SECONDS_MAX};
 
 /// The chosen member's pod and report.
 fn archiver<'a>(observed: &'a Observed, plan: &'a Plan) -> Option<(&'a String, &'a ArchiveReport)> {
@@ -34,26 +33,29 @@ pub(super) fn archive_status(
     };
     if status.member.as_ref() != Some(pod) {
         status.member = Some(pod.clone());
-        status.member_since = Some(stored_time(&Time(observed.now)));
+        status.member_since = Some(stored_time(observed.now));
     }
     let writes_destination = report.active && observed.has_destination(cluster, pod);
     let Some(range) = report.restorable.as_ref().filter(|_| writes_destination) else {
         return status;
     };
     let gaps = report.gaps.iter().map(|gap| ArchiveGap {
-        from: stored_time(&gap.from.time),
-        to: earliest_time(&gap.until.time),
+        from: stored_time(timestamp(gap.from.time)),
+        to: earliest_time(timestamp(gap.until.time)),
     });
-    let verification = report
-        .verification
-        .as_ref()
-        .map(|check| Verification { time: stored_time(&check.time), error: check.error.clone() });
+    let verification = report.verification.as_ref().map(|check| Verification {
+        time: stored_time(timestamp(check.time)),
+        error: check.error.clone(),
+    });
     ArchiveStatus {
-        restorable_from: Some(earliest_time(&range.from.time)),
-        restorable_to: Some(stored_time(&range.until.time)),
-        last_zxid: Some(range.until.zxid.clone()),
+        restorable_from: Some(earliest_time(timestamp(range.from.time))),
+        restorable_to: Some(stored_time(timestamp(range.until.time))),
+        last_zxid: Some(range.until.zxid.to_string()),
         gaps: (!report.gaps.is_empty()).then(|| gaps.collect()),
-        last_snapshot: report.newest_snapshot.as_ref().map(|newest| stored_time(&newest.time)),
+        last_snapshot: report
+            .newest_snapshot
+            .as_ref()
+            .map(|newest| stored_time(timestamp(newest.time))),
         verification,
         ..status
     }
@@ -69,9 +71,10 @@ pub(super) fn restored_from(cluster: &ValidCluster, observed: &Observed) -> Opti
     observed.cluster_id.as_ref()?;
     let pod = observed.pods.get(&cluster.members.first()?.pod);
     match pod.and_then(|pod| pod.restore.as_ref()) {
-        Some(RestoreView::Finished(_, Some(result))) => {
-            Some(RestoredFrom { time: result.time.as_ref().map(stored_time), ..result.clone() })
-        }
+        Some(RestoreView::Finished(_, Some(result))) => Some(RestoredFrom {
+            time: result.time.as_ref().map(|time| stored_time(time.0)),
+            ..result.clone()
+        }),
         _ => observed.status.as_ref()?.restored_from.clone(),
     }
 }
@@ -126,10 +129,10 @@ pub(crate) fn backup_status(pod: &str, report: &BackupReport) -> ZooKeeperBackup
         },
         message: report.error.clone(),
         member: Some(pod.to_owned()),
-        zxid: report.zxid.clone(),
-        size_bytes: report.size_bytes,
+        zxid: report.zxid.map(|zxid| zxid.to_string()),
+        size_bytes: report.size_bytes.and_then(|bytes| bytes.try_into().ok()),
         duration: report.duration_seconds.map(|seconds| format!("{seconds:.1}s")),
-        restorable_from: range.map(|range| earliest_time(&range.from.time)),
-        restorable_to: range.map(|range| stored_time(&range.until.time)),
+        restorable_from: range.map(|range| earliest_time(timestamp(range.from.time))),
+        restorable_to: range.map(|range| stored_time(timestamp(range.until.time))),
     }
 }

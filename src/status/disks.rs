@@ -1,12 +1,13 @@
 //! What the members report about their disks: how far undo reaches, forecasts and problems.
 
 use super::{earliest_time, stored_time};
-use crate::plan::reports::DiskReport;
+use crate::plan::observed::timestamp;
 use crate::plan::storage::stalled_expansion;
 use crate::plan::{Observed, Plan};
 use crate::reasons::{Explanation, Reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::SignedDuration;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use zk_admin_api::disk::DiskReport;
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 
@@ -44,18 +45,18 @@ fn list_pods(
 
 pub(super) fn undo_from(observed: &Observed, plan: &Plan) -> Option<Time> {
     let oldest = disks(observed, plan).filter_map(|(_, disk)| disk.undo_from.as_ref());
-    oldest.map(|oldest| earliest_time(&oldest.time)).min()
+    oldest.map(|oldest| earliest_time(timestamp(oldest.time))).min()
 }
 
 pub(super) fn full_at(observed: &Observed, plan: &Plan) -> Option<Time> {
-    let first = disks(observed, plan).filter_map(|(_, disk)| disk.full_at.as_ref()).min()?;
-    (first.0.duration_since(observed.now) < DAY * 7).then(|| stored_time(first))
+    let first = disks(observed, plan).filter_map(|(_, disk)| disk.full_at.map(timestamp)).min()?;
+    (first.duration_since(observed.now) < DAY * 7).then(|| stored_time(first))
 }
 
 /// A forecast is only a warning, because `Degraded` would make a working ensemble unready.
 pub(super) fn warning(observed: &Observed, plan: &Plan) -> Option<String> {
-    let is_soon = |full: &Time| full.0.duration_since(observed.now) < DAY;
-    let pods = list_pods(observed, plan, |disk| disk.full_at.as_ref().is_some_and(is_soon))?;
+    let is_soon = |full: Timestamp| full.duration_since(observed.now) < DAY;
+    let pods = list_pods(observed, plan, |disk| disk.full_at.map(timestamp).is_some_and(is_soon))?;
     Some(format!("disk space on {pods} will run out within a day: {}", remedy(observed, plan)))
 }
 

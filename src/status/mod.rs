@@ -28,7 +28,7 @@ use crate::plan::{
     Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready, runs_newest_template,
 };
 use crate::reasons::{Explanation, Reason};
-use crate::spec::{ClusterMember, InvalidSpec, RequestedCluster, Role, ServerId};
+use crate::spec::{ClusterMember, InvalidSpec, RequestedCluster, ServerId};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use problems::{describe_voters_not_serving, worst_problem};
@@ -233,7 +233,7 @@ fn observed_fields(
             .objects
             .contains(Kind::BindingSecret)
             .then(|| Binding { name: Kind::BindingSecret.name(&cluster.name) }),
-        config_version: leader_report.map(|report| report.config_version.clone()),
+        config_version: leader_report.map(|report| report.config_version.to_string()),
         cluster_id: observed.cluster_id.clone(),
         undo_from: disks::undo_from(observed, plan),
         disk_full_at: disks::full_at(observed, plan),
@@ -377,17 +377,17 @@ fn member_status(observed: &Observed, plan: &Plan, member: &ClusterMember) -> Me
     let known = last_known(observed, member);
     let role = match &plan.ensemble.membership {
         Some(membership) => membership.roles.get(&member.id).copied(),
-        None => Some(report.map_or(member.role, |report| report.role)),
+        None => Some(report.and_then(|report| report.role.known()).unwrap_or(member.role)),
     };
     MemberStatus {
         pod: member.pod.clone(),
         id: i32::from(member.id.0),
-        role: role.map_or("joining", Role::as_str).to_owned(),
-        mode: report.map_or("unknown", |report| report.state.as_str()).to_owned(),
+        role: role.map_or("joining".to_owned(), |role| role.to_string()),
+        mode: report.map_or("unknown".to_owned(), |report| report.state.to_string()),
         // The last known values show what is lost with a member that no longer answers.
         zxid: report.map_or_else(
             || known.and_then(|known| known.zxid.clone()),
-            |report| Some(report.last_zxid.clone()),
+            |report| Some(report.last_zxid.to_string()),
         ),
         last_seen: report.map_or_else(
             || known.and_then(|known| known.last_seen.clone()),
@@ -582,12 +582,12 @@ fn whole_seconds(now: Timestamp) -> Timestamp {
     Timestamp::from_second(now.as_second()).unwrap_or(now)
 }
 
-fn stored_time(time: &Time) -> Time {
-    Time(whole_seconds(time.0))
+fn stored_time(time: Timestamp) -> Time {
+    Time(whole_seconds(time))
 }
 
 /// The beginning of a period, rounded up so that the stored time is within the period.
-fn earliest_time(time: &Time) -> Time {
-    let later = time.0.checked_add(SignedDuration::from_millis(999));
-    Time(whole_seconds(later.unwrap_or(time.0)))
+fn earliest_time(time: Timestamp) -> Time {
+    let later = time.checked_add(SignedDuration::from_millis(999));
+    Time(whole_seconds(later.unwrap_or(time)))
 }

@@ -521,7 +521,7 @@ fn member_does_not_serve(
             return None;
         }
         let said = match observed.reports.get(&member.id) {
-            Some(Ok(report)) => format!("its state is {}", report.state.as_str()),
+            Some(Ok(report)) => format!("its state is {}", report.state),
             Some(Err(error)) => error.to_string(),
             None => "it was not queried".to_owned(),
         };
@@ -679,12 +679,12 @@ pub(super) fn describe_voters_not_serving(
                     && report.has_no_vote()
                     && observed.cluster_id.is_some() =>
             {
-                let state = report.state.as_str();
+                let state = &report.state;
                 Some(format!("{} is {state} with an empty disk", member.pod))
             }
             Some(Ok(report)) => Some(match &report.fault {
                 Some(fault) => format!("{}: {fault}", member.pod),
-                None => format!("{} is {}", member.pod, report.state.as_str()),
+                None => format!("{} is {}", member.pod, report.state),
             }),
             Some(Err(error)) => Some(
                 describe_unconfirmed_deletion(cluster, observed, &member.pod)

@@ -3,17 +3,17 @@
 use crate::plan::ownership::ForeignOwner;
 use crate::plan::{Action, ClaimAction, ClaimChange, Plan, Waiting};
 use crate::reasons::{Explanation, Reason};
-use crate::spec::PeerTls;
 use std::fmt::Display;
+use zk_admin_api::member::PeerTlsMode;
 
 /// The step of a change between plaintext and TLS.
-fn tls_step(now: PeerTls, goal: PeerTls) -> String {
+fn tls_step(now: PeerTlsMode, goal: PeerTlsMode) -> String {
     let when = if now == goal { "after this last step" } else { "until the next step" };
     let now = match now {
-        PeerTls::Off => "without TLS",
-        PeerTls::Accepted => "without TLS, and accept TLS",
-        PeerTls::Used => "with TLS, and still accept plaintext",
-        PeerTls::Required => "with TLS only",
+        PeerTlsMode::Off => "without TLS",
+        PeerTlsMode::Accepted => "without TLS, and accept TLS",
+        PeerTlsMode::Used => "with TLS, and still accept plaintext",
+        PeerTlsMode::Required => "with TLS only",
     };
     format!("; {when}, members connect to each other {now}")
 }

@@ -16,8 +16,8 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use zk_protocol::server_list::Role;
 use zookeeper_operator::crd::names::ANNOTATION_RESTART_POD;
-use zookeeper_operator::spec::Role;
 
 #[derive(Clone, Debug)]
 enum Event {

@@ -11,6 +11,12 @@ use k8s_openapi::api::core::v1::Secret;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use zk_admin_api::member::PeerTlsMode;
+use zk_admin_api::member::{
+    CertificateReport, CertificateReports, LearnerReport, MemberReport, MemberState,
+};
+use zk_protocol::ids::Zxid;
+use zk_protocol::server_list::Role;
 use zookeeper_operator::certificates::{CertificateFacts, CertificateFiles, CertificateUse};
 use zookeeper_operator::crd::names::ANNOTATION_TEMPLATE_HASH;
 use zookeeper_operator::members::tls::OperatorTls;
@@ -19,12 +25,10 @@ use zookeeper_operator::objects::{Password, peer_tls_in, text_files};
 use zookeeper_operator::observe::MemberReader;
 use zookeeper_operator::plan::archive::ArchiveCommand;
 use zookeeper_operator::plan::membership::Membership;
-use zookeeper_operator::plan::observed::{
-    CertificateReport, CertificateReports, Learner, MemberReport, MemberState, ReportError,
-};
+use zookeeper_operator::plan::observed::ReportError;
 use zookeeper_operator::plan::scale::Change;
 use zookeeper_operator::plan::shared_users::UserNodes;
-use zookeeper_operator::spec::{ClusterMember, PeerTls, Role};
+use zookeeper_operator::spec::ClusterMember;
 
 /// The replicated state of the ensemble and the state of its disks. Members are named by server id.
 #[derive(Clone, Debug, Default)]
@@ -70,7 +74,7 @@ impl Ensemble {
     fn config(&self) -> String {
         let mut text = String::new();
         for (id, role) in &self.roles {
-            let (host, role) = (&self.hosts[id], role.as_str());
+            let host = &self.hosts[id];
             text += &format!("server.{id}={host}:2888:3888:{role};0.0.0.0:2181\n");
         }
         text + &format!("version={:x}", self.version)
@@ -405,15 +409,16 @@ impl State {
         let serves = serving.contains(&id);
         let had_quorum = !ensemble.roles.is_empty();
         let zxid = match (ensemble.empty_disks.contains(&id), had_quorum) {
-            (true, _) => "0xffffffffffffffff",
-            (false, true) if ensemble.ahead.contains(&id) => "0x100000002",
-            (false, true) => "0x100000001",
-            (false, false) => "0x0",
+            (true, _) => -1,
+            (false, true) if ensemble.ahead.contains(&id) => 0x1_0000_0002,
+            (false, true) => 0x1_0000_0001,
+            (false, false) => 0,
         };
+        let reported = |id: u8| zk_protocol::ids::ServerId(id.into());
         let is_damaged = ensemble.damaged_disks.contains(&id);
         let learners = serving.iter().filter(|other| leader == Some(id) && **other != id);
         Ok(MemberReport {
-            server_id: id,
+            server_id: reported(id),
             state: match leader {
                 _ if self.delays.as_ref().is_some_and(|it| it.is_starting(id)) => {
                     MemberState::Starting
@@ -422,30 +427,32 @@ impl State {
                 Some(_) if serves && own_role == Role::Observer => MemberState::Observing,
                 Some(_) if serves => MemberState::Following,
                 _ => MemberState::Looking,
-            },
-            role: own_role,
+            }
+            .into(),
+            role: own_role.into(),
             serving: serves,
-            leader_id: leader,
+            leader_id: leader.map(reported),
             version: format!("3.9.5-0.{}.0", if ensemble.upgraded.contains(&id) { 2 } else { 1 }),
-            last_zxid: zxid.to_owned(),
-            config_version: format!("{:#x}", ensemble.version),
-            config: Some(if had_quorum {
+            last_zxid: Zxid(zxid),
+            config_version: Zxid(ensemble.version),
+            config: if had_quorum {
                 ensemble.config()
             } else {
                 ensemble.initial_config[&id].clone()
-            }),
+            },
             fault: is_damaged.then(|| "the log is damaged: run accept-loss".to_owned()),
             cluster_id: None,
-            voters: ensemble.voters(),
+            voters: ensemble.voters().into_iter().map(reported).collect(),
             plaintext_clients: self.plaintext_clients,
             learners: learners
-                .map(|other| Learner {
-                    id: *other,
-                    role: role(*other).unwrap_or(Role::Participant),
+                .map(|other| LearnerReport {
+                    id: reported(*other),
+                    zxid: Zxid(zxid),
+                    role: role(*other).unwrap_or(Role::Participant).into(),
                     synced: !ensemble.lagging.contains(other),
                 })
                 .collect(),
-            peer_tls: self.peer_tls(id),
+            peer_tls: self.peer_tls(id).into(),
             certificates: self.certificates(id),
             archive: ensemble.initial_config[&id].contains("archive.url=").then(|| {
                 let report = self.archivers.get(&id).cloned().unwrap_or(json!({}));
@@ -458,6 +465,7 @@ impl State {
                     .unwrap_or_else(|| json!({"undoFrom": first_transaction()})),
             )
             .expect("a valid report"),
+            ..MemberReport::default()
         })
     }
 
@@ -507,15 +515,16 @@ impl State {
         let report = |usage| CertificateReport {
             fingerprint: files.certificate(usage).map(fingerprint).unwrap_or_default(),
             trusted: files.trusted(usage).into_iter().map(|pem| fingerprint(&pem)).collect(),
-            problem: None,
+            ..CertificateReport::default()
         };
         CertificateReports {
-            members: (self.peer_tls(id) != PeerTls::Off).then(|| report(CertificateUse::Members)),
+            members: (self.peer_tls(id) != PeerTlsMode::Off)
+                .then(|| report(CertificateUse::Members)),
             clients: Some(report(CertificateUse::Clients)),
         }
     }
 
-    fn peer_tls(&self, id: u8) -> PeerTls {
+    fn peer_tls(&self, id: u8) -> PeerTlsMode {
         peer_tls_in(&self.ensemble.initial_config[&id])
     }
 
@@ -523,8 +532,9 @@ impl State {
     pub(crate) fn assert_members_can_connect(&self) {
         let running = self.running();
         let members = running.iter();
-        let members: Vec<PeerTls> = members.map(|id| self.peer_tls(*id)).collect();
-        let can_connect = |one: &PeerTls| members.iter().all(|other| one.next(*other) == *other);
+        let members: Vec<PeerTlsMode> = members.map(|id| self.peer_tls(*id)).collect();
+        let can_connect =
+            |one: &PeerTlsMode| members.iter().all(|other| one.next(*other) == *other);
         assert!(
             members.iter().all(can_connect) || self.ensemble.roles.is_empty(),
             "{members:?} run together"

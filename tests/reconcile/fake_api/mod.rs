@@ -79,7 +79,7 @@ pub(crate) struct State {
     /// The number of restarts and membership changes whose safety was checked.
     pub(crate) safety_checks: usize,
     /// The number of clients without TLS of each member.
-    pub(crate) plaintext_clients: u32,
+    pub(crate) plaintext_clients: usize,
     /// Server ids of the members that the operator cannot connect to.
     pub(crate) unreachable: BTreeSet<u8>,
     /// DNS resolves the names in this domain.

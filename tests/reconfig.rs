@@ -1,0 +1,54 @@
+//! The operator's `reconfig` in a real ensemble. Needs this project's server in `ZOOKEEPER_SERVER`.
+
+use crate::session::log_in_as_superuser;
+use harness::http::SUPER_DIGEST;
+use harness::{Ensemble, Programs};
+use zk_protocol::paths::CONFIG_NODE;
+use zk_protocol::server_list::Role;
+use zookeeper_operator::members::zookeeper::{EnsembleError, MembershipChange, reconfigure};
+use zookeeper_operator::plan::membership::Membership;
+use zookeeper_operator::plan::scale::Change;
+
+#[tokio::test]
+#[ignore = "needs the server's program: cargo xtask test"]
+async fn a_change_needs_the_password_the_current_version_and_a_quorum() {
+    let server = std::env::var("ZOOKEEPER_SERVER").expect("ZOOKEEPER_SERVER is set");
+    let config = format!("{SUPER_DIGEST}reconfigEnabled=true\nstandaloneEnabled=false\n");
+    let ensemble = Ensemble::start(&Programs::ours(server), "S", &config).expect("a server");
+    let address = ensemble.members[0].client;
+    let session = log_in_as_superuser(address, "test").await;
+    let membership = async || {
+        let (data, _) = session.data(CONFIG_NODE).await.expect("the configuration");
+        let text = String::from_utf8(data.expect("data")).expect("text");
+        Membership::parse(&text).expect("a membership")
+    };
+    let join = |role, from_version| MembershipChange {
+        id: 9,
+        address: format!("127.0.0.9:1:2:{role};3"),
+        change: Change::SetRole(role),
+        from_version,
+    };
+    let first = membership().await.version;
+
+    let stranger = log_in_as_superuser(address, "guess").await;
+    for (session, role, reason) in
+        [(&stranger, Role::Observer, "password"), (&session, Role::Participant, "too few voters")]
+    {
+        let refused = reconfigure(session, &join(role, first)).await;
+        assert!(
+            matches!(&refused, Err(EnsembleError::Refused(why)) if why.contains(reason)),
+            "{refused:?}"
+        );
+    }
+
+    let observer = join(Role::Observer, first);
+    assert_eq!(reconfigure(&session, &observer).await, Ok(()));
+    assert_eq!(reconfigure(&session, &observer).await, Err(EnsembleError::Outdated));
+    let second = membership().await;
+    assert_eq!(second.roles.len(), 2);
+
+    let leave =
+        MembershipChange { change: Change::Remove, from_version: second.version, ..observer };
+    assert_eq!(reconfigure(&session, &leave).await, Ok(()));
+    assert_eq!(membership().await.roles.len(), 1);
+}
