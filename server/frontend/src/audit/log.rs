@@ -96,13 +96,13 @@ impl QueueMemory {
 impl QueueState {
     fn push(&mut self, event: Event, time: Timestamp) {
         if !self.memory.try_reserve(&event) {
-            self.note_dropped();
+            self.count_dropped();
             return;
         }
         self.entries.push(Entry { event, time, dropped_before: mem::take(&mut self.dropped) });
     }
 
-    fn note_dropped(&mut self) {
+    fn count_dropped(&mut self) {
         self.dropped += 1;
         self.dropped_in_total += 1;
     }
@@ -180,7 +180,7 @@ impl Queue {
             let mut state = self.state.lock();
             state.is_writing = false;
             for entry in entries.iter().rev().take(unwritten) {
-                state.note_dropped();
+                state.count_dropped();
                 state.dropped += entry.dropped_before;
             }
             drop(state);

@@ -8,11 +8,12 @@
 //! The fields have the names of Apache's server, whose lines are `key=value` pairs. Source:
 //! `AuditEvent.java`, `AuditConstants.java`, `AuditHelper.java`.
 
+mod auditor;
 mod event;
 mod line;
-#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 mod log;
 
+pub use auditor::Auditor;
 pub use event::{Event, Login, Outcome, acl_texts, operation_name, path_in_request};
 pub use line::{cut, identity_texts};
 pub use log::AuditLog;

@@ -1,13 +1,14 @@
-//! Who causes the load, and limits for users and subtrees. Pure: `service` measures the requests
-//! and passes the time.
+//! Finds the clients, users, subtrees and operations that cause the most load, from samples and in
+//! fixed memory.
 
-mod history;
-mod rate;
+mod meter;
 mod report;
 mod sampler;
 mod sketch;
+mod windows;
 
-pub use history::{History, shorten};
-pub use rate::Bucket;
+pub use meter::LoadMeter;
+pub(crate) use meter::{LARGE_BYTES, LoadSample, one_request};
 pub use report::{Client, Counts, Entry, Measure, Report, Window};
-pub use sampler::{Sampler, SamplingPeriod};
+pub(crate) use sampler::Sampler;
+pub(crate) use windows::shorten;

@@ -7,16 +7,16 @@ const SAMPLES_PER_SECOND: u64 = 500;
 
 /// One connection's random numbers. A plain counter would miss parts of a repeating pattern.
 #[derive(Debug)]
-pub struct Sampler(u64);
+pub(crate) struct Sampler(u64);
 
 impl Sampler {
-    pub fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Sampler(seed)
     }
 
     /// How many times the next piece of work counts: `period` or 0.
     #[inline]
-    pub fn next_weight(&mut self, period: u32) -> u64 {
+    pub(crate) fn next_weight(&mut self, period: u32) -> u64 {
         // Source: Knuth's linear congruential generator for MMIX.
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         let period = u64::from(period);
@@ -26,21 +26,21 @@ impl Sampler {
 
 /// Derives the period from the weights of this second and the previous one.
 #[derive(Debug, Default)]
-pub struct SamplingPeriod {
+pub(super) struct SamplingPeriod {
     previous: u64,
     current: u64,
 }
 
 impl SamplingPeriod {
     /// Returns the new period.
-    pub fn add_sample(&mut self, weight: u64) -> u32 {
+    pub(super) fn add_sample(&mut self, weight: u64) -> u32 {
         self.current = self.current.saturating_add(weight);
         let period = self.current.max(self.previous) / SAMPLES_PER_SECOND + 1;
         u32::try_from(period).unwrap_or(u32::MAX)
     }
 
     /// Returns the new period.
-    pub fn start_second(&mut self) -> u32 {
+    pub(super) fn start_second(&mut self) -> u32 {
         self.previous = std::mem::take(&mut self.current);
         self.add_sample(0)
     }

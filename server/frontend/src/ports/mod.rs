@@ -1,5 +1,6 @@
 //! Client connections. Source: `NIOServerCnxnFactory.java`, `NIOServerCnxn.java`.
 
+mod guard;
 mod port;
 mod secure;
 mod task;
@@ -12,8 +13,9 @@ pub use port::{accept_clients, resolve};
 pub use secure::Security;
 pub use words::{WordAnswer, WordHandler};
 
+use crate::frontend::Frontend;
 use crate::listen::{BACKLOG, listen_on};
-use crate::service::Service;
+use guard::ConnectionGuard;
 use socket2::SockRef;
 use std::io;
 use std::net::SocketAddr;
@@ -59,23 +61,23 @@ impl Listener {
     }
 
     /// Accepts connections, each served by its own task. Dropping this future closes them all.
-    pub async fn run(self, service: Arc<Service>, words: WordHandler) {
-        let mut connections = Connections::new(service, words, self.security.clone());
+    pub async fn run(self, frontend: Arc<Frontend>, words: WordHandler) {
+        let mut connections = ConnectionTasks::new(frontend, words, self.security.clone());
         connections.accept_from(Some(&self)).await;
     }
 }
 
 /// The connections of a port, each served by its own task. Dropping this closes them all.
-struct Connections {
-    service: Arc<Service>,
+struct ConnectionTasks {
+    frontend: Arc<Frontend>,
     words: WordHandler,
     security: Security,
     tasks: JoinSet<()>,
 }
 
-impl Connections {
-    fn new(service: Arc<Service>, words: WordHandler, security: Security) -> Self {
-        Connections { service, words, security, tasks: JoinSet::new() }
+impl ConnectionTasks {
+    fn new(frontend: Arc<Frontend>, words: WordHandler, security: Security) -> Self {
+        ConnectionTasks { frontend, words, security, tasks: JoinSet::new() }
     }
 
     /// Accepts connections forever. Cancel safe: accepted connections are kept.
@@ -89,13 +91,13 @@ impl Connections {
                     Ok((stream, peer)) => {
                         // On an IPv6 socket, IPv4 clients have IPv4-mapped addresses.
                         let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
-                        let Ok(connection) = self.service.accept(peer) else {
+                        let Ok(connection) = self.frontend.accept(peer) else {
                             continue;
                         };
-                        set_options(&stream, peer, &self.service);
-                        let (service, words) = (Arc::clone(&self.service), Arc::clone(&self.words));
-                        let forget = task::ConnectionGuard::new(service, words, connection);
-                        self.tasks.spawn(secure::serve(stream, self.security.clone(), forget));
+                        set_options(&stream, peer, &self.frontend);
+                        let (frontend, words) = (Arc::clone(&self.frontend), Arc::clone(&self.words));
+                        let guard = ConnectionGuard::new(frontend, words, connection);
+                        self.tasks.spawn(secure::serve(stream, self.security.clone(), guard));
                     }
                     Err(error) => {
                         tracing::warn!(%error, "can't accept a client's connection; retrying");
@@ -109,11 +111,11 @@ impl Connections {
     }
 }
 
-fn set_options(stream: &TcpStream, peer: SocketAddr, service: &Service) {
+fn set_options(stream: &TcpStream, peer: SocketAddr, frontend: &Frontend) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%peer, %error, "can't set TCP_NODELAY");
     }
-    if service.settings.client.tcp_keep_alive
+    if frontend.config.client.tcp_keep_alive
         && let Err(error) = SockRef::from(stream).set_keepalive(true)
     {
         tracing::debug!(%peer, %error, "can't set SO_KEEPALIVE");

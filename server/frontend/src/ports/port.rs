@@ -1,8 +1,8 @@
 //! The client port, which a reconfiguration can move.
 //! Source: `QuorumPeer.java` processReconfig, `NIOServerCnxnFactory.java` reconfigure.
 
-use super::{Connections, Listener, Security, WordHandler};
-use crate::service::Service;
+use super::{ConnectionTasks, Listener, Security, WordHandler};
+use crate::frontend::Frontend;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,21 +29,21 @@ pub async fn resolve(address: &HostPort) -> io::Result<SocketAddr> {
         .ok_or_else(|| io::Error::new(io::ErrorKind::AddrNotAvailable, "the host has no address"))
 }
 
-/// Accepts clients on `first`, and whenever `place` changes, on the new address. Established
+/// Accepts clients on `first`, and whenever `configured` changes, on the new address. Established
 /// connections stay open. Dropping this future closes them all.
 pub async fn accept_clients(
     first: Option<Listener>,
-    service: Arc<Service>,
+    frontend: Arc<Frontend>,
     words: WordHandler,
     security: Security,
-    mut place: watch::Receiver<Option<HostPort>>,
+    mut configured: watch::Receiver<Option<HostPort>>,
 ) {
-    let backlog = service.settings.client.listen_backlog;
-    let mut connections = Connections::new(service, words, security);
+    let backlog = frontend.config.client.listen_backlog;
+    let mut connections = ConnectionTasks::new(frontend, words, security);
     let mut listener = first;
     loop {
         let moved = tokio::select! {
-            moved = place.changed() => moved,
+            moved = configured.changed() => moved,
             () = connections.accept_from(listener.as_ref()) => return,
         };
         if moved.is_err() {
@@ -53,15 +53,18 @@ pub async fn accept_clients(
         }
         // Both addresses may use the same port, so the old socket is closed first.
         drop(listener.take());
-        listener = listen(&mut place, backlog).await;
+        listener = listen(&mut configured, backlog).await;
     }
 }
 
-/// Listens on the address in `place`, retrying until that succeeds; `None` if there is no address.
-async fn listen(place: &mut watch::Receiver<Option<HostPort>>, backlog: i32) -> Option<Listener> {
+/// Listens on the address in `configured`, retrying until that succeeds; `None` if there is no address.
+async fn listen(
+    configured: &mut watch::Receiver<Option<HostPort>>,
+    backlog: i32,
+) -> Option<Listener> {
     let mut pause = RETRY_MIN;
     loop {
-        let address = place.borrow_and_update().clone()?;
+        let address = configured.borrow_and_update().clone()?;
         let listener = resolve(&address).await;
         match listener.and_then(|address| Listener::bind(address, backlog)) {
             Ok(listener) => {

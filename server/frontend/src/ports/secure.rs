@@ -1,12 +1,13 @@
 //! Serves accepted sockets, with or without TLS.
 
-use super::task::{ConnectionGuard, Task};
+use super::guard::ConnectionGuard;
+use super::task::Task;
 use super::writer::SharedWriter;
 use crate::audit::{Login, Outcome, cut};
+use crate::connection::TryWrite;
 use crate::listen::is_over_loopback;
 use std::io;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Weak};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use zk_metrics::METRICS;
@@ -25,44 +26,32 @@ pub enum Security {
     Either(Arc<TlsServer>),
 }
 
-pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: ConnectionGuard) {
-    let handshake = Duration::from_millis(forget.service().settings.handshake_timeout_ms);
+/// Serves a connection until it ends.
+pub(super) async fn serve(stream: TcpStream, security: Security, mut guard: ConnectionGuard) {
+    let handshake = guard.frontend.config.handshake_timeout;
     let tls = match security {
         Security::Plain => None,
         Security::Tls(tls) => {
-            forget.connection().state.lock().is_on_secure_port = true;
+            guard.connection.lock().is_on_secure_port = true;
             Some(tls)
         }
         Security::Either(tls) => match timeout(handshake, begins_with_handshake(&stream)).await {
-            Ok(Ok(true)) => Some(tls),
-            Ok(Ok(false)) => None,
+            Ok(Ok(is_tls)) => is_tls.then_some(tls),
             Ok(Err(_)) | Err(_) => return,
         },
     };
-    if tls.is_none() && !is_over_loopback(&stream) {
-        if forget.service().settings.client.require_tls {
-            if forget.service().plaintext_log.allows_now() {
-                tracing::warn!(peer = %forget.connection().peer,
-                    "closing connections without TLS: clients must use it (client.requireTls)");
-            }
-            return;
-        }
-        forget.count_as_plaintext();
-        METRICS.non_mtls_remote_conn_count.add(1);
-    } else if tls.is_none() {
-        METRICS.non_mtls_local_conn_count.add(1);
-    }
     let Some(tls) = tls else {
-        let (read, write) = stream.into_split();
-        let write = Arc::new(write);
-        forget.connection().set_socket(Arc::downgrade(&write));
-        let stream = tokio::io::join(read, SharedWriter(write));
-        Task::new(forget, stream).run().await;
+        if admit_plaintext(&stream, &mut guard) {
+            let (read, write) = stream.into_split();
+            let write = Arc::new(write);
+            guard.connection.lock().output.socket =
+                Some(Arc::downgrade(&write) as Weak<dyn TryWrite>);
+            Task::new(guard, tokio::io::join(read, SharedWriter(write))).run().await;
+        }
         return;
     };
-    let peer = forget.connection().peer;
+    let peer = guard.connection.peer;
     let in_progress = METRICS.outstanding_tls_handshake.hold();
-    let should_log = |reason: &str| forget.service().tls_log.allows_now(peer.ip(), reason);
     let secured = match timeout(handshake, tls.accept(stream, peer)).await {
         Ok(Ok(secured)) => secured,
         Ok(Err(HandshakeError::Failed(error))) if error.kind() == io::ErrorKind::UnexpectedEof => {
@@ -75,17 +64,17 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
             let is_about_certificate = error.is_about_certificate();
             let error = error.to_string();
             if is_about_certificate {
-                record_login(&forget, Outcome::Failure(cut(&error)));
+                record_login(&guard, Outcome::Failure(cut(&error)));
             }
-            if should_log(&error) {
+            if should_log(&guard, &error) {
                 tracing::warn!(%peer, error = %error.escape_debug(), "closing a connection: its TLS handshake failed");
             }
             return;
         }
         Err(_) => {
             METRICS.unsuccessful_handshake.add(1);
-            if should_log("timeout") {
-                tracing::warn!(%peer, ms = forget.service().settings.handshake_timeout_ms,
+            if should_log(&guard, "timeout") {
+                tracing::warn!(%peer, ms = handshake.as_millis() as u64,
                     "closing a connection: its TLS handshake timed out");
             }
             return;
@@ -93,39 +82,60 @@ pub(super) async fn serve(stream: TcpStream, security: Security, mut forget: Con
     };
     drop(in_progress);
     if let Some(subject) = secured.subject {
-        let settings = &forget.service().settings.auth;
-        let mut ids = Vec::new();
-        // Source: X509AuthenticationProvider.java handleAuthentication.
-        if settings.x509_super_user.as_deref() == Some(subject.as_str()) {
-            ids.push(Id::new("super", subject.clone()));
-        }
-        let outcome = if settings.accepts_subject(&subject) {
-            ids.push(Id::new("x509", subject));
-            let mut state = forget.connection().state.lock();
-            if state.add_identities(ids, settings.identity_bytes_max) {
-                Outcome::Success
-            } else {
-                tracing::warn!(%peer, identityMaxBytes = settings.identity_bytes_max,
-                    "a client certificate is ignored: its subject exceeds identityMaxBytes");
-                Outcome::Failure("the subject exceeds identityMaxBytes".to_owned())
-            }
-        } else {
-            let reason = cut(&format!("{subject} is no user"));
-            if should_log(&reason) {
-                tracing::warn!(%peer, reason = %reason.escape_debug(), "a client certificate is ignored");
-            }
-            Outcome::Failure(reason)
-        };
-        record_login(&forget, outcome);
+        record_login(&guard, add_certificate(&guard, subject));
     }
-    Task::new(forget, secured.stream).run().await;
+    Task::new(guard, secured.stream).run().await;
 }
 
-fn record_login(forget: &ConnectionGuard, outcome: Outcome) {
-    let connection = forget.connection();
-    let login = Login::new("x509", outcome);
-    let state = connection.state.lock();
-    forget.service().record_login(connection, &state, login);
+/// Counts a client without TLS. Returns false if it must use TLS.
+fn admit_plaintext(stream: &TcpStream, guard: &mut ConnectionGuard) -> bool {
+    if is_over_loopback(stream) {
+        METRICS.non_mtls_local_conn_count.add(1);
+        return true;
+    }
+    if guard.frontend.config.client.require_tls {
+        if guard.frontend.log_limits.plaintext.allows_now() {
+            tracing::warn!(peer = %guard.connection.peer,
+                "closing connections without TLS: clients must use it (client.requireTls)");
+        }
+        return false;
+    }
+    guard.count_as_plaintext();
+    METRICS.non_mtls_remote_conn_count.add(1);
+    true
+}
+
+/// Gives the connection the identities of its client's certificate.
+fn add_certificate(guard: &ConnectionGuard, subject: String) -> Outcome {
+    let (config, peer) = (&guard.frontend.config.auth, guard.connection.peer);
+    if !config.accepts_subject(&subject) {
+        let reason = cut(&format!("{subject} is no user"));
+        if should_log(guard, &reason) {
+            tracing::warn!(%peer, reason = %reason.escape_debug(), "a client certificate is ignored");
+        }
+        return Outcome::Failure(reason);
+    }
+    let mut ids = Vec::new();
+    // Source: X509AuthenticationProvider.java handleAuthentication.
+    if config.x509_super_user.as_deref() == Some(subject.as_str()) {
+        ids.push(Id::new("super", subject.clone()));
+    }
+    ids.push(Id::new("x509", subject));
+    if !guard.connection.lock().identities.try_add(ids, config.identity_bytes_max) {
+        tracing::warn!(%peer, identityMaxBytes = config.identity_bytes_max,
+            "a client certificate is ignored: its subject exceeds identityMaxBytes");
+        return Outcome::Failure("the subject exceeds identityMaxBytes".to_owned());
+    }
+    Outcome::Success
+}
+
+fn should_log(guard: &ConnectionGuard, reason: &str) -> bool {
+    guard.frontend.log_limits.tls.allows_now(guard.connection.peer.ip(), reason)
+}
+
+fn record_login(guard: &ConnectionGuard, outcome: Outcome) {
+    let client = || guard.connection.audit_event(&guard.connection.lock());
+    guard.frontend.audit.record_login(Login::new("x509", outcome), client);
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
 use super::*;
 use crate::ports::Listener;
-use crate::service::{Service, Settings};
+use crate::testing::new_frontend;
+use crate::{Frontend, FrontendConfig};
 use std::net::SocketAddr;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use zk_config::{ClientAuth, StoreFile, StoreKind, TlsConfig, TlsFiles};
-use zk_tree::Database;
 
 fn tls() -> Arc<TlsServer> {
     const KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/golden/stores/keystore.pem");
@@ -27,15 +28,18 @@ fn tls() -> Arc<TlsServer> {
     Arc::new(TlsServer::new(side).unwrap())
 }
 
-async fn listen(security: Security, handshake_timeout_ms: u64) -> (Arc<Service>, SocketAddr) {
-    let settings = Settings { handshake_timeout_ms, ..Settings::default() };
-    let service = Service::new(settings, Database::new(), 1);
+async fn listen(security: Security, handshake_timeout_ms: u64) -> (Arc<Frontend>, SocketAddr) {
+    let handshake_timeout = Duration::from_millis(handshake_timeout_ms);
+    let config = FrontendConfig { handshake_timeout, ..FrontendConfig::default() };
+    let frontend = new_frontend(config);
     let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0)), -1).unwrap();
     let address = listener.local_address().unwrap();
     tokio::spawn(
-        listener.with_security(security).run(Arc::clone(&service), crate::ports::words::no_words()),
+        listener
+            .with_security(security)
+            .run(Arc::clone(&frontend), crate::ports::words::no_words()),
     );
-    (service, address)
+    (frontend, address)
 }
 
 async fn wait_for_close(stream: &mut TcpStream) {
@@ -53,14 +57,14 @@ async fn an_unfinished_handshake_times_out_and_its_connection_is_removed() {
         (Security::Either(tls()), b"\x16\x03\x01\x02\x00\x01"),
         (Security::Either(tls()), b"\x00\x00\x00"),
     ] {
-        let (service, address) = listen(security, 50).await;
+        let (frontend, address) = listen(security, 50).await;
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(said).await.unwrap();
         let patience = Duration::from_secs(60);
         timeout(patience, wait_for_close(&mut stream)).await.expect("the connection is closed");
-        // The service may remove the connection before or after the socket closes.
+        // The frontend may remove the connection before or after the socket closes.
         let forgotten = async {
-            while service.connection_count() > 0 {
+            while frontend.connections.count() > 0 {
                 tokio::task::yield_now().await;
             }
         };
@@ -70,12 +74,12 @@ async fn an_unfinished_handshake_times_out_and_its_connection_is_removed() {
 
 #[tokio::test]
 async fn a_connection_counts_during_its_handshake_until_the_client_disconnects() {
-    let (service, address) = listen(Security::Tls(tls()), 600_000).await;
+    let (frontend, address) = listen(Security::Tls(tls()), 600_000).await;
     let patience = Duration::from_secs(60);
     let counts = |count| {
-        let service = Arc::clone(&service);
+        let frontend = Arc::clone(&frontend);
         let reached = async move {
-            while service.connection_count() != count {
+            while frontend.connections.count() != count {
                 tokio::task::yield_now().await;
             }
         };

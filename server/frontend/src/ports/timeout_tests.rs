@@ -1,7 +1,10 @@
 //! When a connection renews its session. The tests poll the task themselves, so they can stall it.
 
-use super::task::{ConnectionGuard, Task};
-use crate::service::{CloseReason, Connection, PendingReply, Service, Serving, Settings};
+use super::guard::ConnectionGuard;
+use super::task::Task;
+use crate::connection::PendingReply;
+use crate::testing::new_frontend;
+use crate::{CloseReason, Connection, Frontend, FrontendConfig, Serving};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Fuse};
 use std::sync::{Arc, mpsc};
@@ -12,14 +15,13 @@ use zk_protocol::client::OpCode;
 use zk_protocol::client::connect::ConnectRequest;
 use zk_protocol::ids::{SessionId, Zxid};
 use zk_protocol::jute::{Record as _, Writer};
-use zk_tree::Database;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const SOCKET_BYTES: usize = 1_000;
 
 /// A client that never reads, and its connection's task.
 struct Client {
-    service: Arc<Service>,
+    frontend: Arc<Frontend>,
     connection: Arc<Connection>,
     socket: DuplexStream,
     task: Fuse<BoxFuture<'static, ()>>,
@@ -27,18 +29,18 @@ struct Client {
 
 impl Client {
     /// Opens a session. The task has not noticed that yet.
-    async fn connect(settings: Settings) -> Self {
-        let service = Service::new(settings, Database::new(), 1);
-        service.start_serving(Serving::Follower);
-        let connection = service.accept(([127, 0, 0, 1], 1).into()).unwrap();
+    async fn connect(config: FrontendConfig) -> Self {
+        let frontend = new_frontend(config);
+        frontend.start_serving(Serving::Follower);
+        let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
         let guard = ConnectionGuard::new(
-            Arc::clone(&service),
+            Arc::clone(&frontend),
             super::words::no_words(),
             Arc::clone(&connection),
         );
         let (socket, stream) = tokio::io::duplex(SOCKET_BYTES);
         let mut client = Client {
-            service,
+            frontend,
             connection,
             socket,
             task: Task::new(guard, stream).run().boxed().fuse(),
@@ -52,9 +54,9 @@ impl Client {
             read_only: None,
         };
         client.send(&request.to_vec()).await;
-        let session = client.connection.state.lock().session;
+        let session = client.connection.lock().session.id;
         let conn = client.connection.id;
-        client.service.complete_revalidation(conn, session, true);
+        client.frontend.complete_revalidation(conn, session, true);
         client
     }
 
@@ -81,18 +83,18 @@ impl Client {
             reply,
             reply_bytes: Arc::default(),
         };
-        self.connection.state.lock().pending_replies.push_back(read);
+        self.connection.lock().output.pending_replies.push_back(read);
         self.run_for(Duration::ZERO).await;
         sender
     }
 
     /// Whether the next report to the leader has the session.
     fn take_activity(&self) -> bool {
-        !self.service.drain_touched().is_empty()
+        !self.frontend.connections.drain_touched().is_empty()
     }
 
     fn close_reason(&self) -> Option<CloseReason> {
-        self.connection.state.lock().close
+        self.connection.lock().close_reason()
     }
 
     async fn assert_stall_ends_session(&mut self) {
@@ -106,13 +108,13 @@ impl Client {
 }
 
 async fn client_that_waits_for_memory() -> Client {
-    let mut settings = Settings::default();
-    settings.client.connection_bytes_max = 1 << 20;
-    let mut client = Client::connect(settings).await;
+    let mut config = FrontendConfig::default();
+    config.client.connection_bytes_max = 1 << 20;
+    let mut client = Client::connect(config).await;
     client.request(OpCode::PING).await;
     // Outstanding writes, for which no connection is closed.
-    let other = client.service.accept(([127, 0, 0, 1], 2).into()).unwrap();
-    other.state.lock().queued_bytes = 1 << 20;
+    let other = client.frontend.accept(([127, 0, 0, 1], 2).into()).unwrap();
+    other.lock().queue.pretend_to_hold(1 << 20);
     client.socket.write_u32(100_000).await.unwrap();
     client.run_for(Duration::ZERO).await;
     client
@@ -120,14 +122,14 @@ async fn client_that_waits_for_memory() -> Client {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_ping_does_not_renew_its_session() {
-    let mut client = Client::connect(Settings::default()).await;
+    let mut client = Client::connect(FrontendConfig::default()).await;
     client.request(OpCode::PING).await;
     client.assert_stall_ends_session().await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_task_that_notices_its_session_after_the_timeout_does_not_renew_it() {
-    let mut client = Client::connect(Settings::default()).await;
+    let mut client = Client::connect(FrontendConfig::default()).await;
     client.assert_stall_ends_session().await;
 }
 
@@ -148,10 +150,10 @@ async fn waiting_for_memory_renews_a_session_for_one_timeout() {
 
 #[tokio::test(start_paused = true)]
 async fn a_ping_behind_a_throttled_write_renews_its_session() {
-    let mut settings = Settings::default();
-    settings.client.request_throttle_max_requests = 1;
-    settings.client.throttled_op_wait_ms = i32::MAX;
-    let mut client = Client::connect(settings).await;
+    let mut config = FrontendConfig::default();
+    config.client.request_throttle_max_requests = 1;
+    config.client.throttled_op_wait_ms = i32::MAX;
+    let mut client = Client::connect(config).await;
     client.request(OpCode::SYNC).await;
     client.request(OpCode::SYNC).await;
     assert!(client.take_activity());
@@ -161,7 +163,7 @@ async fn a_ping_behind_a_throttled_write_renews_its_session() {
 
 #[tokio::test(start_paused = true)]
 async fn a_long_read_does_not_keep_the_session_of_a_client_that_stopped_reading() {
-    let mut client = Client::connect(Settings::default()).await;
+    let mut client = Client::connect(FrontendConfig::default()).await;
     let reply = client.begin_long_read(2 * SOCKET_BYTES).await;
     reply.send(vec![0]).unwrap();
     assert!(client.take_activity());
@@ -172,7 +174,7 @@ async fn a_long_read_does_not_keep_the_session_of_a_client_that_stopped_reading(
 
 #[tokio::test(start_paused = true)]
 async fn the_timeout_restarts_after_a_long_read() {
-    let mut client = Client::connect(Settings::default()).await;
+    let mut client = Client::connect(FrontendConfig::default()).await;
     let reply = client.begin_long_read(0).await;
     advance(TIMEOUT).await;
     reply.send(vec![0]).unwrap();

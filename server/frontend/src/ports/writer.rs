@@ -1,6 +1,6 @@
 //! The writing half of a client's socket, which the engine may use, too.
 
-use crate::service::TryWrite;
+use crate::connection::TryWrite;
 use socket2::SockRef;
 use std::io;
 use std::net::Shutdown;

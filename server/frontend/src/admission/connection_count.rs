@@ -1,0 +1,49 @@
+//! Limits the number of connections: `maxCnxns` and `maxClientCnxns`.
+
+use crate::connection::CloseReason;
+use crate::connections::Registry;
+use crate::log_limit::RefusalLogLimit;
+use parking_lot::MutexGuard;
+use std::net::SocketAddr;
+use zk_config::ClientConfig;
+use zk_metrics::METRICS;
+
+/// 0 means no limit.
+pub(super) struct ConnectionCountLimit {
+    total_max: u32,
+    address_max: u32,
+    log: RefusalLogLimit,
+}
+
+impl ConnectionCountLimit {
+    pub(super) fn new(config: &ClientConfig) -> Self {
+        ConnectionCountLimit {
+            total_max: config.max_cnxns,
+            address_max: config.max_client_cnxns,
+            log: RefusalLogLimit::default(),
+        }
+    }
+
+    /// Returns the registry, still locked, if one more connection from `peer` may be added.
+    pub(super) fn check<'a>(
+        &self,
+        registry: MutexGuard<'a, Registry>,
+        peer: SocketAddr,
+    ) -> Result<MutexGuard<'a, Registry>, CloseReason> {
+        let ConnectionCountLimit { total_max, address_max, .. } = *self;
+        let is_full = total_max > 0 && registry.len() >= total_max as usize;
+        if !is_full && (address_max == 0 || registry.count_of_address(peer.ip()) < address_max) {
+            return Ok(registry);
+        }
+        // Logging can block, and every write needs the registry.
+        drop(registry);
+        if is_full && self.log.allows_now(peer.ip(), "maxCnxns") {
+            tracing::error!(%peer, maxCnxns = total_max, "refusing a client: too many connections");
+        } else if !is_full && self.log.allows_now(peer.ip(), "maxClientCnxns") {
+            tracing::warn!(%peer, maxClientCnxns = address_max,
+                "refusing a client: too many connections from its address");
+        }
+        METRICS.connection_rejected.add(1);
+        Err(CloseReason::TooManyConnections)
+    }
+}

@@ -1,0 +1,65 @@
+//! What a connection's task keeps while its requests wait.
+
+use super::arrivals::Arrivals;
+use crate::connection::Connection;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
+
+/// A connection's places in the queues of the limits. Its task keeps this between the calls of
+/// `Frontend::serve`. Dropping it gives the places up.
+#[derive(Default)]
+pub struct WaitState {
+    pub(crate) long_read: PermitSlot,
+    pub(crate) large_write: PermitSlot,
+    /// The input waits at a request throttle that refuses late requests. The task goes on reading,
+    /// up to a limit, and adds the input to `arrivals`.
+    pub(crate) reads_ahead: bool,
+    pub(crate) arrivals: Arrivals,
+}
+
+impl WaitState {
+    /// Returns true if a permit was granted. The next call of `Frontend::serve` uses or releases it.
+    pub(crate) fn poll_permits(&mut self, cx: &mut Context<'_>) -> bool {
+        self.long_read.poll(cx) | self.large_write.poll(cx)
+    }
+
+    pub(crate) fn has_requested_permit(&self) -> bool {
+        self.long_read.requested.is_some() || self.large_write.requested.is_some()
+    }
+}
+
+/// A permit that a connection waits for, or has got.
+#[derive(Default)]
+pub(crate) struct PermitSlot {
+    requested: Option<BoxFuture<'static, Result<OwnedSemaphorePermit, AcquireError>>>,
+    granted: Option<OwnedSemaphorePermit>,
+}
+
+impl PermitSlot {
+    /// Joins the semaphore's queue, unless the connection is in it.
+    #[cold]
+    pub(super) fn request(&mut self, from: &Arc<Semaphore>, count: u32, connection: &Connection) {
+        if self.requested.is_none() {
+            self.requested = Some(Arc::clone(from).acquire_many_owned(count).boxed());
+            // The future joins the queue only when the task polls it.
+            connection.wake();
+        }
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> bool {
+        let Some(Poll::Ready(permit)) = self.requested.as_mut().map(|it| it.poll_unpin(cx)) else {
+            return false;
+        };
+        // The semaphores are never closed.
+        (self.requested, self.granted) = (None, permit.ok());
+        true
+    }
+
+    #[inline]
+    pub(crate) fn take(&mut self) -> Option<OwnedSemaphorePermit> {
+        self.granted.take()
+    }
+}

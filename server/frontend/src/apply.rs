@@ -1,0 +1,538 @@
+//! Applies committed transactions to the tree, and answers and notifies this member's clients.
+
+use crate::connection::{CloseReason, ConnState, Connection, Phase, Queued, StateGuard};
+use crate::connections::Registry;
+use crate::consensus::WriteRequest;
+use crate::frontend::Frontend;
+use crate::load::{Counts, LARGE_BYTES, LoadSample};
+use crate::measurements::record_applied;
+use crate::request::short_name;
+use crate::serve::answer_reads_before_write;
+use crate::stats::Latency;
+use crate::status::Serving;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Instant;
+use zk_metrics::{METRICS, RESPONSE_SIZES, Site, ms};
+use zk_protocol::client::reply::{FRAME_PREFIX, Frame, write_bare_reply};
+use zk_protocol::client::{ErrorCode, OpCode, Perms};
+use zk_protocol::ids::{ConnId, SessionId};
+use zk_protocol::jute::Reader;
+use zk_protocol::txn::{Request, Txn, TxnEntry};
+use zk_tree::sessions::SessionPasswords;
+use zk_tree::{Applied, Database, EventKind, EventSink, FiredEvent, write_reply};
+
+/// Operations applied before the locks are released, unless a single transaction has more.
+pub const OPERATIONS_PER_LOCK: usize = 64;
+/// After this many watch events, the locks are released before the next transaction.
+pub(crate) const EVENTS_PER_LOCK: usize = 4_096;
+/// Connections that the engine writes to itself, besides one for each transaction. More of them are
+/// served by their tasks in parallel.
+const EXTRA_SENDS_MAX: usize = 3;
+/// A write to a socket takes about as long as applying this many small transactions.
+const TRANSACTIONS_PER_SEND: usize = 16;
+/// This many bytes of data, or entries of an access list, take as long as one more operation.
+const DATA_BYTES_PER_OPERATION: usize = 16 << 10;
+const ACL_ENTRIES_PER_OPERATION: usize = 256;
+
+impl Frontend {
+    /// Applies committed transactions in order. Replies to this server's clients and their watch
+    /// events are in the connections' buffers before any later read is answered.
+    pub fn apply(&self, batch: &[TxnEntry]) {
+        self.apply_part(batch, true);
+    }
+
+    /// As [`Frontend::apply`], for a batch that may be one of several that are applied in a row.
+    pub fn apply_part(&self, batch: &[TxnEntry], is_only_part: bool) {
+        let mut wake: Vec<Arc<Connection>> = Vec::new();
+        let mut finished = Vec::new();
+        // Thousands of sessions may end in one batch. Other threads get the locks between pieces.
+        let mut rest = batch;
+        while !rest.is_empty() {
+            let (count, barriers) = self.apply_piece(rest, &mut wake, &mut finished);
+            rest = &rest[count..];
+            self.submit(barriers);
+            // Before the replies, after which clients cause the next lines.
+            for FinishedWrite { request, ip, txn } in finished.drain(..) {
+                self.audit.record_write(&request, ip, Some(txn));
+            }
+            // With several pieces, sending here delays the later ones. A learner can afford a few
+            // sends, because it prepares no transactions.
+            let is_only_piece = is_only_part && count == batch.len();
+            let sends_max = match self.serving() {
+                _ if is_only_piece => count + EXTRA_SENDS_MAX,
+                Some(Serving::Follower | Serving::Observer) => count / TRANSACTIONS_PER_SEND,
+                _ => 0,
+            };
+            let sends_directly = wake.len() <= sends_max;
+            for connection in wake.drain(..) {
+                let mut state = connection.lock();
+                state.output.is_in_wake_list = false;
+                let sent = if sends_directly { state.try_send() } else { None };
+                drop(state);
+                match sent {
+                    Some(packets) => self.stats.sent(packets),
+                    None => connection.wake(),
+                }
+            }
+        }
+    }
+
+    /// Applies the first transactions of `batch`, as many as may hold the locks at once. Returns their
+    /// number, and syncs to submit once the locks are released.
+    pub(crate) fn apply_piece<'a>(
+        &self,
+        batch: &'a [TxnEntry],
+        wake: &mut Vec<Arc<Connection>>,
+        finished: &mut Vec<FinishedWrite<'a>>,
+    ) -> (usize, Vec<WriteRequest>) {
+        let (mut count, mut events) = (0, 0);
+        let piece_sample = zk_metrics::sample(Site::ApplyPiece);
+        let mut db = self.replica.write();
+        let paths = first_piece(batch).flat_map(|(entry, _)| paths_of(&entry.txn));
+        db.tree.prefetch(paths.map(str::as_bytes));
+        let mut watches = self.replica.lazy_watches();
+        // Before the registry.
+        watches.lock();
+        let registry = self.connections.lock();
+        self.admission.memory.free_for_events(&registry);
+        let now = Instant::now();
+        let mut answers = Answers {
+            now,
+            writes: 0,
+            latency: Latency::default(),
+            wake,
+            finished,
+            barriers: Vec::new(),
+        };
+        // A leader applies the transactions of earlier leaders before it serves.
+        let is_proposer = matches!(self.serving(), Some(Serving::Leader | Serving::Standalone));
+        let mut origin = Origin::default();
+        for (entry, operations) in first_piece(batch) {
+            if events >= EVENTS_PER_LOCK {
+                break;
+            }
+            count += 1;
+            origin.select(&registry, entry.header.client_id);
+            let mut sample = None;
+            if let Some((connection, state)) = origin.lock() {
+                answer_reads_before_write(self, connection, state, &db, &mut watches);
+                sample = self.load.sample(&mut state.sampler);
+            }
+            if operations > 1 {
+                // The connection's task would block its thread for that long.
+                origin.unlock();
+            }
+            let measured = zk_metrics::sample(Site::Apply);
+            let mut delivery = Delivery {
+                frontend: self,
+                registry: &registry,
+                origin: &mut origin,
+                wake: answers.wake,
+                events: &mut events,
+            };
+            let applied = db.apply_with(entry, is_proposer, &mut delivery, watches.lock());
+            // Pings report this without a lock: only after the events, but before the reply.
+            self.replica.publish_applied(&db);
+            if let Some((connection, state)) = origin.lock() {
+                if sample.is_some() {
+                    self.record_load(sample, connection, state, entry, applied.err);
+                }
+                if entry.header.op == OpCode::CREATE_SESSION {
+                    self.complete_session(connection, state, &db);
+                } else {
+                    self.reply(connection, state, entry, &applied, &mut answers);
+                }
+            }
+            if let Some(sample) = measured {
+                record_applied(sample, entry);
+            }
+        }
+        origin.unlock();
+        self.stats.answered(&answers.latency);
+        self.admission.request_throttle.finish_writes(answers.writes);
+        if let Some(sample) = piece_sample {
+            METRICS.write_batch_time_in_commit_processor.add_sample(sample, ms(now.elapsed()));
+            METRICS
+                .time_waiting_empty_pool_in_commit_processor_read_ms
+                .add_sample(sample, ms(now - sample.at));
+            METRICS.write_commit_proc_issued.add_sample(sample, count as f64);
+            METRICS.session_queues_drained.add_sample(sample, answers.wake.len() as f64);
+        }
+        self.replica.count_quotas(&db);
+        (count, answers.barriers)
+    }
+
+    /// Adds the time and the result to a write that was counted when it arrived.
+    fn record_load(
+        &self,
+        sample: Option<LoadSample>,
+        connection: &Connection,
+        state: &ConnState,
+        entry: &TxnEntry,
+        err: ErrorCode,
+    ) {
+        let counts =
+            Counts { refused: (err == ErrorCode::QUOTA_EXCEEDED).into(), ..Counts::default() };
+        let path = match &entry.txn {
+            Txn::Multi { txns } => txns.first().and_then(|(_, first)| first.path()),
+            txn => txn.path(),
+        };
+        // The transaction of a refused request does not name the operation.
+        let op = match state.queue.first() {
+            Some(Queued::Write { op, .. }) if state.queue.expects(&entry.header) => *op,
+            _ => return,
+        };
+        self.load
+            .record(sample, op, counts, || (connection.load_key(state), path.unwrap_or_default()));
+    }
+
+    /// Opens a new session that is created now. If the connection is already open, its local session
+    /// has become a global one. If it resumes the session, it waits for the leader's answer to the
+    /// revalidation.
+    fn complete_session(&self, connection: &Connection, state: &mut ConnState, db: &Database) {
+        if state.phase == Phase::Opening && state.queue.has_passed_barrier {
+            let password = SessionPasswords::of(db).password(state.session.id);
+            self.open_session(connection, state, password);
+            // Not by the wake list: the task has kept what the client sent with its connect request,
+            // and has to notice that the session is open.
+            connection.wake();
+        }
+    }
+
+    /// Answers the request that became `entry`, if this connection sent it. The session and xid of
+    /// a transaction don't prove that: the session may have had other connections, here or
+    /// elsewhere, whose requests had the same xids.
+    fn reply<'a>(
+        &self,
+        connection: &Arc<Connection>,
+        state: &mut ConnState,
+        entry: &'a TxnEntry,
+        applied: &Applied,
+        answers: &mut Answers<'_, 'a>,
+    ) {
+        let header = &entry.header;
+        let is_end = header.op == OpCode::CLOSE_SESSION;
+        if !is_end && !state.queue.has_passed_barrier {
+            return;
+        }
+        let expected = state.queue.expects(header);
+        if applied.session_moved() {
+            // Either this connection or the session's previous one sent the refused request. In the
+            // latter case, the result of this connection's request is still to come.
+            if expected {
+                answers.barriers.push(state.barrier_sync(connection.id));
+            }
+            return;
+        }
+        add_to_wake_list(connection, state, answers.wake);
+        let Some(mut write) = state.queue.pop_if(expected) else {
+            match state.phase {
+                Phase::Opening if is_end => self.refuse_session(state),
+                _ if is_end => state.close(CloseReason::SessionExpired),
+                // A connection at another member uses the session.
+                _ => state.close(CloseReason::SessionMoved),
+            }
+            return;
+        };
+        if let Some(request) = write.take_request() {
+            answers.finished.push(FinishedWrite {
+                request,
+                ip: connection.peer.ip(),
+                txn: &entry.txn,
+            });
+        }
+        answers.writes += self.admission.release(&write);
+        if !state.is_open() {
+            return;
+        }
+        let ((xid, op, at), now) = (write.xid_op_and_arrival(), answers.now);
+        let (mut latency, took) = (Latency::default(), now.duration_since(at));
+        latency.add(1, took);
+        answers.latency.add(1, took);
+        state.stats.add_answered(&latency, now);
+        state.count_reply(xid, op, header.zxid);
+        let out = &mut state.output.buffer;
+        let reply_start = out.len() + FRAME_PREFIX;
+        let frame = Frame::begin_reply(out, xid, header.zxid, applied.err);
+        write_reply(op, applied, out);
+        frame.end(out);
+        let sample = zk_metrics::sample(Site::Reply);
+        RESPONSE_SIZES.add(out.len() - reply_start, sample.is_some());
+        if let Some(sample) = sample {
+            METRICS.updatelatency.add_sample(sample, ms(sample.at - at));
+            METRICS.write_commitproc_time_ms.add_sample(sample, ms(now - at));
+        }
+        if is_end {
+            state.close(CloseReason::SessionClosed);
+        }
+    }
+
+    /// Answers the connection's request `number` with `err` in its turn, without the ensemble.
+    pub fn answer_locally(&self, conn: ConnId, number: u64, err: ErrorCode) {
+        if let Some(connection) = self.connections.get(conn)
+            && connection.lock().queue.set_result(number, err)
+        {
+            connection.wake();
+        }
+    }
+
+    /// Answers the connection's sync `number`. To be called when the leader has returned it, after
+    /// everything that was proposed before it.
+    pub fn complete_sync(&self, conn: ConnId, number: u64) {
+        let db = self.replica.read();
+        let Some(connection) = self.connections.get(conn) else {
+            return;
+        };
+        let mut watches = self.replica.lazy_watches();
+        let mut state = connection.lock();
+        answer_reads_before_write(self, &connection, &mut state, &db, &mut watches);
+        state.queue.has_passed_barrier = true;
+        let (first, path) = match state.queue.first() {
+            Some(Queued::Write { number: first, op, echo, known: None, .. })
+                if *op != OpCode::CLOSE_SESSION =>
+            {
+                (*first, echo.clone())
+            }
+            // A closeSession may wait for its turn, and is never refused.
+            _ => return,
+        };
+        if first < number {
+            // The request was submitted before this sync, but no transaction has answered it: the
+            // leader refused it because the session has moved to another member.
+            // Source: FinalRequestProcessor.java SessionMovedException, ZOOKEEPER-710.
+            state.close(CloseReason::SessionMoved);
+        }
+        let Some(write) = state.queue.pop_if(first == number) else {
+            drop(state);
+            connection.wake();
+            return;
+        };
+        let (xid, op, at) = write.xid_op_and_arrival();
+        self.admission.finish(&[write]);
+        if state.is_open() {
+            let mut latency = Latency::default();
+            latency.add(1, at.elapsed());
+            self.stats.answered(&latency);
+            state.stats.add_answered(&latency, Instant::now());
+            state.stats.last_op = short_name(op);
+            let zxid = db.last_processed();
+            state.output.count_packet(zxid);
+            let body = path.unwrap_or_default();
+            match Reader::new(&body).string_or_null() {
+                Ok(path) => {
+                    let frame =
+                        Frame::begin_reply(&mut state.output.buffer, xid, zxid, ErrorCode::OK);
+                    state.output.buffer.string_or_null(path.as_deref());
+                    frame.end(&mut state.output.buffer);
+                }
+                Err(_) => {
+                    let err = ErrorCode::MARSHALLING_ERROR;
+                    write_bare_reply(&mut state.output.buffer, xid, zxid, err);
+                }
+            }
+        }
+        drop(state);
+        connection.wake();
+    }
+}
+
+/// The connection of the session whose transaction is being applied, if it is at this member. It
+/// stays locked for the session's consecutive transactions.
+#[derive(Default)]
+struct Origin<'a> {
+    session: Option<SessionId>,
+    connection: Option<&'a Arc<Connection>>,
+    state: Option<StateGuard<'a>>,
+}
+
+impl<'a> Origin<'a> {
+    fn select(&mut self, registry: &'a Registry, session: SessionId) {
+        if self.session != Some(session) {
+            self.unlock();
+            (self.session, self.connection) = (Some(session), registry.by_session(session));
+        }
+    }
+
+    fn lock(&mut self) -> Option<(&'a Arc<Connection>, &mut ConnState)> {
+        let connection = self.connection?;
+        let state = self.state.get_or_insert_with(|| connection.lock());
+        Some((connection, state))
+    }
+
+    fn unlock(&mut self) {
+        self.state = None;
+    }
+}
+
+/// The results of the writes that one [`Frontend::apply_piece`] answers. The counts are added to the
+/// shared counters once, to avoid contention.
+struct Answers<'a, 'txn> {
+    now: Instant,
+    writes: i64,
+    latency: Latency,
+    wake: &'a mut Vec<Arc<Connection>>,
+    finished: &'a mut Vec<FinishedWrite<'txn>>,
+    /// Syncs to submit: only their return can show which connection sent a request.
+    barriers: Vec<WriteRequest>,
+}
+
+/// A write for the audit log, whose transaction is committed.
+pub(crate) struct FinishedWrite<'a> {
+    request: Box<Request>,
+    ip: IpAddr,
+    txn: &'a Txn<'a>,
+}
+
+/// Writes events one by one, so that the memory of each is counted before the next.
+struct Delivery<'a, 'registry> {
+    frontend: &'a Frontend,
+    registry: &'a Registry,
+    origin: &'a mut Origin<'registry>,
+    wake: &'a mut Vec<Arc<Connection>>,
+    /// Counts the events.
+    events: &'a mut usize,
+}
+
+impl EventSink for Delivery<'_, '_> {
+    fn begin(&mut self, kind: EventKind, watchers: usize) {
+        let metric = match kind {
+            EventKind::NodeCreated => &METRICS.node_created_watch_count,
+            EventKind::NodeDeleted => &METRICS.node_deleted_watch_count,
+            EventKind::NodeDataChanged => &METRICS.node_changed_watch_count,
+            EventKind::NodeChildrenChanged => &METRICS.node_children_watch_count,
+        };
+        metric.add(watchers as f64);
+    }
+
+    fn fire(&mut self, fired: FiredEvent) {
+        *self.events += 1;
+        // The event may be for the same connection, and no thread locks two of them.
+        self.origin.unlock();
+        let Delivery { frontend, registry, .. } = *self;
+        let Some(connection) = registry.get(fired.conn) else {
+            return;
+        };
+        let mut state = connection.lock();
+        if !state.is_open() {
+            return;
+        }
+        let is_visible = frontend.config.auth.skip_acl
+            || fired
+                .acl
+                .as_deref()
+                .is_none_or(|list| list.allows(Perms::READ, state.identities.all()));
+        if !is_visible {
+            return;
+        }
+        let sample = frontend.load.sample(&mut state.sampler);
+        let bytes = state.output.write_event(&fired.event);
+        if sample.is_some() || bytes >= LARGE_BYTES {
+            let counts = Counts { bytes: bytes as u64, ..Counts::default() };
+            let describe = || (connection.load_key(&state), &fired.event.path);
+            frontend.load.record(sample, OpCode::NOTIFICATION, counts, describe);
+        }
+        // Output that is being sent does not count: a single reply may have any size, and a slow
+        // client may still be reading it.
+        if state.output.buffer.len() > frontend.admission.memory.output_bytes_max(registry.len()) {
+            tracing::warn!(peer = %connection.peer, session = %state.session.id,
+                bytes = state.output.unsent_bytes(),
+                "closing a client's connection: it reads its events too slowly");
+            // Freed at once, since the same transaction may fire many more events.
+            state.abort(CloseReason::SlowReader);
+        }
+        add_to_wake_list(connection, &mut state, self.wake);
+    }
+}
+
+/// The first transactions of a batch, up to [`OPERATIONS_PER_LOCK`], but at least one. Each comes
+/// with its number of operations.
+fn first_piece<'a>(batch: &'a [TxnEntry]) -> impl Iterator<Item = (&'a TxnEntry<'a>, usize)> {
+    let mut total = 0;
+    batch.iter().map_while(move |entry| {
+        let (is_first, operations) = (total == 0, operations_of(&entry.txn).max(1));
+        total += operations;
+        (is_first || total <= OPERATIONS_PER_LOCK).then_some((entry, operations))
+    })
+}
+
+/// The path of a transaction, or those of a multi's operations.
+fn paths_of<'a>(txn: &'a Txn) -> impl Iterator<Item = &'a str> {
+    let operations = match txn {
+        Txn::Multi { txns } => &txns[..],
+        _ => &[],
+    };
+    operations.iter().filter_map(|(_, it)| it.path()).chain(txn.path())
+}
+
+fn operations_of(txn: &Txn) -> usize {
+    match txn {
+        Txn::Multi { txns } => txns.iter().map(|(_, it)| operations_of_single(it)).sum(),
+        txn => operations_of_single(txn),
+    }
+}
+
+#[inline]
+fn operations_of_single(txn: &Txn) -> usize {
+    let (data, acl) = match txn {
+        Txn::CloseSession { paths_to_delete } => {
+            // Apache's leader may omit the list (`closeSessionTxn.enabled`).
+            return paths_to_delete.as_ref().map_or(OPERATIONS_PER_LOCK, |paths| 1 + paths.len());
+        }
+        Txn::Create { data, acl, .. }
+        | Txn::CreateContainer { data, acl, .. }
+        | Txn::CreateTtl { data, acl, .. } => (data.as_ref(), &acl[..]),
+        Txn::SetData { data, .. } => (data.as_ref(), &[][..]),
+        Txn::SetAcl { acl, .. } => (None, &acl[..]),
+        _ => (None, &[][..]),
+    };
+    let data_bytes = data.map_or(0, |data| data.len());
+    1 + data_bytes / DATA_BYTES_PER_OPERATION + acl.len() / ACL_ENTRIES_PER_OPERATION
+}
+
+fn add_to_wake_list(
+    connection: &Arc<Connection>,
+    state: &mut ConnState,
+    wake: &mut Vec<Arc<Connection>>,
+) {
+    if !state.output.is_in_wake_list {
+        state.output.is_in_wake_list = true;
+        wake.push(Arc::clone(connection));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use zk_protocol::ids::{WallMs, Xid, Zxid};
+    use zk_protocol::txn::TxnHeader;
+
+    #[test]
+    fn locks_are_released_between_large_transactions_and_after_every_few_small_ones() {
+        let entry = |txn| TxnEntry {
+            header: TxnHeader {
+                client_id: SessionId(7),
+                cxid: Xid(1),
+                zxid: Zxid(1),
+                time: WallMs(1),
+                op: OpCode::MULTI,
+            },
+            txn,
+            digest: None,
+        };
+        let small = || Txn::Delete { path: "/a".into() };
+        let multi = Txn::Multi { txns: vec![(OpCode::DELETE, small()); 45_000] };
+        let set_data =
+            Txn::SetData { path: "/a".into(), data: Some(vec![0; 1_000_000].into()), version: 1 };
+        let mut batch = vec![entry(small()); 100];
+        batch.extend([&multi, &multi, &set_data, &set_data].map(|txn| entry(txn.clone())));
+        batch.push(entry(small()));
+        let mut lengths = Vec::new();
+        while !batch.is_empty() {
+            let length = first_piece(&batch).count();
+            batch.drain(..length);
+            lengths.push(length);
+        }
+        assert_eq!(lengths, [64, 36, 1, 1, 1, 2]);
+    }
+}

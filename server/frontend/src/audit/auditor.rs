@@ -1,0 +1,68 @@
+//! Reports this member's clients to the audit log.
+
+use super::event::{Event, Login, Outcome};
+use super::log::AuditLog;
+use std::net::IpAddr;
+use zk_metrics::METRICS;
+use zk_protocol::client::ErrorCode;
+use zk_protocol::ids::SessionId;
+use zk_protocol::txn::{Request, Txn};
+
+/// The audit log, if it is on. Events are created only then.
+pub struct Auditor(Option<AuditLog>);
+
+impl Auditor {
+    pub(crate) fn new(log: Option<AuditLog>) -> Self {
+        Auditor(log)
+    }
+
+    /// `None` if the audit log is off.
+    #[must_use]
+    pub fn log(&self) -> Option<&AuditLog> {
+        self.0.as_ref()
+    }
+
+    pub(crate) fn record(&self, event: impl FnOnce() -> Event) {
+        if let Some(log) = self.log() {
+            log.record([event()]);
+        }
+    }
+
+    /// Records a login after its identities were added to the connection.
+    pub(crate) fn record_login(&self, login: Login, client: impl FnOnce() -> Event) {
+        if login.outcome != Outcome::Success {
+            METRICS.auth_failed_count.add(1);
+        }
+        self.record(|| client().with_login(login));
+    }
+
+    /// `txn` is `None` if the client disconnected before the write was finished.
+    pub(crate) fn record_write(&self, request: &Request, ip: IpAddr, txn: Option<&Txn>) {
+        if let Some(log) = self.log() {
+            log.record_write(request, ip, txn);
+        }
+    }
+
+    /// Records a write that the ensemble has not processed.
+    pub(crate) fn record_local_write(&self, request: &Request, ip: IpAddr, err: ErrorCode) {
+        let txn = match err {
+            // Only the end of a local session needs no transaction.
+            ErrorCode::OK => Txn::CloseSession { paths_to_delete: None },
+            err => Txn::Error { err },
+        };
+        self.record_write(request, ip, Some(&txn));
+    }
+
+    /// Records the begin or end of a session, if writes are recorded.
+    pub(crate) fn record_session(&self, event: impl FnOnce() -> Event) {
+        if self.log().is_some_and(|log| log.includes_writes) {
+            self.record(event);
+        }
+    }
+
+    /// Records that the ensemble has closed a session because its client was silent. The leader
+    /// calls this, because such a client may not be connected to any member.
+    pub fn record_expired_session(&self, session: SessionId) {
+        self.record_session(|| Event { session, operation: "expireSession", ..Event::default() });
+    }
+}

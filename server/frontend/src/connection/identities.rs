@@ -1,0 +1,83 @@
+//! The identities that a connection's client has proven.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use zk_auth::digest_md5::Exchange;
+use zk_protocol::client::Id;
+
+/// Anybody can add `digest` identities, so the session journal has only this many of a connection.
+const JOURNAL_DIGESTS_MAX: usize = 3;
+
+#[derive(Debug)]
+pub(crate) struct Identities {
+    all: Arc<[Id]>,
+    /// Memory that they take; 0 while there is only the client's address.
+    pub bytes: usize,
+    /// The SASL login in progress.
+    pub sasl: Option<Box<Exchange>>,
+    /// Whether the session journal has this connection with its current identities.
+    pub are_in_journal: bool,
+}
+
+impl Identities {
+    pub(super) fn new(ip: IpAddr) -> Self {
+        let all = Arc::from([Id::new("ip", host_address(ip))]);
+        Identities { all, bytes: 0, sasl: None, are_in_journal: false }
+    }
+
+    pub(crate) fn all(&self) -> &Arc<[Id]> {
+        &self.all
+    }
+
+    /// Those that the session journal records.
+    pub(crate) fn for_journal(&self) -> impl Iterator<Item = &Id> {
+        for_journal(&self.all)
+    }
+
+    /// Returns false, and adds none, if all would take more than `bytes_max`.
+    pub(crate) fn try_add(&mut self, ids: Vec<Id>, bytes_max: usize) -> bool {
+        let mut all = self.all.to_vec();
+        for id in ids {
+            if !all.contains(&id) {
+                all.push(id);
+            }
+        }
+        let texts = all.iter().map(|id| id.scheme.len() + id.id.len());
+        let bytes = size_of_val(&all[..]) + texts.sum::<usize>();
+        if bytes > bytes_max {
+            return false;
+        }
+        self.bytes = bytes;
+        self.are_in_journal &= for_journal(&all).eq(self.for_journal());
+        self.all = all.into();
+        true
+    }
+}
+
+fn for_journal(ids: &[Id]) -> impl Iterator<Item = &Id> {
+    let digests = ids.iter().filter(|id| id.scheme == "digest");
+    let proven = ids.iter().filter(|id| id.scheme != "digest");
+    proven.chain(digests.take(JOURNAL_DIGESTS_MAX))
+}
+
+/// An address as Java prints it: IPv6 unabbreviated, IPv4-mapped as IPv4.
+/// Source: `Inet6Address.getHostAddress`.
+pub(crate) fn host_address(ip: IpAddr) -> String {
+    match ip.to_canonical() {
+        IpAddr::V4(ip) => ip.to_string(),
+        IpAddr::V6(ip) => {
+            let parts: Vec<String> = ip.segments().iter().map(|part| format!("{part:x}")).collect();
+            parts.join(":")
+        }
+    }
+}
+
+/// The name to show for an identity. Source: `AuthenticationProvider.java` getUserName.
+pub(crate) fn user_name(id: &Id) -> &str {
+    match id.scheme.as_str() {
+        "digest" => id.id.split(':').next().unwrap_or_default(),
+        "ip" | "sasl" | "x509" => &id.id,
+        // `world`, `super` and unknown schemes have no provider, so no name.
+        _ => "",
+    }
+}

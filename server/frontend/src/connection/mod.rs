@@ -1,0 +1,179 @@
+//! A client's connection, as its task shares it with the rest of the server.
+
+mod bucket;
+mod identities;
+mod memory;
+mod output;
+mod queue;
+mod state;
+mod summary;
+
+pub(crate) use bucket::{Bucket, RateBuckets};
+pub(crate) use identities::{host_address, user_name};
+pub(crate) use memory::{MemoryUse, StateGuard};
+#[cfg(test)]
+pub(crate) use output::PendingReply;
+pub(crate) use output::{IDLE_CAPACITY, TryWrite};
+pub(crate) use queue::{Queued, RequestQueue};
+pub use state::{CloseReason, Wait};
+pub(crate) use state::{ConnState, Phase, WatchRestore};
+pub use summary::{ConnectionStats, ConnectionSummary};
+
+use crate::audit::Event;
+use crate::load::{Client, shorten};
+use atomic_waker::AtomicWaker;
+use parking_lot::Mutex;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Waker;
+use std::time::SystemTime;
+use zk_protocol::client::Id;
+use zk_protocol::ids::ConnId;
+
+/// A client's connection. Its task owns the socket; all others append to its output, and wake it.
+#[derive(Debug)]
+pub struct Connection {
+    /// Unique while the process runs.
+    pub id: ConnId,
+    pub(crate) peer: SocketAddr,
+    pub(crate) limits: LimitState,
+    established: SystemTime,
+    state: Mutex<ConnState>,
+    memory: Arc<MemoryUse>,
+    waker: AtomicWaker,
+    /// The task has something to send, serve or close.
+    is_woken: AtomicBool,
+    /// Whether the session was active since the last call of [`Connection::take_activity`].
+    was_active: AtomicBool,
+    /// The connection waits for a long read or a permit. It is not read from meanwhile, so the
+    /// client's silence does not count.
+    waits_for_server: AtomicBool,
+}
+
+/// What the limits keep for each connection, and use without its lock.
+#[derive(Debug, Default)]
+pub(crate) struct LimitState {
+    /// The connection is in the queue of the request throttle.
+    pub(crate) waits_at_throttle: AtomicBool,
+    /// The request throttle has woken the connection, which may submit a write now.
+    pub(crate) has_throttle_turn: AtomicBool,
+    /// For `perSession`, in the order of the rate limits.
+    pub(crate) rates: Box<[RateBuckets]>,
+    /// Requests that a rate limit has refused.
+    pub(crate) refusals: Bucket,
+}
+
+impl Connection {
+    pub(crate) fn new(
+        id: ConnId,
+        peer: SocketAddr,
+        memory: Arc<MemoryUse>,
+        limits: LimitState,
+    ) -> Self {
+        Connection {
+            id,
+            peer,
+            limits,
+            established: SystemTime::now(),
+            state: Mutex::new(ConnState::new(id, peer.ip())),
+            memory,
+            waker: AtomicWaker::new(),
+            is_woken: AtomicBool::new(false),
+            was_active: AtomicBool::new(false),
+            waits_for_server: AtomicBool::new(false),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn lock(&self) -> StateGuard<'_> {
+        StateGuard::new(self.state.lock(), &self.memory)
+    }
+
+    /// Closes the connection once the buffered output is sent.
+    pub(crate) fn close(&self, reason: CloseReason) {
+        self.lock().close(reason);
+        self.wake();
+    }
+
+    pub(crate) fn register_task(&self, waker: &Waker) {
+        self.waker.register(waker);
+    }
+
+    pub(crate) fn wake(&self) {
+        self.is_woken.store(true, Ordering::Release);
+        self.waker.wake();
+    }
+
+    /// Whether the task was woken since the last call.
+    pub(crate) fn take_wake_up(&self) -> bool {
+        self.is_woken.swap(false, Ordering::AcqRel)
+    }
+
+    /// Renews the session with the next report to the leader.
+    pub(crate) fn mark_active(&self) {
+        self.was_active.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether the session was active since the last call, or its connection was not read from.
+    pub(crate) fn take_activity(&self) -> bool {
+        // Read first, because the task marks the session as active before it ends the wait.
+        let waits = self.waits_for_server();
+        self.was_active.swap(false, Ordering::SeqCst) || waits
+    }
+
+    pub(crate) fn waits_for_server(&self) -> bool {
+        self.waits_for_server.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_waits_for_server(&self, waits: bool) {
+        self.waits_for_server.store(waits, Ordering::SeqCst);
+    }
+
+    /// The connection's current state.
+    #[must_use]
+    pub fn summary(&self) -> ConnectionSummary {
+        let state = self.lock();
+        ConnectionSummary {
+            id: self.id,
+            peer: self.peer,
+            established: self.established,
+            is_open: state.is_open(),
+            is_on_secure_port: state.is_on_secure_port,
+            session: state.session.id,
+            timeout_ms: state.session.timeout_ms,
+            outstanding_requests: state.queue.len(),
+            unsent_bytes: state.output.unsent_bytes(),
+            stats: state.stats,
+        }
+    }
+
+    /// An event of this connection's client.
+    pub(crate) fn audit_event(&self, state: &ConnState) -> Event {
+        Event {
+            session: state.session.id,
+            ip: Some(self.peer.ip()),
+            user: Arc::clone(state.identities.all()),
+            ..Event::default()
+        }
+    }
+
+    /// This connection's client in reports of the load.
+    pub(crate) fn load_key(&self, state: &ConnState) -> Client {
+        // A client can choose any name for `digest`, so verified names come first.
+        let find = |scheme| state.identities.all().iter().find(|id| id.scheme == scheme);
+        let id = ["sasl", "x509", "digest", "ip"].into_iter().find_map(find);
+        let name = |id: &Id| [&id.scheme, ":", shorten(user_name(id))].concat();
+        Client {
+            address: (self.peer.ip().to_canonical(), self.peer.port()).into(),
+            session: state.session.id.to_string(),
+            user: id.map(name).unwrap_or_default(),
+        }
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.memory.release(&self.state.get_mut().account);
+    }
+}

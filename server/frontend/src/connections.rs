@@ -1,0 +1,193 @@
+//! All client connections, by id, by session and by address.
+
+use crate::connection::{CloseReason, Connection, ConnectionStats, ConnectionSummary};
+use hashbrown::HashMap;
+use parking_lot::{Mutex, MutexGuard};
+use std::net::IpAddr;
+use std::sync::Arc;
+use zk_metrics::METRICS;
+use zk_protocol::ids::{ConnId, SessionId};
+use zk_tree::sparse_tables::ShrinkIfSparse as _;
+
+/// The connections of all client ports, from their acceptance until their tasks end.
+#[derive(Default)]
+pub struct Connections(Mutex<Registry>);
+
+impl Connections {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Registry> {
+        self.0.lock()
+    }
+
+    pub(crate) fn get(&self, conn: ConnId) -> Option<Arc<Connection>> {
+        self.lock().get(conn).cloned()
+    }
+
+    /// All connections, in the order of their ids.
+    pub(crate) fn all(&self) -> Vec<Arc<Connection>> {
+        let mut all: Vec<_> = self.lock().all().cloned().collect();
+        all.sort_unstable_by_key(|connection| connection.id);
+        all
+    }
+
+    /// The number of connections.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.lock().len()
+    }
+
+    /// Whether the connection has not ended.
+    pub fn contains(&self, conn: ConnId) -> bool {
+        self.lock().get(conn).is_some()
+    }
+
+    /// Whether the session has a connection on this server.
+    pub fn has_session(&self, session: SessionId) -> bool {
+        self.lock().by_session(session).is_some()
+    }
+
+    /// Describes all connections, in the order of their ids. Holds no lock between two of them.
+    pub fn summaries(&self) -> impl Iterator<Item = ConnectionSummary> + use<> {
+        self.all().into_iter().map(|connection| connection.summary())
+    }
+
+    /// Resets the counters of all connections.
+    pub fn reset_stats(&self) {
+        for connection in self.all() {
+            connection.lock().stats = ConnectionStats::default();
+        }
+    }
+
+    /// Closes the session's connection on this server, if any, because the session has ended.
+    pub fn close_expired_session(&self, session: SessionId) {
+        let connection = self.lock().by_session(session).cloned();
+        if let Some(connection) = connection {
+            connection.close(CloseReason::SessionExpired);
+        }
+    }
+
+    /// Closes the session's connection on this server: the session has moved to another member.
+    pub fn close_moved_session(&self, session: SessionId) {
+        let connection = self.lock().by_session(session).cloned();
+        let Some(connection) = connection else {
+            return;
+        };
+        let mut state = connection.lock();
+        // A connection that is still opening requested the session after that move: keep it.
+        if state.is_open() {
+            state.close(CloseReason::SessionMoved);
+            drop(state);
+            connection.wake();
+        }
+    }
+
+    /// Returns the sessions that were active since the last call, with their timeouts in
+    /// milliseconds. They include sessions whose connections have closed. A learner reports them in
+    /// its PING, a leader to its own tracker.
+    pub fn drain_touched(&self) -> Vec<(SessionId, i32)> {
+        self.lock().drain_touched()
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Registry {
+    connections: HashMap<ConnId, Arc<Connection>>,
+    sessions: HashMap<SessionId, Arc<Connection>>,
+    addresses: HashMap<IpAddr, u32>,
+    /// Active sessions whose connections have closed since, with their timeouts in milliseconds.
+    touched_before_close: HashMap<SessionId, i32>,
+    last_id: u64,
+}
+
+impl Registry {
+    pub(crate) fn next_id(&mut self) -> ConnId {
+        self.last_id += 1;
+        ConnId(self.last_id)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.connections.len()
+    }
+
+    pub(crate) fn count_of_address(&self, ip: IpAddr) -> u32 {
+        self.addresses.get(&ip).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn insert(&mut self, connection: Arc<Connection>) {
+        *self.addresses.entry(connection.peer.ip()).or_insert(0) += 1;
+        self.connections.insert(connection.id, connection);
+    }
+
+    pub(crate) fn get(&self, id: ConnId) -> Option<&Arc<Connection>> {
+        self.connections.get(&id)
+    }
+
+    pub(crate) fn by_session(&self, session: SessionId) -> Option<&Arc<Connection>> {
+        self.sessions.get(&session)
+    }
+
+    /// Assigns the session to the connection. Returns the session's previous connection.
+    pub(crate) fn bind(
+        &mut self,
+        session: SessionId,
+        connection: &Arc<Connection>,
+    ) -> Option<Arc<Connection>> {
+        self.sessions.insert(session, Arc::clone(connection))
+    }
+
+    /// Removes the connection, and its session unless that has moved to another one. Keeps its last
+    /// activity for [`Registry::drain_touched`].
+    pub(crate) fn remove(
+        &mut self,
+        connection: &Arc<Connection>,
+        session: SessionId,
+        timeout_ms: i32,
+    ) {
+        if connection.take_activity() {
+            self.touched_before_close.insert(session, timeout_ms);
+        }
+        if self.connections.remove(&connection.id).is_some() {
+            self.connections.shrink_if_sparse();
+            let ip = connection.peer.ip();
+            if let Some(count) = self.addresses.get_mut(&ip) {
+                *count -= 1;
+                if *count == 0 {
+                    self.addresses.remove(&ip);
+                }
+            }
+        }
+        let owner = self.sessions.get(&session);
+        if owner.is_some_and(|owner| Arc::ptr_eq(owner, connection)) {
+            self.sessions.remove(&session);
+            self.sessions.shrink_if_sparse();
+        }
+    }
+
+    fn drain_touched(&mut self) -> Vec<(SessionId, i32)> {
+        let mut touched: Vec<_> = self.touched_before_close.drain().collect();
+        self.touched_before_close.shrink_if_sparse();
+        let (mut waiting_sessions, mut waiting_reads) = (0, 0);
+        for connection in self.sessions.values() {
+            if connection.take_activity() {
+                let state = connection.lock();
+                touched.push((state.session.id, state.session.timeout_ms));
+                waiting_sessions += u32::from(!state.queue.is_empty());
+                waiting_reads += state.queue.count_reads();
+            }
+        }
+        METRICS.pending_session_queue_size.add(waiting_sessions.into());
+        METRICS.read_commit_proc_req_queued.add(waiting_reads as f64);
+        touched
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<Connection>> {
+        self.connections.values()
+    }
+
+    /// Takes the sessions away from all connections and returns the connections, which stay
+    /// registered until their tasks end.
+    pub(crate) fn unbind_all(&mut self) -> Vec<Arc<Connection>> {
+        self.sessions.clear();
+        self.touched_before_close.clear();
+        self.connections.values().cloned().collect()
+    }
+}

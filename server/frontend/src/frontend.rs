@@ -1,0 +1,173 @@
+//! The parts of the frontend, and whether the member serves clients.
+
+use crate::admission::Admission;
+use crate::audit::{AuditLog, Auditor};
+use crate::config::FrontendConfig;
+use crate::connection::{CloseReason, Phase};
+use crate::connections::Connections;
+use crate::consensus::{Consensus, WriteRequest};
+use crate::journal::Journal;
+use crate::load::LoadMeter;
+use crate::log_limit::LogLimits;
+use crate::replica::Replica;
+use crate::session_ids::SessionIds;
+use crate::stats::Stats;
+use crate::status::{MemberStatus, Serving};
+use crossbeam_utils::CachePadded;
+use parking_lot::RwLock;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+use zk_protocol::ids::WallMs;
+use zk_tree::Database;
+
+/// A hundred years: the answer deadline while no other member can expire this server's sessions.
+const NO_LIMIT_MS: u64 = 100 * 365 * 86_400_000;
+
+/// Where a [`Frontend`] sends writes and records.
+pub struct Backends {
+    /// The link to the ensemble.
+    pub consensus: Arc<dyn Consensus>,
+    /// `None` if the audit log is off.
+    pub audit_log: Option<AuditLog>,
+    /// `None` for a member without a disk.
+    pub journal: Option<Journal>,
+}
+
+impl Backends {
+    /// Without an audit log and a journal.
+    #[must_use]
+    pub fn new(consensus: Arc<dyn Consensus>) -> Self {
+        Backends { consensus, audit_log: None, journal: None }
+    }
+}
+
+/// Serves this member's clients. The parts in an [`Arc`] are shared with background threads.
+pub struct Frontend {
+    /// Options and limits for clients.
+    pub config: FrontendConfig,
+    /// The tree and the watches.
+    pub replica: Arc<Replica>,
+    /// All client connections.
+    pub connections: Connections,
+    /// The limits for clients.
+    pub admission: Admission,
+    /// The ids of new sessions.
+    pub session_ids: SessionIds,
+    /// This member's state, written by the engine.
+    pub status: RwLock<MemberStatus>,
+    /// The engine waits for the disk, and can't update [`MemberStatus::heartbeat`]. This changes
+    /// too often for the lock of `status`.
+    pub is_writing_log: AtomicBool,
+    /// Counters over all connections. They change with every request.
+    pub stats: CachePadded<Stats>,
+    /// Which clients cause the load.
+    pub load: Arc<LoadMeter>,
+    /// Reports clients to the audit log.
+    pub audit: Auditor,
+    /// `None` for a member without a disk.
+    pub journal: Option<Journal>,
+    pub(crate) consensus: Arc<dyn Consensus>,
+    pub(crate) log_limits: LogLimits,
+    started: Instant,
+    /// [`Serving::code`]; 0 while not serving.
+    serving: AtomicU8,
+    /// [`Frontend::answer_until`], in milliseconds since `started`.
+    answer_deadline_ms: AtomicU64,
+}
+
+impl Frontend {
+    /// Creates a frontend that does not serve yet. New session ids start with the time `now`.
+    #[must_use]
+    pub fn new(
+        config: FrontendConfig,
+        database: Database,
+        backends: Backends,
+        now: WallMs,
+    ) -> Arc<Self> {
+        let status = MemberStatus { server_id: config.server_id, ..MemberStatus::default() };
+        Arc::new(Frontend {
+            replica: Arc::new(Replica::new(database, &config.client)),
+            connections: Connections::default(),
+            admission: Admission::new(&config, now.0.cast_unsigned()),
+            session_ids: SessionIds::new(config.server_id, now),
+            status: RwLock::new(status),
+            is_writing_log: AtomicBool::new(false),
+            stats: CachePadded::default(),
+            load: Arc::default(),
+            audit: Auditor::new(backends.audit_log),
+            journal: backends.journal,
+            consensus: backends.consensus,
+            log_limits: LogLimits::default(),
+            started: Instant::now(),
+            serving: AtomicU8::new(0),
+            answer_deadline_ms: AtomicU64::new(NO_LIMIT_MS),
+            config,
+        })
+    }
+
+    /// Milliseconds since the frontend was created.
+    pub fn uptime_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
+    }
+
+    /// How clients are served, `None` while they are not.
+    #[must_use]
+    pub fn serving(&self) -> Option<Serving> {
+        Serving::from_code(self.serving.load(Ordering::Acquire))
+    }
+
+    /// Starts serving clients. A member must have set the end of its lease, except for read-only mode.
+    pub fn start_serving(&self, serving: Serving) {
+        if serving == Serving::ReadOnly {
+            self.answer_deadline_ms.store(NO_LIMIT_MS, Ordering::Release);
+        }
+        {
+            let db = self.replica.read();
+            self.replica.publish_applied(&db);
+            self.replica.count_quotas(&db);
+        }
+        self.serving.store(serving.code(), Ordering::Release);
+    }
+
+    /// Closes the connections of all open sessions and drops their requests and watches: the member
+    /// has lost its leader, or stops. Other connections may wait for the next leader.
+    pub fn stop_serving(&self) {
+        let connections = {
+            // Under the registry's lock, so that no connection gets a session afterwards.
+            let mut registry = self.connections.lock();
+            self.serving.store(0, Ordering::Release);
+            registry.unbind_all()
+        };
+        for connection in connections {
+            let mut state = connection.lock();
+            match state.phase {
+                Phase::New | Phase::Opening => state.phase = Phase::New,
+                Phase::Open | Phase::Closed(_) => state.close(CloseReason::NotServing),
+            }
+            drop(state);
+            connection.wake();
+        }
+        self.replica.clear_watches(&self.config.client);
+    }
+
+    /// Sets the time until which clients are answered. The engine extends it while it has contact
+    /// with the ensemble; after that time, other members may expire the clients' sessions.
+    pub fn answer_until(&self, until: Instant) {
+        let until_ms = until.saturating_duration_since(self.started).as_millis();
+        let until_ms = u64::try_from(until_ms).unwrap_or(NO_LIMIT_MS);
+        self.answer_deadline_ms.store(until_ms, Ordering::Release);
+    }
+
+    /// The time that [`Frontend::answer_until`] has set.
+    pub fn answer_deadline(&self) -> Instant {
+        let until_ms = self.answer_deadline_ms.load(Ordering::Acquire);
+        self.started + Duration::from_millis(until_ms)
+    }
+
+    pub(crate) fn submit(&self, requests: Vec<WriteRequest>) {
+        if !requests.is_empty() {
+            self.consensus.submit(requests);
+        }
+    }
+}

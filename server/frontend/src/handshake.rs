@@ -1,0 +1,308 @@
+//! Registers connections, opens their sessions and removes them. Source: `ZooKeeperServer.java`
+//! processConnectRequest, reopenSession and finishSessionInit.
+
+use crate::audit::{Event, Login, Outcome};
+use crate::connection::{CloseReason, ConnState, Connection, Phase, Queued};
+use crate::consensus::WriteRequest;
+use crate::frontend::Frontend;
+use crate::measurements::record_stale;
+use crate::status::Serving;
+use bytes::Bytes;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Instant;
+use zk_metrics::METRICS;
+use zk_protocol::client::OpCode;
+use zk_protocol::client::connect::{ConnectRequest, ConnectResponse};
+use zk_protocol::client::reply::Frame;
+use zk_protocol::ids::{ConnId, SessionId};
+use zk_protocol::jute::{Reader, Record};
+use zk_protocol::txn::Request;
+use zk_tree::prepare::ENDING_TIMEOUT_MS;
+use zk_tree::sessions::{Password, SessionPasswords};
+
+impl Frontend {
+    /// Registers a connection.
+    ///
+    /// # Errors
+    /// [`CloseReason::TooManyConnections`] where maxCnxns or maxClientCnxns is reached.
+    pub fn accept(&self, peer: SocketAddr) -> Result<Arc<Connection>, CloseReason> {
+        self.admission.accept(&self.connections, peer)
+    }
+
+    /// Removes a connection whose task ends.
+    pub(crate) fn remove_connection(&self, connection: &Arc<Connection>) {
+        let mut state = connection.lock();
+        state.abort(CloseReason::ClientGone);
+        let orphans = self.admission.orphaned_writes.add(&state.queue);
+        let sync = orphans.map(|permit| WriteRequest {
+            permit: Some(permit),
+            ..state.barrier_sync(connection.id)
+        });
+        record_stale(&state.queue);
+        let mut unanswered = state.queue.take_all();
+        let (session, timeout_ms) = (state.session.id, state.session.timeout_ms);
+        drop(state);
+        for request in unanswered.iter_mut().filter_map(Queued::take_request) {
+            self.audit.record_write(&request, connection.peer.ip(), None);
+        }
+        let throttle = &self.admission.request_throttle;
+        throttle.remove(connection);
+        self.admission.finish(&unanswered);
+        if throttle.take_turn(connection) {
+            throttle.wake_next();
+        }
+        self.connections.lock().remove(connection, session, timeout_ms);
+        self.submit(Vec::from_iter(sync));
+        self.replica.remove_watches(connection.id);
+    }
+
+    /// Whether this member serves, and has applied every transaction that the client of this connect
+    /// request has seen. Otherwise [`Frontend::connect`] refuses the request now, but may accept it
+    /// soon.
+    pub(crate) fn is_ready_for(&self, packet: &[u8]) -> bool {
+        let Ok(request) = ConnectRequest::read(&mut Reader::new(packet)) else {
+            // Waiting does not help an invalid request.
+            return true;
+        };
+        self.serving_with_lease().is_some() && request.last_zxid_seen <= self.replica.applied()
+    }
+
+    /// A client relies on its session after a connect response, as after any other reply.
+    fn serving_with_lease(&self) -> Option<Serving> {
+        self.serving().filter(|_| Instant::now() < self.answer_deadline())
+    }
+
+    /// Processes the connection's first packet. Call it again whenever the phase is
+    /// `New` afterwards: the member has lost its leader before the session was open.
+    pub fn connect(&self, connection: &Arc<Connection>, packet: &[u8]) {
+        match ConnectRequest::read(&mut Reader::new(packet)) {
+            Ok(request) => self.process_connect_request(connection, &request),
+            Err(error) => {
+                tracing::warn!(peer = %connection.peer, %error, "closing a connection: its first packet is not a connect request");
+                connection.close(CloseReason::BadPacket);
+            }
+        }
+    }
+
+    fn process_connect_request(&self, connection: &Arc<Connection>, request: &ConnectRequest) {
+        let Some(serving) = self.serving_with_lease() else {
+            METRICS.cnxn_closed_without_zk_server_running.add(1);
+            connection.close(CloseReason::NotServing);
+            return;
+        };
+        let is_new = request.session.0 == 0;
+        // Source: ZooKeeperServer.java processConnectRequest checks this first.
+        if !self.admission.admit_session(is_new) {
+            tracing::debug!(peer = %connection.peer, "closing a connection: connection_throttle_tokens are used up");
+            METRICS.connection_rejected.add(1);
+            connection.close(CloseReason::RateLimited);
+            return;
+        }
+        let is_read_only = serving == Serving::ReadOnly;
+        if is_read_only && request.read_only != Some(true) {
+            connection.close(CloseReason::NotServing);
+            return;
+        }
+        METRICS.connection_request_count.add(1);
+        METRICS.connection_revalidate_count.add((!is_new).into());
+        let given = Password::try_from(&request.passwd[..]).ok();
+        let (last_processed, session, is_known, is_accepted) = {
+            let db = self.replica.read();
+            let session = if is_new { self.session_ids.next(&db) } else { request.session };
+            let passwords = SessionPasswords::of(&db);
+            (
+                db.last_processed(),
+                session,
+                db.sessions()
+                    .get(&session)
+                    .is_some_and(|timeout_ms| *timeout_ms != ENDING_TIMEOUT_MS),
+                given.is_some_and(|given| passwords.accepts(session, &given)),
+            )
+        };
+        if request.last_zxid_seen > last_processed {
+            tracing::info!(peer = %connection.peer, seen = %request.last_zxid_seen, ours = %last_processed,
+                "refusing a client that has seen a newer zxid than this server; it must try another server");
+            connection.close(CloseReason::ZxidAhead);
+            return;
+        }
+        let timeout_ms = request
+            .timeout_ms
+            .max(self.config.client.min_session_timeout_ms)
+            .min(self.config.client.max_session_timeout_ms);
+        {
+            let mut state = connection.lock();
+            // If the member has stopped serving since the first check, the task repeats the request.
+            if state.phase != Phase::New || self.serving() != Some(serving) {
+                return;
+            }
+            state.phase = Phase::Opening;
+            state.stats.received += 1;
+            state.session.id = session;
+            state.queue.has_passed_barrier = is_new;
+            state.session.timeout_ms = timeout_ms;
+            state.session.supports_read_only = request.read_only.is_some();
+        }
+        if !is_new && !(is_accepted && (is_known || is_read_only)) {
+            // This member may not know yet how the password was made: then it does not know the
+            // session either, or the ensemble has changed to passwords for Apache's servers.
+            match given {
+                // Without a leader, it cannot find out. Another member can.
+                Some(_) if is_read_only => connection.close(CloseReason::NotServing),
+                Some(_) => self.consensus.revalidate(connection.id, session, timeout_ms, given),
+                None => self.refuse_password(connection, session),
+            }
+            return;
+        }
+        if !self.bind(connection, session) {
+            return;
+        }
+        if is_read_only {
+            // The session may have begun after this member's last contact with a leader.
+            self.complete_revalidation(connection.id, session, true);
+        } else if is_new {
+            let request = WriteRequest {
+                conn: connection.id,
+                number: 0,
+                request: Request::internal(
+                    session,
+                    OpCode::CREATE_SESSION,
+                    Bytes::copy_from_slice(&timeout_ms.to_be_bytes()),
+                ),
+                permit: None,
+            };
+            self.submit(vec![request]);
+        } else {
+            self.consensus.revalidate(connection.id, session, timeout_ms, None);
+        }
+    }
+
+    /// Assigns the session to the connection, and closes the session's previous connection. Returns
+    /// false if the connection was closed, or if [`Frontend::stop_serving`] has interrupted it.
+    fn bind(&self, connection: &Arc<Connection>, session: SessionId) -> bool {
+        let older = {
+            let mut registry = self.connections.lock();
+            if self.serving().is_none() || connection.lock().phase != Phase::Opening {
+                return false;
+            }
+            registry.bind(session, connection)
+        };
+        if let Some(older) = older.filter(|older| older.id != connection.id) {
+            older.close(CloseReason::SessionMoved);
+        }
+        true
+    }
+
+    /// Checks the password that a client has given for its session. Returns whether to go on with the
+    /// revalidation. Refuses the client if the password is wrong.
+    pub fn check_password(&self, conn: ConnId, session: SessionId, given: &Password) -> bool {
+        let is_accepted = SessionPasswords::of(&self.replica.read()).accepts(session, given);
+        let Some(connection) = self.connections.get(conn) else {
+            return false;
+        };
+        if !is_accepted {
+            self.refuse_password(&connection, session);
+            return false;
+        }
+        self.bind(&connection, session)
+    }
+
+    fn refuse_password(&self, connection: &Connection, session: SessionId) {
+        self.stats.count_wrong_password();
+        let login = Login::new("session", Outcome::Failure("wrong password".to_owned()));
+        self.audit.record_login(login, || connection.audit_event(&connection.lock()));
+        if self.log_limits.wrong_password.allows_now() {
+            tracing::warn!(peer = %connection.peer, %session, in_total = self.stats.wrong_passwords(),
+                "refusing a client: wrong password for its session");
+        }
+        self.complete_revalidation(connection.id, session, false);
+    }
+
+    /// Opens or refuses the session, as the leader has answered `Consensus::revalidate`.
+    pub fn complete_revalidation(&self, conn: ConnId, session: SessionId, valid: bool) {
+        let (created_with_ms, password) = {
+            let db = self.replica.read();
+            let created_with_ms = db.sessions().get(&session).copied();
+            (created_with_ms, SessionPasswords::of(&db).password(session))
+        };
+        let connection = {
+            let registry = self.connections.lock();
+            // The answer may belong to an attempt that `stop_serving` has interrupted.
+            let is_bound = registry.by_session(session).is_some_and(|it| it.id == conn);
+            registry.get(conn).filter(|_| is_bound || !valid).cloned()
+        };
+        let Some(connection) = connection else {
+            return;
+        };
+        {
+            let mut state = connection.lock();
+            if state.phase != Phase::Opening || state.session.id != session {
+                return;
+            }
+            if valid {
+                // The next leader knows only the session's first timeout, and must not expire it
+                // earlier than the client expects. Java grants a longer timeout all the same.
+                state.session.timeout_ms = created_with_ms
+                    .map_or(state.session.timeout_ms, |created_with_ms| {
+                        state.session.timeout_ms.min(created_with_ms)
+                    });
+                self.open_session(&connection, &mut state, password);
+            } else {
+                self.refuse_session(&mut state);
+            }
+        }
+        connection.wake();
+    }
+
+    /// Confirms the session to the client. From here on, requests are served.
+    pub(crate) fn open_session(
+        &self,
+        connection: &Connection,
+        state: &mut ConnState,
+        passwd: Password,
+    ) {
+        let is_read_only = self.serving() == Some(Serving::ReadOnly);
+        let response = ConnectResponse {
+            protocol_version: 0,
+            timeout_ms: state.session.timeout_ms,
+            session: state.session.id,
+            passwd,
+            read_only: state.session.supports_read_only.then_some(is_read_only),
+        };
+        state.phase = Phase::Open;
+        state.session.opened_at = Instant::now();
+        state.session.is_resumed = !state.queue.has_passed_barrier;
+        state.stats.last_op = "SESS";
+        // Always true for a new session.
+        if state.queue.has_passed_barrier {
+            self.audit.record_session(|| Event {
+                operation: "createSession",
+                ..connection.audit_event(state)
+            });
+        }
+        connection.mark_active();
+        respond(state, &response);
+    }
+
+    /// Reports to the client that its session has expired.
+    pub(crate) fn refuse_session(&self, state: &mut ConnState) {
+        let is_read_only = self.serving() == Some(Serving::ReadOnly);
+        let response = ConnectResponse {
+            protocol_version: 0,
+            timeout_ms: 0,
+            session: SessionId(0),
+            passwd: [0; 16],
+            read_only: state.session.supports_read_only.then_some(is_read_only),
+        };
+        respond(state, &response);
+        state.close(CloseReason::SessionExpired);
+    }
+}
+
+fn respond(state: &mut ConnState, response: &ConnectResponse) {
+    let out = &mut state.output.buffer;
+    let frame = Frame::begin(out);
+    response.write(out);
+    frame.end(out);
+    state.output.packets += 1;
+}

@@ -1,0 +1,307 @@
+//! Authentication of clients. Source: `ZooKeeperServer.java` processPacket and processSasl,
+//! `AuthenticationHelper.java`, and the providers named at each scheme.
+
+use crate::audit::{Login, Outcome, cut};
+use crate::connection::{CloseReason, ConnState, Connection, host_address, user_name};
+use crate::request::ClientRequest;
+use std::net::IpAddr;
+use tracing::{info, warn};
+use zk_auth::digest_md5::{CLIENT_REALM, Exchange, LoginError, Reply};
+use zk_config::AuthConfig;
+use zk_metrics::METRICS;
+use zk_os::random_nonce;
+use zk_protocol::client::auth::AuthPacket;
+use zk_protocol::client::reply::Frame;
+use zk_protocol::client::{ErrorCode, Id, OpCode};
+use zk_protocol::ids::{Xid, Zxid};
+use zk_protocol::jute::{Reader, Record, text};
+
+/// Why the audit log says that a login failed.
+const TOO_LONG: &str = "the credentials exceed identityMaxBytes";
+
+/// The identities that these credentials prove, `None` if they prove none.
+/// Source: `DigestAuthenticationProvider.java`, `IPAuthenticationProvider.java`.
+pub fn identities(config: &AuthConfig, scheme: &str, proof: &[u8], ip: IpAddr) -> Option<Vec<Id>> {
+    match scheme {
+        "digest" if config.digest_enabled => {
+            let digest = config.digest_algorithm.id_of(&text(proof));
+            let mut ids = Vec::new();
+            if config.current_super_digest().as_deref() == Some(digest.as_str()) {
+                ids.push(Id::new("super", ""));
+            }
+            ids.push(Id::new("digest", digest));
+            Some(ids)
+        }
+        "ip" => Some(vec![Id::new("ip", host_address(ip))]),
+        _ => None,
+    }
+}
+
+/// Whether the credentials that proved `ids` had the superuser's name and another password.
+fn is_wrong_superuser_password(config: &AuthConfig, ids: &[Id]) -> bool {
+    let has_name = |id| {
+        let digest = config.current_super_digest();
+        digest.is_some_and(|digest| digest.split(':').next() == Some(user_name(id)))
+    };
+    matches!(ids, [id] if id.scheme == "digest" && has_name(id))
+}
+
+/// The result of an `auth` request.
+enum AuthOutcome {
+    Authenticated(Vec<Id>),
+    /// The client gets an error, and its connection is closed.
+    Failed,
+    /// The client expects another ensemble. Its connection is closed without a reply, so that it
+    /// tries another server.
+    OtherEnsemble,
+}
+
+fn verify(config: &AuthConfig, packet: &AuthPacket, ip: IpAddr, known: &[Id]) -> AuthOutcome {
+    if let Some(ids) = identities(config, &packet.scheme, &packet.auth, ip) {
+        return AuthOutcome::Authenticated(ids);
+    }
+    match packet.scheme.as_str() {
+        // The TLS handshake has verified the certificate, so there is nothing to add.
+        // Source: X509AuthenticationProvider.java.
+        "x509" if known.iter().any(|id| id.scheme == "x509") => {
+            AuthOutcome::Authenticated(Vec::new())
+        }
+        // Source: EnsembleAuthenticationProvider.java.
+        "ensemble" if config.ensemble_enabled => {
+            let name = String::from_utf8_lossy(&packet.auth);
+            let known = config.ensemble_names.as_ref();
+            let matches = known.is_some_and(|known| known.iter().any(|known| *known == name));
+            if name.is_empty() || known.is_none() {
+                METRICS.ensemble_auth_skip.add(1);
+                AuthOutcome::Authenticated(Vec::new())
+            } else if matches {
+                METRICS.ensemble_auth_success.add(1);
+                AuthOutcome::Authenticated(Vec::new())
+            } else {
+                METRICS.ensemble_auth_fail.add(1);
+                AuthOutcome::OtherEnsemble
+            }
+        }
+        _ => AuthOutcome::Failed,
+    }
+}
+
+/// Whether the client has authenticated with one of the required schemes.
+pub(crate) fn is_authenticated(state: &ConnState, config: &AuthConfig) -> bool {
+    config.enforced_schemes.as_ref().is_none_or(|schemes| {
+        let proven = |id: &Id| schemes.contains(&id.scheme);
+        state.identities.all().iter().any(proven)
+    })
+}
+
+pub(crate) fn refuse_unauthenticated(connection: &Connection, state: &mut ConnState, xid: Xid) {
+    warn!(peer = %connection.peer, session = %state.session.id,
+        "closing a client's connection: it has not authenticated with any of enforce.auth.schemes");
+    fail_authentication(state, xid, ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH);
+}
+
+fn fail_authentication(state: &mut ConnState, xid: Xid, error: ErrorCode) {
+    state.output.write_bare_reply(xid, Zxid::ZERO, error);
+    state.close(CloseReason::AuthFailed);
+}
+
+/// Processes an `auth` or `sasl` request. The reply does not wait for earlier requests. Returns the
+/// login's result, `None` if the request is malformed or the login continues.
+pub(crate) fn process(
+    config: &AuthConfig,
+    connection: &Connection,
+    state: &mut ConnState,
+    request: ClientRequest<'_>,
+) -> Option<Login> {
+    match request.op {
+        OpCode::SASL => authenticate_sasl(config, connection, state, request.xid, request.body),
+        _ => authenticate(config, connection, state, request.xid, request.body),
+    }
+}
+
+/// Processes an `auth` request.
+fn authenticate(
+    config: &AuthConfig,
+    connection: &Connection,
+    state: &mut ConnState,
+    xid: Xid,
+    body: &[u8],
+) -> Option<Login> {
+    let peer = connection.peer;
+    let bytes_max = config.identity_bytes_max;
+    // Checked before anything is computed from the credentials, such as a hash.
+    if body.len() > bytes_max {
+        info!(%peer, bytes = body.len(), identityMaxBytes = bytes_max,
+            "a client's credentials are refused: they are too long");
+        fail_authentication(state, xid, ErrorCode::AUTH_FAILED);
+        return Some(Login::new("", Outcome::Failure(TOO_LONG.to_owned())));
+    }
+    let Ok(packet) = AuthPacket::read(&mut Reader::new(body)) else {
+        state.close(CloseReason::BadPacket);
+        return None;
+    };
+    let verified = verify(config, &packet, peer.ip(), state.identities.all());
+    let is_wrong_password = matches!(&verified,
+        AuthOutcome::Authenticated(ids) if is_wrong_superuser_password(config, ids));
+    let mut outcome = match verified {
+        AuthOutcome::Authenticated(ids) => match state.identities.try_add(ids, bytes_max) {
+            true => Outcome::Success,
+            false => Outcome::Failure(TOO_LONG.to_owned()),
+        },
+        AuthOutcome::Failed => ErrorCode::AUTH_FAILED.into(),
+        AuthOutcome::OtherEnsemble => {
+            warn!(%peer, "closing a client's connection: it expects another ensemble (ensembleAuthName)");
+            state.close(CloseReason::AuthFailed);
+            let reason = "the client expects another ensemble".to_owned();
+            return Some(Login::new(&packet.scheme, Outcome::Failure(reason)));
+        }
+    };
+    if outcome == Outcome::Success {
+        state.output.write_bare_reply(xid, Zxid::ZERO, ErrorCode::OK);
+        // The scheme accepts any password, as in Java. But guesses must be visible.
+        if is_wrong_password {
+            outcome = Outcome::Failure("wrong password for the superuser".to_owned());
+        }
+    } else {
+        // Anybody can send a name of many kilobytes.
+        let scheme = format!("{:.64}", packet.scheme);
+        info!(%peer, scheme = %scheme.escape_debug(), "a client's credentials are refused");
+        fail_authentication(state, xid, ErrorCode::AUTH_FAILED);
+    }
+    Some(Login::new(&packet.scheme, outcome))
+}
+
+/// Processes a `sasl` request. If no users are configured, the reply has no token, as in Java.
+fn authenticate_sasl(
+    config: &AuthConfig,
+    connection: &Connection,
+    state: &mut ConnState,
+    xid: Xid,
+    body: &[u8],
+) -> Option<Login> {
+    let Ok(Some(token)) = Reader::new(body).buffer_or_null() else {
+        state.close(CloseReason::BadPacket);
+        return None;
+    };
+    let Some(users) = config.current_sasl_users() else {
+        sasl_reply(state, xid, ErrorCode::OK, None);
+        return None;
+    };
+    let exchange = match &mut state.identities.sasl {
+        Some(exchange) => exchange,
+        none => match random_nonce() {
+            Ok(nonce) => none.insert(Box::new(Exchange::new(CLIENT_REALM, nonce))),
+            Err(error) => {
+                warn!(%error, "closing a client's connection: no random numbers for a SASL challenge");
+                state.close(CloseReason::AuthFailed);
+                return None;
+            }
+        },
+    };
+    let outcome = match exchange.respond(&users, token) {
+        Ok(Reply::Challenge(challenge)) => {
+            sasl_reply(state, xid, ErrorCode::OK, Some(&challenge));
+            return None;
+        }
+        Ok(Reply::Authenticated { user, message }) => {
+            info!(peer = %connection.peer, session = %state.session.id, user = %user.escape_debug(),
+                "a client has logged in by SASL");
+            let is_super = config.sasl_super_users.contains(&user);
+            let mut ids = vec![Id::new("sasl", user)];
+            if is_super {
+                ids.push(Id::new("super", ""));
+            }
+            if state.identities.try_add(ids, config.identity_bytes_max) {
+                sasl_reply(state, xid, ErrorCode::OK, Some(&message));
+                Outcome::Success
+            } else {
+                fail_authentication(state, xid, ErrorCode::AUTH_FAILED);
+                Outcome::Failure(TOO_LONG.to_owned())
+            }
+        }
+        Err(refused) => {
+            refuse_sasl(config, connection, state, xid, &refused);
+            Outcome::Failure(cut(&refused.to_string()))
+        }
+    };
+    Some(Login::new("sasl", outcome))
+}
+
+fn refuse_sasl(
+    config: &AuthConfig,
+    connection: &Connection,
+    state: &mut ConnState,
+    xid: Xid,
+    refused: &LoginError,
+) {
+    let required = config
+        .enforced_schemes
+        .as_ref()
+        .is_some_and(|schemes| schemes.iter().any(|scheme| scheme == "sasl"));
+    warn!(peer = %connection.peer, session = %state.session.id, reason = %refused.to_string().escape_debug(),
+        "a client has failed to log in by SASL");
+    if config.allow_sasl_failed_clients && !required {
+        sasl_reply(state, xid, ErrorCode::OK, None);
+        return;
+    }
+    let error =
+        if required { ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH } else { ErrorCode::AUTH_FAILED };
+    sasl_reply(state, xid, error, None);
+    state.close(CloseReason::AuthFailed);
+}
+
+/// Source: `zookeeper.jute` SetSASLResponse, which follows the header of an error too.
+fn sasl_reply(state: &mut ConnState, xid: Xid, error: ErrorCode, token: Option<&[u8]>) {
+    let frame = Frame::begin_reply(&mut state.output.buffer, xid, Zxid::ZERO, error);
+    state.output.buffer.buffer_or_null(token);
+    frame.end(&mut state.output.buffer);
+    state.output.packets += 1;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connection::{LimitState, MemoryUse};
+    use std::net::{Ipv4Addr, SocketAddr};
+    use std::sync::Arc;
+    use zk_protocol::ids::ConnId;
+    use zk_protocol::jute::Writer;
+
+    fn credentials(user: &str) -> Vec<u8> {
+        let mut out = Writer::new();
+        AuthPacket {
+            kind: 0,
+            scheme: "digest".into(),
+            auth: format!("{user}:password").into_bytes(),
+        }
+        .write(&mut out);
+        out.into_vec()
+    }
+
+    #[test]
+    fn all_identities_of_a_connection_share_one_bound_in_bytes() {
+        let config = AuthConfig::default();
+        let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+        for length in [10, 1_000, 100_000] {
+            let memory = Arc::new(MemoryUse::default());
+            let connection =
+                Connection::new(ConnId(1), peer, Arc::clone(&memory), LimitState::default());
+            let mut state = connection.lock();
+            for n in 0..2_000 {
+                let user = format!("{}{n}", "x".repeat(length));
+                authenticate(&config, &connection, &mut state, Xid(-4), &credentials(&user));
+                if state.close_reason().is_some() {
+                    break;
+                }
+            }
+            assert_eq!(state.close_reason(), Some(CloseReason::AuthFailed), "{length}");
+            let proven = state.identities.all().iter().filter(|id| id.scheme == "digest");
+            let held: usize = proven.map(|id| id.id.len()).sum();
+            assert!(held <= config.identity_bytes_max, "{held} bytes are held");
+            drop(state);
+            assert!((held..=config.identity_bytes_max).contains(&memory.identity_bytes()));
+            drop(connection);
+            assert_eq!(memory.identity_bytes(), 0);
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! A connection's task: connect requests, last output and four-letter words.
+
+use super::super::words::{WordHandler, no_words};
+use super::*;
+use crate::testing::new_frontend;
+use crate::{FrontendConfig, Serving};
+use futures::FutureExt as _;
+use std::net::{Ipv4Addr, SocketAddr};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::sync::Semaphore;
+use tokio::time::sleep;
+use zk_protocol::client::connect::ConnectRequest;
+use zk_protocol::ids::{SessionId, Zxid};
+use zk_protocol::jute::Record as _;
+
+/// Sends the connect request of a client that has seen `last_zxid_seen`.
+async fn request_session(
+    frontend: &Arc<Frontend>,
+    last_zxid_seen: Zxid,
+) -> (Arc<Connection>, DuplexStream) {
+    let request = ConnectRequest {
+        protocol_version: 0,
+        last_zxid_seen,
+        timeout_ms: 30_000,
+        session: SessionId(0),
+        passwd: Vec::new(),
+        read_only: None,
+    };
+    let packet = request.to_vec();
+    let (mut client, stream) = tokio::io::duplex(1000);
+    client.write_u32(packet.len() as u32).await.unwrap();
+    client.write_all(&packet).await.unwrap();
+    let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
+    let guard = ConnectionGuard::new(Arc::clone(frontend), no_words(), Arc::clone(&connection));
+    tokio::spawn(Task::new(guard, stream).run());
+    (connection, client)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connect_request_waits_for_the_clients_last_zxid_and_for_the_next_leader() {
+    let frontend = new_frontend(FrontendConfig::default());
+    frontend.start_serving(Serving::Follower);
+    let (connection, _client) = request_session(&frontend, Zxid(1)).await;
+    let phase = || connection.lock().phase;
+    sleep(CONNECT_WAIT / 4).await;
+    assert_eq!(phase(), Phase::New, "the member is behind");
+    frontend.replica.write().set_last_processed(Zxid(1));
+    frontend.replica.publish_applied(&frontend.replica.read());
+    frontend.stop_serving();
+    sleep(CONNECT_WAIT / 4).await;
+    assert_eq!(phase(), Phase::New, "the member has no leader");
+    frontend.start_serving(Serving::Follower);
+    sleep(2 * CONNECT_RETRY_DELAY).await;
+    assert_eq!(phase(), Phase::Opening);
+    assert_eq!(frontend.connections.drain_touched(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_that_is_being_opened_is_opened_under_the_next_leader() {
+    let frontend = new_frontend(FrontendConfig::default());
+    frontend.start_serving(Serving::Follower);
+    let (connection, _client) = request_session(&frontend, Zxid::ZERO).await;
+    let session = || connection.lock().session.id;
+    // The time in which the request was with the old leader does not count.
+    sleep(2 * CONNECT_WAIT).await;
+    let first = session();
+    frontend.stop_serving();
+    sleep(CONNECT_WAIT / 2).await;
+    frontend.start_serving(Serving::Follower);
+    sleep(2 * CONNECT_RETRY_DELAY).await;
+    assert!(
+        frontend.connections.has_session(session()) && !frontend.connections.has_session(first)
+    );
+    frontend.complete_revalidation(connection.id, first, true);
+    assert_eq!(connection.lock().phase, Phase::Opening);
+    frontend.complete_revalidation(connection.id, session(), true);
+    assert_eq!(connection.lock().phase, Phase::Open);
+}
+
+/// Its request could otherwise take the session from the client's next connection.
+#[tokio::test(start_paused = true)]
+async fn a_connect_request_stops_waiting_when_its_client_disconnects() {
+    let frontend = new_frontend(FrontendConfig::default());
+    let (connection, client) = request_session(&frontend, Zxid::ZERO).await;
+    sleep(CONNECT_WAIT / 4).await;
+    drop(client);
+    sleep(CONNECT_WAIT / 4).await;
+    assert_eq!(connection.lock().close_reason(), Some(CloseReason::ClientGone));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connect_request_with_requests_behind_it_waits_but_is_not_repeated() {
+    let frontend = new_frontend(FrontendConfig::default());
+    let (connection, mut client) = request_session(&frontend, Zxid::ZERO).await;
+    client.write_all(b"a request").await.unwrap();
+    sleep(CONNECT_WAIT / 4).await;
+    frontend.start_serving(Serving::Follower);
+    sleep(CONNECT_WAIT / 4).await;
+    assert_eq!(connection.lock().phase, Phase::Opening);
+    frontend.stop_serving();
+    frontend.start_serving(Serving::Follower);
+    sleep(CONNECT_WAIT / 4).await;
+    assert_eq!(connection.lock().close_reason(), Some(CloseReason::NotServing));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connect_request_is_refused_after_its_wait() {
+    let frontend = new_frontend(FrontendConfig::default());
+    for reason in [CloseReason::NotServing, CloseReason::ZxidAhead] {
+        let started = Instant::now();
+        let (connection, mut client) = request_session(&frontend, Zxid(1)).await;
+        assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
+        assert!((CONNECT_WAIT..2 * CONNECT_WAIT).contains(&started.elapsed()));
+        assert_eq!(connection.lock().close_reason(), Some(reason));
+        frontend.start_serving(Serving::Follower);
+    }
+}
+
+#[tokio::test]
+async fn a_closed_connection_sends_its_last_output_although_its_idle_timer_has_expired() {
+    let frontend = new_frontend(FrontendConfig::default());
+    let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+    let connection = frontend.accept(peer).unwrap();
+    {
+        let mut state = connection.lock();
+        state.output.buffer.raw(b"the last reply");
+        state.close(CloseReason::SessionClosed);
+    }
+    // Accepts less than the reply at once.
+    let (mut client, stream) = tokio::io::duplex(4);
+    let mut task = Task::new(ConnectionGuard::new(frontend, no_words(), connection), stream);
+    let mut timer = Box::pin(tokio::time::sleep(Duration::ZERO));
+    timer.as_mut().await;
+    let mut reply = [0; 14];
+    let end = poll_fn(|cx| task.poll(cx, timer.as_mut()));
+    let (end, _) = tokio::join!(end, async {
+        tokio::time::timeout(LINGER, client.read_exact(&mut reply)).await
+    });
+    assert!(matches!(end, End::Graceful));
+    assert_eq!(&reply, b"the last reply");
+}
+
+const SLOW_ANSWER: &str = "more than four bytes";
+
+fn slow_words(permits: &Arc<Semaphore>) -> WordHandler {
+    let permits = Arc::clone(permits);
+    Arc::new(move |_| {
+        let permit = Arc::clone(&permits).acquire_owned();
+        Some(WordAnswer::Slow(Box::pin(async { (SLOW_ANSWER.to_owned(), permit.await.ok()) })))
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_listing_keeps_its_permit_until_it_is_sent() {
+    let frontend = new_frontend(FrontendConfig::default());
+    let permits = Arc::new(Semaphore::new(2));
+    let all = permits.available_permits();
+    let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
+    let (mut client, stream) = tokio::io::duplex(4);
+    client.write_all(b"cons").await.unwrap();
+    let task =
+        Task::new(ConnectionGuard::new(frontend, slow_words(&permits), connection), stream).run();
+    tokio::join!(task, async {
+        client.read_u8().await.unwrap();
+        assert_eq!(permits.available_permits(), all - 1);
+    });
+    assert_eq!(permits.available_permits(), all);
+}
+
+#[tokio::test]
+async fn a_slow_word_waits_for_a_permit_and_is_answered_after_a_half_close() {
+    let frontend = new_frontend(FrontendConfig::default());
+    let permits = Arc::new(Semaphore::new(0));
+    let connection = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap();
+    let (mut client, stream) = tokio::io::duplex(1000);
+    client.write_all(b"dirs\n").await.unwrap();
+    client.shutdown().await.unwrap();
+    let mut task = Box::pin(
+        Task::new(ConnectionGuard::new(frontend, slow_words(&permits), connection), stream).run(),
+    );
+    assert!(task.as_mut().now_or_never().is_none());
+    permits.add_permits(1);
+    task.await;
+    let mut answer = String::new();
+    client.read_to_string(&mut answer).await.unwrap();
+    assert_eq!(answer, SLOW_ANSWER);
+}

@@ -1,0 +1,350 @@
+//! Processes a connection's requests, as many at a time as one read of its socket returned.
+
+mod queries;
+mod read;
+mod turn;
+
+pub(crate) use read::answer_reads_before_write;
+
+use crate::admission::{OUTPUT_HIGH_WATER, Permit, ReadBudget, Requester, WaitState};
+use crate::audit::path_in_request;
+use crate::connection::{CloseReason, Connection, Queued, Wait};
+use crate::consensus::WriteRequest;
+use crate::frontend::Frontend;
+use crate::load::{LARGE_BYTES, one_request};
+use crate::login;
+use crate::replica::LazyWatches;
+use crate::request::{
+    Class, ClientRequest, NextFrame, RequestBodies, announced_length, class_of_request, needs_tree,
+    next_frame,
+};
+use crate::status::Serving;
+use bytes::Bytes;
+use parking_lot::RwLockReadGuard;
+use queries::estimate_cost;
+use std::sync::Arc;
+use std::time::Instant;
+use tokio::sync::OwnedSemaphorePermit;
+use turn::Turn;
+use zk_protocol::client::reply::PING_XID;
+use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::ids::Zxid;
+use zk_protocol::txn::Request;
+use zk_tree::Database;
+
+/// Writes of one input for which memory is allocated in advance.
+const RESERVED_WRITES_MAX: usize = 64;
+
+/// Logins while the connection's lock is held once. The engine may wait for that lock.
+pub(crate) const LOGINS_AT_ONCE: usize = 8;
+
+/// The result of [`Frontend::serve`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Served {
+    /// Bytes of the input that were processed.
+    pub consumed: usize,
+    /// Why requests are left in the input or in the queue.
+    pub wait: Option<Wait>,
+}
+
+impl Frontend {
+    /// Processes queued and newly read requests until a limit is reached.
+    pub fn serve(
+        &self,
+        connection: &Arc<Connection>,
+        input: &[u8],
+        waiting: &mut WaitState,
+    ) -> Served {
+        let is_read_only = self.serving() == Some(Serving::ReadOnly);
+        let now = Instant::now();
+        if now >= self.answer_deadline() {
+            // The ensemble may have expired the clients' sessions by now.
+            connection.close(CloseReason::NotServing);
+            return Served::default();
+        }
+        let has_throttle_turn = self.admission.request_throttle.take_turn(connection);
+        // The database's lock comes before the connection's, so the need for it is checked first.
+        let has_ready_work = connection.lock().has_ready_work();
+        let bytes_max = self.config.client.jute_buffer_bytes_max;
+        let wants_tree = has_ready_work || needs_tree(input, bytes_max, is_read_only);
+        let db = wants_tree.then(|| self.replica.read());
+        let mut state = connection.lock();
+        let budget = ReadBudget::new(&self.admission.long_reads, waiting.long_read.take());
+        let mut dispatcher = Dispatcher {
+            turn: Turn::new(self, connection, &mut state, budget, now),
+            db,
+            watches: self.replica.lazy_watches(),
+            input,
+            consumed: 0,
+            bodies: RequestBodies::default(),
+            writes: Vec::new(),
+            is_read_only,
+            has_throttle_turn,
+        };
+
+        dispatcher.serve_queue();
+        let input_wait = dispatcher.serve_input(waiting).err();
+        let wait = dispatcher.begin_wait(input_wait, waiting);
+        dispatcher.turn.finish();
+
+        // The engine needs these locks for the writes. The connection's lock stays: a connection
+        // that takes over the session closes this one first, and so submits its writes later.
+        dispatcher.unlock_tree();
+        if has_throttle_turn && dispatcher.writes.is_empty() {
+            // The write was refused, or has to wait for something else.
+            self.admission.request_throttle.wake_next();
+        }
+        self.submit(dispatcher.writes);
+        Served { consumed: dispatcher.consumed, wait }
+    }
+}
+
+/// One call of [`Frontend::serve`].
+struct Dispatcher<'a> {
+    turn: Turn<'a>,
+    /// Locked only if a read is expected.
+    db: Option<RwLockReadGuard<'a, Database>>,
+    watches: LazyWatches<'a>,
+    input: &'a [u8],
+    /// Where the current request begins.
+    consumed: usize,
+    bodies: RequestBodies,
+    /// They are submitted together at the end.
+    writes: Vec<WriteRequest>,
+    is_read_only: bool,
+    has_throttle_turn: bool,
+}
+
+impl<'a> Dispatcher<'a> {
+    /// Continues with requests that earlier calls have accepted.
+    fn serve_queue(&mut self) {
+        if let Some(db) = &self.db {
+            self.turn.continue_watch_restore(db, &mut self.watches);
+            self.turn.answer_queued(db, &mut self.watches, OUTPUT_HIGH_WATER);
+        }
+    }
+
+    /// Processes the complete requests of the input, until one has to wait.
+    fn serve_input(&mut self, waiting: &mut WaitState) -> Result<(), Wait> {
+        let admission = &self.turn.frontend.admission;
+        while self.turn.state.is_open()
+            && let Some(request) = self.next_request()
+        {
+            let from = Requester {
+                connection: self.turn.connection,
+                state: self.turn.state,
+                budget: &self.turn.budget,
+                db: self.db.as_deref(),
+                has_throttle_turn: self.has_throttle_turn && self.writes.is_empty(),
+                now: self.turn.now,
+            };
+            let permit = admission.admit(request, &from, waiting)?;
+            self.dispatch(request, permit)?;
+            self.consumed += request.wire_bytes();
+            self.turn.received += 1;
+        }
+        Ok(())
+    }
+
+    /// `None` if the next request is incomplete, or if it is invalid and the connection is closed.
+    fn next_request(&mut self) -> Option<ClientRequest<'a>> {
+        let (frontend, rest) = (self.turn.frontend, &self.input[self.consumed..]);
+        let bytes_max = frontend.config.client.jute_buffer_bytes_max;
+        match next_frame(rest, bytes_max) {
+            NextFrame::Complete(frame) => {
+                if let Some(request) = ClientRequest::parse(frame) {
+                    return Some(request);
+                }
+            }
+            NextFrame::Incomplete => {
+                // A large request is refused before it has arrived.
+                if let Some(len) = announced_length(rest)
+                    && !frontend.admission.large_requests.has_capacity(len)
+                {
+                    self.turn.refuse_large(len);
+                }
+                return None;
+            }
+            NextFrame::BadLength(len) => {
+                tracing::warn!(peer = %self.turn.connection.peer, len, jute.maxbuffer = bytes_max,
+                    "closing a client's connection: a request's length is negative or exceeds jute.maxbuffer");
+            }
+        }
+        self.turn.state.close(CloseReason::BadPacket);
+        None
+    }
+
+    /// Answers, queues or refuses a request. Only a read may still have to wait, without any effect.
+    fn dispatch(&mut self, request: ClientRequest<'_>, mut permit: Permit<'_>) -> Result<(), Wait> {
+        let ClientRequest { xid, op, body } = request;
+        let Turn { frontend, connection, state, .. } = &mut self.turn;
+        match class_of_request(op, body, self.is_read_only) {
+            Class::Auth => self.log_in(request),
+            _ if !login::is_authenticated(state, &frontend.config.auth) => {
+                let err = ErrorCode::SESSION_CLOSED_REQUIRE_SASL_AUTH;
+                let refused =
+                    || connection.audit_event(state).refused(op, path_in_request(op, body), err);
+                frontend.audit.record(refused);
+                login::refuse_unauthenticated(connection, state, xid);
+            }
+            _ if permit.is_refused => self.turn.refuse_throttled(xid, op),
+            Class::Read => self.read(request)?,
+            Class::Write => self.write(request, permit.large_write.take()),
+            Class::Unknown => {
+                state.output.write_bare_reply(xid, Zxid(-1), ErrorCode::UNIMPLEMENTED);
+                state.close(CloseReason::BadPacket);
+            }
+        }
+        Ok(())
+    }
+
+    /// Answers a read, or queues it behind the connection's outstanding writes.
+    fn read(&mut self, request: ClientRequest<'_>) -> Result<(), Wait> {
+        let ClientRequest { op, body, .. } = request;
+        let is_first = self.turn.state.queue.is_empty();
+        let cost = match &self.db {
+            // Without the tree, which thousands of writes may keep locked.
+            _ if op == OpCode::PING && is_first => {
+                self.turn.reply_without_tree(PING_XID, op, ErrorCode::OK);
+                return Ok(());
+            }
+            _ if op == OpCode::PING => 0,
+            Some(db) if is_first => {
+                return self.turn.read(db, &mut self.watches, request, self.turn.now);
+            }
+            Some(db) => estimate_cost(db, op, body),
+            None => {
+                // The read is behind those that `needs_tree` checked, or behind a login, which
+                // released the lock. Or it is a malformed write. Retry with the lock.
+                self.turn.connection.wake();
+                return Err(Wait::NextTurn);
+            }
+        };
+        let body = match op {
+            OpCode::PING => Bytes::new(),
+            _ => self.copy_body(request, Class::Read),
+        };
+        if self.turn.reserve_large(body.len()) {
+            let (xid, at) = (request.xid, self.turn.now);
+            self.turn.state.queue.push(Queued::Read { xid, op, body, at, cost });
+        }
+        Ok(())
+    }
+
+    /// Checks a write against the rates, and submits it. [`Frontend::apply`] writes the reply.
+    fn write(&mut self, request: ClientRequest<'_>, permit: Option<OwnedSemaphorePermit>) {
+        let Turn { frontend, connection, state, .. } = &mut self.turn;
+        let (rates, bytes) = (&frontend.admission.rates, request.wire_bytes());
+        let sample = frontend.load.sample(&mut state.sampler);
+        let is_allowed = rates.allows(connection, state, request);
+        if is_allowed {
+            rates.charge(connection, state.identities.all(), request, bytes);
+        }
+        if !is_allowed {
+            self.turn.refuse_throttled(request.xid, request.op);
+        } else if self.is_read_only {
+            self.refuse_read_only(request);
+        } else if self.turn.reserve_large(request.body.len()) {
+            self.enqueue_write(request, permit);
+        }
+        if sample.is_some() || bytes >= LARGE_BYTES {
+            let counts = one_request(bytes, false, !is_allowed);
+            self.turn.record_load(sample, request.op, request.body, counts);
+        }
+    }
+
+    /// Adds a write to the connection's queue, and to the requests for the ensemble.
+    fn enqueue_write(&mut self, request: ClientRequest<'_>, permit: Option<OwnedSemaphorePermit>) {
+        let ClientRequest { xid, op, .. } = request;
+        let following = self.input.len() - self.consumed - request.wire_bytes();
+        if self.writes.is_empty() && following > 0 {
+            // The other requests are probably writes of the same length.
+            let others = following / request.wire_bytes();
+            self.writes.reserve_exact(1 + others.min(RESERVED_WRITES_MAX));
+        }
+        let body = self.copy_body(request, Class::Write);
+        let Turn { frontend, connection, state, now, .. } = &mut self.turn;
+        if state.queue.needs_barrier() && op != OpCode::SYNC {
+            self.writes.push(state.barrier_sync(connection.id));
+        }
+        if !state.identities.are_in_journal
+            && !matches!(op, OpCode::SYNC | OpCode::CLOSE_SESSION)
+            && let Some(journal) = &frontend.journal
+        {
+            journal.add(connection, state, frontend.replica.applied());
+        }
+        let number = state.queue.next_number();
+        let auth = Arc::clone(state.identities.all());
+        let request = Request { session: state.session.id, xid, op, body, auth };
+        let is_audited = op != OpCode::SYNC && frontend.audit.log().is_some();
+        let queued = Queued::Write {
+            known: None,
+            xid,
+            op,
+            number,
+            at: *now,
+            len_bytes: request.body.len(),
+            identity_bytes: state.identities.bytes,
+            echo: (op == OpCode::SYNC).then(|| request.body.clone()),
+            request: is_audited.then(|| Box::new(request.clone())),
+        };
+        state.queue.push(queued);
+        frontend.admission.request_throttle.add_write();
+        self.writes.push(WriteRequest { conn: connection.id, number, request, permit });
+    }
+
+    /// A read-only server queues no requests, so the reply is in order.
+    fn refuse_read_only(&mut self, request: ClientRequest<'_>) {
+        let state = &mut *self.turn.state;
+        let zxid = Zxid(state.stats.last_zxid.0.max(0));
+        if request.op == OpCode::CLOSE_SESSION {
+            state.output.write_bare_reply(request.xid, zxid, ErrorCode::OK);
+            state.close(CloseReason::SessionClosed);
+        } else {
+            state.output.write_bare_reply(request.xid, zxid, ErrorCode::NOT_READ_ONLY);
+        }
+    }
+
+    fn log_in(&mut self, request: ClientRequest<'_>) {
+        // Hashing credentials takes long, and thousands of them may arrive at once.
+        self.unlock_tree();
+        let Turn { frontend, connection, state, budget, .. } = &mut self.turn;
+        budget.spend(ReadBudget::NODES / LOGINS_AT_ONCE);
+        if let Some(login) = login::process(&frontend.config.auth, connection, state, request) {
+            frontend.audit.record_login(login, || connection.audit_event(state));
+        }
+    }
+
+    /// Returns why the connection waits now, and arranges for it to continue. `input_wait` is why the
+    /// next request of the input waits.
+    fn begin_wait(&mut self, input_wait: Option<Wait>, waiting: &mut WaitState) -> Option<Wait> {
+        let Turn { frontend, connection, state, budget, lacks_memory, now, .. } = &mut self.turn;
+        let admission = &frontend.admission;
+        let is_measured = admission.request_throttle.measures_wait_of(connection);
+        if is_measured {
+            waiting.arrivals.set_waiting(*now, self.input.len() - self.consumed);
+        }
+        waiting.reads_ahead = is_measured && input_wait.is_some();
+        // Other connections may wait for a permit that this one could not use.
+        drop(waiting.large_write.take());
+        budget.continue_later(connection, waiting);
+        let queue_wait = match state.queue.is_first_ready() {
+            true if *lacks_memory || admission.memory.is_scarce() => Some(Wait::Memory),
+            // Reads that wait for space in the output are retried once some of it is sent.
+            true => Some(Wait::Backlog),
+            false => state.watch_restore.as_ref().map(|_| Wait::NextTurn),
+        };
+        admission.memory.keep_input(state, self.input, self.consumed, input_wait.max(queue_wait))
+    }
+
+    /// The body of the current request, for the queue.
+    fn copy_body(&mut self, request: ClientRequest<'_>, class: Class) -> Bytes {
+        let end = self.consumed + request.wire_bytes();
+        self.bodies.copy(self.input, end - request.body.len()..end, class)
+    }
+
+    fn unlock_tree(&mut self) {
+        self.watches.unlock();
+        self.db = None;
+    }
+}

@@ -1,0 +1,344 @@
+//! Answers a read in its turn. [`super::queries`] writes the reply's body.
+
+use super::queries::{Answer, ReadContext, ReadError, WriteBody, restore_watches};
+use super::turn::Turn;
+use crate::admission::watches::WatchLimits;
+use crate::admission::{OUTPUT_HIGH_WATER, ReadBudget, has_long_reply};
+use crate::connection::{CloseReason, ConnState, Connection, Queued, Wait, WatchRestore};
+use crate::frontend::Frontend;
+use crate::load::{Counts, LARGE_BYTES, LoadSample, one_request};
+use crate::measurements::record_read;
+use crate::replica::{LazyWatches, WATCHES_AT_ONCE};
+use crate::request::{ClientRequest, is_set_watches};
+use std::sync::Arc;
+use std::time::Instant;
+use zk_metrics::{METRICS, RESPONSE_SIZES, Site};
+use zk_os::low_priority;
+use zk_protocol::client::record::paths_in_request;
+use zk_protocol::client::reply::{FRAME_PREFIX, Frame, PING_XID, write_bare_reply};
+use zk_protocol::client::watches::SetWatches;
+use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::ids::{Xid, Zxid};
+use zk_protocol::jute::Writer;
+use zk_tree::{Database, FrozenDatabase, WatchesFull};
+
+/// Half of the length at which clients split their watches into several requests. Source:
+/// `ClientCnxn.java` SET_WATCHES_MAX_LENGTH.
+const SPLIT_WATCHES_BYTES_MIN: usize = 64 << 10;
+
+impl Turn<'_> {
+    /// Answers a read that arrived `at`, and has no request before it. If it has to wait, it has no
+    /// effect.
+    pub(super) fn read(
+        &mut self,
+        db: &Database,
+        watches: &mut LazyWatches<'_>,
+        request: ClientRequest<'_>,
+        at: Instant,
+    ) -> Result<(), Wait> {
+        let (frontend, connection, state) = (self.frontend, self.connection, &mut *self.state);
+        let (ClientRequest { op, body, .. }, zxid) = (request, db.last_processed());
+        // A ping's reply always has this xid. Source: FinalRequestProcessor.java processRequest.
+        let xid = if op == OpCode::PING { PING_XID } else { request.xid };
+        let rates = &frontend.admission.rates;
+        let sample = frontend.load.sample(&mut state.sampler);
+        let is_exempt = is_set_watches(op) && state.session.is_reconnecting(at);
+        let is_allowed = is_exempt || rates.allows(connection, state, request);
+        let (auth, out) = (state.identities.all(), &mut state.output.buffer);
+        let reply_start = out.len();
+        let mut context = ReadContext {
+            db,
+            watches,
+            budget: &mut self.budget,
+            conn: connection.id,
+            session: state.session.id,
+            auth,
+            skip_acl: frontend.config.auth.skip_acl,
+            limits: &frontend.config.client.limits,
+            has_set_watch: false,
+            refused: None,
+        };
+        let measured = zk_metrics::sample(Site::Read);
+        let frame = Frame::begin_reply(out, xid, zxid, ErrorCode::OK);
+        let answer = if is_allowed {
+            context.answer(op, body, out)
+        } else {
+            METRICS.throttled_ops.add(1);
+            Err(ReadError::Bare(ErrorCode::THROTTLED_OP))
+        };
+        let ReadContext { has_set_watch, refused, .. } = context;
+        let is_long = matches!(answer, Ok(Answer::Long(_)));
+        let is_over_limit =
+            !is_allowed || matches!(answer, Err(ReadError::Bare(ErrorCode::QUOTA_EXCEEDED)));
+        match answer {
+            Ok(Answer::Written) => frame.end(out),
+            Ok(Answer::Long(write)) => {
+                frame.discard(out);
+                self.begin_long_read(db.freeze(), request, write, has_set_watch);
+            }
+            Ok(Answer::Restore(lost)) => {
+                frame.discard(out);
+                if !is_exempt {
+                    rates.charge(connection, auth, request, request.wire_bytes());
+                }
+                self.begin_watch_restore(request, lost, at);
+                self.continue_watch_restore(db, watches);
+                return Ok(());
+            }
+            Err(ReadError::Postponed(wait)) => {
+                frame.discard(out);
+                return Err(wait);
+            }
+            Err(error) => end_with_error(frame, &error, xid, zxid, out),
+        }
+        // The reply to a long read is not written yet.
+        if !is_long {
+            let reply_bytes = self.state.output.buffer.len() - reply_start;
+            let bytes = request.wire_bytes() + reply_bytes;
+            if is_allowed {
+                rates.charge(connection, self.state.identities.all(), request, bytes);
+            }
+            if (sample.is_some() || bytes >= LARGE_BYTES) && op != OpCode::PING {
+                self.record_load(
+                    sample,
+                    op,
+                    body,
+                    one_request(bytes, has_set_watch, is_over_limit),
+                );
+            }
+        }
+        let reply_bytes = self.state.output.buffer.len().checked_sub(reply_start + FRAME_PREFIX);
+        if let Some(bytes) = reply_bytes {
+            RESPONSE_SIZES.add(bytes, measured.is_some());
+        }
+        if let Some(sample) = measured {
+            record_read(sample, op, body, at, reply_bytes.unwrap_or(0));
+        }
+        if refused.is_some() {
+            let event =
+                || connection.audit_event(self.state).refused(op, refused, ErrorCode::NO_AUTH);
+            frontend.audit.record(event);
+        }
+        if !is_allowed && is_set_watches(op) {
+            // Clients ignore this error and would miss events.
+            self.state.close(CloseReason::WatchesFull);
+        }
+        self.budget.spend(1);
+        self.count_reply(zxid, xid, op, at);
+        Ok(())
+    }
+
+    /// Answers the requests at the front of the queue that wait for no transaction, while less than
+    /// `bytes_max` of output is unsent.
+    pub(super) fn answer_queued(
+        &mut self,
+        db: &Database,
+        watches: &mut LazyWatches<'_>,
+        bytes_max: usize,
+    ) {
+        let mut reads = 0_u32;
+        while self.state.is_open()
+            && self.state.output.unsent_bytes() < bytes_max
+            && !self.must_postpone_reads()
+            && self.state.queue.is_first_ready()
+            && !self.first_lacks_memory(db)
+            && let Some(mut queued) = self.state.queue.pop()
+        {
+            let audited = queued.take_request();
+            match queued {
+                Queued::Read { xid, op, ref body, at, .. } => {
+                    if self.read(db, watches, ClientRequest { xid, op, body }, at).is_err() {
+                        self.state.queue.put_back(queued);
+                        break;
+                    }
+                    reads += 1;
+                }
+                Queued::Write { xid, op, at, known, .. } => {
+                    let err = known.unwrap_or(ErrorCode::OK);
+                    self.reply(db.last_processed(), xid, op, err, at);
+                    if op == OpCode::CLOSE_SESSION {
+                        self.state.close(CloseReason::SessionClosed);
+                    }
+                    if let Some(request) = audited {
+                        let ip = self.connection.peer.ip();
+                        self.frontend.audit.record_local_write(&request, ip, err);
+                    }
+                }
+            }
+            self.frontend.admission.finish(&[queued]);
+        }
+        if reads > 0
+            && let Some(sample) = zk_metrics::sample(Site::QueuedReads)
+        {
+            METRICS.reads_after_write_in_session_queue.add_sample(sample, reads.into());
+            METRICS.reads_issued_from_session_queue.add_sample(sample, reads.into());
+        }
+    }
+
+    fn must_postpone_reads(&self) -> bool {
+        !self.budget.is_urgent
+            && (self.budget.is_exhausted() || !self.state.output.pending_replies.is_empty())
+    }
+
+    fn first_lacks_memory(&mut self, db: &Database) -> bool {
+        let Some(Queued::Read { op, body, .. }) = self.state.queue.first() else {
+            return false;
+        };
+        let memory = &self.frontend.admission.memory;
+        // An urgent read can't wait, so it may use the last quarter, too.
+        let is_used_up =
+            if self.budget.is_urgent { memory.is_exhausted() } else { memory.is_scarce() };
+        self.lacks_memory = is_used_up && has_long_reply(db, *op, body);
+        self.lacks_memory
+    }
+
+    /// Has a background thread write the reply from `view`, and count it.
+    fn begin_long_read(
+        &mut self,
+        view: FrozenDatabase,
+        request: ClientRequest<'_>,
+        write: WriteBody,
+        has_set_watch: bool,
+    ) {
+        let Some(permit) = self.budget.permit.take() else {
+            return;
+        };
+        let (xid, op, body) = (request.xid, request.op, request.body.to_vec());
+        let (connection, auth) =
+            (Arc::clone(self.connection), Arc::clone(self.state.identities.all()));
+        let (rates, load) =
+            (Arc::clone(&self.frontend.admission.rates), Arc::clone(&self.frontend.load));
+        let client = connection.load_key(self.state);
+        let deliver = self.state.output.reserve_reply();
+        let work = move || {
+            let (sample, zxid, mut out) =
+                (LoadSample::start(1), view.last_processed(), Writer::new());
+            let frame = Frame::begin_reply(&mut out, xid, zxid, ErrorCode::OK);
+            match write(&view, &mut out) {
+                Ok(()) => frame.end(&mut out),
+                Err(error) => end_with_error(frame, &error, xid, zxid, &mut out),
+            }
+            RESPONSE_SIZES.add(out.len().saturating_sub(FRAME_PREFIX), true);
+            let request = ClientRequest { xid, op, body: &body };
+            let bytes = request.wire_bytes() + out.len();
+            rates.charge(&connection, &auth, request, bytes);
+            let path = paths_in_request(op, &body).next().unwrap_or_default();
+            let counts = one_request(bytes, has_set_watch, false);
+            load.record(Some(sample), op, counts, || (client, path));
+            // The permit limits the number of views.
+            drop(view);
+            drop(permit);
+            deliver(out.into_vec());
+            connection.wake();
+        };
+        if let Err(error) = low_priority::spawn("long-read", work) {
+            // The connection finds that the reply is lost, and closes.
+            tracing::warn!(peer = %self.connection.peer, %error,
+                "closing a client's connection: can't start a thread for a long read");
+            self.connection.wake();
+        }
+    }
+
+    fn begin_watch_restore(
+        &mut self,
+        request: ClientRequest<'_>,
+        watches: SetWatches,
+        at: Instant,
+    ) {
+        let ClientRequest { xid, op, body } = request;
+        let may_have_more = body.len() >= SPLIT_WATCHES_BYTES_MIN;
+        self.state.watch_restore =
+            Some(Box::new(WatchRestore { xid, op, at, watches, may_have_more }));
+        let counts = one_request(request.wire_bytes(), false, false);
+        self.record_load(Some(LoadSample::start(1)), op, body, counts);
+    }
+
+    /// Sets the next watches of a reconnected client again.
+    pub(super) fn continue_watch_restore(&mut self, db: &Database, watches: &mut LazyWatches<'_>) {
+        let Some(mut restoring) = self.state.watch_restore.take() else {
+            return;
+        };
+        let (conn, lost, watches) = (self.connection.id, &mut restoring.watches, watches.lock());
+        let (before, sample) = (watches.len(), LoadSample::start(1));
+        let restored = restore_watches(db, watches, conn, lost, WATCHES_AT_ONCE);
+        let counts = Counts { watches: (watches.len() - before) as u64, ..Counts::default() };
+        self.record_load(Some(sample), restoring.op, &[], counts);
+        let (limits, auth) = (&self.frontend.config.client.limits, self.state.identities.all());
+        let exceeds_limit = !self.state.session.is_reconnecting(restoring.at)
+            && WatchLimits { limits, conn, auth }.are_exceeded(watches);
+        let err = match restored {
+            Ok(_) if exceeds_limit => ErrorCode::QUOTA_EXCEEDED,
+            Ok(missed) => {
+                for event in missed {
+                    self.state.output.write_event(&event);
+                }
+                if !lost.is_empty() {
+                    self.state.watch_restore = Some(restoring);
+                    self.budget.spend(ReadBudget::NODES);
+                    return;
+                }
+                if lost.ends_at_null { ErrorCode::MARSHALLING_ERROR } else { ErrorCode::OK }
+            }
+            Err(WatchesFull) => ErrorCode::QUOTA_EXCEEDED,
+        };
+        let WatchRestore { xid, op, at, .. } = *restoring;
+        // After a reconnect, the client asks for the events since its last reply, even if that was
+        // an error. So its zxid must not advance until all its watches are restored.
+        let zxid = if err == ErrorCode::QUOTA_EXCEEDED || restoring.may_have_more {
+            let seen = restoring.watches.relative_zxid.min(db.last_processed());
+            seen.max(self.state.stats.last_zxid)
+        } else {
+            db.last_processed()
+        };
+        self.reply(zxid, xid, op, err, at);
+        if err == ErrorCode::QUOTA_EXCEEDED {
+            // Clients ignore this error and would miss events.
+            tracing::warn!(peer = %self.connection.peer, session = %self.state.session.id,
+                "closing a client's connection: its watches exceed watchMaxBytes, sessionWatchMaxBytes or watchesPerSession");
+            self.state.close(CloseReason::WatchesFull);
+        }
+    }
+}
+
+/// Answers the reads at the front of the connection's queue before a write of the same session is
+/// applied: they must not see it. If they can't be answered now, closes the connection.
+pub(crate) fn answer_reads_before_write(
+    frontend: &Frontend,
+    connection: &Arc<Connection>,
+    state: &mut ConnState,
+    db: &Database,
+    watches: &mut LazyWatches<'_>,
+) {
+    if !state.queue.is_first_ready() {
+        return;
+    }
+    let mut bytes_max = frontend.config.output_bytes_max;
+    if frontend.admission.memory.is_exhausted() {
+        bytes_max = bytes_max.min(OUTPUT_HIGH_WATER);
+    }
+    let budget = ReadBudget::urgent(&frontend.admission.long_reads);
+    let mut turn = Turn::new(frontend, connection, state, budget, Instant::now());
+    turn.answer_queued(db, watches, bytes_max);
+    turn.finish();
+    let is_overloaded = turn.budget.needs_permit;
+    if state.is_open() && is_overloaded {
+        tracing::warn!(peer = %connection.peer, session = %state.session.id,
+            "closing a client's connection: too many reads of thousands of nodes are in progress");
+        state.close(CloseReason::Overloaded);
+    } else if state.is_open() && state.queue.is_first_ready() {
+        tracing::warn!(peer = %connection.peer, session = %state.session.id, bytes_max,
+            "closing a client's connection: replies that must precede its next write exceed its share of connectionMemoryMaxBytes");
+        state.abort(CloseReason::SlowReader);
+    }
+}
+
+fn end_with_error(frame: Frame, error: &ReadError, xid: Xid, zxid: Zxid, out: &mut Writer) {
+    match error {
+        ReadError::WithBody(err) => frame.end_with_error(out, *err),
+        ReadError::Bare(err) => {
+            frame.discard(out);
+            write_bare_reply(out, xid, zxid, *err);
+        }
+        ReadError::Postponed(_) => frame.discard(out),
+    }
+}

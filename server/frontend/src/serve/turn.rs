@@ -1,0 +1,130 @@
+//! The work that is done for a connection while its lock is held once.
+
+use crate::admission::ReadBudget;
+use crate::connection::{CloseReason, ConnState, Connection, Queued};
+use crate::frontend::Frontend;
+use crate::load::{Counts, LoadSample};
+use crate::stats::Latency;
+use std::sync::Arc;
+use std::time::Instant;
+use zk_metrics::{METRICS, Site};
+use zk_protocol::client::record::paths_in_request;
+use zk_protocol::client::reply::write_bare_reply;
+use zk_protocol::client::{ErrorCode, OpCode};
+use zk_protocol::ids::{Xid, Zxid};
+
+/// A locked connection, and the work that it may still do. Counts are added to the shared counters
+/// once, by [`Turn::finish`].
+pub(super) struct Turn<'a> {
+    pub(super) frontend: &'a Frontend,
+    pub(super) connection: &'a Arc<Connection>,
+    pub(super) state: &'a mut ConnState,
+    pub(super) budget: ReadBudget<'a>,
+    pub(super) now: Instant,
+    /// A queued read was postponed. It needs a retry even if memory was freed since.
+    pub(super) lacks_memory: bool,
+    pub(super) received: u64,
+    latency: Latency,
+}
+
+impl<'a> Turn<'a> {
+    pub(super) fn new(
+        frontend: &'a Frontend,
+        connection: &'a Arc<Connection>,
+        state: &'a mut ConnState,
+        budget: ReadBudget<'a>,
+        now: Instant,
+    ) -> Self {
+        let latency = Latency::default();
+        Turn { frontend, connection, state, budget, now, lacks_memory: false, received: 0, latency }
+    }
+
+    /// Writes a reply without a body to a request that arrived `at`.
+    pub(super) fn reply(&mut self, zxid: Zxid, xid: Xid, op: OpCode, err: ErrorCode, at: Instant) {
+        write_bare_reply(&mut self.state.output.buffer, xid, zxid, err);
+        self.count_reply(zxid, xid, op, at);
+    }
+
+    /// The same for a request that has just arrived at an empty queue.
+    pub(super) fn reply_without_tree(&mut self, xid: Xid, op: OpCode, err: ErrorCode) {
+        let zxid = self.frontend.replica.applied().max(self.state.output.newest_zxid);
+        self.reply(zxid, xid, op, err, self.now);
+    }
+
+    #[inline]
+    pub(super) fn count_reply(&mut self, zxid: Zxid, xid: Xid, op: OpCode, at: Instant) {
+        self.state.count_reply(xid, op, zxid);
+        self.latency.add(1, self.now.duration_since(at));
+    }
+
+    /// Refuses, in its turn, a request that exceeds a rate or has waited too long at the throttle.
+    pub(super) fn refuse_throttled(&mut self, xid: Xid, op: OpCode) {
+        METRICS.throttled_ops.add(1);
+        if self.state.queue.is_empty() {
+            self.reply_without_tree(xid, op, ErrorCode::THROTTLED_OP);
+            return;
+        }
+        self.state.queue.push(Queued::Write {
+            known: Some(ErrorCode::THROTTLED_OP),
+            xid,
+            op,
+            number: 0,
+            at: self.now,
+            len_bytes: 0,
+            identity_bytes: 0,
+            echo: None,
+            request: None,
+        });
+    }
+
+    /// Counts a request that is about to be queued against `largeRequestMaxBytes`. At that limit,
+    /// closes the connection instead and returns false.
+    #[inline]
+    pub(super) fn reserve_large(&mut self, len_bytes: usize) -> bool {
+        let is_reserved = self.frontend.admission.large_requests.reserve(len_bytes);
+        if !is_reserved {
+            self.refuse_large(len_bytes);
+        }
+        is_reserved
+    }
+
+    /// Source: `ZooKeeperServer.java` checkRequestSizeWhenReceivingMessage.
+    #[cold]
+    pub(super) fn refuse_large(&mut self, len_bytes: usize) {
+        METRICS.large_requests_rejected.add(1);
+        tracing::warn!(peer = %self.connection.peer, len = len_bytes,
+            "closing a client's connection: outstanding large requests would exceed largeRequestMaxBytes");
+        self.state.close(CloseReason::LargeRequestLimit);
+    }
+
+    pub(super) fn record_load(
+        &self,
+        sample: Option<LoadSample>,
+        op: OpCode,
+        body: &[u8],
+        counts: Counts,
+    ) {
+        self.frontend.load.record(sample, op, counts, || {
+            let path = paths_in_request(op, body).next().unwrap_or_default();
+            (self.connection.load_key(self.state), path)
+        });
+    }
+
+    pub(super) fn finish(&mut self) {
+        let Turn { frontend, state, latency, received, now, .. } = self;
+        state.stats.received += *received;
+        if *received > 0 {
+            frontend.stats.received(*received);
+            if let Some(sample) = zk_metrics::sample(Site::RequestBatch) {
+                let outstanding = frontend.admission.outstanding_writes();
+                METRICS.read_commit_proc_issued.add_sample(sample, latency.count as f64);
+                METRICS.write_commit_proc_req_queued.add_sample(sample, outstanding as f64);
+                if !state.queue.is_empty() {
+                    METRICS.requests_in_session_queue.add_sample(sample, state.queue.len() as f64);
+                }
+            }
+        }
+        state.stats.add_answered(latency, *now);
+        frontend.stats.answered(latency);
+    }
+}

@@ -1,0 +1,5 @@
+//! Tests of the parts together, without sockets.
+
+mod fairness;
+mod memory;
+mod replies;
