@@ -10,11 +10,12 @@ mod objects;
 use crate::certificates::{CertificateFiles, CertificateUse, issue_for_user};
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{ANNOTATION_HAND_OVER, ANNOTATION_RESTARTING, OPERATOR};
-use crate::ensemble::{EnsembleAdmin, EnsembleError, MembershipChange};
 use crate::error_text::describe;
+use crate::hex::hexadecimal;
+use crate::members::tls::OperatorTls;
+use crate::members::zookeeper::{EnsembleAdmin, EnsembleError, MembershipChange};
 use crate::objects::{Credentials, DesiredObject, Kind, Password, superuser_secret};
 use crate::observe::{Clock, LeaderAccess, api};
-use crate::operator_tls::OperatorTls;
 use crate::plan::observed::SuperuserPassword;
 use crate::plan::restart_permit::RestartPermit;
 use crate::plan::rollout::HAND_OVER_GRACE;
@@ -24,7 +25,7 @@ use crate::plan::{
     Action, CertificateChange, CredentialChange, HandOver, Reconfig, Recreation, Restart,
 };
 use crate::reasons::EventReason;
-use crate::valid::{ValidCluster, hexadecimal};
+use crate::spec::{EffectiveCluster, ValidCluster};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ObjectReference, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
@@ -68,7 +69,7 @@ pub enum ApplyError {
     Certificates(#[from] rcgen::Error),
     /// There is no source of randomness for a password.
     #[error("cannot generate a password: {0}")]
-    Random(String),
+    Random(getrandom::Error),
 }
 
 impl ApplyError {
@@ -81,14 +82,14 @@ impl ApplyError {
         let kube::Error::Api(status) = source.as_ref() else {
             return false;
         };
-        let causes = status.details.iter().flat_map(|details| &details.causes);
-        status.code == 403 && { causes }.any(|cause| cause.reason == "NamespaceTerminating")
+        let mut causes = status.details.iter().flat_map(|details| &details.causes);
+        status.code == 403 && causes.any(|cause| cause.reason == "NamespaceTerminating")
     }
 }
 
 /// The result of an action.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum WriteOutcome {
+pub(crate) enum WriteOutcome {
     /// There was nothing to write.
     Nothing,
     /// The action was carried out.
@@ -99,7 +100,7 @@ pub enum WriteOutcome {
 
 /// Writes to the API server and to the ensemble.
 #[derive(Clone)]
-pub struct Writer {
+pub(crate) struct Writer {
     client: Client,
     reporter: Reporter,
     recorder: Recorder,
@@ -109,7 +110,7 @@ pub struct Writer {
 
 impl Writer {
     /// A writer that reports its Events as `reporter`.
-    pub fn new(
+    pub(crate) fn new(
         client: Client,
         reporter: Reporter,
         ensemble: Arc<dyn EnsembleAdmin>,
@@ -126,17 +127,17 @@ impl Writer {
 
     /// A writer whose next Event is a new one. Otherwise an Event with the reason of a recent one only
     /// raises the count of that one, even if its note differs.
-    pub fn without_recent_events(&self) -> Self {
+    pub(crate) fn without_recent_events(&self) -> Self {
         Self { recorder: Recorder::new(self.client.clone(), self.reporter.clone()), ..self.clone() }
     }
 
     /// Carries out one action, with the superuser's password. `tls` says how to connect to members.
-    pub async fn execute(
+    pub(crate) async fn execute(
         &self,
         resource: &ZooKeeperCluster,
-        cluster: &ValidCluster,
+        cluster: &EffectiveCluster,
         superuser: &SuperuserPassword,
-        tls: Option<&OperatorTls>,
+        tls: &OperatorTls,
         action: &Action,
     ) -> Result<WriteOutcome, ApplyError> {
         let password = superuser.known();
@@ -151,7 +152,7 @@ impl Writer {
             Action::RecreateStatefulSet(recreation) => {
                 self.delete_stateful_set(resource, cluster, recreation).await
             }
-            Action::HandOver(asking) => self.hand_over(resource, cluster, tls, asking).await,
+            Action::HandOver(request) => self.hand_over(resource, cluster, tls, request).await,
             Action::Reconfig(reconfig) => {
                 self.reconfigure(resource, cluster, tls, password, reconfig).await
             }
@@ -172,9 +173,8 @@ impl Writer {
                 &secret,
             )
             .await;
-        let name = Kind::SuperuserSecret.name(&cluster.name);
-        write_outcome(made.map(drop))
-            .map_err(write_error(format!("create Secret {}/{name}", cluster.namespace)))
+        let what = format!("create {}", Kind::SuperuserSecret.describe(cluster));
+        write_outcome(made.map(drop)).map_err(write_error(what))
     }
 
     /// Writes objects in order, until one has changed since the decision.
@@ -251,7 +251,7 @@ impl Writer {
             );
             self.record_normal_event(
                 resource,
-                EventReason::RecreatingStatefulSet.name(),
+                EventReason::RecreatingStatefulSet,
                 "GrowVolume",
                 note,
             )
@@ -292,26 +292,29 @@ impl Writer {
         &self,
         resource: &ZooKeeperCluster,
         cluster: &ValidCluster,
-        tls: Option<&OperatorTls>,
-        asking: &HandOver,
+        tls: &OperatorTls,
+        request: &HandOver,
     ) -> Result<WriteOutcome, ApplyError> {
-        let Some(tls) = tls else {
-            return Ok(WriteOutcome::Nothing);
-        };
         let now = (self.clock)();
         let announced = self
-            .announce(cluster, ANNOTATION_HAND_OVER, &asking.uid, now, &asking.stateful_set_version)
+            .announce(
+                cluster,
+                ANNOTATION_HAND_OVER,
+                &request.uid,
+                now,
+                &request.stateful_set_version,
+            )
             .await?;
         let Some(version) = announced else {
             return Ok(WriteOutcome::Outdated);
         };
-        let pod = &asking.member.pod;
-        match self.ensemble.hand_over(&asking.address, tls).await {
+        let pod = &request.member.pod;
+        match self.ensemble.hand_over(&request.address, tls).await {
             Ok(()) => {
                 let note = format!("{pod} handed over leadership at the operator's request");
                 self.record_normal_event(
                     resource,
-                    EventReason::HandingOverLeadership.name(),
+                    EventReason::HandingOverLeadership,
                     "HandOver",
                     note,
                 )
@@ -323,7 +326,7 @@ impl Writer {
                 self.announce(
                     cluster,
                     ANNOTATION_HAND_OVER,
-                    &asking.uid,
+                    &request.uid,
                     now - HAND_OVER_GRACE,
                     &version,
                 )
@@ -337,8 +340,8 @@ impl Writer {
     async fn reconfigure(
         &self,
         resource: &ZooKeeperCluster,
-        cluster: &ValidCluster,
-        tls: Option<&OperatorTls>,
+        cluster: &EffectiveCluster,
+        tls: &OperatorTls,
         password: Option<&Password>,
         reconfig: &Reconfig,
     ) -> Result<WriteOutcome, ApplyError> {
@@ -357,15 +360,14 @@ impl Writer {
             change: reconfig.change,
             from_version: reconfig.from_version,
         };
-        let (_, address) = &reconfig.leader;
-        let sent = self.ensemble.reconfigure(address, tls, password, &change).await;
+        let sent = self.ensemble.reconfigure(&reconfig.leader_ip, tls, password, &change).await;
         match sent {
             Ok(()) => {
                 tracing::info!(namespace = cluster.namespace, name = cluster.name, %reconfig, "changed the membership");
                 let note = reconfig.to_string();
                 self.record_normal_event(
                     resource,
-                    EventReason::MembershipChanged.name(),
+                    EventReason::MembershipChanged,
                     "Reconfigure",
                     note,
                 )
@@ -385,11 +387,11 @@ impl Writer {
     async fn record_normal_event(
         &self,
         resource: &ZooKeeperCluster,
-        reason: &'static str,
+        reason: EventReason,
         action: &'static str,
         note: String,
     ) {
-        self.record_event(resource, EventType::Normal, reason, action, note, None).await;
+        self.record_event(resource, EventType::Normal, reason.name(), action, note, None).await;
     }
 
     /// Deletes a pod. No other function deletes pods. The permit proves that the deletion is safe.
@@ -400,9 +402,9 @@ impl Writer {
     async fn delete_pod(
         &self,
         cluster: &ValidCluster,
-        clearance: &RestartPermit,
+        permit: &RestartPermit,
     ) -> Result<WriteOutcome, ApplyError> {
-        let target = clearance.target();
+        let target = permit.target();
         let announced = self
             .announce(
                 cluster,
@@ -463,7 +465,7 @@ impl Writer {
 
     /// Creates and corrects the nodes of a ZooKeeperUser. Without a user, it creates only the nodes
     /// that contain those of all users.
-    pub async fn maintain_nodes(
+    pub(crate) async fn maintain_nodes(
         &self,
         leader: &LeaderAccess,
         nodes: Option<&UserNodes>,
@@ -472,11 +474,11 @@ impl Writer {
             EnsembleError::Refused("the superuser's password is not known".to_owned())
         })?;
         let LeaderAccess { ip, tls, .. } = leader;
-        self.ensemble.maintain_nodes(ip, tls.as_ref(), password, nodes).await
+        self.ensemble.maintain_nodes(ip, tls, password, nodes).await
     }
 
     /// Writes status. Returns the updated resource; None if the resource was deleted or replaced.
-    pub async fn write_status<K>(
+    pub(crate) async fn write_status<K>(
         &self,
         resource: &K,
         status: &impl Serialize,
@@ -510,8 +512,18 @@ impl Writer {
         }
     }
 
+    /// Records a warning about a cluster.
+    pub(crate) async fn record_warning(
+        &self,
+        resource: &ZooKeeperCluster,
+        reason: &str,
+        note: String,
+    ) {
+        self.record_event(resource, EventType::Warning, reason, "Reconcile", note, None).await;
+    }
+
     /// Records an Event. A failure is only logged.
-    pub async fn record_event(
+    pub(crate) async fn record_event(
         &self,
         resource: &ZooKeeperCluster,
         type_: EventType,
@@ -552,7 +564,7 @@ fn shorten_note(note: String) -> String {
 ///
 /// # Errors
 /// The authority's key is damaged, or there is no source of randomness.
-pub fn issue_credentials(
+pub(crate) fn issue_credentials(
     cluster: &ValidCluster,
     name: &str,
     password: Option<Password>,
@@ -569,7 +581,7 @@ pub fn issue_credentials(
 
 fn generate_password() -> Result<Password, ApplyError> {
     let mut random = [0_u8; 24];
-    getrandom::fill(&mut random).map_err(|error| ApplyError::Random(error.to_string()))?;
+    getrandom::fill(&mut random).map_err(ApplyError::Random)?;
     Ok(Password(hexadecimal(&random)))
 }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The name of the Lease.
-pub const LEASE: &str = "zookeeper-operator";
+pub(crate) const LEASE: &str = "zookeeper-operator";
 const LEASE_SECONDS: i32 = 15;
 /// How often the holder renews, and how often the others check.
 const RENEW_INTERVAL: Duration = Duration::from_secs(4);
@@ -72,7 +72,7 @@ impl Election {
         }
     }
 
-    /// Renews the lease until it is lost: at the latest [`RENEW_DEADLINE`] after the last renewal,
+    /// Renews the lease until it is lost: at the latest `RENEW_DEADLINE` after the last renewal,
     /// even if the API server does not answer.
     pub async fn renew_until_lost(&mut self) -> LeaseLost {
         let (mut renewed, mut pause) = (Instant::now(), RENEW_INTERVAL);

@@ -2,24 +2,24 @@
 
 use super::Writer;
 use crate::crd::ZooKeeperCluster;
-use crate::ensemble::EnsembleError;
-use crate::operator_tls::OperatorTls;
+use crate::members::tls::OperatorTls;
+use crate::members::zookeeper::EnsembleError;
 use crate::plan::Observed;
 use crate::plan::archive::ArchiveCommand;
 use crate::reasons::EventReason;
-use crate::valid::Member;
+use crate::spec::ClusterMember;
 use kube::ResourceExt;
 
 impl Writer {
     /// Sends the commands in order, until one fails.
-    pub async fn command_archivers(
+    pub(crate) async fn command_archivers(
         &self,
         resource: &ZooKeeperCluster,
         observed: &Observed,
-        tls: Option<&OperatorTls>,
-        commands: &[(Member, ArchiveCommand)],
+        tls: &OperatorTls,
+        commands: &[(ClusterMember, ArchiveCommand)],
     ) -> Result<(), EnsembleError> {
-        for (Member { pod, .. }, command) in commands {
+        for (ClusterMember { pod, .. }, command) in commands {
             let ip = observed.pods.get(pod).and_then(|pod| pod.ip.as_deref());
             let sent = self.ensemble.command_archiver(ip.unwrap_or_default(), tls, command);
             sent.await.inspect_err(|error| {
@@ -27,13 +27,8 @@ impl Writer {
             })?;
             if *command == ArchiveCommand::Start {
                 let note = format!("{pod} writes the archive from now on");
-                self.record_normal_event(
-                    resource,
-                    EventReason::ArchiverChosen.name(),
-                    "Archive",
-                    note,
-                )
-                .await;
+                self.record_normal_event(resource, EventReason::ArchiverChosen, "Archive", note)
+                    .await;
             }
         }
         Ok(())

@@ -6,8 +6,8 @@ use crate::crd::{ZooKeeperBackup, ZooKeeperBackupStatus, ZooKeeperCluster};
 use crate::observe::{ObserveError, observe, read_cluster};
 use crate::plan::archive::ArchiveCommand;
 use crate::plan::reports::{BackupReport, BackupState};
+use crate::spec::RequestedCluster;
 use crate::status::backup_status;
-use crate::valid::ValidCluster;
 use kube::ResourceExt;
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ impl Operator {
         resource: &ZooKeeperCluster,
         name: String,
     ) -> Result<ZooKeeperBackupStatus, ObserveError> {
-        let cluster = match ValidCluster::parse(resource, &self.settings) {
+        let cluster = match RequestedCluster::parse(resource, &self.settings) {
             Ok(cluster) if cluster.backup.is_some() => cluster,
             Ok(_) => return Ok(pending("set spec.backup in the ZooKeeperCluster")),
             Err(error) => return Ok(pending(format!("the ZooKeeperCluster is invalid: {error}"))),
@@ -85,7 +85,7 @@ impl Operator {
         };
         let pod = &member.pod;
         let commands = [(member.clone(), ArchiveCommand::Backup(name))];
-        let sent = self.writer.command_archivers(resource, &observed, tls.as_ref(), &commands);
+        let sent = self.writer.command_archivers(resource, &observed, &tls, &commands);
         Ok(match sent.await {
             Ok(()) => backup_status(pod, &BackupReport::default()),
             Err(error) => pending(format!("{pod} did not begin the backup: {error}; retrying")),

@@ -2,14 +2,14 @@
 
 use super::{Operator, lock};
 use crate::crd::ZooKeeperCluster;
+use crate::members::tls::OperatorTls;
 use crate::observe::{has_deleted_user, read_secrets};
-use crate::operator_tls::OperatorTls;
 use crate::plan::archive::due_snapshot;
 use crate::plan::observed::{MemberReport, Secrets};
 use crate::plan::reports::DiskReport;
 use crate::plan::storage::pending_expansions;
 use crate::plan::{Action, Observed, Plan};
-use crate::valid::{Member, Schedule, ValidCluster};
+use crate::spec::{ClusterMember, Schedule, ValidCluster};
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 use std::hash::{BuildHasher, RandomState};
@@ -56,11 +56,11 @@ pub(super) struct IdleCluster {
     /// The leader, its address and its report, which covers the followers. If only a follower
     /// notices a fault, its pod becomes unready, and a watch reports that. With an archive, all
     /// members, because each may be archiving.
-    members: Vec<(Member, String, MemberReport)>,
+    members: Vec<(ClusterMember, String, MemberReport)>,
     /// When snapshots are archived.
     schedule: Option<Schedule>,
     /// How to connect to the members.
-    operator_tls: Option<OperatorTls>,
+    operator_tls: OperatorTls,
     /// The passwords, if the spec names Secrets. The operator cannot watch those.
     secrets: Option<(ValidCluster, Secrets)>,
 }
@@ -69,7 +69,7 @@ pub(super) struct IdleCluster {
 /// the learners, and times that advance.
 fn without_volatile_fields(mut report: MemberReport) -> MemberReport {
     report.last_zxid.clear();
-    report.plaintext_clients = None;
+    report.plaintext_clients = 0;
     report.learners.sort_by_key(|learner| learner.id);
     if let Some(disk) = &mut report.disk {
         disk.full_at = None;
@@ -100,30 +100,30 @@ impl Operator {
         resource: &ZooKeeperCluster,
         key: &ObjectRef<ZooKeeperCluster>,
     ) -> bool {
-        let Some(steady) = lock(&self.idle).get(key).cloned() else {
+        let Some(idle) = lock(&self.idle).get(key).cloned() else {
             return false;
         };
         let unread_max = self.intervals().read;
         // Random, so that clusters that were created together are not read together.
         let spread = RandomState::new().hash_one(key) % 256;
         let spread = unread_max / 4 * u32::try_from(spread).unwrap_or(0) / 256;
-        if steady.resource_version != resource.metadata.resource_version
-            || steady.read_at.elapsed() + spread > unread_max
+        if idle.resource_version != resource.metadata.resource_version
+            || idle.read_at.elapsed() + spread > unread_max
         {
             return false;
         }
-        if let Some((cluster, secrets)) = &steady.secrets
+        if let Some((cluster, secrets)) = &idle.secrets
             && !self.has_same_logins(cluster, secrets).await
         {
             return false;
         }
-        for (member, address, before) in &steady.members {
-            if let (Some(schedule), Some(archive)) = (&steady.schedule, &before.archive)
+        for (member, address, before) in &idle.members {
+            if let (Some(schedule), Some(archive)) = (&idle.schedule, &before.archive)
                 && due_snapshot(schedule, archive, (self.clock)()).is_some()
             {
                 return false;
             }
-            let tls = steady.operator_tls.as_ref();
+            let tls = &idle.operator_tls;
             let report = self.members.read(member, address, tls).await;
             if !report.is_ok_and(|report| without_volatile_fields(report) == *before) {
                 return false;
@@ -147,7 +147,7 @@ impl Operator {
         resource: &ZooKeeperCluster,
         resource_version: Option<String>,
         (cluster, observed, plan): (&ValidCluster, &Observed, &Plan),
-        operator_tls: Option<OperatorTls>,
+        operator_tls: OperatorTls,
         degraded: bool,
     ) {
         let key = ObjectRef::from_obj(resource);
@@ -167,12 +167,12 @@ impl Operator {
             lock(&self.idle).remove(&key);
             return;
         }
-        let leads = |member: &Member| plan.ensemble.leader == Some(member.id);
+        let leads = |member: &ClusterMember| plan.ensemble.leader == Some(member.id);
         let watched =
             plan.roster.members.iter().filter(|member| leads(member) || cluster.backup.is_some());
         let members = watched.filter_map(|member| {
             let address = observed.pods.get(&member.pod)?.ip.clone()?;
-            let report = observed.reports.get(&member.id)?.as_ref().ok()?;
+            let report = observed.report(member.id)?;
             Some((member.clone(), address, without_volatile_fields(report.clone())))
         });
         let members: Vec<_> = members.collect();
@@ -181,7 +181,7 @@ impl Operator {
             lock(&self.idle).remove(&key);
             return;
         }
-        let steady = IdleCluster {
+        let idle = IdleCluster {
             resource_version,
             read_at: Instant::now(),
             members,
@@ -189,7 +189,7 @@ impl Operator {
             operator_tls,
             secrets: cluster.names_secrets().then(|| (cluster.clone(), observed.secrets.clone())),
         };
-        lock(&self.idle).insert(key, Arc::new(steady));
+        lock(&self.idle).insert(key, Arc::new(idle));
     }
 }
 

@@ -3,15 +3,15 @@
 use super::Operator;
 use crate::apply::{ApplyError, WriteOutcome, issue_credentials};
 use crate::crd::{ZooKeeperCluster, ZooKeeperUser};
+use crate::members::tls::OperatorTls;
 use crate::observe::{LeaderAccess, observe_access, read_requested_cluster};
-use crate::operator_tls::OperatorTls;
 use crate::plan::shared_users::{
     Grant, UserProblem, check_members, grant, is_known_to_members, secret_to_write,
 };
 use crate::plan::{Observed, Plan};
 use crate::reasons::UserReason;
+use crate::spec::{RequestedCluster, ValidCluster};
 use crate::status::user_status;
-use crate::valid::ValidCluster;
 use kube::runtime::reflector::ObjectRef;
 use std::fmt::Display;
 use std::time::Duration;
@@ -47,9 +47,10 @@ impl Operator {
         {
             return Ok(CHECK_INTERVAL);
         }
-        let parse = |cluster: &ZooKeeperCluster| ValidCluster::parse(cluster, &self.settings).ok();
+        let parse =
+            |cluster: &ZooKeeperCluster| RequestedCluster::parse(cluster, &self.settings).ok();
         let valid = cluster.as_ref().ok().and_then(|cluster| parse(cluster.as_ref()?));
-        let result = match (&cluster, grant(resource, valid.as_ref())) {
+        let result = match (&cluster, grant(resource, valid.as_deref())) {
             (Err(error), _) => Err(failed(error)),
             (Ok(Some(cluster)), Ok(grant)) => self.provide_login(resource, cluster, grant).await,
             (Ok(_), refused) => refused,
@@ -71,7 +72,7 @@ impl Operator {
         cluster: &ValidCluster,
         observed: &Observed,
         plan: &Plan,
-        tls: Option<OperatorTls>,
+        tls: OperatorTls,
     ) {
         let leader = plan.ensemble.leader.and_then(|id| cluster.member_with_id(id));
         let Some(ip) = leader.and_then(|leader| observed.pods.get(&leader.pod)?.ip.clone()) else {
@@ -107,8 +108,8 @@ impl Operator {
             Some(credentials) => credentials,
             None => {
                 let password = observed.password.known().cloned();
-                let files = observed.files();
-                issue_credentials(grant.cluster, &grant.user.name, password, &files, now)
+                let files = &observed.objects.certificates;
+                issue_credentials(grant.cluster, &grant.user.name, password, files, now)
                     .map_err(failed)?
             }
         };

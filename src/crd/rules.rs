@@ -5,6 +5,10 @@
 use crate::reasons::Reason;
 use kube::core::{Message, Rule};
 
+/// How long the certificates of members and users are valid by default, and at most. Members with an
+/// expired one can't form a quorum, so an operator may be paused or down for ten months.
+pub const LIFETIME_DAYS_MAX: i32 = 365;
+
 /// zoo.cfg keys that the operator sets.
 pub const RESERVED_KEYS: [&str; 34] = [
     "DigestAuthenticationProvider.digestAlg",
@@ -421,7 +425,7 @@ pub(super) fn size_is_a_quantity() -> Rule {
 
 /// Common misspellings of the keys.
 ///
-/// Other spellings are left to `valid.rs`: converting a key to lower case would exceed the API
+/// Other spellings are left to `crate::spec`: converting a key to lower case would exceed the API
 /// server's cost limit for rules, because keys have no maximum length. Comparing keys is cheap.
 fn misspellings<'a>(keys: impl IntoIterator<Item = &'a str>) -> Vec<String> {
     let mut forms = Vec::new();

@@ -1,7 +1,7 @@
 //! The Certificate by which the operator requests a certificate from cert-manager.
 
 use super::{DesiredObject, Kind, metadata, with_applied_hash};
-use crate::valid::{ClientCertificateSource, ValidCluster};
+use crate::spec::{ClientCertificateSource, ValidCluster};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -10,7 +10,7 @@ use std::net::IpAddr;
 ///
 /// The key is cert-manager's default, an RSA key of 2048 bits: issuers such as Vault refuse others
 /// unless they are configured for them.
-pub fn certificate(cluster: &ValidCluster, hosts: &BTreeSet<String>) -> DesiredObject {
+pub(crate) fn certificate(cluster: &ValidCluster, hosts: &BTreeSet<String>) -> DesiredObject {
     let kind = Kind::Certificate;
     let name = kind.name(&cluster.name);
     let body = match &cluster.client_certificate {

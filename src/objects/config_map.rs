@@ -6,29 +6,29 @@ use super::{BuildContext, Kind, archive, metadata};
 use crate::certificates::CertificateUse;
 use crate::crd::names::{OPERATOR, PORT_ADMIN, PORT_METRICS, PORT_SECURE_CLIENT, SHARED_ROOT};
 use crate::crd::spec::Plaintext;
-use crate::valid::{PeerTls, ServerId, ValidCluster};
+use crate::spec::{EffectiveCluster, PeerTls, ServerId};
 use k8s_openapi::api::core::v1::ConfigMap;
 use std::fmt;
 use std::fmt::Write;
 
 /// The file with zoo.cfg and the server list.
-pub const ZOO_CFG_FILE: &str = "zoo.cfg";
+pub(crate) const ZOO_CFG_FILE: &str = "zoo.cfg";
 /// The file that says which members may vote with an empty disk.
-pub const BOOTSTRAP_FILE: &str = "bootstrap";
+pub(crate) const BOOTSTRAP_FILE: &str = "bootstrap";
 
 /// The file with the [`RenderedConfig`](super::RenderedConfig) that the pods start from.
-pub const RENDERED_FILE: &str = "rendered.json";
+pub(crate) const RENDERED_FILE: &str = "rendered.json";
 
 /// The file that exists once a quorum has served. Empty disks may not vote then, even if status is
 /// lost.
-pub const FORMED_FILE: &str = "formed";
+pub(crate) const FORMED_FILE: &str = "formed";
 
 /// The file with the consent to a recovery of the quorum, and its time.
-pub const RECOVERY_FILE: &str = "recovery";
+pub(crate) const RECOVERY_FILE: &str = "recovery";
 
 /// The members that may vote with an empty disk. `zookeeper-server init` reads the formatted text.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub enum EmptyDiskVoters {
+pub(crate) enum EmptyDiskVoters {
     /// None: the ensemble has data, which empty disks could outvote.
     #[default]
     None,
@@ -51,7 +51,7 @@ impl fmt::Display for EmptyDiskVoters {
     }
 }
 
-pub(super) fn config_map(cluster: &ValidCluster, context: &BuildContext<'_>) -> ConfigMap {
+pub(super) fn config_map(cluster: &EffectiveCluster, context: &BuildContext<'_>) -> ConfigMap {
     let recovery = context.recovery.as_ref().map(|text| (RECOVERY_FILE, text.clone()));
     let formed = context.had_quorum.then(|| (FORMED_FILE, "true\n".to_owned()));
     ConfigMap {
@@ -74,7 +74,7 @@ pub(super) fn config_map(cluster: &ValidCluster, context: &BuildContext<'_>) -> 
 
 /// The server list for members that have none on their disks. It is not part of the config hash, so
 /// a new member causes no restarts.
-fn server_list(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
+fn server_list(cluster: &EffectiveCluster, context: &BuildContext<'_>) -> String {
     let mut text = String::new();
     for (member, role) in context.server_list {
         let address = cluster.server_entry(member, *role);
@@ -86,7 +86,7 @@ fn server_list(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
 /// zoo.cfg without the server list. It is the same for all members, so one hash covers them.
 ///
 /// Source of the keys: `QuorumPeerConfig.java`, `parseProperties`.
-pub fn zoo_cfg(cluster: &ValidCluster) -> String {
+pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     let mut text = String::from(
         "# Written by the operator from spec.config; edit the ZooKeeperCluster instead.\n",
     );
@@ -94,10 +94,7 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
         writeln!(text, "{key}={value}").expect("writing to a String cannot fail");
     };
     for (key, value) in &cluster.config {
-        // An older server does not start if it is asked for an audit log.
-        if !(cluster.has_older_members && key == "audit.enable") {
-            line(key, value);
-        }
+        line(key, value);
     }
     line("dataDir", &"/data");
     if cluster.log.is_some() {
@@ -131,14 +128,11 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
         // Elsewhere, any client may set a quota, and could stop the writes of others.
         line("enforceQuotaBelow", &SHARED_ROOT);
     }
-    if !cluster.has_older_members {
-        tls_settings(cluster, &mut line);
-    }
+    tls_settings(cluster, &mut line);
     if cluster.authentication_required {
         line("enforce.auth.enabled", &true);
-        // `super` admits the operator, which logs in as the superuser. `x509` needs the secure port.
-        let x509 = if cluster.has_older_members { "" } else { "x509," };
-        line("enforce.auth.schemes", &format!("sasl,{x509}super"));
+        // `super` admits the operator, which logs in as the superuser.
+        line("enforce.auth.schemes", &"sasl,x509,super");
     }
     if let Some(backup) = &cluster.backup {
         archive::write_settings(backup, &mut line);
@@ -148,8 +142,18 @@ pub fn zoo_cfg(cluster: &ValidCluster) -> String {
     text
 }
 
-/// The settings that need the certificates, which the pods of an older release do not mount.
-fn tls_settings(cluster: &ValidCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
+/// How members that start with this zoo.cfg connect to each other: the inverse of `tls_settings`.
+pub(crate) fn peer_tls_in(zoo_cfg: &str) -> PeerTls {
+    let has = |wanted: &str| zoo_cfg.lines().any(|line| line == wanted);
+    match (has("portUnification=true"), has("sslQuorum=true")) {
+        (false, false) => PeerTls::Off,
+        (true, false) => PeerTls::Accepted,
+        (true, true) => PeerTls::Used,
+        (false, true) => PeerTls::Required,
+    }
+}
+
+fn tls_settings(cluster: &EffectiveCluster, mut line: impl FnMut(&str, &dyn fmt::Display)) {
     line("secureClientPort", &PORT_SECURE_CLIENT);
     if cluster.plaintext == Plaintext::Denied {
         line("client.requireTls", &true);

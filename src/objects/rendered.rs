@@ -7,14 +7,14 @@ use super::merge::{three_way_merge, three_way_merge_lines};
 use super::{pod, short_hash, zoo_cfg};
 use crate::crd::names::{ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, SERVER_CONTAINER};
 use crate::crd::spec::{Plaintext, Tls, ZooKeeperClusterSpec};
-use crate::valid::{PeerTls, ValidCluster};
+use crate::spec::{EffectiveCluster, PeerTls, ValidCluster};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 /// zoo.cfg and the pod template, with the request that they were rendered for.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RenderedConfig {
+pub(crate) struct RenderedConfig {
     request: Request,
     pub(super) zoo_cfg: String,
     /// The pod template with its hashes.
@@ -28,15 +28,11 @@ struct Request {
     spec: ZooKeeperClusterSpec,
     restart: Option<String>,
     bootstrap: bool,
-    /// None: an older release rendered it, without certificates.
-    #[serde(default)]
-    peer_tls: Option<PeerTls>,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    has_older_members: bool,
+    peer_tls: PeerTls,
 }
 
 impl Request {
-    fn from_cluster(cluster: &ValidCluster) -> Self {
+    fn from_cluster(cluster: &EffectiveCluster) -> Self {
         Self {
             // Fields that do not affect the pods get fixed values.
             spec: ZooKeeperClusterSpec {
@@ -53,25 +49,23 @@ impl Request {
             },
             restart: cluster.restart_annotation.clone(),
             bootstrap: cluster.bootstrap_allowed,
-            has_older_members: cluster.has_older_members,
-            peer_tls: Some(cluster.peer_tls),
+            peer_tls: cluster.peer_tls,
         }
     }
 
     /// Renders this request with the current release. None if this release rejects the request.
     fn render(self, cluster: &ValidCluster) -> Option<RenderedConfig> {
-        let mut cluster = cluster.with_spec(self.spec).ok()?;
-        cluster.restart_annotation = self.restart;
-        cluster.bootstrap_allowed = self.bootstrap;
-        cluster.peer_tls = self.peer_tls.unwrap_or_default();
-        cluster.has_older_members = self.has_older_members;
+        let mut cluster = EffectiveCluster::as_requested(cluster.with_spec(self.spec).ok()?);
+        cluster.valid.restart_annotation = self.restart;
+        cluster.valid.bootstrap_allowed = self.bootstrap;
+        cluster.peer_tls = self.peer_tls;
         Some(RenderedConfig::new(&cluster))
     }
 }
 
 impl RenderedConfig {
     /// Renders zoo.cfg and the pod template for a cluster.
-    pub fn new(cluster: &ValidCluster) -> Self {
+    pub(crate) fn new(cluster: &EffectiveCluster) -> Self {
         let zoo_cfg = zoo_cfg(cluster);
         Self {
             request: Request::from_cluster(cluster),
@@ -81,42 +75,22 @@ impl RenderedConfig {
     }
 
     /// Reads the text from the ConfigMap.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         serde_json::from_str(text).ok()
     }
 
-    /// Reconstructs what an older release rendered but did not store. All differences from `newest`
-    /// count as changes of the release, not of the spec.
-    pub fn from_older_release(zoo_cfg: &str, stateful_set: &Value, newest: &Self) -> Self {
-        let own_lines = zoo_cfg.lines().filter(|line| !line.starts_with("server."));
-        Self {
-            request: Request { peer_tls: None, ..newest.request.clone() },
-            zoo_cfg: own_lines.map(|line| format!("{line}\n")).collect(),
-            template: stateful_set["spec"]["template"].clone(),
-        }
-    }
-
     /// The text for the ConfigMap.
-    pub fn to_json(&self) -> String {
+    pub(crate) fn to_json(&self) -> String {
         serde_json::to_string(self).expect("it has string keys only, so it serializes")
     }
 
     /// Applies changes of the spec, but no changes of the operator's release. `newest` is what this
     /// release renders for `cluster`.
-    pub fn apply_spec_changes(self, cluster: &ValidCluster, newest: &Self) -> Self {
-        let has_certificates = self.request.peer_tls.is_some();
-        let mut request = newest.request.clone();
-        let mut before = self.request.clone();
-        if !has_certificates {
-            // TLS comes with this release, so it is no change of the spec.
-            before.peer_tls = request.peer_tls;
-            before.has_older_members = request.has_older_members;
-            request.peer_tls = None;
-        }
-        if self.request == request {
+    pub(crate) fn apply_spec_changes(self, cluster: &ValidCluster, newest: &Self) -> Self {
+        if self.request == newest.request {
             return self;
         }
-        let Some(before) = before.render(cluster) else {
+        let Some(before) = self.request.clone().render(cluster) else {
             return newest.clone();
         };
         if before.renders_same_pods(newest) {
@@ -124,47 +98,47 @@ impl RenderedConfig {
         }
         let zoo_cfg = three_way_merge_lines(&self.zoo_cfg, &before.zoo_cfg, &newest.zoo_cfg);
         let template = three_way_merge("", &self.template, &before.template, &newest.template);
-        Self { request, template: with_hashes(template, &zoo_cfg), zoo_cfg }
+        Self { request: newest.request.clone(), template: with_hashes(template, &zoo_cfg), zoo_cfg }
     }
 
     /// Whether pods start from the same zoo.cfg and template. The template's hash covers zoo.cfg,
     /// but not the defaults that the API server adds.
-    pub fn renders_same_pods(&self, other: &Self) -> bool {
+    pub(crate) fn renders_same_pods(&self, other: &Self) -> bool {
         self.template_hash() == other.template_hash()
     }
 
     /// Whether members accept only connections with a certificate on their own ports.
-    pub fn requires_certificates(&self) -> bool {
+    pub(crate) fn requires_certificates(&self) -> bool {
         let has = |wanted: &str| self.zoo_cfg.lines().any(|line| line == wanted);
         has("sslQuorum=true") && !has("portUnification=true") && has("admin.needClientAuth=true")
     }
 
     /// Whether members accept the logins of ZooKeeperUsers, and refuse the certificate of a user
     /// whose login was removed.
-    pub fn accepts_shared_users(&self) -> bool {
+    pub(crate) fn accepts_shared_users(&self) -> bool {
         let has = |key: &str| self.zoo_cfg.lines().any(|line| line.starts_with(key));
         has("sasl.usersFile=") && has("X509AuthenticationProvider.usersOnly=true")
     }
 
     /// The hash of zoo.cfg, which the pods carry too.
-    pub fn config_hash(&self) -> Option<&str> {
+    pub(crate) fn config_hash(&self) -> Option<&str> {
         self.template["metadata"]["annotations"][ANNOTATION_CONFIG_HASH].as_str()
     }
 
     /// The labels of the pods.
-    pub fn pod_labels(&self) -> Option<&Map<String, Value>> {
+    pub(crate) fn pod_labels(&self) -> Option<&Map<String, Value>> {
         self.template["metadata"]["labels"].as_object()
     }
 
     /// The server's image.
-    pub fn image(&self) -> Option<&str> {
+    pub(crate) fn image(&self) -> Option<&str> {
         let containers = self.template["spec"]["containers"].as_array()?;
         let server = containers.iter().find(|container| container["name"] == SERVER_CONTAINER)?;
         server["image"].as_str()
     }
 
     /// The hash of the pod template, which the pods carry too.
-    pub fn template_hash(&self) -> Option<&str> {
+    pub(crate) fn template_hash(&self) -> Option<&str> {
         self.template["metadata"]["annotations"][ANNOTATION_TEMPLATE_HASH].as_str()
     }
 }

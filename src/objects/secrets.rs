@@ -3,12 +3,11 @@
 use super::trust_store::trust_store;
 use super::{BuildContext, Kind, connect_string, metadata};
 use crate::crd::names::{OPERATOR, PORT_SECURE_CLIENT};
-use crate::valid::ValidCluster;
+use crate::spec::{EffectiveCluster, ValidCluster};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
-use serde_json::Value;
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -67,20 +66,25 @@ fn current_file(context: &BuildContext<'_>, file: &str) -> Option<String> {
 }
 
 /// A file of a Secret. None if there is no such text.
-pub(super) fn secret_file(secret: &Value, file: &str) -> Option<String> {
-    let text = secret["data"][file].as_str()?;
-    String::from_utf8(STANDARD.decode(text).ok()?).ok()
+pub(super) fn secret_file(secret: &Secret, file: &str) -> Option<String> {
+    String::from_utf8(secret.data.as_ref()?.get(file)?.0.clone()).ok()
+}
+
+/// The files of a Secret that are text, by name.
+pub fn text_files(secret: &Secret) -> BTreeMap<String, String> {
+    let names = secret.data.iter().flat_map(BTreeMap::keys);
+    names.filter_map(|name| Some((name.clone(), secret_file(secret, name)?))).collect()
 }
 
 /// The users who can log in, according to the members' Secret.
-pub fn known_users(auth_secret: &Value) -> BTreeSet<String> {
+pub(crate) fn known_users(auth_secret: &Secret) -> BTreeSet<String> {
     let text = secret_file(auth_secret, USERS_FILE).unwrap_or_default();
     let names = text.lines().filter_map(|line| Some(line.split_once('=')?.0.to_owned()));
     names.collect()
 }
 
 /// Whether the user can log in with this password, according to the members' Secret.
-pub fn is_known_login(auth_secret: &Value, user: &str, password: &Password) -> bool {
+pub(crate) fn is_known_login(auth_secret: &Secret, user: &str, password: &Password) -> bool {
     let text = secret_file(auth_secret, USERS_FILE).unwrap_or_default();
     let login = login_line(user, password);
     text.lines().any(|line| line == login)
@@ -94,12 +98,12 @@ fn login_line(user: &str, password: &Password) -> String {
 /// The users' passwords in the format of `java.util.Properties`. DIGEST-MD5 needs them in plain
 /// text (RFC 2831, 2.1.2.1). A password that cannot be read keeps its last value.
 fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
-    let living = current_file(context, USERS_FILE).unwrap_or_default();
+    let current = current_file(context, USERS_FILE).unwrap_or_default();
     let mut text = String::from("# Written by the operator from spec.auth.users.\n");
     for user in &cluster.users {
         let line = match context.users.get(user.name.as_str()) {
             Some(password) => Some(login_line(&user.name, password)),
-            None => living
+            None => current
                 .lines()
                 .find(|line| line.starts_with(&format!("{}=", user.name)))
                 .map(str::to_owned),
@@ -113,7 +117,7 @@ fn users(cluster: &ValidCluster, context: &BuildContext<'_>) -> String {
 }
 
 /// The Secret with the generated password of the superuser.
-pub fn superuser_secret(cluster: &ValidCluster, password: &Password) -> Secret {
+pub(crate) fn superuser_secret(cluster: &ValidCluster, password: &Password) -> Secret {
     Secret {
         metadata: metadata(cluster, Kind::SuperuserSecret),
         type_: Some("kubernetes.io/basic-auth".to_owned()),
@@ -123,7 +127,7 @@ pub fn superuser_secret(cluster: &ValidCluster, password: &Password) -> Secret {
 }
 
 /// The Secret for applications.
-pub(super) fn binding_secret(cluster: &ValidCluster, context: &BuildContext<'_>) -> Secret {
+pub(super) fn binding_secret(cluster: &EffectiveCluster, context: &BuildContext<'_>) -> Secret {
     Secret {
         metadata: metadata(cluster, Kind::BindingSecret),
         type_: Some("servicebinding.io/zookeeper".to_owned()),
@@ -137,7 +141,10 @@ pub type ConnectionEntries = Vec<(&'static str, Vec<u8>)>;
 
 /// How clients connect to the cluster. Source: the Service Binding Specification for Kubernetes 1.1,
 /// "Provisioned Service" and "Well-known Secret Entries".
-pub fn connection_entries(cluster: &ValidCluster, context: &BuildContext<'_>) -> ConnectionEntries {
+pub(crate) fn connection_entries(
+    cluster: &EffectiveCluster,
+    context: &BuildContext<'_>,
+) -> ConnectionEntries {
     let endpoint = cluster.client_endpoint();
     let host = endpoint.rsplit_once(':').map_or(endpoint.as_str(), |(host, _)| host);
     let mut entries = vec![

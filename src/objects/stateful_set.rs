@@ -2,7 +2,7 @@
 
 use super::{BuildContext, Kind, labels, metadata, selector, to_json};
 use crate::crd::names::LABEL_CLUSTER;
-use crate::valid::{Member, ValidCluster, ValidVolume};
+use crate::spec::{ClusterMember, ValidCluster, ValidVolume};
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
     StatefulSetUpdateStrategy,
@@ -12,21 +12,20 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use serde::Deserialize;
 use serde_json::Value;
 
 /// The volume for snapshots, mounted at /data.
-pub const DATA_VOLUME: &str = "data";
+pub(crate) const DATA_VOLUME: &str = "data";
 /// The volume for the transaction log, mounted at /data-log.
-pub const LOG_VOLUME: &str = "data-log";
+pub(crate) const LOG_VOLUME: &str = "data-log";
 
 /// The name of a pod's volume claim, as the StatefulSet controller chooses it.
-pub fn claim_name(volume: &str, pod: &str) -> String {
+pub(crate) fn claim_name(volume: &str, pod: &str) -> String {
     format!("{volume}-{pod}")
 }
 
 /// The member whose claim has this name.
-pub fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<Member> {
+pub(crate) fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<ClusterMember> {
     // `data` also matches claims of `data-log`, but what remains of those is no pod's name.
     [DATA_VOLUME, LOG_VOLUME]
         .iter()
@@ -34,12 +33,12 @@ pub fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<Member> {
 }
 
 pub(super) fn stateful_set(cluster: &ValidCluster, context: &BuildContext<'_>) -> Value {
-    let living = context.current_stateful_set;
+    let current = context.current_claim_templates;
     let mut claims = Vec::new();
     if !cluster.ephemeral {
-        claims.push(claim_template(cluster, DATA_VOLUME, &cluster.data, living));
+        claims.push(claim_template(cluster, DATA_VOLUME, &cluster.data, current));
         if let Some(log) = &cluster.log {
-            claims.push(claim_template(cluster, LOG_VOLUME, log, living));
+            claims.push(claim_template(cluster, LOG_VOLUME, log, current));
         }
     }
     let set = StatefulSet {
@@ -79,12 +78,10 @@ fn claim_template(
     cluster: &ValidCluster,
     name: &str,
     volume: &ValidVolume,
-    living: Option<&Value>,
+    current: &[PersistentVolumeClaim],
 ) -> PersistentVolumeClaim {
-    let living = living
-        .and_then(|set| set["spec"]["volumeClaimTemplates"].as_array())
-        .and_then(|claims| claims.iter().find(|claim| claim["metadata"]["name"] == name));
-    if let Some(Ok(mut claim)) = living.map(PersistentVolumeClaim::deserialize) {
+    if let Some(claim) = current.iter().find(|claim| claim.metadata.name.as_deref() == Some(name)) {
+        let mut claim = claim.clone();
         // Without the API server's defaults, the applied hash stays that of the creation.
         claim.status = None;
         if let Some(spec) = &mut claim.spec {

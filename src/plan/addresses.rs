@@ -4,45 +4,47 @@
 //! Once these no longer resolve, a restarted member cannot find the others. So the operator changes
 //! each member's address by `reconfig` as soon as the new name resolves to its pod.
 
-use super::membership::{Membership, stored_membership};
+use super::membership::Membership;
 use super::observed::{MemberReport, Observed};
 use super::quorum::Ensemble;
 use super::restart_permit::no_quorum_without;
-use super::rollout::{Predicate, Refusal, required_hand_over};
+use super::rollout::{FailedPredicate, required_hand_over};
 use super::scale::{Change, Reconfig};
 use super::{Action, Waiting};
-use crate::valid::{Member, Role, ValidCluster};
-use std::collections::BTreeMap;
+use crate::spec::{ClusterMember, Role, ValidCluster};
 
 /// A member whose host name in the ensemble's configuration is outdated.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct RenamedMember {
+pub(crate) struct RenamedMember {
     /// The member.
-    pub member: Member,
+    pub member: ClusterMember,
     /// Its role in the ensemble.
     pub role: Role,
     /// The host name in the ensemble's configuration.
     pub old_host: String,
+    /// Its host name in the operator's cluster domain.
+    pub new_host: String,
 }
 
 /// The members whose host names in a membership are outdated.
-pub fn renamed_members<'a>(
+pub(crate) fn renamed_members<'a>(
     cluster: &'a ValidCluster,
     membership: &'a Membership,
 ) -> impl Iterator<Item = RenamedMember> + 'a {
     membership.hosts.iter().filter_map(move |(id, host)| {
         let member = cluster.member_with_id(*id)?;
-        let present = cluster.host_in(&cluster.settings.cluster_domain, &member);
-        (present != *host).then(|| RenamedMember {
+        let new_host = cluster.host_in(&cluster.settings.cluster_domain, &member);
+        (new_host != *host).then(|| RenamedMember {
             role: membership.roles[id],
             old_host: host.clone(),
+            new_host,
             member,
         })
     })
 }
 
 /// The newest membership in the members' reports, whether or not a majority has it.
-pub fn reported_membership<'a>(
+pub(crate) fn reported_membership<'a>(
     reports: impl IntoIterator<Item = &'a MemberReport>,
 ) -> Option<Membership> {
     let texts = reports.into_iter().filter_map(|report| report.config.as_deref());
@@ -50,7 +52,7 @@ pub fn reported_membership<'a>(
 }
 
 /// The DNS domain in a member's host name.
-pub fn domain_of(host: &str) -> Option<&str> {
+pub(crate) fn domain_of(host: &str) -> Option<&str> {
     Some(host.split_once(".svc.")?.1)
 }
 
@@ -58,14 +60,13 @@ pub fn domain_of(host: &str) -> Option<&str> {
 ///
 /// After the first quorum, a new `clusterDomain` of the operator takes effect only once a name in
 /// it resolves to a member. Until then the domain in the ensemble's configuration is used.
-pub fn domain(cluster: &ValidCluster, observed: &Observed) -> String {
+pub(crate) fn domain(cluster: &ValidCluster, observed: &Observed) -> String {
     let wanted = &cluster.settings.cluster_domain;
-    let reports = observed.reports.values().filter_map(|report| report.as_ref().ok());
-    let known = reported_membership(reports)
-        .or_else(|| stored_membership(observed))
-        .filter(|_| observed.cluster_id.is_some() && observed.resolved.is_empty());
-    let known = known.map_or(BTreeMap::new(), |known| known.hosts);
-    let mut domains = known.values().filter_map(|host| domain_of(host));
+    let reported = reported_membership(observed.reports.values().flatten());
+    let known = reported.as_ref().or(observed.stored_membership());
+    let known = known.filter(|_| observed.cluster_id.is_some() && observed.resolved.is_empty());
+    let hosts = known.into_iter().flat_map(|known| known.hosts.values());
+    let mut domains = hosts.filter_map(|host| domain_of(host));
     let first = domains.next().unwrap_or(wanted);
     // A member that already has an address in the new domain shows that the domain works.
     let has_moved = domains.any(|domain| domain == wanted);
@@ -77,7 +78,7 @@ pub(super) fn address_changes<'a>(
     cluster: &'a ValidCluster,
     observed: &'a Observed,
     ensemble: &'a Ensemble,
-) -> impl Iterator<Item = (Member, Change)> + 'a {
+) -> impl Iterator<Item = (ClusterMember, Change)> + 'a {
     let renamed =
         ensemble.membership.iter().flat_map(move |committed| renamed_members(cluster, committed));
     renamed
@@ -91,31 +92,27 @@ pub(super) fn next(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
-    refusals: &mut Vec<Refusal>,
+    blocked_by: &mut Vec<FailedPredicate>,
 ) -> Option<Action> {
     let from_version = ensemble.membership.as_ref()?.version;
     let leader = cluster.member_with_id(ensemble.leader?)?;
-    let address = observed.pods.get(&leader.pod)?.ip.clone()?;
+    let leader_ip = observed.pods.get(&leader.pod)?.ip.clone()?;
     // The leader's address changes last: the leader steps down for it.
     let (member, change) = address_changes(cluster, observed, ensemble)
         .min_by_key(|(member, _)| (member.id == leader.id, member.ordinal))?;
     if !ensemble.tolerates_no_failure() && !ensemble.has_quorum_without(member.id) {
-        refusals.push(no_quorum_without(ensemble, &member));
+        blocked_by.push(no_quorum_without(ensemble, &member));
         return None;
     }
-    if member.id == leader.id
-        && let Some(asked) = required_hand_over(observed, ensemble, &member)
-    {
-        return Some(asked.map_or_else(
-            || {
-                refusals.push(Refusal {
-                    predicate: Predicate::LeaderHandsOver,
-                    message: format!("{} was asked to hand over and still leads", member.pod),
-                });
-                Action::Wait(Waiting::Membership(Vec::new()))
-            },
-            Action::HandOver,
-        ));
+    if member.id == leader.id {
+        match required_hand_over(observed, ensemble, &member) {
+            Ok(None) => {}
+            Ok(Some(request)) => return Some(Action::HandOver(request)),
+            Err(failed) => {
+                blocked_by.push(failed);
+                return Some(Action::Wait(Waiting::Membership(Vec::new())));
+            }
+        }
     }
-    Some(Action::Reconfig(Reconfig { member, change, from_version, leader: (leader, address) }))
+    Some(Action::Reconfig(Reconfig { member, change, from_version, leader_ip }))
 }

@@ -1,16 +1,16 @@
 //! Chooses the member that writes the archive, and requests scheduled snapshots.
 //!
-//! This is independent of the [`Action`](super::Action): an ensemble is archived during every change,
+//! This is independent of the `Action`: an ensemble is archived during every change,
 //! and no change waits for the archive.
 
 use super::observed::Observed;
 use super::quorum::Ensemble;
 use super::reports::{ArchiveReport, BackupState};
-use crate::valid::{Member, Schedule, ValidCluster, parse_zxid};
+use crate::spec::{ClusterMember, Schedule, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// The condition that says whether the archive is up to date.
-pub const CONDITION: &str = "ContinuousArchiving";
+pub(crate) const CONDITION: &str = "ContinuousArchiving";
 /// How long a member may fail by its own fault before another one archives.
 const MEMBER_TIMEOUT: SignedDuration = SignedDuration::from_mins(1);
 /// The same if it cannot reach the storage, which most likely no member can.
@@ -34,12 +34,12 @@ pub enum ArchiveCommand {
 
 /// The decision about the archive.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Archiving {
+pub(crate) struct Archiving {
     /// The member that is to write the archive.
-    pub member: Option<Member>,
+    pub member: Option<ClusterMember>,
     /// The commands in order. One that fails cancels the rest, so an archiver stops only after its
     /// successor has started.
-    pub commands: Vec<(Member, ArchiveCommand)>,
+    pub commands: Vec<(ClusterMember, ArchiveCommand)>,
 }
 
 pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) -> Archiving {
@@ -70,7 +70,7 @@ pub(super) fn plan(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensem
     Archiving { member: Some(member.clone()), commands }
 }
 
-type Archiver<'a> = (Member, &'a ArchiveReport);
+type Archiver<'a> = (ClusterMember, &'a ArchiveReport);
 
 fn choose<'a>(
     cluster: &ValidCluster,
@@ -86,15 +86,16 @@ fn choose<'a>(
         .filter_map(|zxid| parse_zxid(zxid))
         .max();
     // Where the member's logs begin, if that is after the end of the archive.
-    let gap = |member: &Member| {
+    let gap = |member: &ClusterMember| {
         let oldest = observed.disk(member.id).and_then(|disk| disk.undo_from.as_ref());
         let oldest = oldest.and_then(|oldest| parse_zxid(&oldest.zxid)).unwrap_or(i64::MAX);
         (oldest > archived?).then_some(oldest)
     };
-    let leads = |member: &Member| ensemble.leader == Some(member.id);
-    let votes = |member: &Member| ensemble.voters.contains(&member.id);
-    let was_chosen =
-        |member: &Member| known.is_some_and(|known| known.member.as_ref() == Some(&member.pod));
+    let leads = |member: &ClusterMember| ensemble.leader == Some(member.id);
+    let votes = |member: &ClusterMember| ensemble.voters.contains(&member.id);
+    let was_chosen = |member: &ClusterMember| {
+        known.is_some_and(|known| known.member.as_ref() == Some(&member.pod))
+    };
     let candidates = all.iter().filter(|(member, _)| {
         ensemble.serving.contains(&member.id) && cluster.members.contains(member)
     });
@@ -115,7 +116,7 @@ fn choose<'a>(
     };
     // A member with a new disk may be unable to recognise the archive. A gap is better than no archive.
     let is_foreign = report.error.as_ref().is_some_and(|error| error.reason == "ForeignArchive");
-    let successors = candidates.filter(|(other, standby)| {
+    let mut successors = candidates.filter(|(other, standby)| {
         let continues = if is_foreign {
             standby.can_continue
         } else {
@@ -129,7 +130,7 @@ fn choose<'a>(
         // In turn, so that two failing members do not alternate.
         successors.min_by_key(|(other, _)| (leads(other), other.id < member.id))
     } else {
-        { successors }.find(|(other, _)| {
+        successors.find(|(other, _)| {
             was_chosen(member) && !leads(other) && covers_new_gap(observed, report, other)
         })
     };
@@ -138,7 +139,7 @@ fn choose<'a>(
 
 /// Whether a member's logs cover a gap that the archiver has left since it was chosen. The gap is older
 /// than the next choice, so it causes only one.
-fn covers_new_gap(observed: &Observed, report: &ArchiveReport, member: &Member) -> bool {
+fn covers_new_gap(observed: &Observed, report: &ArchiveReport, member: &ClusterMember) -> bool {
     let covers = || {
         let gap = report.gaps.last()?;
         let chosen = observed.archive_status()?.member_since.as_ref()?;
@@ -179,7 +180,11 @@ fn has_timed_out(observed: &Observed, report: &ArchiveReport) -> bool {
 }
 
 /// The name of the scheduled snapshot to request from this member now. Missed times cause one snapshot.
-pub fn due_snapshot(schedule: &Schedule, report: &ArchiveReport, now: Timestamp) -> Option<String> {
+pub(crate) fn due_snapshot(
+    schedule: &Schedule,
+    report: &ArchiveReport,
+    now: Timestamp,
+) -> Option<String> {
     // The archiver takes the first snapshot by itself.
     let newest = report.newest_snapshot.as_ref()?.time.0;
     let is_busy = report.backups.iter().any(|backup| backup.state == BackupState::Running);

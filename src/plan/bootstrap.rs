@@ -5,44 +5,29 @@ use super::membership::{self, Roster};
 use super::observed::{ContainerView, Observed, ReportError};
 use super::quorum::{Ensemble, majority};
 use super::recovery::Recovery;
-use super::rollout::stateful_set_is_observed;
-use crate::crd::names::SERVER_CONTAINER;
-use crate::objects::{EmptyDiskVoters, FORMED_FILE, Kind, READY_PATH};
-use crate::valid::{Role, ServerId, ValidCluster};
-use serde_json::Value;
+use crate::objects::EmptyDiskVoters;
+use crate::spec::{RequestedCluster, Role, ServerId, ValidCluster};
 
 /// Whether a quorum has ever served. Status does not count: it may be lost or not written yet.
 ///
 /// One serving member is proof, since members serve only with a quorum. If the operator cannot
 /// reach the members, their readiness probe is proof, too: it passes only while they serve.
-pub fn has_formed(cluster: &ValidCluster, observed: &Observed) -> bool {
-    let own = |kind| observed.objects.get(&kind);
-    let noted = own(Kind::ConfigMap).is_some_and(|map| map["data"][FORMED_FILE].is_string());
-    noted
-        || own(Kind::StatefulSet).is_some_and(|set| {
-            let mut pods = observed.pods.iter();
-            pods.any(|(name, pod)| {
-                pod.controller.as_deref() == set["metadata"]["uid"].as_str()
+pub(crate) fn has_formed(cluster: &ValidCluster, observed: &Observed) -> bool {
+    observed.objects.config.had_quorum
+        || observed.objects.stateful_set.as_ref().is_some_and(|set| {
+            observed.pods.iter().any(|(name, pod)| {
+                let is_ready = pod.container == ContainerView::Running { ready: true };
+                pod.controller.as_ref() == Some(&set.uid)
                     && (reports_serving(cluster, observed, name)
-                        || (pod.container == ContainerView::Running { ready: true }
-                            && has_operator_probe(set)))
+                        || (is_ready && set.has_operator_probe))
             })
         })
 }
 
 fn reports_serving(cluster: &ValidCluster, observed: &Observed, pod: &str) -> bool {
     let member = cluster.member_of_pod(pod);
-    let report = member.and_then(|member| observed.reports.get(&member.id)?.as_ref().ok());
+    let report = member.and_then(|member| observed.report(member.id));
     report.is_some_and(|report| report.serving)
-}
-
-/// Whether the readiness probe is the operator's. One from an override may pass without a quorum.
-fn has_operator_probe(stateful_set: &Value) -> bool {
-    let containers = stateful_set["spec"]["template"]["spec"]["containers"].as_array();
-    containers.into_iter().flatten().any(|container| {
-        container["name"] == SERVER_CONTAINER
-            && container["readinessProbe"]["httpGet"]["path"] == READY_PATH
-    })
 }
 
 /// Whether members with empty disks may vote to form a new ensemble.
@@ -50,37 +35,35 @@ fn has_operator_probe(stateful_set: &Value) -> bool {
 /// They may only before the first quorum, and only if no volume is older than the resource: it may
 /// hold data that a majority of empty disks would outvote. An annotation skips the second check,
 /// except for a restore: members with old volumes could form a quorum beside the restored member.
-pub fn may_bootstrap(cluster: &ValidCluster, observed: &Observed) -> bool {
+pub(crate) fn may_bootstrap(cluster: &RequestedCluster, observed: &Observed) -> bool {
     let ignores_volumes = cluster.bootstrap_allowed && cluster.restore_from.is_none();
     observed.cluster_id.is_none() && (ignores_volumes || older_claims(cluster, observed).is_empty())
 }
 
 /// Whether the first member has yet to restore an archive and serve its data.
-pub fn is_restoring(cluster: &ValidCluster, observed: &Observed) -> bool {
+pub(crate) fn is_restoring(cluster: &RequestedCluster, observed: &Observed) -> bool {
     cluster.restore_from.is_some() && may_bootstrap(cluster, observed)
 }
 
-/// Removes a restored archive's volume from the pods: further members may be unable to mount it, and
-/// its deletion would stop them all. The first member restarts once, which ephemeral data would not
-/// survive. Secrets are optional mounts, so they stay.
-pub(super) fn release_restore_volume(cluster: &mut ValidCluster, observed: &Observed) {
+/// Whether a restored archive's volume is removed from the pods: further members may be unable to
+/// mount it, and its deletion would stop them all. The first member restarts once, which ephemeral
+/// data would not survive. Secrets are optional mounts, so they stay.
+pub(super) fn releases_restore_volume(cluster: &RequestedCluster, observed: &Observed) -> bool {
     let restore = cluster.restore_from.as_ref();
     let has_volume = restore.is_some_and(|restore| restore.archive.volume_claim.is_some());
-    if has_volume && observed.cluster_id.is_some() && !cluster.ephemeral {
-        (cluster.restore_from, cluster.spec.restore_from) = (None, None);
-    }
+    has_volume && observed.cluster_id.is_some() && !cluster.ephemeral
 }
 
 /// The cluster's volume claims that are older than the resource. Claims of members that the spec no
 /// longer has are included, since they may hold data, too.
-pub fn older_claims(cluster: &ValidCluster, observed: &Observed) -> Vec<String> {
+pub(crate) fn older_claims(cluster: &ValidCluster, observed: &Observed) -> Vec<String> {
     let claims = observed.claims.iter();
     claims.filter(|(_, claim)| claim.is_older_than(cluster)).map(|(name, _)| name.clone()).collect()
 }
 
 /// The steps in which an ensemble that never had a quorum gets another size.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Rebootstrap {
+pub(crate) enum Rebootstrap {
     /// Delete all pods with the old server list: two lists at once could elect two leaders.
     Stopping,
     /// The old pods are gone: create the spec's members.
@@ -92,13 +75,13 @@ pub enum Rebootstrap {
 ///
 /// It is safe only if fewer old members than a quorum can run and none of them has data: then no
 /// client's write is lost. Otherwise the first quorum may still form, and the size changes later.
-pub fn rebootstrap(
-    cluster: &ValidCluster,
+pub(crate) fn rebootstrap(
+    cluster: &RequestedCluster,
     observed: &Observed,
     ensemble: &Ensemble,
 ) -> Option<Rebootstrap> {
-    let old = membership::stored_membership(observed)?;
-    let set = observed.objects.get(&Kind::StatefulSet)?;
+    let old = observed.stored_membership()?;
+    let set = observed.objects.stateful_set.as_ref()?;
     let is_as_wanted = old.roles == membership::initial_roles(cluster, observed);
     if ensemble.leader.is_some() || is_as_wanted || !may_bootstrap(cluster, observed) {
         return None;
@@ -118,19 +101,20 @@ pub fn rebootstrap(
     let voters = old.voters();
     let able: Vec<&ServerId> = voters.iter().filter(may_run).collect();
     // With 0 replicas no pod is created again, so terminating pods cannot form a quorum later.
-    let is_stopping = set["spec"]["replicas"] == 0;
+    let is_stopping = set.replicas == Some(0);
     // With an archive to restore, `init` gives no empty disk a vote.
     let may_elect = !is_stopping && !is_restoring(cluster, observed);
     if (may_elect && able.len() >= majority(voters.len())) || able.into_iter().any(has_data) {
         return None;
     }
-    let has_stopped = is_stopping && stateful_set_is_observed(observed) && observed.pods.is_empty();
+    let has_stopped =
+        is_stopping && observed.is_stateful_set_observed() && observed.pods.is_empty();
     Some(if has_stopped { Rebootstrap::Starting } else { Rebootstrap::Stopping })
 }
 
 /// The members that may vote with empty disks.
-pub fn disks_to_initialize(
-    cluster: &ValidCluster,
+pub(crate) fn disks_to_initialize(
+    cluster: &RequestedCluster,
     observed: &Observed,
     roster: &Roster,
     recovery: Option<&Recovery>,

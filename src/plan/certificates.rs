@@ -5,7 +5,7 @@
 
 use super::addresses::reported_membership;
 use super::client_certificate::{ProvidedCertificate, UnavailableCertificate};
-use super::membership::{Membership, Roster, stored_membership};
+use super::membership::{Membership, Roster};
 use super::observed::{CertificateReport, Observed};
 use super::quorum::Ensemble;
 use crate::certificates::{
@@ -13,19 +13,16 @@ use crate::certificates::{
     Renewal, Subject, renew,
 };
 use crate::crd::spec::ServiceType;
-use crate::objects::{
-    DesiredObject, Kind, ObjectVersion, ZOO_CFG_FILE, certificate_files, certificate_secrets,
-};
-use crate::valid::{Member, PeerTls, ValidCluster};
+use crate::objects::{DesiredObject, Kind, ObjectVersion, certificate_secrets};
+use crate::spec::{ClusterMember, EffectiveCluster, PeerTls, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use rustls::pki_types::ServerName;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// Certificates to renew.
 #[derive(Clone, Debug, PartialEq)]
-pub struct CertificateChange {
+pub(crate) struct CertificateChange {
     /// What to do, in order.
     pub renewals: Vec<Renewal>,
     /// Whose certificates they are.
@@ -43,7 +40,7 @@ impl CertificateChange {
     ///
     /// # Errors
     /// A stored key is damaged, or there is no source of randomness.
-    pub fn renew(
+    pub(crate) fn renew(
         &self,
         cluster: &ValidCluster,
         now: Timestamp,
@@ -66,7 +63,7 @@ impl CertificateChange {
 
 /// The certificates to renew now. Returns also the members that a renewal waits for.
 pub(super) fn change(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
@@ -88,10 +85,7 @@ pub(super) fn change(
         ]
         .into(),
     };
-    let files = certificate_files(
-        observed.objects.get(&Kind::AuthoritySecret),
-        observed.objects.get(&Kind::CertificateSecret),
-    );
+    let files = &observed.objects.certificates;
     let members = Members { cluster, observed, roster };
     // Until the first certificate from elsewhere is available, members use one of the operator.
     let is_provided = match provided {
@@ -101,12 +95,12 @@ pub(super) fn change(
     };
     let provided = provided
         .and_then(|provided| provided.as_ref().ok())
-        .filter(|provided| !provided.is_in(&files))
+        .filter(|provided| !provided.is_in(files))
         .cloned();
     let (mut renewals, mut lagging) = (Vec::new(), Vec::new());
     for usage in CertificateUse::ALL {
         let is_provided = is_provided && usage == CertificateUse::Clients;
-        match due(&members, &files, &subject, usage, is_provided) {
+        match due(&members, files, &subject, usage, is_provided) {
             Due::Now(mut now) => {
                 now.retain(|renewal| !is_provided || *renewal != Renewal::Issue(usage));
                 renewals.extend(now);
@@ -119,14 +113,11 @@ pub(super) fn change(
     let change = is_due.then(|| CertificateChange {
         renewals,
         subject,
-        files,
+        files: files.clone(),
         provided,
         existing: [Kind::AuthoritySecret, Kind::CertificateSecret]
             .into_iter()
-            .filter_map(|kind| {
-                let secret = observed.objects.get(&kind)?;
-                Some((kind, ObjectVersion::from_object(secret)))
-            })
+            .filter_map(|kind| Some((kind, observed.objects.version(kind)?)))
             .collect(),
     });
     (change, lagging)
@@ -148,7 +139,7 @@ impl Due {
 
 /// The members, whose reports decide whether the next step is safe.
 struct Members<'a> {
-    cluster: &'a ValidCluster,
+    cluster: &'a EffectiveCluster,
     observed: &'a Observed,
     roster: &'a Roster,
 }
@@ -193,7 +184,6 @@ fn due(
         return Due::Now(vec![Renewal::PublishAuthorities(usage)]);
     }
     let certificate = certificate.filter(|certificate| {
-        // An older operator leaves the file of the provided certificate's authority behind.
         let has_provided_authority =
             usage == CertificateUse::Clients && files.members.contains_key(PROVIDED_AUTHORITY_FILE);
         let is_own = !has_provided_authority
@@ -258,19 +248,16 @@ impl Members<'_> {
         usage: CertificateUse,
         holds: impl Fn(&CertificateReport) -> bool,
     ) -> Vec<String> {
-        let is_unused = usage == CertificateUse::Members && self.cluster.peer_tls == PeerTls::Off;
-        if is_unused || self.cluster.has_older_members {
+        if usage == CertificateUse::Members && self.cluster.peer_tls == PeerTls::Off {
             return Vec::new();
         }
-        let lagging = |member: &Member| {
+        let lagging = |member: &ClusterMember| {
             let Some(Ok(report)) = self.observed.reports.get(&member.id) else {
                 return Some(member.pod.clone());
             };
-            let certificates = match (&report.certificates, usage) {
-                // An older server uses none.
-                (None, _) => return None,
-                (Some(both), CertificateUse::Members) => both.members.as_ref(),
-                (Some(both), CertificateUse::Clients) => both.clients.as_ref(),
+            let certificates = match usage {
+                CertificateUse::Members => report.certificates.members.as_ref(),
+                CertificateUse::Clients => report.certificates.clients.as_ref(),
             };
             if certificates.is_some_and(&holds) {
                 return None;
@@ -288,14 +275,14 @@ impl Members<'_> {
 /// The members' host names with `*` in place of the pod. While the cluster domain changes, members
 /// have names in both.
 fn member_hosts(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     ensemble: &Ensemble,
 ) -> BTreeSet<String> {
-    let stored = stored_membership(observed);
+    let stored = observed.stored_membership();
     // Without a leader, the members' disks may have other names than the ConfigMap.
-    let reported = reported_membership(observed.reports.values().filter_map(|r| r.as_ref().ok()));
-    let known = ensemble.membership.iter().chain(&stored).chain(&reported);
+    let reported = reported_membership(observed.reports.values().flatten());
+    let known = ensemble.membership.iter().chain(stored).chain(&reported);
     let known = known.flat_map(|Membership { hosts, .. }| hosts.values().cloned());
     let own = cluster.members.iter().map(|member| cluster.host(member));
     known.chain(own).filter_map(|host| Some(format!("*.{}", host.split_once('.')?.1))).collect()
@@ -303,7 +290,7 @@ fn member_hosts(
 
 /// All names by which clients reach the members.
 pub(super) fn client_hosts(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     ensemble: &Ensemble,
     client_addresses: &BTreeMap<u8, String>,
@@ -321,14 +308,8 @@ pub(super) fn client_hosts(
     ]);
     let addresses = client_addresses.values().filter_map(|address| address.rsplit_once(':'));
     let addresses = addresses.map(|(host, _)| host.trim_matches(['[', ']']));
-    let service = observed.objects.get(&Kind::ClientService);
-    let (spec, status) = service
-        .map_or((&Value::Null, &Value::Null), |service| (&service["spec"], &service["status"]));
-    let balancers = status["loadBalancer"]["ingress"].as_array().into_iter().flatten();
-    let assigned = balancers
-        .flat_map(|ingress| [&ingress["hostname"], &ingress["ip"]])
-        .chain(spec["clusterIPs"].as_array().into_iter().flatten())
-        .filter_map(Value::as_str);
+    let service = observed.objects.services.get(&Kind::ClientService);
+    let assigned = service.into_iter().flat_map(|service| &service.hosts).map(String::as_str);
     let nodes = observed
         .pods
         .values()
@@ -350,71 +331,41 @@ fn host_in_certificate(host: &str) -> Option<String> {
 
 /// The certificates by which clients trust the members, in PEM.
 pub(super) fn client_authorities(observed: &Observed) -> String {
-    let mut files = certificate_files(None, observed.objects.get(&Kind::CertificateSecret));
-    let provided = files.members.remove(PROVIDED_AUTHORITY_FILE);
+    let files = &observed.objects.certificates;
+    let provided = files.members.get(PROVIDED_AUTHORITY_FILE).cloned();
     provided.unwrap_or_else(|| files.trusted(CertificateUse::Clients).concat())
 }
 
 /// Whether a member still uses an older certificate than the newest one. Host names must not change
 /// meanwhile, because the others could refuse it.
 pub(super) fn has_old_certificate(observed: &Observed) -> bool {
-    let files = certificate_files(None, observed.objects.get(&Kind::CertificateSecret));
+    let files = &observed.objects.certificates;
     let newest = files.certificate(CertificateUse::Members).and_then(CertificateFacts::of);
     let Some(newest) = newest else {
         return false;
     };
-    let reports = observed.reports.values().filter_map(|report| report.as_ref().ok());
+    let reports = observed.reports.values().flatten();
     reports
-        .filter_map(|report| report.certificates.as_ref()?.members.as_ref())
+        .filter_map(|report| report.certificates.members.as_ref())
         .any(|report| report.fingerprint != newest.fingerprint)
-}
-
-/// Whether a member's server or pod may be of a release without TLS. All pods share zoo.cfg, and a
-/// container can restart at any time. So zoo.cfg gets the new keys only when all can start with them.
-pub(super) fn has_older_members(observed: &Observed, ensemble: &Ensemble, roster: &Roster) -> bool {
-    let report = |member: &Member| observed.reports.get(&member.id)?.as_ref().ok();
-    let is_older = |member: &Member| {
-        report(member).is_some_and(|report| report.peer_tls.is_none())
-            || observed.pods.get(&member.pod).is_some_and(|pod| !pod.has_certificates)
-    };
-    let mut members = roster.members.iter();
-    let uses_tls =
-        members.clone().filter_map(report).any(|report| report.peer_tls > Some(PeerTls::Off));
-    if observed.cluster_id.is_none() || uses_tls {
-        return false;
-    }
-    match observed.objects.get(&Kind::ConfigMap).and_then(has_secure_port) {
-        Some(true) => false,
-        Some(false) => {
-            members.any(|member| is_older(member) || !ensemble.serving.contains(&member.id))
-        }
-        None => members.any(is_older),
-    }
-}
-
-/// Whether members that start with this ConfigMap have the port for clients with TLS.
-pub fn has_secure_port(config_map: &Value) -> Option<bool> {
-    let zoo_cfg = config_map["data"][ZOO_CFG_FILE].as_str()?;
-    Some(zoo_cfg.contains("\nsecureClientPort="))
 }
 
 /// How members are to connect to each other now. A running ensemble changes in steps. A step begins
 /// once every member reports the one before, because only neighbouring steps understand each other.
 pub(super) fn peer_tls(
-    cluster: &ValidCluster,
+    wanted: PeerTls,
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
 ) -> PeerTls {
-    let wanted = cluster.peer_tls;
     if observed.cluster_id.is_none() {
         return wanted;
     }
-    let now = stored_peer_tls(observed).unwrap_or(wanted);
-    let reported = |member: &Member| {
-        let report = { observed.reports.get(&member.id) }?.as_ref().ok()?;
+    let now = observed.objects.config.peer_tls.unwrap_or(wanted);
+    let reported = |member: &ClusterMember| {
+        let report = observed.report(member.id)?;
         let serves = ensemble.serving.contains(&member.id);
-        serves.then_some(report.peer_tls.unwrap_or_default())
+        serves.then_some(report.peer_tls)
     };
     let mut serving = roster.members.iter().filter_map(reported);
     // The ConfigMap was lost or changed by somebody else. A member that starts with it could not
@@ -424,21 +375,4 @@ pub(super) fn peer_tls(
     }
     let is_complete = roster.members.iter().all(|member| reported(member) == Some(now));
     if is_complete { now.next(wanted) } else { now }
-}
-
-/// How members that start now connect to each other, according to the ConfigMap.
-pub(super) fn stored_peer_tls(observed: &Observed) -> Option<PeerTls> {
-    peer_tls_in(observed.objects.get(&Kind::ConfigMap)?)
-}
-
-/// How members that start with this ConfigMap connect to each other.
-pub fn peer_tls_in(config_map: &Value) -> Option<PeerTls> {
-    let zoo_cfg = config_map["data"][ZOO_CFG_FILE].as_str()?;
-    let has = |wanted: &str| zoo_cfg.lines().any(|line| line == wanted);
-    Some(match (has("portUnification=true"), has("sslQuorum=true")) {
-        (false, false) => PeerTls::Off,
-        (true, false) => PeerTls::Accepted,
-        (true, true) => PeerTls::Used,
-        (false, true) => PeerTls::Required,
-    })
 }

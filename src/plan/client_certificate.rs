@@ -9,15 +9,14 @@ use super::ownership::ForeignOwner;
 use crate::certificates::{
     CertificateFacts, CertificateFiles, CertificateUse, PROVIDED_AUTHORITY_FILE,
 };
-use crate::objects::{DesiredObject, Kind, ObjectVersion, certificate};
-use crate::valid::{ClientCertificateSource, ValidCluster};
+use crate::objects::{DesiredObject, Kind, certificate};
+use crate::spec::{ClientCertificateSource, ValidCluster};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys};
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -28,7 +27,7 @@ const CERTIFICATES_BYTES_MAX: usize = 256 * 1024;
 
 /// A key and its certificate, as the members read them. The debug output does not show them.
 #[derive(Clone, Eq, PartialEq)]
-pub struct ProvidedCertificate {
+pub(crate) struct ProvidedCertificate {
     /// The key, the certificate, and those between it and the authority's, in PEM.
     pub key_and_certificates: String,
     /// The certificate by which clients verify it. Empty if the Secret has none, which is usual for an
@@ -52,7 +51,7 @@ impl fmt::Debug for ProvidedCertificate {
 
 /// Why the certificate that the spec asks for is not available.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum UnavailableCertificate {
+pub(crate) enum UnavailableCertificate {
     /// cert-manager is about to issue it.
     Pending,
     /// A person has to do what the message says.
@@ -132,38 +131,18 @@ fn issued<'a>(
             "the {occupied} {name} was not created for this cluster: delete or rename it"
         ));
     }
-    let Some(certificate) = observed.objects.get(&Kind::Certificate) else {
+    let Some(certificate) = &observed.objects.certificate_request else {
         return Err(UnavailableCertificate::Pending);
     };
-    let condition = |wanted: &str| {
-        let mut all = certificate["status"]["conditions"].as_array().into_iter().flatten();
-        all.find(|condition| condition["type"] == wanted)
-    };
-    let ready = condition("Ready");
-    let is_current = |condition: &&Value| {
-        condition["observedGeneration"] == certificate["metadata"]["generation"]
-    };
-    if ready.filter(is_current).is_some_and(|ready| ready["status"] == "True")
+    if certificate.is_ready
         && let Some(secret) = &observed.secrets.client_certificate
     {
         return Ok(secret);
     }
-    let managers = certificate["metadata"]["managedFields"].as_array();
-    let changes = managers
-        .into_iter()
-        .flatten()
-        .filter(|manager| manager["subresource"].is_null())
-        .map(|manager| &manager["time"]);
-    let times = changes
-        .chain([&certificate["metadata"]["creationTimestamp"]])
-        .chain(ready.map(|ready| &ready["lastTransitionTime"]));
-    let since = times.filter_map(|time| time.as_str()?.parse::<Timestamp>().ok()).max();
-    if since.is_none_or(|since| observed.now.duration_since(since) < ISSUE_TIMEOUT) {
+    if certificate.changed.is_none_or(|since| observed.now.duration_since(since) < ISSUE_TIMEOUT) {
         return Err(UnavailableCertificate::Pending);
     }
-    let failure = condition("Issuing").filter(|issuing| issuing["status"] == "False");
-    let message = failure.or(ready).and_then(|condition| condition["message"].as_str());
-    let message = message.unwrap_or("it does not answer");
+    let message = certificate.message.as_deref().unwrap_or("it does not answer");
     problem(format!(
         "cert-manager has not issued the Certificate {name} ({}). `kubectl describe certificate {name}` \
          and `kubectl describe {issuer}` show why",
@@ -195,40 +174,59 @@ pub(super) fn request(
         && (desired.body.is_none() || foreign_object(observed, &desired.name).is_none());
     let mut differing = drift::differing(vec![desired], observed);
     let mut request = differing.pop().filter(|_| is_possible)?;
-    request.existing = observed.objects.get(&Kind::Certificate).map(ObjectVersion::from_object);
+    request.existing = observed.objects.version(Kind::Certificate);
     Some(request)
 }
 
-/// Checks a Secret as the members will. The error completes a sentence.
-fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, String> {
+/// Why members cannot use a Secret. The message completes a sentence.
+#[derive(Debug, thiserror::Error)]
+enum InvalidSecret {
+    #[error("tls.crt or ca.crt is larger than 256 KiB")]
+    TooLarge,
+    #[error("tls.key contains no private key in PEM")]
+    NoKey,
+    #[error("the private key in tls.key is encrypted or damaged")]
+    UnreadableKey,
+    #[error("tls.crt contains no valid certificate in PEM")]
+    NoCertificate,
+    #[error("the key in tls.key does not belong to the first certificate in tls.crt")]
+    KeyMismatch,
+    #[error("members can't use it ({0})")]
+    Unsupported(Error),
+    #[error("it expired at {0}")]
+    Expired(Timestamp),
+    #[error("it is not valid before {0}")]
+    NotYetValid(Timestamp),
+}
+
+/// Checks a Secret as the members will.
+fn check(secret: &TlsSecret, now: Timestamp) -> Result<ProvidedCertificate, InvalidSecret> {
     let TlsSecret { key, certificates, authority, .. } = secret;
     if certificates.len().max(authority.len()) > CERTIFICATES_BYTES_MAX {
-        return Err("tls.crt or ca.crt is larger than 256 KiB".to_owned());
+        return Err(InvalidSecret::TooLarge);
     }
     let key = blocks(key, "PRIVATE KEY").into_iter().next();
-    let key = key.ok_or("tls.key contains no private key in PEM")?;
-    let parsed = PrivateKeyDer::from_pem_slice(key.as_bytes())
-        .map_err(|_| "the private key in tls.key is encrypted or damaged")?;
+    let key = key.ok_or(InvalidSecret::NoKey)?;
+    let parsed =
+        PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| InvalidSecret::UnreadableKey)?;
     let chain = blocks(certificates, "CERTIFICATE");
     let ders: Result<Vec<_>, _> =
         chain.iter().map(|pem| CertificateDer::from_pem_slice(pem.as_bytes())).collect();
     let facts = chain.first().and_then(|first| CertificateFacts::of(first));
     let (Ok(ders), Some(facts)) = (ders, facts) else {
-        return Err("tls.crt contains no valid certificate in PEM".to_owned());
+        return Err(InvalidSecret::NoCertificate);
     };
     CertifiedKey::from_der(ders, parsed, &ring::default_provider()).map_err(
         |error| match error {
-            Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
-                "the key in tls.key does not belong to the first certificate in tls.crt".to_owned()
-            }
-            error => format!("members can't use it ({error})"),
+            Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => InvalidSecret::KeyMismatch,
+            error => InvalidSecret::Unsupported(error),
         },
     )?;
     if facts.not_after <= now {
-        return Err(format!("it expired at {}", facts.not_after));
+        return Err(InvalidSecret::Expired(facts.not_after));
     }
     if facts.not_before() > now {
-        return Err(format!("it is not valid before {}", facts.not_before()));
+        return Err(InvalidSecret::NotYetValid(facts.not_before()));
     }
     let given = blocks(authority, "CERTIFICATE").concat();
     let authority = if given.is_empty() { root(&chain) } else { given };

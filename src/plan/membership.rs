@@ -7,8 +7,7 @@ use super::addresses::reported_membership;
 use super::bootstrap::{Rebootstrap, is_restoring, may_bootstrap, rebootstrap};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
-use crate::objects::{Kind, ZOO_CFG_FILE};
-use crate::valid::{Member, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, RequestedCluster, Role, ServerId, ValidCluster};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A membership in the format of `/zookeeper/config`.
@@ -56,16 +55,10 @@ impl Membership {
     }
 }
 
-/// The server list in the ConfigMap. A member whose disk has no configuration starts with it.
-pub fn stored_membership(observed: &Observed) -> Option<Membership> {
-    let config_map = observed.objects.get(&Kind::ConfigMap)?;
-    Membership::parse(config_map["data"][ZOO_CFG_FILE].as_str()?)
-}
-
 /// The members that form the ensemble. A restored ensemble begins with one, so that the archive is
 /// read once and no empty disk can outvote its data.
 pub(super) fn initial_roles(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
 ) -> BTreeMap<ServerId, Role> {
     let is_restoring = is_restoring(cluster, observed);
@@ -75,29 +68,25 @@ pub(super) fn initial_roles(
 
 /// The members that get or keep a pod, and the server list to store.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Roster {
+pub(crate) struct Roster {
     /// The members with a pod, including joining ones, in order of their ordinals.
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
     /// The server list for members without a configuration on disk; it includes joining members.
-    pub server_list: Vec<(Member, Role)>,
+    pub server_list: Vec<(ClusterMember, Role)>,
 }
 
 impl Roster {
     /// The roster to write now. `starting` is a joining member that gets its pod.
-    pub fn new(
-        cluster: &ValidCluster,
+    pub(crate) fn new(
+        cluster: &RequestedCluster,
         observed: &Observed,
         ensemble: &Ensemble,
-        starting: Option<&Member>,
+        starting: Option<&ClusterMember>,
     ) -> Self {
-        let living_pods = observed
-            .objects
-            .get(&Kind::StatefulSet)
-            .and_then(|set| set["spec"]["replicas"].as_u64())
-            .and_then(|count| u8::try_from(count).ok());
+        let pod_count = observed.objects.stateful_set.as_ref().and_then(|set| set.replicas);
         let Some(committed) = &ensemble.membership else {
             return match rebootstrap(cluster, observed, ensemble) {
-                None => Self::from_config_map(cluster, observed, living_pods),
+                None => Self::from_config_map(cluster, observed, pod_count),
                 Some(Rebootstrap::Stopping) => {
                     Self { members: Vec::new(), ..Self::from_config_map(cluster, observed, None) }
                 }
@@ -108,11 +97,12 @@ impl Roster {
         };
         // A joining member is written to the server list before it gets its pod. Without the list,
         // an operator that restarts between these two writes would remove the member again.
-        let listed = stored_membership(observed).unwrap_or_default().roles;
+        let listed = observed.stored_membership();
         let mut roles = committed.roles.clone();
         for member in &cluster.members {
-            let has_pod = living_pods.is_some_and(|pods| member.ordinal < pods);
-            if has_pod || listed.contains_key(&member.id) || starting == Some(member) {
+            let has_pod = pod_count.is_some_and(|pods| member.ordinal < pods);
+            let is_listed = listed.is_some_and(|listed| listed.roles.contains_key(&member.id));
+            if has_pod || is_listed || starting == Some(member) {
                 roles.entry(member.id).or_insert(member.role);
             }
         }
@@ -120,12 +110,13 @@ impl Roster {
     }
 
     fn from_config_map(
-        cluster: &ValidCluster,
+        cluster: &RequestedCluster,
         observed: &Observed,
-        living_pods: Option<u8>,
+        pod_count: Option<u8>,
     ) -> Self {
-        let mut written = stored_membership(observed)
-            .map_or_else(|| initial_roles(cluster, observed), |written| written.roles);
+        let mut written = observed
+            .stored_membership()
+            .map_or_else(|| initial_roles(cluster, observed), |written| written.roles.clone());
         // The volumes of an earlier cluster need a quorum of its members, whatever the spec says. So
         // do volumes that are newer than a restored ConfigMap.
         let reported = reported_membership(observed.reports.values().flatten()).unwrap_or_default();
@@ -138,12 +129,12 @@ impl Roster {
                 written.entry(id).or_insert(role);
             }
         }
-        Self::from_roles(cluster, &written, living_pods.unwrap_or(0))
+        Self::from_roles(cluster, &written, pod_count.unwrap_or(0))
     }
 
     /// A StatefulSet's ordinals have no gaps, so every member below the highest one has a pod, too.
     fn from_roles(cluster: &ValidCluster, roles: &BTreeMap<ServerId, Role>, pods_min: u8) -> Self {
-        let server_list: Vec<(Member, Role)> = roles
+        let server_list: Vec<(ClusterMember, Role)> = roles
             .iter()
             .filter_map(|(id, role)| Some((cluster.member_with_id(*id)?, *role)))
             .collect();
@@ -153,14 +144,14 @@ impl Roster {
     }
 
     /// The members with a pod, except removed ones that keep their pod until higher ordinals are gone.
-    pub fn listed_members(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn listed_members(&self) -> impl Iterator<Item = &ClusterMember> {
         let is_listed =
-            |member: &&Member| self.server_list.iter().any(|(it, _)| it.id == member.id);
+            |member: &&ClusterMember| self.server_list.iter().any(|(it, _)| it.id == member.id);
         self.members.iter().filter(is_listed)
     }
 
     /// The StatefulSet's number of replicas.
-    pub fn pods(&self) -> u8 {
+    pub(crate) fn pods(&self) -> u8 {
         u8::try_from(self.members.len()).unwrap_or(u8::MAX)
     }
 }

@@ -1,68 +1,66 @@
-//! Decides the next step: [`plan`] turns one observation into one [`Action`].
+//! Decides the next step: `plan` turns one observation into one `Action`.
 //!
 //! It is pure and keeps no state, so an operator that is killed at any step continues after its
 //! restart. Riskier steps come later: objects are written first, then volumes grow, then members
-//! are restarted, and the ensemble's size changes last. [`restart_permit`] checks the quorum before
+//! are restarted, and the ensemble's size changes last. `restart_permit` checks the quorum before
 //! each restart.
 
-pub mod addresses;
+pub(crate) mod addresses;
 pub mod archive;
-pub mod bootstrap;
+pub(crate) mod bootstrap;
 pub mod certificates;
-pub mod client_certificate;
+pub(crate) mod client_certificate;
 pub(crate) mod drift;
 pub mod membership;
 mod network;
 pub mod observed;
-pub mod ownership;
-pub mod quorum;
-pub mod recovery;
+pub(crate) mod own_objects;
+pub(crate) mod ownership;
+pub(crate) mod quorum;
+pub(crate) mod recovery;
 pub mod reports;
-pub mod restart_permit;
-pub mod retention;
-pub mod rollout;
+pub(crate) mod restart_permit;
+pub(crate) mod retention;
+pub(crate) mod rollout;
 pub mod scale;
-pub mod secrets;
+pub(crate) mod secrets;
 pub mod shared_users;
-#[cfg(test)]
-mod simulation;
-pub mod stale;
-pub mod storage;
-pub mod update;
-pub mod users;
-pub mod version;
+pub(crate) mod stale;
+pub(crate) mod storage;
+pub(crate) mod update;
+pub(crate) mod users;
+pub(crate) mod version;
 
-pub use certificates::CertificateChange;
-pub use membership::Roster;
-pub use observed::Observed;
-pub use retention::{ClaimAction, ClaimChange};
-pub use rollout::{HandOver, Predicate, Refusal, Restart};
-pub use scale::Reconfig;
-pub use stale::RestartReason;
-pub use storage::{Growth, Recreation};
-pub use update::{Stage, Update};
-pub use users::CredentialChange;
+pub(crate) use certificates::CertificateChange;
+pub(crate) use membership::Roster;
+pub(crate) use observed::Observed;
+pub(crate) use retention::{ClaimAction, ClaimChange};
+pub(crate) use rollout::{FailedPredicate, HandOver, Restart};
+pub(crate) use scale::Reconfig;
+pub(crate) use stale::RestartReason;
+pub(crate) use storage::{Growth, Recreation};
+pub(crate) use update::{Stage, Update};
+pub(crate) use users::CredentialChange;
 
 use crate::certificates::MEMBER_NAME;
-use crate::crd::spec::{Plaintext, Retention, ServiceType};
+use crate::crd::spec::{Retention, ServiceType};
 use crate::objects::{
-    BuildContext, DesiredObject, Kind, ObjectVersion, RenderedConfig, desired_objects,
-    expand_placeholders, template_hashes,
+    BuildContext, DesiredObject, Kind, RenderedConfig, desired_objects, expand_placeholders,
 };
-use crate::valid::{Member, PeerTls, ValidCluster};
+use crate::reasons::Predicate;
+use crate::spec::{ClusterMember, EffectiveCluster, PeerTls, RequestedCluster, ValidCluster};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use observed::SuperuserPassword;
 use ownership::ForeignObject;
 use quorum::Ensemble;
 use recovery::{Loss, Recovery};
 use secrets::UnavailablePassword;
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 
 /// The next step.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Action {
+pub(crate) enum Action {
     /// The cluster is as the spec asks.
     Nothing,
     /// `spec.paused` is set: only `storage.retention: Retain` is still applied.
@@ -93,14 +91,14 @@ pub enum Action {
 
 impl Action {
     /// Whether the action sends requests, which may fail.
-    pub fn writes(&self) -> bool {
+    pub(crate) fn writes(&self) -> bool {
         !matches!(self, Self::Nothing | Self::Paused | Self::Wait(_))
     }
 }
 
 /// What the next step waits for.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Waiting {
+pub(crate) enum Waiting {
     /// Foreign objects have names that the cluster needs.
     ForeignObjects,
     /// The StatefulSet controller has to process the newest StatefulSet.
@@ -122,14 +120,16 @@ pub enum Waiting {
 }
 
 /// The next step and what explains it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Plan {
+#[derive(Clone, Debug)]
+pub(crate) struct Plan {
+    /// The settings that take effect now.
+    pub effective: EffectiveCluster,
     /// The next step.
     pub action: Action,
     /// The member that archives, and the commands that are sent beside the action.
     pub archiving: archive::Archiving,
     /// Why no (other) member may be restarted or changed now.
-    pub refusals: Vec<Refusal>,
+    pub blocked_by: Vec<FailedPredicate>,
     /// The pods that need a restart, each with the reason.
     pub stale: Vec<(String, RestartReason)>,
     /// The ensemble, from its members' reports.
@@ -137,7 +137,7 @@ pub struct Plan {
     /// The members that get or keep a pod.
     pub roster: Roster,
     /// The membership changes that are left, in order.
-    pub membership_changes: Vec<(Member, scale::Change)>,
+    pub membership_changes: Vec<(ClusterMember, scale::Change)>,
     /// The zoo.cfg and the pod template to write.
     pub rendered: RenderedConfig,
     /// The pending or running update of the pods to this release of the operator.
@@ -154,57 +154,42 @@ pub struct Plan {
     pub loss: Option<Loss>,
     /// Foreign objects whose names the cluster needs.
     pub foreign: Vec<ForeignObject>,
-    /// How members connect to each other from now on, and how they will in the end. None if
-    /// that does not change.
-    pub tls_step: Option<(PeerTls, PeerTls)>,
-    /// Whether TLS waits for members whose server or pod may be of an older release.
-    pub has_older_members: bool,
+    /// The step of a change between plaintext and TLS. None if there is no such change.
+    pub tls_step: Option<TlsStep>,
     /// The last recovery of a lost quorum, running or complete.
     pub recovery: Option<Recovery>,
     /// The address of each ordinal's member for clients outside Kubernetes.
     pub client_addresses: BTreeMap<u8, String>,
 }
 
+/// How members connect to each other during a change between plaintext and TLS.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TlsStep {
+    /// From now on.
+    pub now: PeerTls,
+    /// In the end.
+    pub wanted: PeerTls,
+}
+
 /// Decides the next step.
-pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
-    let unsupported = version::unsupported(asked, observed);
-    let cluster = match &unsupported {
-        Some(unsupported) => {
-            let mut cluster = asked.clone();
-            cluster.image.clone_from(&unsupported.image);
-            if unsupported.by_spec {
-                // Otherwise the stored request would record the refused image as applied.
-                cluster.spec.image = Some(unsupported.image.clone());
-            }
-            Cow::Owned(cluster)
-        }
-        None => Cow::Borrowed(asked),
-    };
-    let mut cluster = cluster.into_owned();
-    bootstrap::release_restore_volume(&mut cluster, observed);
-    let ensemble = Ensemble::from_reports(&cluster, observed);
-    let roster = Roster::new(&cluster, observed, &ensemble, None);
-    let wanted_tls = cluster.peer_tls;
-    cluster.has_older_members = certificates::has_older_members(observed, &ensemble, &roster);
-    if cluster.has_older_members {
-        (cluster.peer_tls, cluster.plaintext) = (PeerTls::Off, Plaintext::Allowed);
-    } else {
-        cluster.peer_tls = certificates::peer_tls(&cluster, observed, &ensemble, &roster);
-    }
-    let reported = observed.reports.values().filter_map(|report| report.as_ref().ok()?.peer_tls);
-    let changes_tls = reported.chain([cluster.peer_tls]).any(|tls| tls != wanted_tls);
-    let cluster = &cluster;
+pub(crate) fn plan(cluster: &RequestedCluster, observed: &Observed) -> Plan {
+    let unsupported = version::unsupported(cluster, observed);
+    let ensemble = Ensemble::from_reports(cluster, observed);
+    let roster = Roster::new(cluster, observed, &ensemble, None);
+    let effective = effective(cluster, observed, &ensemble, &roster, unsupported.as_ref());
+    let reported = observed.reports.values().flatten().map(|report| report.peer_tls);
+    let changes_tls = reported.chain([effective.peer_tls]).any(|tls| tls != cluster.peer_tls);
     let loss = recovery::loss(cluster, observed, &ensemble);
     let recovery = recovery::recovery(cluster, observed, &ensemble, loss.as_ref());
     let sizes = ensemble.membership.iter().flat_map(|now| scale::pending_changes(cluster, now));
     let membership_changes =
         addresses::address_changes(cluster, observed, &ensemble).chain(sizes).collect();
     let stale = stale::stale_pods(&roster, observed, &ensemble, recovery.as_ref());
-    let (rendered, update) = update::choose(asked, cluster, observed, unsupported.as_ref());
+    let (rendered, update) = update::choose(cluster, &effective, observed, unsupported.as_ref());
     let mut plan = Plan {
         action: Action::Nothing,
         archiving: archive::plan(cluster, observed, &ensemble),
-        refusals: Vec::new(),
+        blocked_by: Vec::new(),
         client_addresses: client_addresses(cluster, observed, &roster),
         not_expandable: storage::not_expandable(cluster, observed, &roster),
         unavailable_passwords: secrets::unavailable_passwords(cluster, observed),
@@ -219,8 +204,9 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
         unsupported,
         loss,
         recovery,
-        tls_step: changes_tls.then_some((cluster.peer_tls, wanted_tls)),
-        has_older_members: cluster.has_older_members,
+        tls_step: changes_tls
+            .then_some(TlsStep { now: effective.peer_tls, wanted: cluster.peer_tls }),
+        effective,
     };
     plan.action = decide(cluster, observed, &mut plan);
     if is_update_complete(observed, &plan) {
@@ -229,7 +215,33 @@ pub fn plan(asked: &ValidCluster, observed: &Observed) -> Plan {
     plan
 }
 
-fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Action {
+/// Decides which of the requested settings take effect now.
+fn effective(
+    requested: &RequestedCluster,
+    observed: &Observed,
+    ensemble: &Ensemble,
+    roster: &Roster,
+    unsupported: Option<&version::UnsupportedVersion>,
+) -> EffectiveCluster {
+    let mut cluster = EffectiveCluster {
+        peer_tls: certificates::peer_tls(requested.peer_tls, observed, ensemble, roster),
+        domain: addresses::domain(requested, observed),
+        ..EffectiveCluster::as_requested(requested.clone())
+    };
+    if let Some(unsupported) = unsupported {
+        cluster.image.clone_from(&unsupported.image);
+        if unsupported.by_spec {
+            // Otherwise the stored request would record the refused image as applied.
+            cluster.spec.image = Some(unsupported.image.clone());
+        }
+    }
+    if bootstrap::releases_restore_volume(requested, observed) {
+        (cluster.restore_from, cluster.spec.restore_from) = (None, None);
+    }
+    cluster
+}
+
+fn decide(cluster: &RequestedCluster, observed: &Observed, plan: &mut Plan) -> Action {
     let claims = retention::changes(cluster, observed, &plan.ensemble, &plan.roster);
     // Nothing may delay this: until then, deleting the resource deletes the volumes.
     if cluster.retention == Retention::Retain && !claims.is_empty() {
@@ -245,7 +257,7 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
         return Action::GenerateSuperuserPassword;
     }
     let (change, lagging) = certificates::change(
-        cluster,
+        &plan.effective,
         observed,
         &plan.ensemble,
         &plan.roster,
@@ -256,7 +268,7 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
         return Action::ChangeCertificates(change);
     }
     let context = build_context(cluster, observed, plan, &plan.roster);
-    if let Some(change) = users::due(cluster, observed, &context) {
+    if let Some(change) = users::due(&plan.effective, observed, &context) {
         return Action::IssueCredentials(change);
     }
     let differing = objects_to_write(cluster, observed, plan, &plan.roster);
@@ -269,17 +281,28 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
     if !claims.is_empty() {
         return Action::ChangeClaims(claims);
     }
-    if !rollout::stateful_set_is_observed(observed) {
+    if !observed.is_stateful_set_observed() {
         // Until then a deleted pod would be created from the old template.
         return Action::Wait(Waiting::StatefulSetNotObserved);
     }
     if let Some(recreation) = storage::recreation(cluster, observed, &plan.roster) {
         return Action::RecreateStatefulSet(recreation);
     }
+    change_members(cluster, observed, plan)
+        .unwrap_or_else(|| remaining_step(cluster, observed, plan, lagging))
+}
+
+/// The next restart or change of the membership, or what it waits for.
+fn change_members(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    plan: &mut Plan,
+) -> Option<Action> {
     if !certificates::has_old_certificate(observed)
-        && let Some(action) = addresses::next(cluster, observed, &plan.ensemble, &mut plan.refusals)
+        && let Some(action) =
+            addresses::next(cluster, observed, &plan.ensemble, &mut plan.blocked_by)
     {
-        return action;
+        return Some(action);
     }
     let is_stopped = plan.unsupported.as_ref().is_some_and(|it| it.stops_rollout);
     let next = rollout::next(
@@ -288,37 +311,47 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
         &plan.roster,
         &plan.stale,
         |member| !is_stopped || needs_repair(observed, plan.recovery.as_ref(), member),
-        &mut plan.refusals,
+        &mut plan.blocked_by,
     );
-    match next {
-        Some(rollout::Step::Restart(restart)) => return Action::Restart(restart),
-        Some(rollout::Step::HandOver(asking)) => return Action::HandOver(asking),
-        None => {}
+    if next.is_some() {
+        return next;
     }
+    let rolling = restarts_come_first(cluster, plan);
+    let step =
+        scale::next(cluster, observed, &plan.ensemble, &plan.roster, rolling, &mut plan.blocked_by);
+    Some(match step? {
+        scale::Step::Start(member) => {
+            let grown = Roster::new(cluster, observed, &plan.ensemble, Some(&member));
+            Action::Apply(objects_to_write(cluster, observed, plan, &grown))
+        }
+        scale::Step::Reconfig(reconfig) => Action::Reconfig(reconfig),
+        scale::Step::HandOver(request) => Action::HandOver(request),
+        scale::Step::Wait(pods) => Action::Wait(Waiting::Membership(pods)),
+    })
+}
+
+/// Whether pods have to restart before the ensemble's size changes.
+fn restarts_come_first(cluster: &ValidCluster, plan: &Plan) -> bool {
     // A member whose claim was deleted can restart only after others have joined.
     let grows_first = usize::from(cluster.voter_count) > plan.ensemble.voters.len()
-        && plan.refusals.iter().any(|it| it.predicate == rollout::Predicate::VolumeIsSettled);
-    let rolling = !plan.stale.is_empty() && !grows_first;
-    let step =
-        scale::next(cluster, observed, &plan.ensemble, &plan.roster, rolling, &mut plan.refusals);
-    match step {
-        Some(scale::Step::Start(member)) => {
-            let grown = Roster::new(cluster, observed, &plan.ensemble, Some(&member));
-            return Action::Apply(objects_to_write(cluster, observed, plan, &grown));
-        }
-        Some(scale::Step::Reconfig(reconfig)) => return Action::Reconfig(reconfig),
-        Some(scale::Step::HandOver(asking)) => return Action::HandOver(asking),
-        Some(scale::Step::Wait(pods)) => return Action::Wait(Waiting::Membership(pods)),
-        Some(scale::Step::Blocked) => return Action::Wait(Waiting::Membership(Vec::new())),
-        None => {}
-    }
+        && plan.blocked_by.iter().any(|it| it.predicate == Predicate::VolumeIsSettled);
+    !plan.stale.is_empty() && !grows_first
+}
+
+/// What is left while no member can be changed. `lagging` are the pods with outdated certificates.
+fn remaining_step(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    plan: &Plan,
+    lagging: Vec<String>,
+) -> Action {
     if plan.roster.members.is_empty() {
         return Action::Wait(Waiting::Rebootstrap);
     }
     let missing = pods_not_serving(observed, plan);
     if !missing.is_empty() {
         Action::Wait(Waiting::Members(missing))
-    } else if rolling {
+    } else if restarts_come_first(cluster, plan) {
         Action::Wait(Waiting::Rollout)
     } else if let Some(request) = certificate_request(cluster, observed, plan) {
         Action::Apply(vec![request])
@@ -336,7 +369,7 @@ fn decide(cluster: &ValidCluster, observed: &Observed, plan: &mut Plan) -> Actio
 }
 
 /// Whether the member cannot run, or gets a vote in a recovery of the quorum.
-fn needs_repair(observed: &Observed, recovery: Option<&Recovery>, member: &Member) -> bool {
+fn needs_repair(observed: &Observed, recovery: Option<&Recovery>, member: &ClusterMember) -> bool {
     let pod = observed.pods.get(&member.pod);
     pod.is_some_and(|pod| matches!(pod.container, observed::ContainerView::Stuck { .. }))
         || recovery.is_some_and(|it| it.voting.contains(&member.id))
@@ -350,7 +383,7 @@ fn certificate_request(
     plan: &Plan,
 ) -> Option<DesiredObject> {
     let (ensemble, addresses) = (&plan.ensemble, &plan.client_addresses);
-    let mut hosts = certificates::client_hosts(cluster, observed, ensemble, addresses);
+    let mut hosts = certificates::client_hosts(&plan.effective, observed, ensemble, addresses);
     // Only the operator uses this name, and only with its own certificates.
     hosts.remove(MEMBER_NAME);
     client_certificate::request(cluster, observed, &hosts)
@@ -375,24 +408,20 @@ fn is_update_complete(observed: &Observed, plan: &Plan) -> bool {
 
 /// Whether every pod was created from the newest template.
 pub(crate) fn runs_newest_template(observed: &Observed, plan: &Plan) -> bool {
-    let has_newest = observed.objects.get(&Kind::StatefulSet).is_some_and(|set| {
-        template_hashes(set).template == plan.rendered.template_hash()
-            && rollout::stateful_set_is_observed(observed)
+    let has_newest = observed.objects.stateful_set.as_ref().is_some_and(|set| {
+        set.template_hash.as_deref() == plan.rendered.template_hash() && set.is_observed
     });
     has_newest && plan.stale.is_empty()
 }
 
 fn objects_to_write(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
     roster: &Roster,
 ) -> Vec<DesiredObject> {
     let context = build_context(cluster, observed, plan, roster);
-    let mut desired = desired_objects(cluster, &context);
-    if network::keeps_policy(cluster, observed, plan) {
-        desired.retain(|desired| !network::POLICIES.contains(&desired.kind));
-    }
+    let mut desired = desired_objects(&plan.effective, &context);
     if has_foreign_discovery(observed) {
         desired.retain(|desired| desired.kind != Kind::DiscoveryConfigMap);
     }
@@ -401,23 +430,23 @@ fn objects_to_write(
     let has = |differing: &[DesiredObject], kind| differing.iter().position(|d| d.kind == kind);
     // A StatefulSet that does not exist has no resourceVersion to check. So the ConfigMap is
     // written first: that write fails if another operator has changed it.
-    if !observed.objects.contains_key(&Kind::StatefulSet)
+    if !observed.objects.contains(Kind::StatefulSet)
         && has(&differing, Kind::ConfigMap).is_none()
         && let Some(index) = has(&differing, Kind::StatefulSet)
     {
         differing.splice(index..index, config_map);
     }
     for desired in &mut differing {
-        desired.existing = observed.objects.get(&desired.kind).map(ObjectVersion::from_object);
+        desired.existing = observed.objects.version(desired.kind);
     }
     // Before the members' Secret, which names the former users.
-    let mut all = users::secrets_to_write(cluster, observed, &context);
+    let mut all = users::secrets_to_write(&plan.effective, observed, &context);
     all.append(&mut differing);
     all
 }
 
 fn build_context<'a>(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &'a Observed,
     plan: &'a Plan,
     roster: &'a Roster,
@@ -434,7 +463,11 @@ fn build_context<'a>(
         recovery: plan.recovery.as_ref().map(Recovery::text),
         pod_count: roster.pods(),
         server_list: &roster.server_list,
-        current_stateful_set: observed.objects.get(&Kind::StatefulSet),
+        current_claim_templates: observed
+            .objects
+            .stateful_set
+            .as_ref()
+            .map_or(&[], |set| &set.claim_templates),
         password: observed.secrets.superuser.known(),
         users: observed
             .secrets
@@ -442,12 +475,13 @@ fn build_context<'a>(
             .iter()
             .filter_map(|(name, password)| Some((name.as_str(), password.known()?)))
             .collect(),
-        current_auth_secret: observed.objects.get(&Kind::AuthSecret),
+        current_auth_secret: observed.objects.auth_secret.as_ref(),
         client_authorities: certificates::client_authorities(observed),
         client_addresses: plan.client_addresses.clone(),
         network_access: network::access(cluster, observed, plan),
         current_member_services: observed
             .objects
+            .services
             .keys()
             .filter_map(|kind| match kind {
                 Kind::MemberService(ordinal) => Some(*ordinal),
@@ -473,25 +507,21 @@ fn client_addresses(
     let Some(options) = &cluster.member_services else {
         return BTreeMap::new();
     };
-    let address = |member: &Member| {
-        let service = observed.objects.get(&Kind::MemberService(member.ordinal))?;
-        let port = &service["spec"]["ports"][0];
-        let given = &service["status"]["loadBalancer"]["ingress"][0];
+    let address = |member: &ClusterMember| {
+        let service = observed.objects.services.get(&Kind::MemberService(member.ordinal))?;
         let (own_host, port) = match options.type_.unwrap_or_default() {
-            ServiceType::ClusterIP => (service["spec"]["clusterIP"].as_str(), None),
+            ServiceType::ClusterIP => (service.cluster_ip.as_ref(), None),
             ServiceType::NodePort => (
-                observed.pods.get(&member.pod).and_then(|pod| pod.node_ip.as_deref()),
-                port["nodePort"].as_i64(),
+                observed.pods.get(&member.pod).and_then(|pod| pod.node_ip.as_ref()),
+                service.node_port,
             ),
-            ServiceType::LoadBalancer => {
-                (given["hostname"].as_str().or(given["ip"].as_str()), None)
-            }
+            ServiceType::LoadBalancer => (service.load_balancer.as_ref(), None),
         };
         let host = match &options.host {
             Some(host) => expand_placeholders(host, member),
             None => own_host?.to_owned(),
         };
-        let port = port.unwrap_or(i64::from(cluster.client_port()));
+        let port = port.unwrap_or(cluster.client_port());
         let address = match host.parse::<Ipv6Addr>() {
             Ok(host) => format!("[{host}]:{port}"),
             Err(_) => format!("{host}:{port}"),

@@ -1,14 +1,14 @@
 //! Derives the state of the quorum from the reports of the leader and of each member.
 
-use super::membership::{Membership, stored_membership};
+use super::membership::Membership;
 use super::observed::{MemberReport, MemberState, Observed, ReportError};
-use crate::valid::{Member, Role, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 
 /// The state of the ensemble on which its members' reports agree.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub struct Ensemble {
+pub(crate) struct Ensemble {
     /// The serving leader; None if no member, or more than one, reports that it leads.
     pub leader: Option<ServerId>,
     /// The voters among `serving`.
@@ -32,9 +32,9 @@ pub struct Ensemble {
 
 impl Ensemble {
     /// The ensemble as its members report it.
-    pub fn from_reports(cluster: &ValidCluster, observed: &Observed) -> Self {
+    pub(crate) fn from_reports(cluster: &ValidCluster, observed: &Observed) -> Self {
         let expected = || {
-            stored_membership(observed).map_or_else(
+            observed.stored_membership().map_or_else(
                 || {
                     let voters = cluster.members.iter().take(usize::from(cluster.voter_count));
                     voters.map(|member| member.id).collect()
@@ -49,7 +49,7 @@ impl Ensemble {
             report.serving && matches!(report.state, MemberState::Leading | MemberState::Standalone)
         });
         // At most one of two reported leaders is right. Neither counts until one steps down.
-        let (Some((leader, word)), None) = (leaders.next(), leaders.next()) else {
+        let (Some((leader, leader_report)), None) = (leaders.next(), leaders.next()) else {
             let voters = expected();
             return Self {
                 ready_by_probe: ready_by_probe(cluster, observed, &voters),
@@ -58,10 +58,11 @@ impl Ensemble {
                 ..Self::default()
             };
         };
-        let voters: BTreeSet<ServerId> = word.voters.iter().copied().map(ServerId).collect();
+        let voters: BTreeSet<ServerId> =
+            leader_report.voters.iter().copied().map(ServerId).collect();
         let voters = if voters.is_empty() { expected() } else { voters };
         let mut serving: BTreeSet<ServerId> = reports()
-            .filter(|(id, report)| follows(*id, report, leader, word))
+            .filter(|(id, report)| follows(*id, report, leader, leader_report))
             .map(|(id, _)| id)
             .collect();
         serving.insert(leader);
@@ -72,17 +73,17 @@ impl Ensemble {
         let synced_voters: BTreeSet<ServerId> = serving.intersection(&voters).copied().collect();
         let agreeing = reports()
             .filter(|(id, report)| {
-                synced_voters.contains(id) && report.config_version == word.config_version
+                synced_voters.contains(id) && report.config_version == leader_report.config_version
             })
             .count();
         // A configuration that only the leader has may still be lost with it.
-        let membership = word
+        let membership = leader_report
             .config
             .as_deref()
             .filter(|_| agreeing >= majority(voters.len()))
             .and_then(Membership::parse)
             .filter(|membership| membership.voters() == voters);
-        let terminating = word
+        let terminating = leader_report
             .learners
             .iter()
             .filter(|learner| learner.synced)
@@ -102,36 +103,36 @@ impl Ensemble {
     }
 
     /// Whether a majority of the voters serves in sync.
-    pub fn has_quorum(&self) -> bool {
+    pub(crate) fn has_quorum(&self) -> bool {
         self.synced_voters.len() >= self.majority()
     }
 
     /// Whether clients are served, by the members' reports or their readiness probes.
     /// Members of terminating pods count, too.
-    pub fn serves(&self) -> bool {
+    pub(crate) fn serves(&self) -> bool {
         self.has_quorum()
             || self.has_quorum_with_terminating
             || self.ready_by_probe.len() >= self.majority()
     }
 
     /// Whether the other synced voters are a majority.
-    pub fn has_quorum_without(&self, id: ServerId) -> bool {
+    pub(crate) fn has_quorum_without(&self, id: ServerId) -> bool {
         self.synced_voters.iter().filter(|other| **other != id).count() >= self.majority()
     }
 
     /// The number of voters that are a majority.
-    pub fn majority(&self) -> usize {
+    pub(crate) fn majority(&self) -> usize {
         majority(self.voters.len())
     }
 
     /// Whether the loss of any voter loses the quorum.
-    pub fn tolerates_no_failure(&self) -> bool {
+    pub(crate) fn tolerates_no_failure(&self) -> bool {
         self.voters.len().saturating_sub(1) < self.majority()
     }
 }
 
 /// The number of voters that are a majority of `voters`.
-pub fn majority(voters: usize) -> usize {
+pub(crate) fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
@@ -142,7 +143,7 @@ fn is_terminating(observed: &Observed, id: ServerId) -> bool {
 /// Whether a voter serves as the follower of a leader whose pod is terminating. A follower serves
 /// only while its leader has a quorum.
 fn has_terminating_leader(observed: &Observed, voters: &BTreeSet<ServerId>) -> bool {
-    let reports = voters.iter().filter_map(|id| observed.reports.get(id)?.as_ref().ok());
+    let reports = voters.iter().filter_map(|id| observed.report(*id));
     reports
         .filter(|report| report.serving && report.state == MemberState::Following)
         .filter_map(|report| report.leader_id)
@@ -166,14 +167,14 @@ fn ready_by_probe(
 }
 
 /// Whether a member passes its readiness probe although the operator cannot reach it.
-pub fn is_ready_but_unreachable(observed: &Observed, member: &Member) -> bool {
+pub(crate) fn is_ready_but_unreachable(observed: &Observed, member: &ClusterMember) -> bool {
     matches!(observed.reports.get(&member.id), Some(Err(ReportError::Unreachable(_))))
         && super::is_ready(observed, &member.pod)
         && node_lost_since(observed, member).is_none()
 }
 
 /// Since when the node of an unreachable member has not been ready.
-pub fn node_lost_since(observed: &Observed, member: &Member) -> Option<Timestamp> {
+pub(crate) fn node_lost_since(observed: &Observed, member: &ClusterMember) -> Option<Timestamp> {
     let pod = observed.pods.get(&member.pod)?;
     let answers = matches!(observed.reports.get(&member.id), Some(Ok(_)));
     pod.node_unready_since.filter(|_| !answers)
@@ -181,10 +182,15 @@ pub fn node_lost_since(observed: &Observed, member: &Member) -> Option<Timestamp
 
 /// Both reports have to agree. A leader reports a hanging follower as synced for a while, and a
 /// follower that serves reads may lag behind the leader.
-fn follows(id: ServerId, report: &MemberReport, leader: ServerId, word: &MemberReport) -> bool {
+fn follows(
+    id: ServerId,
+    report: &MemberReport,
+    leader: ServerId,
+    leader_report: &MemberReport,
+) -> bool {
     report.serving
         && report.leader_id == Some(leader.0)
-        && word.learners.iter().any(|learner| {
+        && leader_report.learners.iter().any(|learner| {
             let role = match report.state {
                 MemberState::Following => Role::Participant,
                 MemberState::Observing => Role::Observer,

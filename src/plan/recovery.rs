@@ -5,20 +5,19 @@ use super::bootstrap::may_bootstrap;
 use super::observed::{MemberReport, MemberState, Observed};
 use super::quorum::Ensemble;
 use crate::crd::names::RECOVERY_CONSENT;
-use crate::objects::{BOOTSTRAP_FILE, Kind, RECOVERY_FILE};
-use crate::valid::{Member, ServerId, ValidCluster, parse_zxid};
+use crate::spec::{ClusterMember, RequestedCluster, ServerId, ValidCluster, parse_zxid};
 use k8s_openapi::jiff::Timestamp;
 
 /// What is lost if the ensemble continues without a majority of its disks.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Loss {
+pub(crate) struct Loss {
     /// The voters with an empty or damaged disk.
-    pub emptied: Vec<Member>,
+    pub emptied: Vec<ClusterMember>,
     /// The voters outside the election, and observers with unknown data. Their disks may have
     /// acknowledged writes that no other has.
-    pub absent: Vec<Member>,
+    pub absent: Vec<ClusterMember>,
     /// The observers with newer data than the voters, which a leader would replace.
-    pub newer_observers: Vec<Member>,
+    pub newer_observers: Vec<ClusterMember>,
     /// When the quorum was lost.
     pub since: Timestamp,
     voting: Vec<ServerId>,
@@ -27,8 +26,8 @@ pub struct Loss {
 impl Loss {
     /// The annotation's value that consents to this loss. It names the members and the time, so it
     /// is valid for no other loss.
-    pub fn consent(&self) -> String {
-        let mut given_up: Vec<&Member> = self.emptied.iter().chain(&self.absent).collect();
+    pub(crate) fn consent(&self) -> String {
+        let mut given_up: Vec<&ClusterMember> = self.emptied.iter().chain(&self.absent).collect();
         given_up.extend(&self.newer_observers);
         given_up.sort_by_key(|member| member.ordinal);
         let pods: Vec<&str> = given_up.iter().map(|member| member.pod.as_str()).collect();
@@ -42,14 +41,18 @@ fn looking<'a>(
     ensemble: &'a Ensemble,
 ) -> impl Iterator<Item = (ServerId, &'a MemberReport)> {
     ensemble.voters.iter().filter_map(|id| {
-        let report = observed.reports.get(id)?.as_ref().ok()?;
+        let report = observed.report(*id)?;
         (report.state == MemberState::Looking).then_some((*id, report))
     })
 }
 
 /// What a recovery would lose. None if a quorum serves or may still form by itself. Also None if no
 /// voter has data or too few empty disks could vote: then no recovery is possible.
-pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) -> Option<Loss> {
+pub(crate) fn loss(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    ensemble: &Ensemble,
+) -> Option<Loss> {
     if ensemble.leader.is_some() || may_bootstrap(cluster, observed) {
         return None;
     }
@@ -74,7 +77,7 @@ pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) ->
         .iter()
         .filter(|id| !looking(observed, ensemble).any(|(other, _)| other == **id));
     let is_starting = |id: &ServerId| {
-        let report = observed.reports.get(id).and_then(|report| report.as_ref().ok());
+        let report = observed.report(*id);
         report.is_some_and(|report| report.state == MemberState::Starting)
     };
     let missing = ensemble.majority().saturating_sub(survivors.len());
@@ -115,7 +118,7 @@ pub fn loss(cluster: &ValidCluster, observed: &Observed, ensemble: &Ensemble) ->
 
 /// A recovery of the quorum that a person consented to.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Recovery {
+pub(crate) struct Recovery {
     /// The value of the consent.
     pub consent: String,
     /// When the recovery began. Pods created before have to restart to vote.
@@ -126,34 +129,33 @@ pub struct Recovery {
 
 impl Recovery {
     /// The text in the ConfigMap: `consent` and `since` on a line each.
-    pub fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         format!("{}\n{}\n", self.consent, self.since)
     }
-}
 
-/// The last recovery in the ConfigMap, running or complete.
-fn stored_recovery(observed: &Observed) -> Option<Recovery> {
-    let data = &observed.objects.get(&Kind::ConfigMap)?["data"];
-    let (consent, since) = data[RECOVERY_FILE].as_str()?.trim_end().split_once('\n')?;
-    let voting = data[BOOTSTRAP_FILE].as_str().unwrap_or_default().trim();
-    Some(Recovery {
-        consent: consent.to_owned(),
-        since: since.parse().ok()?,
-        voting: voting.split(',').filter_map(|id| id.parse().ok().map(ServerId)).collect(),
-    })
+    /// Reads that text, and the ConfigMap's list of the members that may vote with empty disks.
+    pub(crate) fn parse(text: &str, empty_disk_voters: &str) -> Option<Self> {
+        let (consent, since) = text.trim_end().split_once('\n')?;
+        let ids = empty_disk_voters.trim().split(',');
+        Some(Self {
+            consent: consent.to_owned(),
+            since: since.parse().ok()?,
+            voting: ids.filter_map(|id| id.parse().ok().map(ServerId)).collect(),
+        })
+    }
 }
 
 /// The recovery to store in the ConfigMap, whether it begins, continues or is complete.
 ///
 /// Only as many empty disks may vote as a majority needs beside the voters with data. So every
 /// quorum has a voter with data, and the leader has the newest data of all voters that run.
-pub fn recovery(
+pub(crate) fn recovery(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
     loss: Option<&Loss>,
 ) -> Option<Recovery> {
-    let last = stored_recovery(observed);
+    let last = observed.objects.config.recovery.clone();
     if let Some(last) = last.as_ref().filter(|last| !last.voting.is_empty()) {
         // The disks that may vote are chosen once: a second choice could let too many vote. The
         // recovery ends with a quorum. The next loss has another time and needs another consent.

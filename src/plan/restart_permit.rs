@@ -5,27 +5,26 @@
 
 use super::membership::Roster;
 use super::observed::{ContainerView, Observed, PodView};
+use super::own_objects::Announcement;
 use super::quorum::Ensemble;
-use super::rollout::{ANNOUNCEMENT_TTL, IDLE_GRACE, Predicate, Refusal};
+use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE};
 use super::stale::RestartReason;
-use crate::crd::names::ANNOTATION_RESTARTING;
-use crate::objects::Kind;
-use crate::valid::Member;
-use k8s_openapi::jiff::Timestamp;
+use crate::reasons::Predicate;
+use crate::spec::ClusterMember;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.
 const UNSCHEDULABLE: &str = "Unschedulable";
 
 /// Proof that one pod may be deleted, as long as it has not changed since it was observed.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct RestartPermit {
+pub(crate) struct RestartPermit {
     target: Target,
     because: &'static str,
 }
 
 /// A pod to delete, with the preconditions of the deletion.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Target {
+pub(crate) struct Target {
     /// The pod's name.
     pub pod: String,
     /// The pod's UID, so that no later pod of this name is deleted.
@@ -38,12 +37,12 @@ pub struct Target {
 
 impl RestartPermit {
     /// The pod that may be deleted.
-    pub fn target(&self) -> &Target {
+    pub(crate) fn target(&self) -> &Target {
         &self.target
     }
 
     /// Why the restart is safe, for its Event.
-    pub fn because(&self) -> &'static str {
+    pub(crate) fn because(&self) -> &'static str {
         self.because
     }
 }
@@ -51,7 +50,7 @@ impl RestartPermit {
 /// A member whose pod is to be restarted.
 #[derive(Clone, Copy)]
 pub(super) struct Candidate<'a> {
-    pub(super) member: &'a Member,
+    pub(super) member: &'a ClusterMember,
     pub(super) pod: &'a PodView,
     pub(super) reason: RestartReason,
 }
@@ -65,26 +64,21 @@ pub(super) struct RestartContext<'a> {
 }
 
 pub(super) fn check(
-    situation: RestartContext<'_>,
+    context: RestartContext<'_>,
     candidate: Candidate<'_>,
-) -> Result<RestartPermit, Vec<Refusal>> {
-    let Some(stateful_set_version) = situation
-        .observed
-        .objects
-        .get(&Kind::StatefulSet)
-        .and_then(|set| set["metadata"]["resourceVersion"].as_str())
-    else {
+) -> Result<RestartPermit, Vec<FailedPredicate>> {
+    let Some(set) = &context.observed.objects.stateful_set else {
         return Err(Vec::new());
     };
-    situation.check_volume_is_settled(candidate.member).map_err(|refusal| vec![refusal])?;
-    let because = if situation.cannot_run(candidate) {
+    context.check_volume_is_settled(candidate.member).map_err(|failed| vec![failed])?;
+    let because = if context.cannot_run(candidate) {
         "its server does not run, so the quorum does not change"
     } else {
-        situation.check_no_restart_under_way(candidate).map_err(|refusal| vec![refusal])?;
-        if situation.may_serve(candidate) {
-            situation.check_serving(candidate)?
+        context.check_no_restart_under_way(candidate).map_err(|failed| vec![failed])?;
+        if context.may_serve(candidate) {
+            context.check_serving(candidate)?
         } else {
-            situation.check_idle(candidate).map_err(|refusal| vec![refusal])?
+            context.check_idle(candidate).map_err(|failed| vec![failed])?
         }
     };
     Ok(RestartPermit {
@@ -92,7 +86,7 @@ pub(super) fn check(
             pod: candidate.member.pod.clone(),
             uid: candidate.pod.uid.clone(),
             resource_version: candidate.pod.resource_version.clone(),
-            stateful_set_version: stateful_set_version.to_owned(),
+            stateful_set_version: set.resource_version.clone(),
         },
         because,
     })
@@ -111,16 +105,18 @@ impl RestartContext<'_> {
 
     /// Whether the server serves by its own report, by the leader's or by its readiness probe.
     fn may_serve(self, candidate: Candidate<'_>) -> bool {
-        let own_report =
-            self.observed.reports.get(&candidate.member.id).and_then(|report| report.as_ref().ok());
+        let own_report = self.observed.report(candidate.member.id);
         self.ensemble.serving.contains(&candidate.member.id)
             || own_report.is_some_and(|report| report.serving)
             || candidate.pod.container == ContainerView::Running { ready: true }
     }
 
-    pub(super) fn check_volume_is_settled(self, member: &Member) -> Result<(), Refusal> {
+    pub(super) fn check_volume_is_settled(
+        self,
+        member: &ClusterMember,
+    ) -> Result<(), FailedPredicate> {
         match self.observed.claim_lost_by_restart(member) {
-            Some(claim) if !self.ensemble.has_quorum_without(member.id) => Err(Refusal {
+            Some(claim) if !self.ensemble.has_quorum_without(member.id) => Err(FailedPredicate {
                 predicate: Predicate::VolumeIsSettled,
                 message: format!(
                     "a restart of {} would complete the deletion of {claim}",
@@ -133,25 +129,28 @@ impl RestartContext<'_> {
 
     /// An announced restart of the candidate itself does not block: its operator either died before
     /// the deletion or deletes the same pod, which can be deleted only once.
-    fn check_no_restart_under_way(self, candidate: Candidate<'_>) -> Result<(), Refusal> {
+    fn check_no_restart_under_way(self, candidate: Candidate<'_>) -> Result<(), FailedPredicate> {
         let observed = self.observed;
-        let Some((uid, at)) = last_restart(observed).filter(|(uid, _)| *uid != candidate.pod.uid)
+        let last = observed.objects.stateful_set.as_ref().and_then(|set| set.last_restart.as_ref());
+        let Some(Announcement { pod_uid, at }) = last.filter(|it| it.pod_uid != candidate.pod.uid)
         else {
             return Ok(());
         };
         let mut pods = observed.pods.iter();
-        match pods.find(|(_, pod)| pod.uid == uid && !pod.terminating) {
-            Some((name, _)) if observed.now.duration_since(at) < ANNOUNCEMENT_TTL => Err(Refusal {
-                predicate: Predicate::NoRestartUnderWay,
-                message: format!(
-                    "the restart of {name} was announced at {at} and its pod still exists"
-                ),
-            }),
+        match pods.find(|(_, pod)| pod.uid == *pod_uid && !pod.terminating) {
+            Some((name, _)) if observed.now.duration_since(*at) < ANNOUNCEMENT_TTL => {
+                Err(FailedPredicate {
+                    predicate: Predicate::NoRestartUnderWay,
+                    message: format!(
+                        "the restart of {name} was announced at {at} and its pod still exists"
+                    ),
+                })
+            }
             _ => Ok(()),
         }
     }
 
-    fn check_idle(self, idle: Candidate<'_>) -> Result<&'static str, Refusal> {
+    fn check_idle(self, idle: Candidate<'_>) -> Result<&'static str, FailedPredicate> {
         let Self { observed, ensemble, .. } = self;
         if ensemble.leader.is_some() {
             return if ensemble.has_quorum_without(idle.member.id) {
@@ -181,7 +180,7 @@ impl RestartContext<'_> {
                 .is_some_and(|pod| matches!(pod.container, ContainerView::Stuck { .. }))
         });
         if let Some(broken) = broken {
-            return Err(Refusal {
+            return Err(FailedPredicate {
                 predicate: Predicate::RestartedMembersAreBack,
                 message: format!("{} cannot run with the newest pod template", broken.pod),
             });
@@ -191,7 +190,7 @@ impl RestartContext<'_> {
             .unready_since
             .is_some_and(|since| observed.now.duration_since(since) >= IDLE_GRACE);
         if !idle_long {
-            return Err(Refusal {
+            return Err(FailedPredicate {
                 predicate: Predicate::IdleForLong,
                 message: format!(
                     "there is no leader; {} is restarted after {} s without serving",
@@ -203,20 +202,20 @@ impl RestartContext<'_> {
         Ok("it has not served for a minute, and there is no leader")
     }
 
-    fn check_serving(self, candidate: Candidate<'_>) -> Result<&'static str, Vec<Refusal>> {
+    fn check_serving(self, candidate: Candidate<'_>) -> Result<&'static str, Vec<FailedPredicate>> {
         let (ensemble, member) = (self.ensemble, candidate.member);
-        let mut refusals = Vec::new();
-        refusals.extend(self.check_every_pod_is_there().err());
-        refusals.extend(self.check_restarted_members_are_back(candidate).err());
-        refusals.extend(self.check_joining_members_run().err());
+        let mut blocked_by = Vec::new();
+        blocked_by.extend(self.check_every_pod_is_there().err());
+        blocked_by.extend(self.check_restarted_members_are_back(candidate).err());
+        blocked_by.extend(self.check_joining_members_run().err());
         // With one or two voters every restart interrupts service, so all have to be in sync first.
         let unavoidable = ensemble.tolerates_no_failure()
             && ensemble.synced_voters.len() == ensemble.voters.len();
         if !unavoidable && !ensemble.has_quorum_without(member.id) {
-            refusals.push(no_quorum_without(ensemble, member));
+            blocked_by.push(no_quorum_without(ensemble, member));
         }
-        if !refusals.is_empty() {
-            return Err(refusals);
+        if !blocked_by.is_empty() {
+            return Err(blocked_by);
         }
         Ok(if unavoidable {
             "with so few voters every restart interrupts service"
@@ -227,8 +226,11 @@ impl RestartContext<'_> {
 
     /// If all containers of the candidate are ready, those of the restarted pods have to be, too.
     /// Otherwise a template that breaks a sidecar would empty the client Service pod by pod.
-    fn check_restarted_members_are_back(self, candidate: Candidate<'_>) -> Result<(), Refusal> {
-        let is_back = |member: &Member| {
+    fn check_restarted_members_are_back(
+        self,
+        candidate: Candidate<'_>,
+    ) -> Result<(), FailedPredicate> {
+        let is_back = |member: &ClusterMember| {
             self.ensemble.serving.contains(&member.id)
                 && super::is_ready(self.observed, &member.pod)
                 && (!candidate.pod.ready
@@ -245,7 +247,7 @@ impl RestartContext<'_> {
         if absent.is_empty() {
             return Ok(());
         }
-        Err(Refusal {
+        Err(FailedPredicate {
             predicate: Predicate::RestartedMembersAreBack,
             message: format!(
                 "waiting for {} to serve again before the next restart",
@@ -255,12 +257,12 @@ impl RestartContext<'_> {
     }
 
     /// Whether the member is in the committed membership. A joining member must not block restarts.
-    fn is_member(self, member: &Member) -> bool {
+    fn is_member(self, member: &ClusterMember) -> bool {
         let membership = self.ensemble.membership.as_ref();
         membership.is_none_or(|membership| membership.roles.contains_key(&member.id))
     }
 
-    pub(super) fn check_every_pod_is_there(self) -> Result<(), Refusal> {
+    pub(super) fn check_every_pod_is_there(self) -> Result<(), FailedPredicate> {
         let members = self.roster.listed_members();
         let absent: Vec<&str> = members
             .filter(|member| self.is_member(member))
@@ -273,7 +275,7 @@ impl RestartContext<'_> {
         if absent.is_empty() {
             return Ok(());
         }
-        Err(Refusal {
+        Err(FailedPredicate {
             predicate: Predicate::EveryPodIsThere,
             message: format!("{} is missing or being deleted", absent.join(", ")),
         })
@@ -281,9 +283,9 @@ impl RestartContext<'_> {
 
     /// A joining member blocks restarts only as a test of the newest template: if it cannot run,
     /// and for up to a minute while it starts. An unschedulable pod does not test the template.
-    fn check_joining_members_run(self) -> Result<(), Refusal> {
+    fn check_joining_members_run(self) -> Result<(), FailedPredicate> {
         let observed = self.observed;
-        let may_run = |member: &&Member| {
+        let may_run = |member: &&ClusterMember| {
             let Some(pod) = observed.pods.get(&member.pod) else {
                 return false;
             };
@@ -299,7 +301,7 @@ impl RestartContext<'_> {
         let mut newcomers = self.roster.listed_members().filter(|m| !self.is_member(m));
         match newcomers.find(|member| !may_run(member)) {
             None => Ok(()),
-            Some(member) => Err(Refusal {
+            Some(member) => Err(FailedPredicate {
                 predicate: Predicate::RestartedMembersAreBack,
                 message: format!(
                     "{} is joining and has not run with the newest pod template yet",
@@ -310,9 +312,9 @@ impl RestartContext<'_> {
     }
 }
 
-pub(super) fn no_quorum_without(ensemble: &Ensemble, member: &Member) -> Refusal {
+pub(super) fn no_quorum_without(ensemble: &Ensemble, member: &ClusterMember) -> FailedPredicate {
     let others = ensemble.synced_voters.iter().filter(|id| **id != member.id).count();
-    Refusal {
+    FailedPredicate {
         predicate: Predicate::OthersAreQuorum,
         message: format!(
             "without {}, {others} of {} voters are in sync with the leader; a quorum is {}",
@@ -321,12 +323,4 @@ pub(super) fn no_quorum_without(ensemble: &Ensemble, member: &Member) -> Refusal
             ensemble.majority()
         ),
     }
-}
-
-/// The last restart that an operator announced: the pod's UID, and when.
-fn last_restart(observed: &Observed) -> Option<(&str, Timestamp)> {
-    let set = observed.objects.get(&Kind::StatefulSet)?;
-    let annotation = &set["metadata"]["annotations"][ANNOTATION_RESTARTING];
-    let (uid, at) = annotation.as_str()?.split_once(' ')?;
-    Some((uid, at.parse().ok()?))
 }

@@ -9,13 +9,13 @@ use super::membership::Roster;
 use super::observed::{ClaimView, Observed};
 use super::quorum::Ensemble;
 use crate::crd::spec::Retention;
-use crate::objects::{Kind, member_of_claim};
-use crate::valid::{Member, ValidCluster};
+use crate::objects::member_of_claim;
+use crate::spec::{ClusterMember, ValidCluster};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 /// A change of one volume claim, with the preconditions of the request.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ClaimChange {
+pub(crate) struct ClaimChange {
     /// The claim's name.
     pub claim: String,
     /// Its UID.
@@ -28,7 +28,7 @@ pub struct ClaimChange {
 
 /// The change of a claim.
 #[derive(Clone, Debug, PartialEq)]
-pub enum ClaimAction {
+pub(crate) enum ClaimAction {
     /// Replace its owners. The claim is deleted with the resource if that is one of them.
     SetOwners(Vec<OwnerReference>),
     /// Delete it, since its member was removed.
@@ -36,7 +36,7 @@ pub enum ClaimAction {
 }
 
 /// The changes that `storage.retention` requires.
-pub fn changes(
+pub(crate) fn changes(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
@@ -87,12 +87,12 @@ fn was_removed(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
-    member: &Member,
+    member: &ClusterMember,
 ) -> bool {
-    let set = observed.objects.get(&Kind::StatefulSet);
-    let pods = set.and_then(|set| set["spec"]["replicas"].as_u64());
+    let set = observed.objects.stateful_set.as_ref();
+    let pods = set.and_then(|set| set.replicas);
     usize::from(member.ordinal) >= cluster.members.len()
-        && pods.is_some_and(|pods| pods <= u64::from(member.ordinal))
+        && pods.is_some_and(|pods| pods <= member.ordinal)
         && !observed.pods.contains_key(&member.pod)
         && ensemble.membership.as_ref().is_some_and(|m| !m.roles.contains_key(&member.id))
 }

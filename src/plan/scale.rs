@@ -7,8 +7,9 @@
 use super::membership::{Membership, Roster};
 use super::observed::Observed;
 use super::quorum::{Ensemble, majority};
-use super::rollout::{HandOver, Predicate, Refusal, required_hand_over};
-use crate::valid::{Member, Role, ServerId, ValidCluster};
+use super::rollout::{FailedPredicate, HandOver, required_hand_over};
+use crate::reasons::Predicate;
+use crate::spec::{ClusterMember, Role, ServerId, ValidCluster};
 use std::fmt;
 
 /// A change of one member.
@@ -24,21 +25,21 @@ pub enum Change {
 
 /// A `reconfig` request.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Reconfig {
+pub(crate) struct Reconfig {
     /// The member to change.
-    pub member: Member,
+    pub member: ClusterMember,
     /// The change.
     pub change: Change,
     /// The configuration's version at the decision. The ensemble refuses the request if it has
     /// another version by then.
     pub from_version: i64,
-    /// The leader, which gets the request, and its pod's IP address.
-    pub leader: (Member, String),
+    /// The IP address of the leader's pod, which gets the request.
+    pub leader_ip: String,
 }
 
 impl fmt::Display for Reconfig {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Member { pod, id, .. } = &self.member;
+        let ClusterMember { pod, id, .. } = &self.member;
         match self.change {
             Change::SetRole(Role::Participant) => {
                 write!(formatter, "{pod} (server {id}) becomes a voter")
@@ -54,21 +55,22 @@ impl fmt::Display for Reconfig {
 
 /// The next step towards the spec's membership.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Step {
+pub(crate) enum Step {
     /// Create the pod of a new member.
-    Start(Member),
+    Start(ClusterMember),
     /// Change the membership.
     Reconfig(Reconfig),
     /// Ask the leader to hand over before it loses its vote.
     HandOver(HandOver),
-    /// Wait until these pods are in sync.
+    /// Wait until these pods are in sync, and the failed predicates pass.
     Wait(Vec<String>),
-    /// Wait until the failed predicates pass.
-    Blocked,
 }
 
 /// The changes from the committed membership to the spec's, in order.
-pub fn pending_changes(cluster: &ValidCluster, committed: &Membership) -> Vec<(Member, Change)> {
+pub(crate) fn pending_changes(
+    cluster: &ValidCluster,
+    committed: &Membership,
+) -> Vec<(ClusterMember, Change)> {
     let wanted = |id: ServerId| cluster.members.iter().find(|member| member.id == id);
     let comes = |role: Role| {
         cluster
@@ -93,7 +95,7 @@ pub fn pending_changes(cluster: &ValidCluster, committed: &Membership) -> Vec<(M
                 Some(_) => None,
             })
     };
-    let mut all: Vec<(Member, Change)> =
+    let mut all: Vec<(ClusterMember, Change)> =
         comes(Role::Participant).chain(goes(Role::Participant)).collect();
     for (member, change) in comes(Role::Observer).chain(goes(Role::Observer)) {
         if !all.iter().any(|(other, _)| other.id == member.id) {
@@ -104,27 +106,27 @@ pub fn pending_changes(cluster: &ValidCluster, committed: &Membership) -> Vec<(M
 }
 
 /// The next step. None if the membership is the spec's or unknown, or a rollout comes first.
-pub fn next(
+pub(crate) fn next(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
     rolling: bool,
-    refusals: &mut Vec<Refusal>,
+    blocked_by: &mut Vec<FailedPredicate>,
 ) -> Option<Step> {
     let committed = ensemble.membership.as_ref()?;
     let differing = pending_changes(cluster, committed);
     // During a rollout only members that do not serve are removed.
-    let lost = |(member, change): &&(Member, Change)| {
+    let lost = |(member, change): &&(ClusterMember, Change)| {
         *change == Change::Remove && !ensemble.serving.contains(&member.id)
     };
     let (member, change) =
         if rolling { differing.iter().find(lost)? } else { first_change(&differing, ensemble)? };
     Some(match step(cluster, observed, ensemble, roster, member, *change) {
         Ok(step) => step,
-        Err(refusal) => {
-            refusals.push(refusal);
-            Step::Blocked
+        Err(failed) => {
+            blocked_by.push(failed);
+            Step::Wait(Vec::new())
         }
     })
 }
@@ -133,10 +135,10 @@ pub fn next(
 /// voters might have no majority in between. The leader comes last, since its successor might be
 /// another member that loses its vote.
 fn first_change<'a>(
-    differing: &'a [(Member, Change)],
+    differing: &'a [(ClusterMember, Change)],
     ensemble: &Ensemble,
-) -> Option<&'a (Member, Change)> {
-    let loses_its_vote = |(member, change): &&(Member, Change)| {
+) -> Option<&'a (ClusterMember, Change)> {
+    let loses_its_vote = |(member, change): &&(ClusterMember, Change)| {
         ensemble.voters.contains(&member.id) && *change != Change::SetRole(Role::Participant)
     };
     let first = differing.first()?;
@@ -153,9 +155,9 @@ fn step(
     observed: &Observed,
     ensemble: &Ensemble,
     roster: &Roster,
-    member: &Member,
+    member: &ClusterMember,
     change: Change,
-) -> Result<Step, Refusal> {
+) -> Result<Step, FailedPredicate> {
     let joins = matches!(change, Change::SetRole(_));
     if joins && !roster.members.iter().any(|other| other.id == member.id) {
         check_volume_is_settled(observed, member)?;
@@ -170,7 +172,7 @@ fn step(
         return Ok(Step::Wait(vec![member.pod.clone()]));
     }
     let mut change = change;
-    if let Err(refusal) = check_new_voters_are_quorum(ensemble, member, change) {
+    if let Err(failed) = check_new_voters_are_quorum(ensemble, member, change) {
         // An observer does not acknowledge proposals, so its own vote may be the missing one. It is
         // removed first and added again as a learner that does acknowledge.
         let observes = ensemble
@@ -178,38 +180,38 @@ fn step(
             .as_ref()
             .is_some_and(|m| m.roles.get(&member.id) == Some(&Role::Observer));
         if !observes || change != Change::SetRole(Role::Participant) {
-            return Err(refusal);
+            return Err(failed);
         }
         change = Change::Remove;
     }
     let leader = ensemble.leader.and_then(|id| cluster.member_with_id(id));
     let address = leader.as_ref().and_then(|leader| observed.pods.get(&leader.pod)?.ip.clone());
     let (Some(leader), Some(address)) = (leader, address) else {
-        return Ok(Step::Blocked);
+        return Ok(Step::Wait(Vec::new()));
     };
     if votes
         && leader.id == member.id
-        && let Some(asked) = required_hand_over(observed, ensemble, member)
+        && let Some(request) = required_hand_over(observed, ensemble, member)?
     {
-        return asked.map(Step::HandOver).ok_or_else(|| Refusal {
-            predicate: Predicate::LeaderHandsOver,
-            message: format!("{} was asked to hand over and still leads", member.pod),
-        });
+        return Ok(Step::HandOver(request));
     }
     let from_version = ensemble.membership.as_ref().map_or(0, |membership| membership.version);
     Ok(Step::Reconfig(Reconfig {
         member: member.clone(),
         change,
         from_version,
-        leader: (leader, address),
+        leader_ip: address,
     }))
 }
 
 /// A new pod would reuse a volume that is being deleted, and then lose it.
-fn check_volume_is_settled(observed: &Observed, member: &Member) -> Result<(), Refusal> {
+fn check_volume_is_settled(
+    observed: &Observed,
+    member: &ClusterMember,
+) -> Result<(), FailedPredicate> {
     match observed.terminating_claim(&member.pod) {
         None => Ok(()),
-        Some(name) => Err(Refusal {
+        Some(name) => Err(FailedPredicate {
             predicate: Predicate::VolumeIsSettled,
             message: format!("{} starts once its old volume claim {name} is deleted", member.pod),
         }),
@@ -218,9 +220,9 @@ fn check_volume_is_settled(observed: &Observed, member: &Member) -> Result<(), R
 
 fn check_new_voters_are_quorum(
     ensemble: &Ensemble,
-    member: &Member,
+    member: &ClusterMember,
     change: Change,
-) -> Result<(), Refusal> {
+) -> Result<(), FailedPredicate> {
     let mut voters = ensemble.voters.clone();
     match change {
         Change::SetRole(Role::Participant) => drop(voters.insert(member.id)),
@@ -231,7 +233,7 @@ fn check_new_voters_are_quorum(
     if ensemble.has_quorum() && !voters.is_empty() && synced >= majority(voters.len()) {
         return Ok(());
     }
-    Err(Refusal {
+    Err(FailedPredicate {
         predicate: Predicate::NewVotersAreQuorum,
         message: format!(
             "after the change {} members would vote, {} of them are in sync with the leader, and \

@@ -2,19 +2,19 @@
 
 use super::drift::{parse_quantity, user_secret_differs};
 use super::observed::UserPassword;
+use super::own_objects::OwnObjects;
 use super::users::needs_certificate;
-use crate::certificates::CertificateFiles;
 use crate::crd::ZooKeeperUser;
 use crate::crd::names::SHARED_ROOT;
 use crate::objects::{
-    Credentials, DesiredObject, Kind, ObjectVersion, Password, RENDERED_FILE, RenderedConfig,
-    certificate_files, is_known_login, known_users, shared_user_secret, user_identity,
+    Credentials, DesiredObject, ObjectVersion, Password, is_known_login, known_users,
+    shared_user_secret, user_identity,
 };
 use crate::reasons::UserReason;
-use crate::valid::{PasswordSource, ValidCluster, ValidUser, is_object_name};
+use crate::spec::{PasswordSource, ValidCluster, ValidUser, is_object_name};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::{Resource, ResourceExt};
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Bounds the file that the members read at each login, and the Secret that contains it. All
@@ -23,7 +23,7 @@ const SHARED_USERS_MAX: usize = 300;
 
 /// Why a ZooKeeperUser has no login yet.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct UserProblem {
+pub(crate) struct UserProblem {
     /// The reason of the condition `Ready`.
     pub reason: UserReason,
     /// What is wrong, and what to do.
@@ -32,14 +32,14 @@ pub struct UserProblem {
 
 impl UserProblem {
     /// A problem with this reason.
-    pub fn new(reason: UserReason, message: impl Into<String>) -> Self {
+    pub(crate) fn new(reason: UserReason, message: impl Into<String>) -> Self {
         let message = message.into();
         Self { reason, message }
     }
 }
 
 /// The namespace and the name of the ensemble that a resource asks for.
-pub fn requested_cluster(resource: &ZooKeeperUser) -> (String, String) {
+pub(crate) fn requested_cluster(resource: &ZooKeeperUser) -> (String, String) {
     let cluster = &resource.spec.cluster;
     let own = || resource.namespace().unwrap_or_default();
     let namespace = cluster.namespace.clone().unwrap_or_else(own);
@@ -65,7 +65,7 @@ fn login(namespace: &str, name: &str, owner: Option<String>) -> ValidUser {
 
 /// The ZooKeeperUsers that may concern a cluster.
 #[derive(Clone, Debug, Default)]
-pub struct SharedUsers {
+pub(crate) struct SharedUsers {
     /// Those of each namespace that the cluster's spec allows. None: the operator may not read them.
     pub resources: BTreeMap<String, Option<Vec<ZooKeeperUser>>>,
     /// The names of all users that the members know.
@@ -74,13 +74,13 @@ pub struct SharedUsers {
 
 impl SharedUsers {
     /// The namespaces that the operator may not read.
-    pub fn unreadable_namespaces(&self) -> Vec<String> {
+    pub(crate) fn unreadable_namespaces(&self) -> Vec<String> {
         let unreadable = self.resources.iter().filter(|(_, resources)| resources.is_none());
         unreadable.map(|(namespace, _)| namespace.clone()).collect()
     }
 
     /// The users that the members of the cluster have to know, sorted by name.
-    pub fn logins(&self, cluster: &ValidCluster) -> Vec<ValidUser> {
+    pub(crate) fn logins(&self, cluster: &ValidCluster) -> Vec<ValidUser> {
         let own = (cluster.namespace.clone(), cluster.name.clone());
         let mut resources: Vec<&ZooKeeperUser> = self
             .resources
@@ -152,7 +152,7 @@ impl UserNodes {
 
 /// What a ZooKeeperUser gets.
 #[derive(Clone, Debug)]
-pub struct Grant<'a> {
+pub(crate) struct Grant<'a> {
     /// The cluster.
     pub cluster: &'a ValidCluster,
     /// The login.
@@ -165,7 +165,7 @@ pub struct Grant<'a> {
 ///
 /// # Errors
 /// Why not.
-pub fn grant<'a>(
+pub(crate) fn grant<'a>(
     resource: &ZooKeeperUser,
     cluster: Option<&'a ValidCluster>,
 ) -> Result<Grant<'a>, UserProblem> {
@@ -218,13 +218,13 @@ pub fn grant<'a>(
 
 /// The objects that a user's login depends on.
 #[derive(Clone, Debug)]
-pub struct ObservedAccess {
+pub(crate) struct ObservedAccess {
     /// When they were read.
     pub now: Timestamp,
     /// The cluster's own objects.
-    pub objects: BTreeMap<Kind, Value>,
+    pub objects: OwnObjects,
     /// The Secret with the name of the user's.
-    pub secret: Option<Value>,
+    pub secret: Option<Secret>,
     /// The password in it.
     pub password: UserPassword,
     /// The hash of the zoo.cfg that each member runs with.
@@ -232,15 +232,10 @@ pub struct ObservedAccess {
 }
 
 impl ObservedAccess {
-    /// The certificates of the cluster.
-    pub fn files(&self) -> CertificateFiles {
-        certificate_files(self.objects.get(&Kind::AuthoritySecret), None)
-    }
-
     /// The credentials in the user's Secret. None if they are missing or have to be renewed.
-    pub fn credentials(&self, cluster: &ValidCluster) -> Option<Credentials> {
+    pub(crate) fn credentials(&self, cluster: &ValidCluster) -> Option<Credentials> {
         let secret = self.secret.as_ref();
-        (!needs_certificate(cluster, secret, &self.files(), self.now)).then_some(())?;
+        (!needs_certificate(cluster, secret, &self.objects.certificates, self.now)).then_some(())?;
         Some(Credentials {
             password: self.password.known()?.clone(),
             identity: secret.and_then(user_identity),
@@ -252,12 +247,12 @@ impl ObservedAccess {
 ///
 /// # Errors
 /// Why not.
-pub fn check_members(
+pub(crate) fn check_members(
     resource: &ZooKeeperUser,
     grant: &Grant<'_>,
     observed: &ObservedAccess,
 ) -> Result<(), UserProblem> {
-    let auth_secret = observed.objects.get(&Kind::AuthSecret);
+    let auth_secret = observed.objects.auth_secret.as_ref();
     let known = auth_secret.map(known_users).unwrap_or_default();
     let names = known.iter().map(String::as_str);
     if !known.contains(&grant.user.name)
@@ -284,9 +279,7 @@ pub fn check_members(
 
 /// Whether all members run with the settings by which logins work, and end when they are removed.
 fn accept_shared_users(observed: &ObservedAccess) -> bool {
-    let config_map = observed.objects.get(&Kind::ConfigMap);
-    let rendered = config_map.and_then(|map| map["data"][RENDERED_FILE].as_str());
-    let Some(rendered) = rendered.and_then(RenderedConfig::parse) else {
+    let Some(rendered) = &observed.objects.config.rendered else {
         return false;
     };
     let mut hashes = observed.config_hashes.iter();
@@ -297,13 +290,13 @@ fn accept_shared_users(observed: &ObservedAccess) -> bool {
 ///
 /// # Errors
 /// The cluster is not complete yet, or somebody else has a Secret of this name.
-pub fn secret_to_write(
+pub(crate) fn secret_to_write(
     resource: &ZooKeeperUser,
     grant: &Grant<'_>,
     observed: &ObservedAccess,
     credentials: &Credentials,
 ) -> Result<Option<DesiredObject>, UserProblem> {
-    let binding = observed.objects.get(&Kind::BindingSecret).ok_or_else(|| {
+    let binding = observed.objects.binding_secret.as_ref().ok_or_else(|| {
         UserProblem::new(UserReason::WaitingForCluster, "the ensemble is being created")
     })?;
     let mut desired =
@@ -311,11 +304,10 @@ pub fn secret_to_write(
     let Some(existing) = &observed.secret else {
         return Ok(Some(desired));
     };
-    let owners = existing["metadata"]["ownerReferences"].as_array();
-    let owner = owners.into_iter().flatten().find(|owner| {
-        owner["kind"] == ZooKeeperUser::kind(&()).as_ref() && owner["name"] == resource.name_any()
-    });
-    if owner.is_some_and(|owner| owner["uid"].as_str() != resource.meta().uid.as_deref()) {
+    let mut owners = existing.owner_references().iter();
+    let owner = owners
+        .find(|owner| owner.kind == ZooKeeperUser::kind(&()) && owner.name == resource.name_any());
+    if owner.is_some_and(|owner| Some(&owner.uid) != resource.meta().uid.as_ref()) {
         return Err(UserProblem::new(
             UserReason::WaitingForCluster,
             "Kubernetes has not deleted the Secret of a former ZooKeeperUser of this name yet",
@@ -328,17 +320,17 @@ pub fn secret_to_write(
         );
         return Err(UserProblem::new(UserReason::SecretExists, message));
     }
-    desired.existing = Some(ObjectVersion::from_object(existing));
+    desired.existing = Some(ObjectVersion::of(&existing.metadata));
     let body = desired.body.as_ref();
     Ok(body.is_some_and(|body| user_secret_differs(body, existing)).then_some(desired))
 }
 
 /// Whether the members' Secret has the login.
-pub fn is_known_to_members(
+pub(crate) fn is_known_to_members(
     grant: &Grant<'_>,
     observed: &ObservedAccess,
     password: &Password,
 ) -> bool {
-    let auth_secret = observed.objects.get(&Kind::AuthSecret);
+    let auth_secret = observed.objects.auth_secret.as_ref();
     auth_secret.is_some_and(|secret| is_known_login(secret, &grant.user.name, password))
 }

@@ -9,12 +9,12 @@ use super::version::UnsupportedVersion;
 use crate::crd::spec::Updates;
 use crate::crd::status::UpdateState;
 use crate::crd::{RELEASE, ZooKeeperCluster};
-use crate::objects::{Kind, RENDERED_FILE, RenderedConfig, ZOO_CFG_FILE};
-use crate::valid::ValidCluster;
+use crate::objects::RenderedConfig;
+use crate::spec::{EffectiveCluster, RequestedCluster};
 
 /// The stage of an update.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Stage {
+pub(crate) enum Stage {
     /// The update begins by itself after those of other clusters.
     Waiting,
     /// A person has to allow the update.
@@ -27,36 +27,39 @@ pub enum Stage {
 
 /// An update of a cluster's pods to this release of the operator.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Update {
+pub(crate) struct Update {
     /// The stage.
     pub stage: Stage,
     /// The old and the new server image, if the update changes it.
     pub images: Option<(String, String)>,
 }
 
-/// The zoo.cfg and pod template to write, and the update that they postpone or include. `cluster`
-/// is `asked` with an image whose version may follow the running one.
+/// The zoo.cfg and pod template to write, and the update that they postpone or include.
 pub(super) fn choose(
-    asked: &ValidCluster,
-    cluster: &ValidCluster,
+    requested: &RequestedCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     unsupported: Option<&UnsupportedVersion>,
 ) -> (RenderedConfig, Option<Update>) {
     let is_unsupported = unsupported.is_some_and(|unsupported| !unsupported.by_spec);
     let newest = if is_unsupported {
         // The step towards TLS does not depend on the image.
-        RenderedConfig::new(&ValidCluster { image: asked.image.clone(), ..cluster.clone() })
+        RenderedConfig::new(&EffectiveCluster { image: requested.image.clone(), ..cluster.clone() })
     } else {
         RenderedConfig::new(cluster)
     };
     // Before the first quorum an update cannot interrupt clients, and may be what the quorum needs.
-    let living = current_rendered(observed, &newest)
+    let current = observed
+        .objects
+        .config
+        .rendered
+        .clone()
         .or_else(|| render_with_running_image(cluster, observed, &newest))
         .filter(|_| observed.cluster_id.is_some());
-    let Some(living) = living else {
+    let Some(current) = current else {
         return (RenderedConfig::new(cluster), None);
     };
-    let kept = living.apply_spec_changes(cluster, &newest);
+    let kept = current.apply_spec_changes(cluster, &newest);
     if kept.renders_same_pods(&newest) {
         let update =
             observed.updating_to().map(|_| Update { stage: Stage::RollingOut, images: None });
@@ -86,42 +89,25 @@ pub(super) fn choose(
     (chosen, Some(Update { stage, images }))
 }
 
-/// The zoo.cfg and pod template that the operator wrote last.
-pub(super) fn stored_rendered(observed: &Observed) -> Option<RenderedConfig> {
-    let data = &observed.objects.get(&Kind::ConfigMap)?["data"];
-    RenderedConfig::parse(data[RENDERED_FILE].as_str()?)
-}
-
-fn current_rendered(observed: &Observed, newest: &RenderedConfig) -> Option<RenderedConfig> {
-    let data = &observed.objects.get(&Kind::ConfigMap)?["data"];
-    stored_rendered(observed).or_else(|| {
-        let stateful_set = observed.objects.get(&Kind::StatefulSet)?;
-        let zoo_cfg = data[ZOO_CFG_FILE].as_str()?;
-        Some(RenderedConfig::from_older_release(zoo_cfg, stateful_set, newest))
-    })
-}
-
 /// Replaces a lost ConfigMap, so that at least the new image still waits. None if no image waits.
 fn render_with_running_image(
-    cluster: &ValidCluster,
+    cluster: &EffectiveCluster,
     observed: &Observed,
     newest: &RenderedConfig,
 ) -> Option<RenderedConfig> {
-    let stateful_set = observed.objects.get(&Kind::StatefulSet)?;
-    let running = RenderedConfig::from_older_release("", stateful_set, newest);
-    let is_current = running.renders_same_pods(newest) || running.image() == newest.image();
+    let stateful_set = observed.objects.stateful_set.as_ref()?;
+    let image = stateful_set.image.as_deref()?;
+    let is_current = stateful_set.template_hash.as_deref() == newest.template_hash()
+        || Some(image) == newest.image();
     if is_current || cluster.spec.image.is_some() {
         return None;
     }
-    Some(RenderedConfig::new(&ValidCluster {
-        image: running.image()?.to_owned(),
-        ..cluster.clone()
-    }))
+    Some(RenderedConfig::new(&EffectiveCluster { image: image.to_owned(), ..cluster.clone() }))
 }
 
 /// Whether one more cluster may be updated beside the `others` of this operator. None may while a
 /// cluster that is being updated is Degraded.
-pub fn has_free_slot<'a>(
+pub(crate) fn has_free_slot<'a>(
     others: impl IntoIterator<Item = &'a ZooKeeperCluster>,
     is_updating: impl Fn(&ZooKeeperCluster) -> bool,
     updates_max: usize,
@@ -143,12 +129,12 @@ pub fn has_free_slot<'a>(
 }
 
 /// Whether a cluster is being updated, according to its status.
-pub fn is_updating(cluster: &ZooKeeperCluster) -> bool {
+pub(crate) fn is_updating(cluster: &ZooKeeperCluster) -> bool {
     update_state(cluster) == Some(UpdateState::RollingOut)
 }
 
 /// The state of a cluster's update in its status.
-pub fn update_state(cluster: &ZooKeeperCluster) -> Option<UpdateState> {
+pub(crate) fn update_state(cluster: &ZooKeeperCluster) -> Option<UpdateState> {
     Some(cluster.status.as_ref()?.update.as_ref()?.state)
 }
 

@@ -4,13 +4,12 @@
 //! after the dash in a member's report: `3.9.5-0.1.0` has the protocol's version and ours.
 
 use super::observed::{Observed, ReportError};
-use crate::objects::Kind;
-use crate::valid::ValidCluster;
+use crate::spec::RequestedCluster;
 use std::fmt;
 
 /// A version `major.minor.patch`.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub struct Version(u32, u32, u32);
+pub(crate) struct Version(u32, u32, u32);
 
 impl fmt::Display for Version {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -26,7 +25,7 @@ fn parse(text: &str) -> Option<Version> {
 }
 
 /// The version in an image's tag. None if the tag is no version or the image has a digest.
-pub fn of_image(image: &str) -> Option<Version> {
+pub(crate) fn of_image(image: &str) -> Option<Version> {
     let name = image.rsplit('/').next()?;
     if name.contains('@') {
         return None;
@@ -38,7 +37,7 @@ pub fn of_image(image: &str) -> Option<Version> {
 
 /// A requested version that may not follow the running one.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct UnsupportedVersion {
+pub(crate) struct UnsupportedVersion {
     /// The running version.
     pub from: Version,
     /// The requested version.
@@ -87,18 +86,17 @@ fn is_supported(from: Version, to: Version) -> bool {
 }
 
 /// The requested version, if it may not follow the running one.
-pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<UnsupportedVersion> {
+pub(crate) fn unsupported(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+) -> Option<UnsupportedVersion> {
     if cluster.any_version_allowed {
         return None;
     }
-    let set = observed.objects.get(&Kind::StatefulSet)?;
-    let image = set["spec"]["template"]["spec"]["containers"]
-        .as_array()?
-        .iter()
-        .find(|container| container["name"] == crate::crd::names::SERVER_CONTAINER)?["image"]
-        .as_str()?;
+    let set = observed.objects.stateful_set.as_ref()?;
+    let image = set.image.as_deref()?;
     // A webhook may have changed the StatefulSet's image.
-    let rendered = super::update::stored_rendered(observed);
+    let rendered = &observed.objects.config.rendered;
     let image = rendered.as_ref().and_then(|rendered| rendered.image()).unwrap_or(image);
     if image == cluster.image {
         return None;
@@ -108,7 +106,7 @@ pub fn unsupported(cluster: &ValidCluster, observed: &Observed) -> Option<Unsupp
     let mut running = observed
         .reports
         .values()
-        .filter_map(|report| report.as_ref().ok())
+        .flatten()
         .filter_map(|report| parse(report.version.rsplit('-').next()?));
     // During a rolling restart, both running versions have to allow the change.
     let serving = running.clone().max_by_key(|from| (!is_supported(*from, to), *from));

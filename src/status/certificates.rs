@@ -3,10 +3,10 @@
 use super::problems::NAMED_OBJECTS_MAX;
 use crate::certificates::{CertificateFacts, CertificateUse, PROVIDED_AUTHORITY_FILE};
 use crate::crd::names::ANNOTATION_ROTATE_AUTHORITIES;
-use crate::objects::{Kind, certificate_files};
+use crate::objects::Kind;
+use crate::plan::Plan;
 use crate::plan::observed::Observed;
-use crate::plan::{Action, Plan};
-use crate::valid::{ClientCertificateSource, ValidCluster};
+use crate::spec::{ClientCertificateSource, InvalidTime, ValidCluster};
 use rustls::client::verify_server_name;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -15,10 +15,10 @@ use std::collections::BTreeSet;
 
 /// Certificates that are not used, replaced or renewed, and hosts that the certificate for clients lacks.
 pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Vec<String> {
-    let files = certificate_files(None, observed.objects.get(&Kind::CertificateSecret));
+    let files = &observed.objects.certificates;
     let is_provided = files.members.contains_key(PROVIDED_AUTHORITY_FILE);
     let mut warnings = Vec::new();
-    if let Some(Err(value)) = &cluster.authorities_since {
+    if let Some(Err(InvalidTime(value))) = &cluster.authorities_since {
         warnings.push(format!(
             "no certificate is replaced, because the annotation {ANNOTATION_ROTATE_AUTHORITIES} is \
              '{value:.64}': set it to the current time, written as 2026-01-31T12:00:00Z"
@@ -32,13 +32,6 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
             "no certificate is replaced before {since}, the time in the annotation \
              {ANNOTATION_ROTATE_AUTHORITIES}: check its time zone"
         ));
-    }
-    if plan.has_older_members && plan.update.is_none() && plan.action == Action::Nothing {
-        warnings.push(
-            "the members have no TLS and no audit log, because their server is of an older release: \
-             update or remove spec.image"
-                .to_owned(),
-        );
     }
     for usage in CertificateUse::ALL {
         let Some(pem) = files.certificate(usage) else {
@@ -54,7 +47,7 @@ pub(super) fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan)
                 how_to_renew(cluster, is_provided)
             ));
         }
-        let missing = if is_provided { hosts_not_covered(cluster, plan, pem) } else { Vec::new() };
+        let missing = if is_provided { hosts_not_covered(plan, pem) } else { Vec::new() };
         if !missing.is_empty() {
             warnings.push(format!(
                 "the certificate for clients does not name {}: clients that connect there with TLS refuse it",
@@ -85,7 +78,8 @@ fn how_to_renew(cluster: &ValidCluster, is_provided: bool) -> String {
 }
 
 /// The hosts in the binding and in status that a certificate is not for.
-fn hosts_not_covered(cluster: &ValidCluster, plan: &Plan, pem: &str) -> Vec<String> {
+fn hosts_not_covered(plan: &Plan, pem: &str) -> Vec<String> {
+    let cluster = &plan.effective;
     let der = CertificateDer::from_pem_slice(pem.as_bytes());
     let Some(certificate) = der.as_ref().ok().and_then(|der| ParsedCertificate::try_from(der).ok())
     else {

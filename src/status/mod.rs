@@ -10,13 +10,11 @@ mod problems;
 mod progress;
 mod user;
 
-pub use archive::backup_status;
-pub use problems::SERVE_TIMEOUT;
-pub use user::user_status;
+pub(crate) use archive::backup_status;
+pub(crate) use user::user_status;
 
 use crate::crd::RELEASE;
 use crate::crd::names::ANNOTATION_UPDATE;
-use crate::crd::spec::Plaintext;
 use crate::crd::status::{
     Binding, BlockedBy, MemberStatus, UpdateState, UpdateStatus, ZooKeeperClusterStatus,
 };
@@ -29,15 +27,15 @@ use crate::plan::storage::stalled_expansion;
 use crate::plan::{
     Action, Plan, Stage, Update, Waiting, has_foreign_discovery, is_ready, runs_newest_template,
 };
-use crate::reasons::Reason;
-use crate::valid::{InvalidSpec, Member, Role, ServerId, ValidCluster};
+use crate::reasons::{Explanation, Reason};
+use crate::spec::{ClusterMember, InvalidSpec, RequestedCluster, Role, ServerId};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use problems::{describe_voters_not_serving, worst_problem};
 use progress::progress;
 
 /// The outcome of a reconciliation.
-pub enum Outcome<'a> {
+pub(crate) enum Outcome<'a> {
     /// The spec is invalid.
     Invalid(&'a InvalidSpec),
     /// A read failed, with this message.
@@ -45,10 +43,10 @@ pub enum Outcome<'a> {
     /// A write failed, with this message.
     Failed(&'a str),
     /// The next step was decided.
-    Planned(&'a ValidCluster, &'a Observed, &'a Plan),
+    Planned(&'a RequestedCluster, &'a Observed, &'a Plan),
     /// The next step was decided after a failure. The failure is still reported, because the step
     /// may fail again.
-    Retried(&'a ValidCluster, &'a Observed, &'a Plan),
+    Retried(&'a RequestedCluster, &'a Observed, &'a Plan),
 }
 
 impl Outcome<'_> {
@@ -63,7 +61,7 @@ impl Outcome<'_> {
 }
 
 /// Derives the new status from the previous one and the outcome.
-pub fn status(
+pub(crate) fn status(
     previous: Option<&ZooKeeperClusterStatus>,
     generation: Option<i64>,
     now: Timestamp,
@@ -79,42 +77,42 @@ pub fn status(
     };
     // The cluster id is never removed.
     status.cluster_id = previous.and_then(|status| status.cluster_id.clone()).or(status.cluster_id);
-    let mut judged = match outcome {
+    let mut states = match outcome {
         Outcome::Planned(cluster, observed, plan) => evaluate_conditions(cluster, observed, plan),
         Outcome::Retried(cluster, observed, plan) => {
-            let mut judged = evaluate_conditions(cluster, observed, plan);
-            judged.retain(|judgement| !matches!(judgement.type_, "Ready" | "Degraded"));
-            judged
+            let mut states = evaluate_conditions(cluster, observed, plan);
+            states.retain(|state| !matches!(state.type_, "Ready" | "Degraded"));
+            states
         }
         Outcome::Invalid(error) => {
             let sentence = error.to_string();
             vec![
-                condition_state("Ready", false, Reason::InvalidSpec, &sentence),
+                condition_state("Ready", false, Reason::InvalidSpec.with(&sentence)),
                 condition_state(
                     "Progressing",
                     false,
-                    Reason::InvalidSpec,
-                    "the ensemble is not changed until the spec is corrected",
+                    Reason::InvalidSpec
+                        .with("the ensemble is not changed until the spec is corrected"),
                 ),
-                condition_state("Degraded", true, Reason::InvalidSpec, &sentence),
+                condition_state("Degraded", true, Reason::InvalidSpec.with(&sentence)),
             ]
         }
         Outcome::Unobserved(sentence) | Outcome::Failed(sentence) => {
             vec![
                 // The members may serve all the same.
-                condition_state("Ready", None, Reason::ReconcileFailed, *sentence),
-                condition_state("Degraded", true, Reason::ReconcileFailed, *sentence),
+                condition_state("Ready", None, Reason::ReconcileFailed.with(*sentence)),
+                condition_state("Degraded", true, Reason::ReconcileFailed.with(*sentence)),
             ]
         }
     };
     if let Some(reason) = outcome.unobserved_reason() {
         let message =
             "the operator neither checks nor replaces the archiver: see the condition Degraded";
-        judged.push(condition_state(ARCHIVING, None, reason, message));
+        states.push(condition_state(ARCHIVING, None, reason.with(message)));
         // A lost quorum stays reported, because its time identifies the loss in a recovery.
         if previous.and_then(|status| status.false_since("QuorumAvailable")).is_none() {
             let message = "the operator does not check the members: see the condition Degraded";
-            judged.push(condition_state("QuorumAvailable", None, reason, message));
+            states.push(condition_state("QuorumAvailable", None, reason.with(message)));
         }
     }
     // A failed reconciliation has not checked this generation, so the old one stays. Otherwise
@@ -125,14 +123,14 @@ pub fn status(
         }
         Outcome::Invalid(_) | Outcome::Planned(..) => generation,
     };
-    let mut conditions = merge_conditions(previous, judged, generation, now);
+    let mut conditions = merge_conditions(previous, states, generation, now);
     conditions.retain(|condition| condition.type_ != ARCHIVING || status.backup.is_some());
     status.conditions = Some(conditions);
     status
 }
 
 /// Whether the last reconciliation failed.
-pub fn has_failed(status: Option<&ZooKeeperClusterStatus>) -> bool {
+pub(crate) fn has_failed(status: Option<&ZooKeeperClusterStatus>) -> bool {
     let conditions = status.and_then(|status| status.conditions.as_ref());
     conditions.into_iter().flatten().any(|condition| {
         (condition.type_.as_str(), condition.reason.as_str())
@@ -142,7 +140,7 @@ pub fn has_failed(status: Option<&ZooKeeperClusterStatus>) -> bool {
 
 /// Whether a new status is worth writing. Zxids and their times alone are not: they change with
 /// every transaction. Neither are small changes of the number of clients, or of times that advance.
-pub fn is_worth_writing(
+pub(crate) fn is_worth_writing(
     old: Option<&ZooKeeperClusterStatus>,
     new: &ZooKeeperClusterStatus,
     now: Timestamp,
@@ -190,27 +188,24 @@ struct ConditionState {
     type_: &'static str,
     /// `None` if it is unknown.
     status: Option<bool>,
-    reason: Reason,
-    message: String,
+    explanation: Explanation,
 }
 
 fn condition_state(
     type_: &'static str,
     status: impl Into<Option<bool>>,
-    reason: Reason,
-    message: impl Into<String>,
+    explanation: Explanation,
 ) -> ConditionState {
-    ConditionState { type_, status: status.into(), reason, message: message.into() }
+    ConditionState { type_, status: status.into(), explanation }
 }
 
 fn observed_fields(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
 ) -> ZooKeeperClusterStatus {
     let name_of = |id: ServerId| cluster.member_with_id(id).map(|member| member.pod);
-    let leader_report =
-        plan.ensemble.leader.and_then(|id| observed.reports.get(&id)?.as_ref().ok());
+    let leader_report = plan.ensemble.leader.and_then(|id| observed.report(id));
     let count = |number: usize| i32::try_from(number).unwrap_or(i32::MAX);
     let (ready, wanted) = count_serving(cluster, observed, plan);
     let voters = &plan.ensemble.voters;
@@ -232,11 +227,11 @@ fn observed_fields(
                 .map(|member| member_status(observed, plan, member))
                 .collect(),
         ),
-        client_endpoint: Some(cluster.client_endpoint()),
+        client_endpoint: Some(plan.effective.client_endpoint()),
         plaintext_clients: plaintext_clients(observed, plan),
         binding: observed
             .objects
-            .contains_key(&Kind::BindingSecret)
+            .contains(Kind::BindingSecret)
             .then(|| Binding { name: Kind::BindingSecret.name(&cluster.name) }),
         config_version: leader_report.map(|report| report.config_version.clone()),
         cluster_id: observed.cluster_id.clone(),
@@ -246,12 +241,12 @@ fn observed_fields(
         restored_from: archive::restored_from(cluster, observed),
         update: plan.update.as_ref().map(|update| update_status(cluster, plan, update)),
         warnings: warnings(cluster, observed, plan),
-        blocked_by: (!plan.refusals.is_empty()).then(|| {
-            plan.refusals
+        blocked_by: (!plan.blocked_by.is_empty()).then(|| {
+            plan.blocked_by
                 .iter()
-                .map(|refusal| BlockedBy {
-                    predicate: refusal.predicate.name().to_owned(),
-                    message: refusal.message.clone(),
+                .map(|failed| BlockedBy {
+                    predicate: failed.predicate.name().to_owned(),
+                    message: failed.message.clone(),
                 })
                 .collect()
         }),
@@ -260,7 +255,7 @@ fn observed_fields(
 }
 
 /// Describes an update. It names no other cluster, as the status would change with that cluster.
-fn update_status(cluster: &ValidCluster, plan: &Plan, update: &Update) -> UpdateStatus {
+fn update_status(cluster: &RequestedCluster, plan: &Plan, update: &Update) -> UpdateStatus {
     let what = match &update.images {
         Some((old, new)) => format!("the members' image changes from {old} to {new}"),
         None => "the members' pod template or zoo.cfg changes".to_owned(),
@@ -292,7 +287,7 @@ fn update_status(cluster: &ValidCluster, plan: &Plan, update: &Update) -> Update
 
 /// Notices about settings that are allowed but not recommended, about certificates, and about a
 /// foreign ConfigMap.
-fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
+fn warnings(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> Option<Vec<String>> {
     let mut warnings = certificates::warnings(cluster, observed, plan);
     warnings.extend(disks::warning(observed, plan));
     warnings.extend(stalled_expansion(observed, &plan.roster));
@@ -304,18 +299,6 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
             (voters - 1) / 2,
             voters - 1
         ));
-    }
-    let ignores_denial = |id: &ServerId| {
-        let report = observed.reports.get(id).and_then(|report| report.as_ref().ok());
-        report.is_some_and(|report| report.plaintext_clients.is_none())
-    };
-    let has_older_server = plan.ensemble.serving.iter().any(ignores_denial);
-    if cluster.plaintext == Plaintext::Denied && (has_older_server || plan.has_older_members) {
-        warnings.push(
-            "tls.plaintext: Denied has no effect on members of an older release: update their image, \
-             and allow any update that status.update names"
-                .to_owned(),
-        );
     }
     if cluster.ephemeral {
         warnings.push(
@@ -350,27 +333,27 @@ fn warnings(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> Option<
 }
 
 /// The members that the spec asks for, and those that are not removed yet.
-fn all_members(cluster: &ValidCluster, plan: &Plan) -> Vec<Member> {
+fn all_members(cluster: &RequestedCluster, plan: &Plan) -> Vec<ClusterMember> {
     let mut all = cluster.members.clone();
     let more = plan.roster.members.iter();
     all.extend(more.filter(|m| usize::from(m.ordinal) >= cluster.members.len()).cloned());
     all
 }
 
-fn serves(cluster: &ValidCluster, observed: &Observed, plan: &Plan, id: ServerId) -> bool {
+fn serves(cluster: &RequestedCluster, observed: &Observed, plan: &Plan, id: ServerId) -> bool {
     plan.ensemble.serving.contains(&id)
         && cluster.member_with_id(id).is_some_and(|member| is_ready(observed, &member.pod))
 }
 
 /// The number of serving members and of all members that the spec asks for.
-fn count_serving(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> (usize, usize) {
+fn count_serving(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> (usize, usize) {
     let members = &cluster.members;
     let ready = members.iter().filter(|member| serves(cluster, observed, plan, member.id));
     (ready.count(), members.len())
 }
 
 /// The members that do not serve, in parentheses. The rest of the message may be about others.
-fn list_not_serving(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> String {
+fn list_not_serving(cluster: &RequestedCluster, observed: &Observed, plan: &Plan) -> String {
     let members = cluster.members.iter();
     let absent: Vec<&str> = members
         .filter(|member| !serves(cluster, observed, plan, member.id))
@@ -384,13 +367,13 @@ fn list_not_serving(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
 }
 
 /// The member's entry in the last status.
-fn last_known<'a>(observed: &'a Observed, member: &Member) -> Option<&'a MemberStatus> {
+fn last_known<'a>(observed: &'a Observed, member: &ClusterMember) -> Option<&'a MemberStatus> {
     let members = observed.status.as_ref()?.members.as_ref()?;
     members.iter().find(|known| known.pod == member.pod)
 }
 
-fn member_status(observed: &Observed, plan: &Plan, member: &Member) -> MemberStatus {
-    let report = observed.reports.get(&member.id).and_then(|report| report.as_ref().ok());
+fn member_status(observed: &Observed, plan: &Plan, member: &ClusterMember) -> MemberStatus {
+    let report = observed.report(member.id);
     let known = last_known(observed, member);
     let role = match &plan.ensemble.membership {
         Some(membership) => membership.roles.get(&member.id).copied(),
@@ -417,9 +400,9 @@ fn member_status(observed: &Observed, plan: &Plan, member: &Member) -> MemberSta
 
 /// The number of clients without TLS. Without a report of each member, the last known number.
 fn plaintext_clients(observed: &Observed, plan: &Plan) -> Option<i32> {
-    let count = |member: &Member| {
-        let report = observed.reports.get(&member.id)?.as_ref().ok()?;
-        i32::try_from(report.plaintext_clients?).ok()
+    let count = |member: &ClusterMember| {
+        let report = observed.report(member.id)?;
+        i32::try_from(report.plaintext_clients).ok()
     };
     let counts: Option<Vec<i32>> = plan.roster.members.iter().map(count).collect();
     match counts {
@@ -435,27 +418,28 @@ fn oldest_version(observed: &Observed) -> Option<String> {
     observed
         .reports
         .values()
-        .filter_map(|report| report.as_ref().ok())
+        .flatten()
         .filter(|report| report.serving)
         .map(|report| report.version.clone())
         .min_by_key(|version| numbers(version))
 }
 
 fn evaluate_conditions(
-    cluster: &ValidCluster,
+    cluster: &RequestedCluster,
     observed: &Observed,
     plan: &Plan,
 ) -> Vec<ConditionState> {
     let (serving, wanted) = count_serving(cluster, observed, plan);
     let degraded = worst_problem(cluster, observed, plan);
-    let (progressing, reason, message) = match &plan.action {
+    let progress = match &plan.action {
         Action::Wait(Waiting::Members(pods)) if is_restoring(cluster, observed) => {
-            let message =
-                format!("{} restores the archive; then the other members join", pods.join(", "));
-            (true, Reason::Restoring, message)
+            let pods = pods.join(", ");
+            Reason::Restoring
+                .with(format!("{pods} restores the archive; then the other members join"))
         }
         _ => progress(plan),
     };
+    let is_progressing = !matches!(plan.action, Action::Nothing | Action::Paused);
     let steady = match plan.action {
         Action::Nothing | Action::Wait(Waiting::Certificates(_)) => true,
         Action::Paused => {
@@ -463,43 +447,30 @@ fn evaluate_conditions(
         }
         _ => false,
     };
-    let ready = if steady && serving == wanted && degraded.is_none() {
-        condition_state(
-            "Ready",
-            true,
-            Reason::AllMembersServing,
-            format!("{serving} of {wanted} members serve"),
-        )
-    } else if let Some((reason, message)) = &degraded {
-        condition_state("Ready", false, *reason, message.clone())
-    } else {
-        condition_state(
-            "Ready",
-            false,
-            reason,
-            format!(
-                "{serving} of {wanted} members serve{}: {message}",
-                list_not_serving(cluster, observed, plan)
-            ),
-        )
+    let is_ready = steady && serving == wanted && degraded.is_none();
+    let count = format!("{serving} of {wanted} members serve");
+    let readiness = match &degraded {
+        Some(problem) => problem.clone(),
+        None if is_ready => Reason::AllMembersServing.with(count),
+        None => {
+            let others = list_not_serving(cluster, observed, plan);
+            progress.reason.with(format!("{count}{others}: {}", progress.message))
+        }
     };
+    let as_expected = || Reason::AsExpected.with("no action is needed");
     let mut conditions = vec![
-        ready,
-        condition_state("Progressing", progressing, reason, message),
-        match degraded {
-            Some((reason, message)) => condition_state("Degraded", true, reason, message),
-            None => condition_state("Degraded", false, Reason::AsExpected, "no action is needed"),
-        },
+        condition_state("Ready", is_ready, readiness),
+        condition_state("Progressing", is_progressing, progress),
+        condition_state("Degraded", degraded.is_some(), degraded.unwrap_or_else(as_expected)),
         quorum_condition(cluster, observed, plan),
         if cluster.paused {
             condition_state(
                 "Paused",
                 true,
-                Reason::PausedBySpec,
-                "spec.paused is set: the operator changes nothing",
+                Reason::PausedBySpec.with("spec.paused is set: the operator changes nothing"),
             )
         } else {
-            condition_state("Paused", false, Reason::NotPaused, "the operator applies changes")
+            condition_state("Paused", false, Reason::NotPaused.with("the operator applies changes"))
         },
     ];
     if cluster.backup.is_some() {
@@ -508,7 +479,11 @@ fn evaluate_conditions(
     conditions
 }
 
-fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) -> ConditionState {
+fn quorum_condition(
+    cluster: &RequestedCluster,
+    observed: &Observed,
+    plan: &Plan,
+) -> ConditionState {
     let ensemble = &plan.ensemble;
     let (synced, voters, majority) =
         (ensemble.synced_voters.len(), ensemble.voters.len(), ensemble.majority());
@@ -520,32 +495,29 @@ fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
         return condition_state(
             "QuorumAvailable",
             true,
-            Reason::SyncedMajority,
-            format!("{leader} leads, and at least {majority} of {voters} voters serve in sync"),
+            Reason::SyncedMajority.with(format!(
+                "{leader} leads, and at least {majority} of {voters} voters serve in sync"
+            )),
         );
     }
     if ensemble.has_quorum_with_terminating {
         return condition_state(
             "QuorumAvailable",
             true,
-            Reason::SyncedMajority,
-            format!(
+            Reason::SyncedMajority.with(format!(
                 "at least {majority} of {voters} voters serve in sync, including members whose pods are being \
                  deleted. These members stop soon"
-            ),
-        );
+            )));
     }
     if ensemble.serves() {
         return condition_state(
             "QuorumAvailable",
             true,
-            Reason::ReadyMajority,
-            format!(
+            Reason::ReadyMajority.with(format!(
                 "{} of {voters} voters pass their readiness probes, so there is a quorum, but the operator \
                  cannot connect to any voter",
                 ensemble.ready_by_probe.len()
-            ),
-        );
+            )));
     }
     // The members of an orphaned StatefulSet may still serve.
     if observed.foreign.get(&Kind::StatefulSet) == Some(&ForeignOwner::Removed) {
@@ -553,7 +525,7 @@ fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
             "the operator does not check the pods of StatefulSet {}, because this cluster does not own it",
             cluster.name
         );
-        return condition_state("QuorumAvailable", None, Reason::NameConflict, message);
+        return condition_state("QuorumAvailable", None, Reason::NameConflict.with(message));
     }
     let reason = match (ensemble.leader, &observed.cluster_id) {
         (Some(_), _) => Reason::NoSyncedMajority,
@@ -563,38 +535,37 @@ fn quorum_condition(cluster: &ValidCluster, observed: &Observed, plan: &Plan) ->
     condition_state(
         "QuorumAvailable",
         false,
-        reason,
-        format!(
+        reason.with(format!(
             "{synced} of {voters} voters serve in sync, {majority} are needed. {}",
             describe_voters_not_serving(cluster, observed, plan).join("; ")
-        ),
+        )),
     )
 }
 
 /// Updates the previous conditions. The transition time changes only together with the status.
 fn merge_conditions(
     previous: Option<&ZooKeeperClusterStatus>,
-    judged: Vec<ConditionState>,
+    states: Vec<ConditionState>,
     generation: Option<i64>,
     now: Timestamp,
 ) -> Vec<Condition> {
     let mut conditions = previous.and_then(|status| status.conditions.clone()).unwrap_or_default();
-    for judgement in judged {
-        let status = match judgement.status {
+    for state in states {
+        let status = match state.status {
             Some(true) => "True",
             Some(false) => "False",
             None => "Unknown",
         };
-        let old = conditions.iter().position(|condition| condition.type_ == judgement.type_);
+        let old = conditions.iter().position(|condition| condition.type_ == state.type_);
         let since = old
             .map(|index| &conditions[index])
             .filter(|condition| condition.status == status)
             .map_or(Time(whole_seconds(now)), |condition| condition.last_transition_time.clone());
         let new = Condition {
-            type_: judgement.type_.to_owned(),
+            type_: state.type_.to_owned(),
             status: status.to_owned(),
-            reason: judgement.reason.name().to_owned(),
-            message: judgement.message,
+            reason: state.explanation.reason.name().to_owned(),
+            message: state.explanation.message,
             observed_generation: generation,
             last_transition_time: since,
         };

@@ -5,7 +5,7 @@ use crate::certificates::{
     issue_for_operator,
 };
 use crate::plan::observed::MemberReport;
-use crate::valid::PeerTls;
+use crate::spec::PeerTls;
 use k8s_openapi::jiff::Timestamp;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -66,8 +66,7 @@ impl OperatorTls {
         if !self.allows_plaintext()
             && let Some(verifier) = &mut self.client_verifier
         {
-            let certificates = reports.filter_map(|report| report.certificates.as_ref());
-            let of_clients = certificates.filter_map(|both| both.clients.as_ref());
+            let of_clients = reports.filter_map(|report| report.certificates.clients.as_ref());
             verifier.accepted.extend(of_clients.map(|certificate| certificate.fingerprint.clone()));
         }
     }

@@ -1,33 +1,39 @@
-//! Turns a resource into a [`ValidCluster`]: parsed and checked once, with all defaults filled in.
+//! Turns a resource into a [`RequestedCluster`]: parsed and checked once, with all defaults filled in.
+//!
+//! Most settings take effect as they are. They are in [`ValidCluster`]. The planner may refuse or
+//! delay the others, so objects are built from an [`EffectiveCluster`], which lacks the requested values.
 //!
 //! The API server already rejects most invalid specs by the rules in `crd::rules`. What they cannot
 //! express, or an older CRD lets through, is an [`InvalidSpec`] here and becomes a condition.
 
 mod backup;
+mod effective;
 mod schedule;
 
 pub use backup::ValidBackup;
 pub(crate) use backup::parse_zxid;
+pub use effective::EffectiveCluster;
 pub use schedule::Schedule;
 
-use crate::certificates::LIFETIME_DAYS_MAX;
 use crate::crd::ZooKeeperCluster;
 use crate::crd::backup::RestoreFrom;
 use crate::crd::names::{
     ANNOTATION_ALLOW_VERSION, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, ANNOTATION_RESTART,
-    ANNOTATION_ROTATE_AUTHORITIES, ANNOTATION_UPDATE, LABEL_CLUSTER, SERVER_CONTAINER,
+    ANNOTATION_ROTATE_AUTHORITIES, ANNOTATION_UPDATE, LABEL_CLUSTER, PORT_CLIENT,
+    PORT_SECURE_CLIENT, SERVER_CONTAINER,
 };
 use crate::crd::protections::{disabled_protection, disabled_protection_in_overrides};
 use crate::crd::rules::{
-    CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, DEFAULT_VOLUME_SIZE, NAME_LENGTH_MAX,
-    OBSERVERS_MAX, REPLICAS_MAX, RESERVED_KEYS, RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS,
-    TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX,
+    CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, DEFAULT_VOLUME_SIZE, LIFETIME_DAYS_MAX,
+    NAME_LENGTH_MAX, OBSERVERS_MAX, REPLICAS_MAX, RESERVED_KEYS, RESERVED_PREFIXES,
+    SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX,
 };
 use crate::crd::spec::{
     Auth, ImagePullPolicy, IpFamilyPolicy, MemberServices, MemberTls, NetworkPolicyOptions,
     Plaintext, PodOptions, Retention, ServiceType, Tls, Updates, Volume, ZooKeeperClusterSpec,
 };
 use crate::crd::user::UserQuota;
+use crate::hex::hexadecimal;
 use k8s_openapi::api::core::v1::{LocalObjectReference, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -37,10 +43,11 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::ops::Deref;
 
 /// The operator's settings, the same for all clusters.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct OperatorSettings {
     /// The server's image for clusters that do not set one.
     pub default_image: String,
     /// The DNS domain of the Kubernetes cluster.
@@ -117,7 +124,7 @@ impl PeerTls {
 
 /// A member of the ensemble, whether or not the spec still asks for it.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Member {
+pub struct ClusterMember {
     /// The pod's ordinal in the StatefulSet.
     pub ordinal: u8,
     /// The server id: `firstServerId` + ordinal.
@@ -189,11 +196,32 @@ pub enum ClientCertificateSource {
     Secret(String),
 }
 
-/// A cluster with a checked spec and all defaults filled in.
+/// A cluster as its resource asks for it.
+#[derive(Clone, Debug)]
+pub struct RequestedCluster {
+    /// The settings that take effect as they are.
+    pub valid: ValidCluster,
+    /// The original spec.
+    pub spec: ZooKeeperClusterSpec,
+    /// The server's image.
+    pub image: String,
+    /// How members are to connect to each other in the end.
+    pub peer_tls: PeerTls,
+    /// The data that the ensemble starts with.
+    pub restore_from: Option<RestoreFrom>,
+}
+
+impl Deref for RequestedCluster {
+    type Target = ValidCluster;
+
+    fn deref(&self) -> &ValidCluster {
+        &self.valid
+    }
+}
+
+/// The settings of a cluster that take effect as they are, checked and with all defaults filled in.
 #[derive(Clone, Debug)]
 pub struct ValidCluster {
-    /// The original spec, which `objects::rendered` stores. Builders use the parsed fields below.
-    pub spec: ZooKeeperClusterSpec,
     /// metadata.name.
     pub name: String,
     /// metadata.namespace.
@@ -203,13 +231,11 @@ pub struct ValidCluster {
     /// When the resource was created. Older volumes belonged to an earlier cluster of this name.
     pub created: Option<Timestamp>,
     /// The members that the spec asks for, by ordinal: voters first, then observers.
-    pub members: Vec<Member>,
+    pub members: Vec<ClusterMember>,
     /// The number of voting members.
     pub voter_count: u8,
     /// The server id of ordinal 0.
     pub first_server_id: ServerId,
-    /// The server's image.
-    pub image: String,
     /// When the image is pulled.
     pub image_pull_policy: ImagePullPolicy,
     /// Secrets for pulling the image.
@@ -226,8 +252,6 @@ pub struct ValidCluster {
     pub retention: Retention,
     /// The continuous archive.
     pub backup: Option<ValidBackup>,
-    /// The data that the ensemble starts with.
-    pub restore_from: Option<RestoreFrom>,
     /// Options for the pods.
     pub pod: PodOptions,
     /// The client service's type.
@@ -246,19 +270,14 @@ pub struct ValidCluster {
     pub user_namespaces: BTreeSet<String>,
     /// The largest quota of a ZooKeeperUser.
     pub max_user_quota: UserQuota,
-    /// Whether a member's server or pod may be of a release without TLS. The planner sets it.
-    pub has_older_members: bool,
     /// How long the certificates of members and users are valid.
     pub certificate_lifetime: SignedDuration,
-    /// How members connect to each other. The planner approaches the spec's value in steps.
-    pub peer_tls: PeerTls,
     /// Where the members' certificate for connections of clients comes from.
     pub client_certificate: ClientCertificateSource,
     /// Whether clients may connect without TLS.
     pub plaintext: Plaintext,
-    /// Authorities that are older than this are replaced. The error is the annotation's value, if
-    /// that is no time.
-    pub authorities_since: Option<Result<Timestamp, String>>,
+    /// Authorities that are older than this are replaced.
+    pub authorities_since: Option<Result<Timestamp, InvalidTime>>,
     /// Whether clients have to log in.
     pub authentication_required: bool,
     /// Options of the NetworkPolicy. None: the operator writes none.
@@ -279,11 +298,13 @@ pub struct ValidCluster {
     pub any_version_allowed: bool,
     /// The ensemble's identity, the same for every cluster of this namespace and name.
     pub cluster_id: String,
-    /// The DNS domain of the members' names, chosen by [`domain`](crate::plan::addresses::domain).
-    pub domain: String,
     /// The operator's settings.
-    pub settings: Settings,
+    pub settings: OperatorSettings,
 }
+
+/// The value of an annotation that should be a time.
+#[derive(Clone, Debug)]
+pub struct InvalidTime(pub String);
 
 /// An invalid spec. The message tells the resource's author what to change.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
@@ -296,9 +317,28 @@ fn invalid(sentence: impl Into<String>) -> InvalidSpec {
     InvalidSpec { sentence: sentence.into() }
 }
 
-impl ValidCluster {
+impl RequestedCluster {
     /// Parses and checks a resource.
-    pub fn parse(cluster: &ZooKeeperCluster, settings: &Settings) -> Result<Self, InvalidSpec> {
+    pub fn parse(
+        resource: &ZooKeeperCluster,
+        settings: &OperatorSettings,
+    ) -> Result<Self, InvalidSpec> {
+        let spec = &resource.spec;
+        Ok(Self {
+            valid: ValidCluster::parse(resource, settings)?,
+            spec: spec.clone(),
+            image: spec.image.clone().unwrap_or_else(|| settings.default_image.clone()),
+            peer_tls: match spec.tls.as_ref().and_then(|tls| tls.members) {
+                Some(MemberTls::Disabled) => PeerTls::Off,
+                Some(MemberTls::Required) | None => PeerTls::Required,
+            },
+            restore_from: backup::parse_restore(spec)?,
+        })
+    }
+}
+
+impl ValidCluster {
+    fn parse(cluster: &ZooKeeperCluster, settings: &OperatorSettings) -> Result<Self, InvalidSpec> {
         let name = cluster.name_any();
         if name.len() > NAME_LENGTH_MAX
             || !name.starts_with(|c: char| c.is_ascii_lowercase())
@@ -333,7 +373,6 @@ impl ValidCluster {
             // `members` has checked that replicas is at most 15.
             voter_count: spec.replicas as u8,
             members,
-            image: spec.image.clone().unwrap_or_else(|| settings.default_image.clone()),
             image_pull_policy: spec.image_pull_policy.unwrap_or(ImagePullPolicy::IfNotPresent),
             image_pull_secrets: spec.image_pull_secrets.clone().unwrap_or_default(),
             config: config(spec.config.as_ref())?,
@@ -342,7 +381,6 @@ impl ValidCluster {
             log: storage.log.map(|log| volume(Some(log))),
             retention: storage.retention.unwrap_or_default(),
             backup: backup::parse_backup(spec)?,
-            restore_from: backup::parse_restore(spec)?,
             pod: pod_options(spec.pod.as_ref())?,
             client_service_type: client_service.type_.unwrap_or_default(),
             client_service_ip_families: client_service.ip_family_policy,
@@ -352,16 +390,11 @@ impl ValidCluster {
             users,
             user_namespaces: auth.user_namespaces.into_iter().flatten().collect(),
             max_user_quota: auth.max_user_quota.unwrap_or_default(),
-            has_older_members: false,
             certificate_lifetime: certificate_lifetime(spec.tls.as_ref())?,
-            peer_tls: match spec.tls.as_ref().and_then(|tls| tls.members) {
-                Some(MemberTls::Disabled) => PeerTls::Off,
-                Some(MemberTls::Required) | None => PeerTls::Required,
-            },
             client_certificate: client_certificate(spec.tls.as_ref())?,
             plaintext: spec.tls.as_ref().and_then(|tls| tls.plaintext).unwrap_or_default(),
             authorities_since: annotation(ANNOTATION_ROTATE_AUTHORITIES)
-                .map(|time| time.parse().map_err(|_| time)),
+                .map(|time| time.parse().map_err(|_| InvalidTime(time))),
             authentication_required: auth.require_authentication.unwrap_or(false),
             network_policy: Some(spec.network_policy.clone().unwrap_or_default())
                 .filter(|options| options.enabled != Some(false)),
@@ -373,26 +406,24 @@ impl ValidCluster {
             recovery_consent: annotation(ANNOTATION_RECOVER),
             any_version_allowed: annotation(ANNOTATION_ALLOW_VERSION).as_deref() == Some("true"),
             cluster_id: cluster_id(&namespace, &name),
-            domain: settings.cluster_domain.clone(),
             settings: settings.clone(),
-            spec: spec.clone(),
             name,
             namespace,
         })
     }
 
     /// The same cluster with another spec, and without annotations.
-    pub fn with_spec(&self, spec: ZooKeeperClusterSpec) -> Result<Self, InvalidSpec> {
+    pub fn with_spec(&self, spec: ZooKeeperClusterSpec) -> Result<RequestedCluster, InvalidSpec> {
         let mut resource = ZooKeeperCluster::new(&self.name, spec);
         resource.metadata.namespace = Some(self.namespace.clone());
         resource.metadata.uid = Some(self.owner.uid.clone());
-        Self::parse(&resource, &self.settings)
+        RequestedCluster::parse(&resource, &self.settings)
     }
 
     /// The member at an ordinal, even if the spec does not ask for it. None if its server id would
     /// exceed 255.
-    pub fn member(&self, ordinal: u8) -> Option<Member> {
-        Some(Member {
+    pub fn member(&self, ordinal: u8) -> Option<ClusterMember> {
+        Some(ClusterMember {
             ordinal,
             id: ServerId(self.first_server_id.0.checked_add(ordinal)?),
             pod: format!("{}-{ordinal}", self.name),
@@ -401,12 +432,12 @@ impl ValidCluster {
     }
 
     /// The member with this id, even if the spec does not ask for it. None below the first id.
-    pub fn member_with_id(&self, id: ServerId) -> Option<Member> {
+    pub fn member_with_id(&self, id: ServerId) -> Option<ClusterMember> {
         self.member(id.0.checked_sub(self.first_server_id.0)?)
     }
 
     /// The member whose pod has this name.
-    pub fn member_of_pod(&self, pod: &str) -> Option<Member> {
+    pub fn member_of_pod(&self, pod: &str) -> Option<ClusterMember> {
         let ordinal = pod.strip_prefix(self.name.as_str())?.strip_prefix('-')?;
         self.member(ordinal.parse().ok()?).filter(|member| member.pod == pod)
     }
@@ -428,7 +459,6 @@ impl ValidCluster {
 
     /// The ports that clients may use.
     pub fn client_ports(&self) -> &'static [i32] {
-        use crate::crd::names::{PORT_CLIENT, PORT_SECURE_CLIENT};
         match self.plaintext {
             Plaintext::Allowed => &[PORT_CLIENT, PORT_SECURE_CLIENT],
             Plaintext::Denied => &[PORT_SECURE_CLIENT],
@@ -440,35 +470,10 @@ impl ValidCluster {
         self.client_ports()[0]
     }
 
-    /// Address of the client service, as host:port.
-    pub fn client_endpoint(&self) -> String {
-        format!(
-            "{}.{}.svc.{}:{}",
-            self.client_service(),
-            self.namespace,
-            self.domain,
-            self.client_port()
-        )
-    }
-
-    /// The stable DNS name of a member's pod.
-    pub fn host(&self, member: &Member) -> String {
-        self.host_in(&self.domain, member)
-    }
-
     /// The DNS name of a member's pod in the given domain.
-    pub fn host_in(&self, domain: &str, member: &Member) -> String {
+    pub fn host_in(&self, domain: &str, member: &ClusterMember) -> String {
         let (pod, service) = (&member.pod, self.headless_service());
         format!("{pod}.{service}.{}.svc.{domain}", self.namespace)
-    }
-
-    /// A member's address as the value of `server.N`.
-    pub fn server_entry(&self, member: &Member, role: Role) -> String {
-        use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM};
-        let host = self.host(member);
-        let role = role.as_str();
-        // Members bind the client port on every address, whatever their names resolve to.
-        format!("{host}:{PORT_QUORUM}:{PORT_ELECTION}:{role};0.0.0.0:{PORT_CLIENT}")
     }
 
     /// Whether the spec names Secrets. The operator cannot watch those.
@@ -489,7 +494,7 @@ impl ValidCluster {
 
     /// The label selector for the members' pods and volumes.
     pub fn selector(&self) -> String {
-        selector(&self.name)
+        format!("{LABEL_CLUSTER}={}", self.name)
     }
 }
 
@@ -512,17 +517,12 @@ fn client_certificate(tls: Option<&Tls>) -> Result<ClientCertificateSource, Inva
     })
 }
 
-/// The label selector for the pods and volumes of the cluster named `name`.
-pub fn selector(name: &str) -> String {
-    format!("{LABEL_CLUSTER}={name}")
-}
-
 fn members(
     name: &str,
     replicas: i32,
     observers: i32,
     first: i32,
-) -> Result<Vec<Member>, InvalidSpec> {
+) -> Result<Vec<ClusterMember>, InvalidSpec> {
     if !(1..=REPLICAS_MAX).contains(&replicas) {
         return Err(invalid(format!("set replicas to a number from 1 to {REPLICAS_MAX}")));
     }
@@ -537,7 +537,7 @@ fn members(
         ));
     }
     Ok((0..count)
-        .map(|ordinal| Member {
+        .map(|ordinal| ClusterMember {
             // Both fit: there are at most 65 members, and the last id is at most 255.
             ordinal: ordinal as u8,
             id: ServerId((first + ordinal) as u8),
@@ -652,12 +652,12 @@ fn users(namespace: &str, cluster: &str, auth: &Auth) -> Result<Vec<ValidUser>, 
 }
 
 /// The beginning of the names of the Secrets that the operator creates for users.
-pub fn user_secret_prefix(cluster: &str) -> String {
+pub(crate) fn user_secret_prefix(cluster: &str) -> String {
     format!("{cluster}-user-")
 }
 
 /// The Secret that the operator creates for a user. None if its name would be invalid.
-pub fn user_secret_name(cluster: &str, user: &str) -> Option<String> {
+pub(crate) fn user_secret_name(cluster: &str, user: &str) -> Option<String> {
     is_object_name(user).then(|| user_secret_prefix(cluster) + user)
 }
 
@@ -756,11 +756,6 @@ fn config(
         config.insert(key.clone(), value);
     }
     Ok(config)
-}
-
-/// Two lower-case digits for each byte.
-pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The ensemble's identity: a UUID (version 8, RFC 9562) derived from namespace and name.
