@@ -1,61 +1,42 @@
 //! `POST /commands/archive` and `POST /commands/backup`, not in Java. `/member` shows their results.
 
-use super::backup::{refuse, require_superuser};
-use super::http::{AdminState, error_body, page};
+use super::context::AdminContext;
+use super::page::{CommandError, Fields};
 use axum::http::StatusCode;
-use axum::http::request::Parts;
-use axum::response::Response;
-use serde_json::Map;
-use std::collections::HashMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use zk_archive::Archiver;
 
-pub(super) const NAMES: [&str; 2] = ["archive", "backup"];
-
-type Outcome = Result<(), (StatusCode, String)>;
-
-pub(super) async fn run(
-    admin: &AdminState,
-    name: &str,
-    arguments: &HashMap<String, String>,
-    request: &Parts,
-    from: SocketAddr,
-) -> Response {
-    if let Err(refusal) = require_superuser(admin, request, from.ip()) {
-        return refuse(name, from, refusal);
-    }
-    let argument = |key: &str| arguments.get(key).map_or("", String::as_str);
-    let outcome = match admin.service.archiver.as_ref() {
-        None => Err((StatusCode::CONFLICT, "this member has no archive; set archive.url".into())),
-        Some(archiver) if name == "backup" => request_backup(archiver, argument("name")),
-        Some(archiver) => set_active(Arc::clone(archiver), argument("active")).await,
-    };
-    match outcome {
-        Ok(()) => page(StatusCode::OK, name, Map::new()),
-        Err((code, text)) => page(code, name, error_body(&text)),
-    }
+fn archiver(context: &AdminContext) -> Result<Arc<Archiver>, CommandError> {
+    let text = "this member has no archive; set archive.url";
+    context.archiver.clone().ok_or_else(|| CommandError::new(StatusCode::CONFLICT, text))
 }
 
-fn request_backup(archiver: &Archiver, name: &str) -> Outcome {
+pub(super) fn request_backup(
+    context: &AdminContext,
+    name: Option<&str>,
+) -> Result<Fields, CommandError> {
+    let (archiver, name) = (archiver(context)?, name.unwrap_or_default());
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     if !(1..=253).contains(&name.len()) || !name.chars().all(is_allowed) {
         let text = "add ?name=NAME to the URL, with up to 253 letters, digits and ._-";
-        return Err((StatusCode::BAD_REQUEST, text.into()));
+        return Err(CommandError::new(StatusCode::BAD_REQUEST, text));
     }
-    archiver.request_backup(name).map_err(|error| (StatusCode::CONFLICT, error.to_string()))
+    archiver
+        .request_backup(name)
+        .map_err(|error| CommandError::new(StatusCode::CONFLICT, error))?;
+    Ok(Fields::new())
 }
 
-async fn set_active(archiver: Arc<Archiver>, active: &str) -> Outcome {
-    let Ok(active) = active.parse::<bool>() else {
+pub(super) async fn set_active(
+    context: &AdminContext,
+    active: Option<&str>,
+) -> Result<Fields, CommandError> {
+    let archiver = archiver(context)?;
+    let Some(Ok(active)) = active.map(str::parse::<bool>) else {
         let text = "add ?active=true or ?active=false to the URL";
-        return Err((StatusCode::BAD_REQUEST, text.into()));
+        return Err(CommandError::new(StatusCode::BAD_REQUEST, text));
     };
     tracing::info!(active, "switching the archiver, as requested");
-    let problem = match tokio::task::spawn_blocking(move || archiver.set_active(active)).await {
-        Ok(Ok(())) => return Ok(()),
-        Ok(Err(error)) => error.to_string(),
-        Err(error) => error.to_string(),
-    };
-    Err((StatusCode::INTERNAL_SERVER_ERROR, problem))
+    let switched = tokio::task::spawn_blocking(move || archiver.set_active(active)).await?;
+    switched.map(|()| Fields::new()).map_err(CommandError::internal)
 }

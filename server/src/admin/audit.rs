@@ -69,8 +69,8 @@ pub(super) async fn audit_request(
     response
 }
 
-/// Notes that the request was allowed because its client is the superuser.
-pub(super) fn note_superuser(request: &Parts) {
+/// Records that the request was allowed because its client is the superuser.
+pub(super) fn mark_as_superuser(request: &Parts) {
     if let Some(audited) = request.extensions.get::<Arc<AuditedRequest>>() {
         audited.is_by_superuser.store(true, Relaxed);
     }

@@ -1,46 +1,146 @@
 //! `/commands/snapshot` and `/commands/restore`: backups over HTTP, for the superuser only.
-//! Source: `Commands.java` SnapshotCommand, RestoreCommand and handleAuthentication,
-//! `RateLimiter.java`.
+//! Source: `Commands.java` SnapshotCommand and RestoreCommand, `RateLimiter.java`.
 
-use super::audit::note_superuser;
-use super::commands::NOT_SERVING;
-use super::connection::Origin;
-use super::http::{AdminState, error_body, page};
-use crate::admin::maintenance::{Maintenance, RestoreError};
+use super::context::AdminContext;
+use super::maintenance::{Maintenance, RestoreError};
+use super::page::{CommandError, Fields, page};
 use axum::body::Body;
-use axum::http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
-use axum::http::request::Parts;
+use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use bytes::{Buf, Bytes};
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
-use serde_json::Map;
-use std::collections::HashMap;
 use std::io::{self, Read};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 use tracing::{info, warn};
-use zk_frontend::{Serving, identities};
+use zk_config::AdminConfig;
 use zk_metrics::{METRICS, Number};
 
-pub(super) struct RateLimits {
-    snapshot: RateLimiter,
-    restore: RateLimiter,
+/// The limits of both commands.
+pub(super) struct Backups {
+    /// `None` if the command is disabled.
+    snapshots: Option<RateLimiter>,
+    restores: Option<RateLimiter>,
+    snapshots_have_zxid: bool,
 }
 
-impl RateLimits {
-    pub(super) fn new(interval: Duration) -> Self {
-        RateLimits {
-            // Java 3.9.5 interprets the interval as microseconds here. Clients that fetch a
-            // snapshot every minute depend on that.
-            snapshot: RateLimiter::new(interval / 1_000, &METRICS.snapshot_rate_limited_count),
-            restore: RateLimiter::new(interval, &METRICS.restore_rate_limited_count),
+impl Backups {
+    pub(super) fn new(config: &AdminConfig, snapshots_have_zxid: bool) -> Self {
+        let interval = Duration::from_millis(config.rate_limiter_interval_ms.into());
+        // Java 3.9.5 interprets the interval as microseconds here. Clients that fetch a snapshot
+        // every minute depend on that.
+        let snapshots = RateLimiter::new(interval / 1_000, &METRICS.snapshot_rate_limited_count);
+        let restores = RateLimiter::new(interval, &METRICS.restore_rate_limited_count);
+        Backups {
+            snapshots: config.snapshot_enabled.then_some(snapshots),
+            restores: config.restore_enabled.then_some(restores),
+            snapshots_have_zxid,
         }
+    }
+
+    /// Checks whether a snapshot or restore may run, in the order of Java's checks.
+    fn check(
+        &self,
+        context: &AdminContext,
+        limiter: Option<&RateLimiter>,
+    ) -> Result<Arc<dyn Maintenance>, CommandError> {
+        let Some(limiter) = limiter else {
+            let text = "the command is disabled by admin.snapshot.enabled or admin.restore.enabled";
+            return Err(CommandError::Refused(StatusCode::SERVICE_UNAVAILABLE, text));
+        };
+        if !self.snapshots_have_zxid {
+            let text = "set serializeLastProcessedZxid.enabled=true to use this command";
+            return Err(CommandError::Refused(StatusCode::INTERNAL_SERVER_ERROR, text));
+        }
+        if !limiter.try_acquire(Instant::now()) {
+            let text = "too many requests; wait, or lower admin.rateLimiterIntervalInMS";
+            return Err(CommandError::Refused(StatusCode::TOO_MANY_REQUESTS, text));
+        }
+        let text = "snapshots are not available on this server";
+        context
+            .maintenance
+            .clone()
+            .ok_or(CommandError::Refused(StatusCode::INTERNAL_SERVER_ERROR, text))
+    }
+
+    /// Takes a snapshot and sends it, unless the query has `streaming=false`.
+    pub(super) async fn snapshot(
+        &self,
+        context: &Arc<AdminContext>,
+        streaming: Option<&str>,
+    ) -> Result<Response, CommandError> {
+        let maintenance = self.check(context, self.snapshots.as_ref())?;
+        let frozen = context.frontend.replica.read().freeze();
+        let failed = |problem: String| {
+            METRICS.snapshot_error_count.add(1);
+            warn!(problem, "failed to take a snapshot");
+            CommandError::internal(problem)
+        };
+        let taken = tokio::task::spawn_blocking(move || maintenance.take_snapshot(&frozen)).await;
+        let taken = taken.map_err(|problem| failed(problem.to_string()))?;
+        let taken = taken.map_err(|problem| failed(problem.to_string()))?;
+        let mut response = if streaming.is_none_or(|text| text.eq_ignore_ascii_case("true")) {
+            let file = tokio::fs::File::from_std(taken.file);
+            let (context, mut sent) = (Arc::clone(context), 0);
+            // hyper stops polling at the content's length, before the stream reports its end.
+            let pieces = ReaderStream::new(file).inspect_ok(move |piece| {
+                sent += piece.len() as u64;
+                if sent == taken.bytes {
+                    *context.last_backup.lock() = Some(Instant::now());
+                }
+            });
+            let octets = HeaderValue::from_static("application/octet-stream");
+            let headers = [(CONTENT_TYPE, octets), (CONTENT_LENGTH, taken.bytes.into())];
+            (headers, Body::from_stream(pieces)).into_response()
+        } else {
+            page("snapshot", Fields::new())
+        };
+        let headers = response.headers_mut();
+        if let Ok(zxid) = HeaderValue::try_from(taken.zxid.to_string()) {
+            headers.insert(HeaderName::from_static("last_zxid"), zxid);
+        }
+        headers.insert(HeaderName::from_static("snapshot_size"), taken.bytes.into());
+        Ok(response)
+    }
+
+    /// Restores the snapshot in the request's body.
+    pub(super) async fn restore(
+        &self,
+        context: &AdminContext,
+        from: SocketAddr,
+        body: Body,
+    ) -> Result<Fields, CommandError> {
+        let maintenance = self.check(context, self.restores.as_ref())?;
+        info!(%from, "receiving a snapshot to restore");
+        let started = Instant::now();
+        // Limits the memory for the body: it is received only as fast as it is restored.
+        const PIECES_MAX: usize = 4;
+        let (pieces, received) = mpsc::channel(PIECES_MAX);
+        let restored = tokio::task::spawn_blocking(move || {
+            let mut sent = BodyReader { pieces: received, piece: Bytes::new() };
+            maintenance.restore(&mut sent)
+        });
+        send_body(body, pieces).await;
+        let (code, problem) = match restored.await {
+            Ok(Ok(zxid)) => {
+                METRICS.restore_time.add_ms_since(started);
+                return Ok(Fields::from_iter([("last_zxid".to_owned(), zxid.0.into())]));
+            }
+            Ok(Err(problem @ RestoreError::InEnsemble)) => {
+                (StatusCode::CONFLICT, problem.to_string())
+            }
+            Ok(Err(problem)) => (StatusCode::INTERNAL_SERVER_ERROR, problem.to_string()),
+            Err(problem) => (StatusCode::INTERNAL_SERVER_ERROR, problem.to_string()),
+        };
+        METRICS.restore_error_count.add(1);
+        warn!(problem, "failed to restore a snapshot");
+        Err(CommandError::Failed(code, problem))
     }
 }
 
@@ -65,181 +165,6 @@ impl RateLimiter {
         *last = Some(now);
         true
     }
-}
-
-/// Why a command is refused, with the HTTP status code.
-pub(super) struct Refusal(pub(super) StatusCode, &'static str);
-
-/// Checks that a request has the header `Authorization: digest super:PASSWORD`, or comes from a client
-/// with the certificate of `admin.superUser`.
-///
-/// Only the superuser may run these commands, because they read or replace all data, or move
-/// leadership to another member. Java checks the root node's ACL instead, which allows everybody by
-/// default (`Commands.java` handleAuthorization).
-pub(super) fn require_superuser(
-    admin: &AdminState,
-    request: &Parts,
-    from: IpAddr,
-) -> Result<(), Refusal> {
-    let origin = request.extensions.get::<Origin>();
-    let subject = origin.and_then(|origin| origin.subject.as_ref());
-    if subject.is_some() && subject == admin.config.super_user.as_ref() {
-        note_superuser(request);
-        return Ok(());
-    }
-    let Some(header) = request.headers.get(AUTHORIZATION) else {
-        let text = "Auth info is missing for the command";
-        return Err(Refusal(StatusCode::UNAUTHORIZED, text));
-    };
-    let header = String::from_utf8_lossy(header.as_bytes());
-    let (scheme, proof) = header.split_once(' ').unwrap_or((&header, ""));
-    let Some(ids) = identities(&admin.service.settings.auth, scheme, proof.as_bytes(), from) else {
-        return Err(Refusal(StatusCode::UNAUTHORIZED, "Not authenticated"));
-    };
-    if ids.iter().any(|id| id.scheme == "super") {
-        note_superuser(request);
-        Ok(())
-    } else {
-        let text = "Not authorized: only the superuser of \
-                    DigestAuthenticationProvider.superDigest may run this command";
-        Err(Refusal(StatusCode::FORBIDDEN, text))
-    }
-}
-
-/// Checks whether a snapshot or restore may run, in the order of Java's checks.
-fn check_request(
-    admin: &AdminState,
-    request: &Parts,
-    from: SocketAddr,
-    enabled: bool,
-    limit: &RateLimiter,
-) -> Result<Arc<dyn Maintenance>, Refusal> {
-    require_superuser(admin, request, from.ip())?;
-    if !enabled {
-        let text = "the command is disabled by admin.snapshot.enabled or admin.restore.enabled";
-        return Err(Refusal(StatusCode::SERVICE_UNAVAILABLE, text));
-    }
-    if !admin.snapshots_have_zxid {
-        let text = "set serializeLastProcessedZxid.enabled=true to use this command";
-        return Err(Refusal(StatusCode::INTERNAL_SERVER_ERROR, text));
-    }
-    if !limit.try_acquire(Instant::now()) {
-        let text = "too many requests; wait, or lower admin.rateLimiterIntervalInMS";
-        return Err(Refusal(StatusCode::TOO_MANY_REQUESTS, text));
-    }
-    let text = "snapshots are not available on this server";
-    let refusal = Refusal(StatusCode::INTERNAL_SERVER_ERROR, text);
-    admin.service.maintenance.clone().ok_or(refusal)
-}
-
-pub(super) fn refuse(asked: &str, from: SocketAddr, Refusal(code, text): Refusal) -> Response {
-    warn!(command = asked, %from, reason = text, "an admin command was refused");
-    page(code, asked, error_body(text))
-}
-
-/// Responds with 503. Apache's server responds with 200, which a script would take for a backup.
-fn unavailable(asked: &str) -> Response {
-    page(StatusCode::SERVICE_UNAVAILABLE, asked, error_body(NOT_SERVING))
-}
-
-/// Takes a snapshot and sends it, unless the query has `streaming=false`.
-pub(super) async fn snapshot(
-    admin: &AdminState,
-    asked: &str,
-    arguments: &HashMap<String, String>,
-    request: &Parts,
-    from: SocketAddr,
-) -> Response {
-    // In read-only mode, the tree may have transactions that were never committed.
-    if matches!(admin.service.serving(), None | Some(Serving::ReadOnly)) {
-        return unavailable(asked);
-    }
-    let (enabled, limit) = (admin.config.snapshot_enabled, &admin.rate_limits.snapshot);
-    let maintenance = match check_request(admin, request, from, enabled, limit) {
-        Ok(maintenance) => maintenance,
-        Err(refusal) => return refuse(asked, from, refusal),
-    };
-    let frozen = admin.service.database.read().freeze();
-    let taken = tokio::task::spawn_blocking(move || maintenance.take_snapshot(&frozen)).await;
-    let problem = match taken {
-        Ok(Ok(taken)) => {
-            let streaming =
-                arguments.get("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
-            let mut response = if streaming {
-                let file = tokio::fs::File::from_std(taken.file);
-                let (service, mut sent) = (Arc::clone(&admin.service), 0);
-                // hyper stops polling at the content's length, before the stream reports its end.
-                let pieces = ReaderStream::new(file).inspect_ok(move |piece| {
-                    sent += piece.len() as u64;
-                    if sent == taken.bytes {
-                        service.status.write().last_backup = Some(Instant::now());
-                    }
-                });
-                let mut response = Body::from_stream(pieces).into_response();
-                let headers = response.headers_mut();
-                let octets = HeaderValue::from_static("application/octet-stream");
-                headers.insert(CONTENT_TYPE, octets);
-                headers.insert(CONTENT_LENGTH, HeaderValue::from(taken.bytes));
-                response
-            } else {
-                page(StatusCode::OK, "snapshot", Map::new())
-            };
-            let headers = response.headers_mut();
-            if let Ok(zxid) = HeaderValue::try_from(taken.zxid.to_string()) {
-                headers.insert(HeaderName::from_static("last_zxid"), zxid);
-            }
-            let size = HeaderValue::from(taken.bytes);
-            headers.insert(HeaderName::from_static("snapshot_size"), size);
-            return response;
-        }
-        Ok(Err(problem)) => problem.to_string(),
-        Err(problem) => problem.to_string(),
-    };
-    METRICS.snapshot_error_count.add(1);
-    warn!(problem, "failed to take a snapshot");
-    page(StatusCode::INTERNAL_SERVER_ERROR, "snapshot", error_body(&problem))
-}
-
-/// Restores the snapshot in the request's body.
-pub(super) async fn restore(
-    admin: &AdminState,
-    asked: &str,
-    request: &Parts,
-    from: SocketAddr,
-    body: Body,
-) -> Response {
-    if admin.service.serving().is_none() {
-        return unavailable(asked);
-    }
-    let (enabled, limit) = (admin.config.restore_enabled, &admin.rate_limits.restore);
-    let maintenance = match check_request(admin, request, from, enabled, limit) {
-        Ok(maintenance) => maintenance,
-        Err(refusal) => return refuse(asked, from, refusal),
-    };
-    info!(%from, "receiving a snapshot to restore");
-    let started = Instant::now();
-    // Limits the memory for the body: it is received only as fast as it is restored.
-    const PIECES_MAX: usize = 4;
-    let (pieces, received) = mpsc::channel(PIECES_MAX);
-    let restored = tokio::task::spawn_blocking(move || {
-        let mut sent = BodyReader { pieces: received, piece: Bytes::new() };
-        maintenance.restore(&mut sent)
-    });
-    send_body(body, pieces).await;
-    let (code, problem) = match restored.await {
-        Ok(Ok(zxid)) => {
-            METRICS.restore_time.add_ms_since(started);
-            let mut answer = Map::new();
-            answer.insert("last_zxid".to_owned(), zxid.0.into());
-            return page(StatusCode::OK, "restore", answer);
-        }
-        Ok(Err(problem @ RestoreError::InEnsemble)) => (StatusCode::CONFLICT, problem.to_string()),
-        Ok(Err(problem)) => (StatusCode::INTERNAL_SERVER_ERROR, problem.to_string()),
-        Err(problem) => (StatusCode::INTERNAL_SERVER_ERROR, problem.to_string()),
-    };
-    METRICS.restore_error_count.add(1);
-    warn!(problem, "failed to restore a snapshot");
-    page(code, "restore", error_body(&problem))
 }
 
 /// Sends the body to the channel until the body ends or stalls, or the receiver is dropped.

@@ -1,16 +1,20 @@
 //! The AdminServer's commands, with Java's names and fields.
 //! Source: `Commands.java`, `JsonOutputter.java`.
 
-use super::AdminContext;
+use super::context::AdminContext;
 use super::environment::environment;
+use super::maintenance::DirectorySizes;
+use super::page::{Fields, NOT_SERVING, fields};
 use super::page_text::{CONNECTIONS, SECURE_CONNECTIONS};
-use super::values::{self, PageLimit};
+use super::values::{self, PageLimit, PageTooLong};
+use super::version::full_version;
 use serde_json::{Map, Value, json};
 use std::time::UNIX_EPOCH;
-use zk_frontend::{MemberState, Serving};
+use zk_frontend::{Frontend, MemberState, Serving};
 use zk_metrics::{METRICS, PROPOSAL_SIZES, RESPONSE_SIZES};
 use zk_protocol::server_list::Role;
 use zk_protocol::server_list::{Ensemble, HostPort, Member, PeerAddress};
+use zk_storage::StorageError;
 
 /// Names in alphabetical order, with their short forms.
 pub(super) const COMMANDS: [(&str, &[&str]); 32] = [
@@ -69,88 +73,96 @@ pub(super) fn is_slow(name: &str) -> bool {
     )
 }
 
-pub(super) struct CommandRequest {
-    /// One of [`COMMANDS`].
-    pub(super) name: &'static str,
-    /// The argument of `set_trace_mask`.
-    pub(super) trace_mask: Option<String>,
+/// As in Java, these are the `error` of a page with the status 200.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PageError {
+    #[error("{NOT_SERVING}")]
+    NotServing,
+    #[error("the member is starting or too busy to answer; try again")]
+    EngineBusy,
+    #[error("server is not initialized")]
+    Standalone,
+    #[error("setTraceMask requires long traceMask argument")]
+    NoTraceMask,
+    #[error("setTraceMask requires long traceMask argument, got {0}")]
+    InvalidTraceMask(String),
+    #[error(transparent)]
+    TooLong(#[from] PageTooLong),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
 }
 
-pub(super) const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests";
-
-const ENGINE_BUSY: &str = "the member is starting or too busy to answer; try again";
-
-type PageResult = Result<Map<String, Value>, String>;
+type PageResult = Result<Fields, PageError>;
 
 /// Runs a command and returns its page. The caller adds the common fields and the list of
 /// connections. May read directories, so don't call it in an async task.
-pub(super) fn run_command(service: &AdminContext, asked: &CommandRequest) -> Map<String, Value> {
-    let answer = match asked.name {
-        "stats" => stats(service, true),
-        "server_stats" => stats(service, false),
-        "monitor" => Ok(monitor(service)),
-        "connections" => connections(service),
-        "configuration" => Ok(configuration(service)),
+pub(super) fn run_command(
+    context: &AdminContext,
+    name: &str,
+    trace_mask: Option<&str>,
+) -> PageResult {
+    match name {
+        "stats" => stats(context, true),
+        "server_stats" => stats(context, false),
+        "monitor" => Ok(monitor(context)),
+        "connections" => connections(&context.frontend),
+        "configuration" => Ok(configuration(context)),
         "initial_configuration" => {
-            let text = service.settings.initial_configuration.as_str();
-            Ok(object(json!({"initial_configuration": text})))
+            let text = context.configuration.initial.as_str();
+            Ok(fields(json!({"initial_configuration": text})))
         }
-        "leader" => leader(service),
+        "leader" => leader(&context.frontend),
         "is_read_only" => {
-            let read_only = service.serving() == Some(Serving::ReadOnly);
-            Ok(object(json!({"read_only": read_only})))
+            let read_only = context.frontend.serving() == Some(Serving::ReadOnly);
+            Ok(fields(json!({"read_only": read_only})))
         }
-        "last_snapshot" => last_snapshot(service),
-        "hash" => Ok(hash(service)),
-        "dirs" => dirs(service),
-        "dump" => dump(service),
+        "last_snapshot" => last_snapshot(context),
+        "hash" => Ok(hash(&context.frontend)),
+        "dirs" => dirs(context),
+        "dump" => dump(context),
         "environment" => Ok(string_fields(environment())),
-        "system_properties" => Ok(system_properties(service)),
-        "watch_summary" => Ok(watch_summary(service)),
-        "watches" => watches(service),
-        "watches_by_path" => watches_by_path(service),
+        "system_properties" => Ok(system_properties(context)),
+        "watch_summary" => Ok(watch_summary(&context.frontend)),
+        "watches" => watches(&context.frontend),
+        "watches_by_path" => watches_by_path(&context.frontend),
         "stat_reset" => {
-            service.stats.reset();
+            context.frontend.stats.reset();
             Ok(Map::new())
         }
         "connection_stat_reset" => {
-            service.for_each_connection(|connection| {
-                connection.state.lock().info = Default::default();
-            });
+            context.frontend.connections.reset_stats();
             Ok(Map::new())
         }
-        "observers" => observers(service),
+        "observers" => observers(context),
         "observer_connection_stat_reset" => {
             let reset =
-                service.maintenance.as_ref().and_then(|node| node.reset_learner_connections());
-            reset.map(|()| Map::new()).ok_or(ENGINE_BUSY.to_owned())
+                context.maintenance.as_ref().and_then(|engine| engine.reset_learner_connections());
+            reset.map(|()| Map::new()).ok_or(PageError::EngineBusy)
         }
-        "voting_view" => Ok(voting_view(service)),
-        "zabstate" => Ok(zabstate(service)),
-        "get_trace_mask" => Ok(object(json!({"tracemask": service.status.read().trace_mask}))),
-        "set_trace_mask" => set_trace_mask(service, asked.trace_mask.as_deref()),
+        "voting_view" => Ok(voting_view(&context.frontend)),
+        "zabstate" => Ok(zabstate(&context.frontend)),
+        "get_trace_mask" => Ok(fields(json!({"tracemask": *context.trace_mask.lock()}))),
+        "set_trace_mask" => set_trace_mask(context, trace_mask),
         // `ruok`.
         _ => Ok(Map::new()),
-    };
-    answer.unwrap_or_else(|text| super::http::error_body(&text))
+    }
 }
 
-fn set_trace_mask(service: &AdminContext, argument: Option<&str>) -> PageResult {
-    const WANTED: &str = "setTraceMask requires long traceMask argument";
-    let text = argument.ok_or(WANTED)?;
-    let value = text.parse::<i64>().map_err(|_| format!("{WANTED}, got {text}"))?;
-    service.status.write().trace_mask = value;
-    Ok(object(json!({"tracemask": value})))
+fn set_trace_mask(context: &AdminContext, argument: Option<&str>) -> PageResult {
+    let text = argument.ok_or(PageError::NoTraceMask)?;
+    let value = text.parse().map_err(|_| PageError::InvalidTraceMask(text.to_owned()))?;
+    *context.trace_mask.lock() = value;
+    Ok(fields(json!({"tracemask": value})))
 }
 
-fn string_fields(pairs: Vec<(&'static str, String)>) -> Map<String, Value> {
+fn string_fields(pairs: Vec<(&'static str, String)>) -> Fields {
     let pairs = pairs.into_iter();
     pairs.map(|(key, value)| (key.to_owned(), Value::from(value))).collect()
 }
 
-fn system_properties(service: &AdminContext) -> Map<String, Value> {
+fn system_properties(context: &AdminContext) -> Fields {
     let mut page = string_fields(environment());
-    for (key, value) in &service.settings.properties {
+    for (key, value) in &context.configuration.properties {
         page.entry(format!("zookeeper.{key}")).or_insert(json!(value));
     }
     page
@@ -168,37 +180,30 @@ fn snake_case(name: &str) -> String {
     out
 }
 
-pub(super) fn object(value: Value) -> Map<String, Value> {
-    match value {
-        Value::Object(map) => map,
-        _ => Map::new(),
-    }
-}
-
 fn buffer_stats((last, min, max): (i64, i64, i64)) -> Value {
     json!({"last_buffer_size": last, "min_buffer_size": min, "max_buffer_size": max})
 }
 
-fn stats(service: &AdminContext, clients: bool) -> PageResult {
-    let serving = service.serving().ok_or(NOT_SERVING)?;
-    let latency = service.stats.latency();
+fn stats(context: &AdminContext, clients: bool) -> PageResult {
+    let serving = context.frontend.serving().ok_or(PageError::NotServing)?;
+    let latency = context.frontend.stats.latency();
     let (zxid, nodes) = {
-        let db = service.database.read();
+        let db = context.frontend.replica.read();
         (db.last_processed(), values::java_node_count(&db))
     };
-    let sizes = directory_sizes(service)?;
-    let mut page = object(json!({
-        "version": super::full_version(),
+    let sizes = directory_sizes(context)?;
+    let mut page = fields(json!({
+        "version": full_version(),
         "read_only": serving == Serving::ReadOnly,
         "server_stats": {
-            "packets_sent": service.stats.packets_sent(),
-            "packets_received": service.stats.packets_received(),
+            "packets_sent": context.frontend.stats.packets_sent(),
+            "packets_received": context.frontend.stats.packets_received(),
             "max_latency": latency.max_ms,
             "avg_latency": latency.average_ms(),
             "min_latency": latency.min_ms,
-            "outstanding_requests": service.stats.outstanding(),
+            "outstanding_requests": context.frontend.admission.outstanding_writes(),
             "server_state": serving.as_str(),
-            "num_alive_client_connections": service.connection_count(),
+            "num_alive_client_connections": context.frontend.connections.count(),
             "last_processed_zxid": zxid.0,
             "data_dir_size": sizes.data,
             "log_dir_size": sizes.log,
@@ -210,7 +215,7 @@ fn stats(service: &AdminContext, clients: bool) -> PageResult {
             "client_response_stats": buffer_stats(RESPONSE_SIZES.get()),
             // Java's statistics always have a provider while the server serves.
             "provider_null": false,
-            "uptime": service.uptime_ms(),
+            "uptime": context.frontend.uptime_ms(),
         },
         "client_response": buffer_stats(RESPONSE_SIZES.get()),
         "node_count": nodes,
@@ -225,51 +230,51 @@ fn stats(service: &AdminContext, clients: bool) -> PageResult {
     Ok(page)
 }
 
-fn monitor(service: &AdminContext) -> Map<String, Value> {
-    Map::from_iter(super::metrics::monitor_values(service))
+fn monitor(context: &AdminContext) -> Fields {
+    Map::from_iter(super::metrics::monitor_values(context))
 }
 
-fn connections(service: &AdminContext) -> PageResult {
-    service.serving().ok_or(NOT_SERVING)?;
-    Ok(object(json!({
+fn connections(frontend: &Frontend) -> PageResult {
+    frontend.serving().ok_or(PageError::NotServing)?;
+    Ok(fields(json!({
         CONNECTIONS: null,
         SECURE_CONNECTIONS: null,
     })))
 }
 
-fn configuration(service: &AdminContext) -> Map<String, Value> {
-    let mut page: Map<String, Value> = service
-        .configuration()
+fn configuration(context: &AdminContext) -> Fields {
+    let mut page: Fields = context
+        .configuration_lines()
         .iter()
         .map(|(key, value)| {
             let number = value.parse::<i64>().map(Value::from);
             (snake_case(key), number.unwrap_or_else(|_| Value::from(value.as_str())))
         })
         .collect();
-    let text = service.status.read().config_text.clone();
+    let text = context.frontend.status.read().config_text.clone();
     page.insert("membership".to_owned(), Value::from(text));
     page
 }
 
-fn leader(service: &AdminContext) -> PageResult {
-    let status = service.status.read();
+fn leader(frontend: &Frontend) -> PageResult {
+    let status = frontend.status.read();
     if status.state == MemberState::Standalone {
-        return Err("server is not initialized".to_owned());
+        return Err(PageError::Standalone);
     }
     let ensemble = Ensemble::parse(&status.config_text).unwrap_or_default();
     let leader = status.leader_id.and_then(|id| ensemble.members.get(&id));
     let addresses = leader.iter().flat_map(|leader| &leader.addresses);
     let hosts: Vec<_> = addresses.map(|address| address.host.as_str()).collect();
-    Ok(object(json!({
-        "is_leader": service.serving() == Some(Serving::Leader),
+    Ok(fields(json!({
+        "is_leader": frontend.serving() == Some(Serving::Leader),
         "leader_id": status.leader_id.map_or(-1, |id| id.0),
         "leader_ip": hosts.join("|"),
     })))
 }
 
-fn last_snapshot(service: &AdminContext) -> PageResult {
-    let last = match service.maintenance.as_ref() {
-        Some(maintenance) => maintenance.last_snapshot().map_err(|e| e.to_string())?,
+fn last_snapshot(context: &AdminContext) -> PageResult {
+    let last = match context.maintenance.as_ref() {
+        Some(maintenance) => maintenance.last_snapshot()?,
         None => None,
     };
     // As in Java, `timestamp` is in seconds.
@@ -280,13 +285,13 @@ fn last_snapshot(service: &AdminContext) -> PageResult {
         }
         None => json!({"zxid": format!("{:x}", -1_i64), "timestamp": -1}),
     };
-    Ok(object(page))
+    Ok(fields(page))
 }
 
-fn dump(service: &AdminContext) -> PageResult {
-    service.serving().ok_or(NOT_SERVING)?;
-    let frozen = service.database.read().freeze();
-    let mut page = PageLimit::new(service);
+fn dump(context: &AdminContext) -> PageResult {
+    context.frontend.serving().ok_or(PageError::NotServing)?;
+    let frozen = context.frontend.replica.read().freeze();
+    let mut page = PageLimit::new(&context.frontend);
     let mut ephemerals = Map::new();
     for owner in frozen.sessions_with_ephemerals() {
         let mut paths = Vec::new();
@@ -299,64 +304,64 @@ fn dump(service: &AdminContext) -> PageResult {
     }
     // Only the leader knows when sessions expire, but every member knows their timeouts.
     let timeouts = frozen.sessions().iter();
-    let timeouts: Map<String, Value> =
+    let timeouts: Fields =
         timeouts.map(|(session, timeout_ms)| (session.0.to_string(), json!(timeout_ms))).collect();
-    let expiries =
-        service.maintenance.as_ref().map(|node| node.session_expiries().ok_or(ENGINE_BUSY));
-    Ok(object(json!({
+    let expiries = context
+        .maintenance
+        .as_ref()
+        .map(|engine| engine.session_expiries().ok_or(PageError::EngineBusy));
+    Ok(fields(json!({
         "expiry_time_to_session_ids": expiries.transpose()?,
         "session_id_to_timeout_ms": timeouts,
         "session_id_to_ephemeral_paths": ephemerals,
     })))
 }
 
-fn hash(service: &AdminContext) -> Map<String, Value> {
-    let digests: Vec<_> = service.database.read().digest_log().collect();
+fn hash(frontend: &Frontend) -> Fields {
+    let digests: Vec<_> = frontend.replica.read().digest_log().collect();
     let version = zk_tree::DIGEST_VERSION;
     let digests = digests
         .into_iter()
         .map(|(zxid, digest)| json!({"zxid": zxid.0, "digest": digest, "digest_version": version}));
-    object(json!({"digests": digests.collect::<Vec<_>>()}))
+    fields(json!({"digests": digests.collect::<Vec<_>>()}))
 }
 
-pub(super) fn directory_sizes(
-    service: &AdminContext,
-) -> Result<crate::admin::maintenance::DirectorySizes, String> {
-    match service.maintenance.as_ref() {
-        Some(maintenance) => maintenance.directory_sizes().map_err(|e| e.to_string()),
-        None => Ok(crate::admin::maintenance::DirectorySizes::default()),
+pub(super) fn directory_sizes(context: &AdminContext) -> Result<DirectorySizes, StorageError> {
+    match context.maintenance.as_ref() {
+        Some(maintenance) => maintenance.directory_sizes(),
+        None => Ok(DirectorySizes::default()),
     }
 }
 
-fn dirs(service: &AdminContext) -> PageResult {
-    let sizes = directory_sizes(service)?;
-    Ok(object(json!({"datadir_size": sizes.data, "logdir_size": sizes.log})))
+fn dirs(context: &AdminContext) -> PageResult {
+    let sizes = directory_sizes(context)?;
+    Ok(fields(json!({"datadir_size": sizes.data, "logdir_size": sizes.log})))
 }
 
-fn watch_summary(service: &AdminContext) -> Map<String, Value> {
-    let (connections, paths, total) = service.watches.lock().data_summary();
-    object(json!({
+fn watch_summary(frontend: &Frontend) -> Fields {
+    let (connections, paths, total) = frontend.replica.watches().data_summary();
+    fields(json!({
         "num_connections": connections,
         "num_paths": paths,
         "num_total_watches": total,
     }))
 }
 
-fn watches(service: &AdminContext) -> PageResult {
-    let map: Map<_, _> = values::watched_paths_by_session(service)?
+fn watches(frontend: &Frontend) -> PageResult {
+    let map: Map<_, _> = values::watched_paths_by_session(frontend)?
         .into_iter()
         .map(|(session, paths)| (session.0.to_string(), Value::from(paths)))
         .collect();
-    Ok(object(json!({"session_id_to_watched_paths": map})))
+    Ok(fields(json!({"session_id_to_watched_paths": map})))
 }
 
-fn watches_by_path(service: &AdminContext) -> PageResult {
-    let sessions = values::sessions_by_connection(service);
-    let mut page = PageLimit::new(service);
+fn watches_by_path(frontend: &Frontend) -> PageResult {
+    let sessions = values::sessions_by_connection(frontend);
+    let mut page = PageLimit::new(frontend);
     let mut map = Map::new();
-    let parts = service.watches.lock().data_shard_count();
+    let parts = frontend.replica.watches().data_shard_count();
     for part in 0..parts {
-        for (path, conns) in service.watches.lock().data_by_path(part) {
+        for (path, conns) in frontend.replica.watches().data_by_path(part) {
             page.count_entry(path)?;
             let mut known = Vec::new();
             for session in conns.filter_map(|conn| sessions.get(&conn)) {
@@ -366,26 +371,26 @@ fn watches_by_path(service: &AdminContext) -> PageResult {
             map.insert(path.to_owned(), json!(known));
         }
     }
-    Ok(object(json!({"path_to_session_ids": map})))
+    Ok(fields(json!({"path_to_session_ids": map})))
 }
 
-fn observers(service: &AdminContext) -> PageResult {
-    let connections = service.maintenance.as_ref().and_then(|node| node.learner_connections());
-    let mut synced = connections.ok_or(ENGINE_BUSY)?;
-    let status = service.status.read();
+fn observers(context: &AdminContext) -> PageResult {
+    let connections = context.maintenance.as_ref().and_then(|engine| engine.learner_connections());
+    let mut synced = connections.ok_or(PageError::EngineBusy)?;
+    let status = context.frontend.status.read();
     synced.retain(|connection| {
         let mut learners = status.learners.iter();
         learners.any(|learner| {
             learner.id.0 == connection.sid && learner.role == Role::Observer && learner.synced
         })
     });
-    Ok(object(json!({"synced_observers": synced.len(), "observers": synced})))
+    Ok(fields(json!({"synced_observers": synced.len(), "observers": synced})))
 }
 
-fn voting_view(service: &AdminContext) -> Map<String, Value> {
-    let ensemble = Ensemble::parse(&service.status.read().config_text).unwrap_or_default();
+fn voting_view(frontend: &Frontend) -> Fields {
+    let ensemble = Ensemble::parse(&frontend.status.read().config_text).unwrap_or_default();
     let voters = ensemble.voters().map(|voter| (voter.id.to_string(), voter_view(voter)));
-    object(json!({"current_config": voters.collect::<Map<_, _>>()}))
+    fields(json!({"current_config": voters.collect::<Map<_, _>>()}))
 }
 
 fn addresses(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Vec<String> {
@@ -413,13 +418,13 @@ fn addresses_view(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Value 
     })
 }
 
-fn zabstate(service: &AdminContext) -> Map<String, Value> {
-    let serving = service.serving();
-    let last_zxid = service.database.read().last_processed();
-    let status = service.status.read();
+fn zabstate(frontend: &Frontend) -> Fields {
+    let serving = frontend.serving();
+    let last_zxid = frontend.replica.read().last_processed();
+    let status = frontend.status.read();
     let (voting, state) = match (status.state, serving) {
         (MemberState::Standalone | MemberState::Starting, _) => {
-            return object(json!({"voting": false, "zabstate": ""}));
+            return fields(json!({"voting": false, "zabstate": ""}));
         }
         (MemberState::Looking, _) => (status.role == Role::Participant, "election"),
         (_, Some(_)) => (status.role == Role::Participant, "broadcast"),
@@ -428,8 +433,8 @@ fn zabstate(service: &AdminContext) -> Map<String, Value> {
     let ensemble = Ensemble::parse(&status.config_text).unwrap_or_default();
     let own = ensemble.members.get(&status.server_id);
     let client =
-        own.and_then(|own| own.client.as_ref()).or(service.settings.client.address.as_ref());
-    object(json!({
+        own.and_then(|own| own.client.as_ref()).or(frontend.config.client.address.as_ref());
+    fields(json!({
         "myid": status.server_id.0,
         "quorum_address": own.map(|own| addresses_view(own, PeerAddress::quorum)),
         "election_address": own.map(|own| addresses_view(own, PeerAddress::election)),

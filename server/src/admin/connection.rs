@@ -1,6 +1,7 @@
 //! Connections to the AdminServers of this ensemble, with or without TLS.
 
 use crate::net::Refusals;
+use crate::net::peer::PeerSecurity;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
@@ -9,9 +10,26 @@ use zk_config::AdminConfig;
 use zk_frontend::listen::is_over_loopback;
 use zk_metrics::METRICS;
 use zk_protocol::server_list::HostPort;
-use zk_tls::{HandshakeError, PeerTls, begins_with_handshake};
+use zk_tls::{HandshakeError, PeerTls, TlsServer, begins_with_handshake};
 
 pub(crate) type Stream = Either<TlsStream<TcpStream>, TcpStream>;
+
+/// The certificates of this server's ports, as far as they use TLS.
+#[derive(Clone)]
+pub struct Certificates {
+    /// Those of the client ports.
+    pub clients: Option<Arc<TlsServer>>,
+    /// Those of `ssl.quorum`, for other members and the AdminServer.
+    pub members: PeerSecurity,
+}
+
+impl Certificates {
+    /// None: no port uses TLS. Must be called on a Tokio runtime.
+    #[must_use]
+    pub fn none() -> Self {
+        Certificates { clients: None, members: PeerSecurity::plain() }
+    }
+}
 
 /// What a connection tells about its client.
 #[derive(Clone, Debug, Default)]

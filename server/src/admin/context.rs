@@ -1,10 +1,13 @@
 //! The parts of a running member that the four-letter words, the AdminServer and the metrics port use.
 
+use super::configuration::ShownConfiguration;
 use super::maintenance::Maintenance;
+use parking_lot::Mutex;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::Semaphore;
 use zk_archive::Archiver;
-use zk_frontend::Service;
+use zk_frontend::Frontend;
 use zk_metrics::{Report, ReportCache};
 
 /// The number of [`AdminContext::slow_word_permits`].
@@ -14,13 +17,18 @@ const LISTING_WORDS_MAX: usize = 2;
 
 /// What the commands read and control.
 pub struct AdminContext {
-    pub(crate) service: Arc<Service>,
+    pub(crate) frontend: Arc<Frontend>,
+    pub(crate) configuration: ShownConfiguration,
     pub(crate) maintenance: Option<Arc<dyn Maintenance>>,
     /// Set if this member has `archive.url`.
     pub(crate) archiver: Option<Arc<Archiver>>,
     /// Reads the metrics of the disk and the certificates. May block.
     pub(crate) engine_metrics: Box<dyn Fn() -> Report + Send + Sync>,
     pub(crate) slow_metrics: ReportCache,
+    /// When the AdminServer last began to send a snapshot.
+    pub(crate) last_backup: Mutex<Option<Instant>>,
+    /// The value of `gtmk` and `stmk`. It has no effect: it selects what Java logs.
+    pub(crate) trace_mask: Mutex<i64>,
     /// For four-letter words that wait for the disk or the engine.
     pub(crate) slow_word_permits: Arc<Semaphore>,
     /// For four-letter words with long answers.
@@ -30,23 +38,24 @@ pub struct AdminContext {
 impl AdminContext {
     /// The context of a member without a disk.
     #[must_use]
-    pub fn new(service: Arc<Service>) -> Self {
+    pub fn new(frontend: Arc<Frontend>) -> Self {
         AdminContext {
-            service,
+            frontend,
+            configuration: ShownConfiguration::default(),
             maintenance: None,
             archiver: None,
             engine_metrics: Box::new(Report::default),
             slow_metrics: ReportCache::default(),
+            last_backup: Mutex::new(None),
+            // Source: `ZooTrace.java` traceMask.
+            trace_mask: Mutex::new(306),
             slow_word_permits: Arc::new(Semaphore::new(SLOW_WORDS_MAX)),
             listing_word_permits: Arc::new(Semaphore::new(LISTING_WORDS_MAX)),
         }
     }
-}
 
-impl std::ops::Deref for AdminContext {
-    type Target = Arc<Service>;
-
-    fn deref(&self) -> &Arc<Service> {
-        &self.service
+    /// What `conf` prints, line by line.
+    pub(super) fn configuration_lines(&self) -> Vec<(String, String)> {
+        self.configuration.lines(self.frontend.status.read().client_port)
     }
 }

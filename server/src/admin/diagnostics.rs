@@ -1,21 +1,18 @@
 //! `/commands/diagnostics` and `/commands/largest_nodes`, not in Java: facts for `doctor` that only
 //! a member can gather.
 
-use super::backup::{refuse, require_superuser};
-use super::commands::object;
-use super::http::{AdminState, error_body, page};
-use axum::http::StatusCode;
-use axum::http::request::Parts;
-use axum::response::Response;
+use super::context::AdminContext;
+use super::page::{CommandError, Fields, fields};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
+use zk_frontend::Frontend;
 use zk_protocol::server_list::Ensemble;
 use zk_tree::{FrozenDatabase, NodeRef};
 
@@ -47,12 +44,13 @@ pub(crate) struct Lookup {
 
 pub(super) type RecentLookups = Mutex<Option<(Instant, Vec<Lookup>)>>;
 
-pub(super) async fn diagnostics(admin: Arc<AdminState>) -> Response {
+pub(super) async fn diagnostics(context: &AdminContext, recent: &Arc<RecentLookups>) -> Fields {
     let received_ms = Timestamp::now().as_millisecond();
-    let last_backup = admin.service.status.read().last_backup;
-    let uptime_ms = admin.service.uptime_ms();
+    let last_backup = *context.last_backup.lock();
+    let uptime_ms = context.frontend.uptime_ms();
     // In its own task, so that the results are kept even if the client disconnects.
-    let lookups = tokio::spawn(resolve_members(admin)).await;
+    let lookups =
+        tokio::spawn(resolve_members(Arc::clone(&context.frontend), Arc::clone(recent))).await;
     let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
     let facts = Diagnostics {
         received_ms,
@@ -61,17 +59,17 @@ pub(super) async fn diagnostics(admin: Arc<AdminState>) -> Response {
         lookups: lookups.unwrap_or_default(),
         without_backup_ms: last_backup.map_or(uptime_ms, |at| at.elapsed().as_millis() as u64),
     };
-    page(StatusCode::OK, "diagnostics", object(json!(facts)))
+    fields(json!(facts))
 }
 
-async fn resolve_members(admin: Arc<AdminState>) -> Vec<Lookup> {
-    let mut recent = admin.recent_lookups.lock().await;
+async fn resolve_members(frontend: Arc<Frontend>, recent: Arc<RecentLookups>) -> Vec<Lookup> {
+    let mut recent = recent.lock().await;
     if let Some((at, lookups)) = &*recent
         && at.elapsed() < LOOKUP_REUSE
     {
         return lookups.clone();
     }
-    let ensemble = Ensemble::parse(&admin.service.status.read().config_text).unwrap_or_default();
+    let ensemble = Ensemble::parse(&frontend.status.read().config_text).unwrap_or_default();
     let hosts = ensemble.members.values().map(|member| member.address().host.clone());
     let names: BTreeSet<_> = hosts.filter(|host| host.parse::<IpAddr>().is_err()).collect();
     let tasks: JoinSet<_> = names.into_iter().map(resolve).collect();
@@ -139,25 +137,16 @@ fn largest(tree: &FrozenDatabase, size: fn(&NodeRef<'_>) -> usize) -> Vec<NodeSi
     sizes.collect()
 }
 
-/// Only for the superuser: the page ignores access lists.
 pub(super) async fn largest_nodes(
-    admin: &AdminState,
-    request: &Parts,
-    from: SocketAddr,
-) -> Response {
-    const NAME: &str = "largest_nodes";
-    if let Err(refusal) = require_superuser(admin, request, from.ip()) {
-        return refuse(NAME, from, refusal);
-    }
-    let permit = Arc::clone(&admin.listing_permits).acquire_owned().await;
-    let tree = admin.service.database.read().freeze();
-    let limit_bytes = admin.service.settings.client.jute_buffer_bytes_max;
+    frontend: &Frontend,
+    permits: &Arc<Semaphore>,
+) -> Result<Fields, CommandError> {
+    let permit = Arc::clone(permits).acquire_owned().await;
+    let tree = frontend.replica.read().freeze();
+    let limit_bytes = frontend.config.client.jute_buffer_bytes_max;
     let found = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         LargestNodes::of(&tree, limit_bytes)
     });
-    match found.await {
-        Ok(nodes) => page(StatusCode::OK, NAME, object(json!(nodes))),
-        Err(error) => page(StatusCode::INTERNAL_SERVER_ERROR, NAME, error_body(&error.to_string())),
-    }
+    Ok(fields(json!(found.await?)))
 }

@@ -16,7 +16,7 @@ pub(super) fn environment() -> Vec<(&'static str, String)> {
     let megabytes = |bytes: u64| format!("{}MB", bytes >> 20);
     let free = used.map(|used| max.saturating_sub(used));
     [
-        ("zookeeper.version", Some(super::full_version())),
+        ("zookeeper.version", Some(super::version::full_version())),
         ("host.name", text(uname.nodename())),
         ("java.version", None),
         ("java.vendor", None),

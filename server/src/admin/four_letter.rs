@@ -1,22 +1,21 @@
 //! Four-letter words, such as `echo srvr | nc host 2181`. Source: `server/command/*.java`.
 
-use super::AdminContext;
-use crate::admin::commands::{self, directory_sizes};
-use crate::admin::environment::environment;
-use crate::admin::values::PageLimit;
-use crate::admin::{full_version, values};
+use super::commands::{self, directory_sizes};
+use super::context::AdminContext;
+use super::environment::environment;
+use super::page::NOT_SERVING;
+use super::values::{self, PageLimit, PageTooLong};
+use super::version::full_version;
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use zk_frontend::ports::{WordAnswer, WordHandler};
-use zk_frontend::{Connection, Phase, Serving};
+use zk_frontend::{ConnectionSummary, Frontend, Serving};
 use zk_metrics::PROPOSAL_SIZES;
 
-const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving requests\n";
-
-/// A list of paths, or an error message.
-type Listing = Result<String, &'static str>;
+/// A list of paths.
+type Listing = Result<String, PageTooLong>;
 
 /// Source: `FourLetterCommands.java`.
 const WORDS: [&str; 18] = [
@@ -36,7 +35,7 @@ fn word(input: &[u8]) -> Option<&'static str> {
 pub fn handler(context: Arc<AdminContext>) -> WordHandler {
     Arc::new(move |input| {
         let word = word(input)?;
-        Some(if is_slow(&context, word) {
+        Some(if is_slow(&context.frontend, word) {
             WordAnswer::Slow(Box::pin(execute_slow(Arc::clone(&context), word)))
         } else {
             WordAnswer::Ready(execute(&context, word, &input[4..]))
@@ -50,28 +49,28 @@ fn is_listing(word: &str) -> bool {
 }
 
 /// Whether the word may wait for the disk or the engine, or is a listing.
-fn is_slow(service: &AdminContext, word: &str) -> bool {
+fn is_slow(frontend: &Frontend, word: &str) -> bool {
     (is_listing(word) || matches!(word, "conf" | "dirs" | "mntr"))
-        && service.settings.client.allows_word(word)
+        && frontend.config.client.allows_word(word)
 }
 
 /// Runs a slow word on a blocking thread. A listing comes with its permit: the caller holds it until
 /// the answer is sent, which limits the memory for clients that don't read.
 async fn execute_slow(
-    service: Arc<AdminContext>,
+    context: Arc<AdminContext>,
     word: &'static str,
 ) -> (String, Option<OwnedSemaphorePermit>) {
     /// Without it, connections would accumulate while a disk is stalled.
     const TIMEOUT: Duration = Duration::from_secs(30);
     let answer = tokio::time::timeout(TIMEOUT, async {
         let permits = if is_listing(word) {
-            &service.listing_word_permits
+            &context.listing_word_permits
         } else {
-            &service.slow_word_permits
+            &context.slow_word_permits
         };
         let permit = Arc::clone(permits).acquire_owned().await.ok();
         let run = move || {
-            let answer = execute(&service, word, &[]);
+            let answer = execute(&context, word, &[]);
             (answer, permit.filter(|_| is_listing(word)))
         };
         tokio::task::spawn_blocking(run).await
@@ -86,64 +85,62 @@ async fn execute_slow(
 
 /// Runs a four-letter word and returns the response. `argument` is the input behind the word.
 #[must_use]
-pub fn execute(service: &AdminContext, word: &str, argument: &[u8]) -> String {
-    if !service.settings.client.allows_word(word) {
+pub fn execute(context: &AdminContext, word: &str, argument: &[u8]) -> String {
+    if !context.frontend.config.client.allows_word(word) {
         return format!("{word} is not executed because it is not in the whitelist.\n");
     }
     if word == "stmk"
         && let Some(mask) = argument.first_chunk()
     {
-        service.status.write().trace_mask = i64::from_be_bytes(*mask);
+        *context.trace_mask.lock() = i64::from_be_bytes(*mask);
     }
     if matches!(word, "gtmk" | "stmk") {
-        return service.status.read().trace_mask.to_string();
+        return context.trace_mask.lock().to_string();
     }
-    let Some(serving) = service.serving() else {
+    let Some(serving) = context.frontend.serving() else {
         return match word {
             "ruok" => "imok".to_owned(),
             "isro" => "null".to_owned(),
             "envi" => envi(),
-            _ => NOT_SERVING.to_owned(),
+            _ => format!("{NOT_SERVING}\n"),
         };
     };
     match word {
         "ruok" => "imok".to_owned(),
         "isro" if serving == Serving::ReadOnly => "ro".to_owned(),
         "isro" => "rw".to_owned(),
-        "srvr" => srvr(service, serving, false),
-        "stat" => srvr(service, serving, true),
-        "mntr" => mntr(service),
-        "conf" => conf(service),
-        "cons" => cons(service),
+        "srvr" => srvr(&context.frontend, serving, false),
+        "stat" => srvr(&context.frontend, serving, true),
+        "mntr" => mntr(context),
+        "conf" => conf(context),
+        "cons" => cons(&context.frontend),
         "crst" => {
-            service.for_each_connection(|connection| {
-                connection.state.lock().info = Default::default();
-            });
+            context.frontend.connections.reset_stats();
             "Connection stats reset.\n".to_owned()
         }
         "srst" => {
-            service.stats.reset();
+            context.frontend.stats.reset();
             "Server stats reset.\n".to_owned()
         }
-        "dirs" => match directory_sizes(service) {
+        "dirs" => match directory_sizes(context) {
             Ok(sizes) => format!("datadir_size: {}\nlogdir_size: {}\n", sizes.data, sizes.log),
             Err(problem) => format!("{problem}\n"),
         },
         "dump" | "wchp" | "wchc" => {
             let listing = match word {
-                "dump" => dump(service),
-                "wchp" => watches_by_path(service),
-                _ => watches_by_session(service),
+                "dump" => dump(context),
+                "wchp" => watches_by_path(&context.frontend),
+                _ => watches_by_session(&context.frontend),
             };
             listing.unwrap_or_else(|problem| format!("{problem}\n"))
         }
         "envi" => envi(),
         "wchs" => {
-            let (connections, paths, total) = service.watches.lock().data_summary();
+            let (connections, paths, total) = context.frontend.replica.watches().data_summary();
             format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
         }
         "hash" => {
-            let digests: Vec<_> = service.database.read().digest_log().collect();
+            let digests: Vec<_> = context.frontend.replica.read().digest_log().collect();
             digests.into_iter().map(|(zxid, digest)| format!("{:x}: {digest}\n", zxid.0)).collect()
         }
         _ => format!("{word} is not implemented.\n"),
@@ -151,31 +148,34 @@ pub fn execute(service: &AdminContext, word: &str, argument: &[u8]) -> String {
 }
 
 /// Source: `StatCommand.java`, `ServerStats.java` toString.
-fn srvr(service: &AdminContext, serving: Serving, clients: bool) -> String {
+fn srvr(frontend: &Frontend, serving: Serving, clients: bool) -> String {
     let mut out = format!("Zookeeper version: {}\n", full_version());
     if serving == Serving::ReadOnly {
         out.push_str("READ-ONLY mode; serving only read-only clients\n");
     }
     if clients {
         out.push_str("Clients:\n");
-        service.for_each_connection(|connection| describe(connection, true, &mut out));
+        frontend
+            .connections
+            .summaries()
+            .for_each(|connection| describe(&connection, true, &mut out));
         out.push('\n');
     }
     let (zxid, nodes) = {
-        let db = service.database.read();
+        let db = frontend.replica.read();
         (db.last_processed(), values::java_node_count(&db))
     };
-    let latency = service.stats.latency();
+    let latency = frontend.stats.latency();
     let _ = write!(
         out,
         "Latency min/avg/max: {}/{:?}/{}\nReceived: {}\nSent: {}\nConnections: {}\nOutstanding: {}\nZxid: {zxid}\nMode: {}\nNode count: {nodes}\n",
         latency.min_ms,
         latency.average_ms(),
         latency.max_ms,
-        service.stats.packets_received(),
-        service.stats.packets_sent(),
-        service.connection_count(),
-        service.stats.outstanding(),
+        frontend.stats.packets_received(),
+        frontend.stats.packets_sent(),
+        frontend.connections.count(),
+        frontend.admission.outstanding_writes(),
         serving.as_str(),
     );
     if serving == Serving::Leader {
@@ -186,26 +186,25 @@ fn srvr(service: &AdminContext, serving: Serving, clients: bool) -> String {
 }
 
 /// Source: `ServerCnxn.java` dumpConnectionInfo.
-fn describe(connection: &Connection, brief: bool, out: &mut String) {
-    let state = connection.state.lock();
-    let info = &state.info;
-    let interest = u8::from(state.phase == Phase::Open);
+fn describe(connection: &ConnectionSummary, brief: bool, out: &mut String) {
+    let info = &connection.stats;
+    let interest = u8::from(connection.is_open);
     let _ = write!(
         out,
         " /{}[{interest}](queued={},recved={},sent={}",
         values::java_address(connection.peer),
-        state.outstanding(),
+        connection.outstanding_requests,
         info.received,
         info.sent
     );
-    if !brief && state.session.0 != 0 {
+    if !brief && connection.session.0 != 0 {
         let _ = write!(
             out,
             ",sid={},lop={},est={},to={}",
-            state.session,
+            connection.session,
             info.last_op,
             values::epoch_ms(Some(connection.established)),
-            state.timeout_ms
+            connection.timeout_ms
         );
         if info.last_cxid >= 0 {
             let _ = write!(out, ",lcxid={:#x}", info.last_cxid);
@@ -225,17 +224,17 @@ fn describe(connection: &Connection, brief: bool, out: &mut String) {
     out.push_str(")\n");
 }
 
-fn cons(service: &AdminContext) -> String {
+fn cons(frontend: &Frontend) -> String {
     let mut out = String::new();
-    service.for_each_connection(|connection| describe(connection, false, &mut out));
+    frontend.connections.summaries().for_each(|connection| describe(&connection, false, &mut out));
     out.push('\n');
     out
 }
 
 /// Source: `MonitorCommand.java`.
-fn mntr(service: &AdminContext) -> String {
+fn mntr(context: &AdminContext) -> String {
     let mut out = String::new();
-    for (name, value) in super::metrics::monitor_values(service) {
+    for (name, value) in super::metrics::monitor_values(context) {
         let _ = match value.as_str() {
             Some(text) => writeln!(out, "zk_{name}\t{text}"),
             None => writeln!(out, "zk_{name}\t{value}"),
@@ -245,10 +244,10 @@ fn mntr(service: &AdminContext) -> String {
 }
 
 /// Source: `ZooKeeperServer.java` and `QuorumZooKeeperServer.java` dumpConf.
-fn conf(service: &AdminContext) -> String {
+fn conf(context: &AdminContext) -> String {
     let mut out = String::new();
-    let sizes = directory_sizes(service);
-    for (key, value) in &service.configuration() {
+    let sizes = directory_sizes(context);
+    for (key, value) in &context.configuration_lines() {
         let _ = writeln!(out, "{key}={value}");
         let _ = match (key.as_str(), &sizes) {
             ("dataDir", Ok(sizes)) => writeln!(out, "dataDirSize={}", sizes.data),
@@ -256,8 +255,8 @@ fn conf(service: &AdminContext) -> String {
             _ => Ok(()),
         };
     }
-    let status = service.status.read();
-    if service.serving() != Some(Serving::Standalone) {
+    let status = context.frontend.status.read();
+    if context.frontend.serving() != Some(Serving::Standalone) {
         let _ = write!(out, "membership: \n{}", status.config_text);
     }
     out
@@ -265,13 +264,14 @@ fn conf(service: &AdminContext) -> String {
 
 /// Source: `DumpCommand.java`, `ExpiryQueue.java` dump, `LearnerSessionTracker.java` dumpSessions,
 /// `DataTree.java` dumpEphemerals.
-fn dump(service: &AdminContext) -> Listing {
-    let mut page = PageLimit::new(service);
+fn dump(context: &AdminContext) -> Listing {
+    let mut page = PageLimit::new(&context.frontend);
     let mut out = String::from("SessionTracker dump:\n");
-    let frozen = service.database.read().freeze();
-    let expires_sessions = matches!(service.serving(), Some(Serving::Leader | Serving::Standalone));
-    let node = service.maintenance.as_ref().filter(|_| expires_sessions);
-    if let Some(expiries) = node.and_then(|node| node.session_expiries()) {
+    let frozen = context.frontend.replica.read().freeze();
+    let expires_sessions =
+        matches!(context.frontend.serving(), Some(Serving::Leader | Serving::Standalone));
+    let engine = context.maintenance.as_ref().filter(|_| expires_sessions);
+    if let Some(expiries) = engine.and_then(|engine| engine.session_expiries()) {
         let count: usize = expiries.values().map(Vec::len).sum();
         let _ = writeln!(out, "Session Sets ({})/({count}):", expiries.len());
         for (at_ms, sessions) in expiries {
@@ -304,7 +304,11 @@ fn dump(service: &AdminContext) -> Listing {
     }
     drop(frozen);
     out.push_str("Connections dump:\n");
-    service.for_each_connection(|connection| describe(connection, true, &mut out));
+    context
+        .frontend
+        .connections
+        .summaries()
+        .for_each(|connection| describe(&connection, true, &mut out));
     Ok(out)
 }
 
@@ -318,13 +322,13 @@ fn envi() -> String {
 }
 
 /// Source: `WatchManager.java` dumpWatches.
-fn watches_by_path(service: &AdminContext) -> Listing {
-    let sessions = values::sessions_by_connection(service);
-    let mut page = PageLimit::new(service);
+fn watches_by_path(frontend: &Frontend) -> Listing {
+    let sessions = values::sessions_by_connection(frontend);
+    let mut page = PageLimit::new(frontend);
     let mut out = String::new();
-    let parts = service.watches.lock().data_shard_count();
+    let parts = frontend.replica.watches().data_shard_count();
     for part in 0..parts {
-        for (path, conns) in service.watches.lock().data_by_path(part) {
+        for (path, conns) in frontend.replica.watches().data_by_path(part) {
             page.count_entry(path)?;
             let _ = writeln!(out, "{path}");
             for session in conns.filter_map(|conn| sessions.get(&conn)) {
@@ -337,9 +341,9 @@ fn watches_by_path(service: &AdminContext) -> Listing {
     Ok(out)
 }
 
-fn watches_by_session(service: &AdminContext) -> Listing {
+fn watches_by_session(frontend: &Frontend) -> Listing {
     let mut out = String::new();
-    for (session, paths) in values::watched_paths_by_session(service)? {
+    for (session, paths) in values::watched_paths_by_session(frontend)? {
         let _ = writeln!(out, "{session}");
         for path in paths {
             let _ = writeln!(out, "\t{path}");

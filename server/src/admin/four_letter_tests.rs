@@ -3,32 +3,34 @@
 use super::{AdminContext, four_letter};
 use std::sync::Arc;
 use zk_frontend::ports::WordAnswer;
-use zk_frontend::{Connection, Phase, Service, Serving, Settings};
-use zk_tree::{Database, WatchMode};
+use zk_frontend::testing::{new_frontend, open_connection};
+use zk_frontend::{FrontendConfig, Serving};
+use zk_protocol::ids::SessionId;
+use zk_tree::WatchMode;
 
 const LONG: usize = 10_000;
 
-fn service() -> AdminContext {
-    let mut settings = Settings::default();
-    settings.client.connection_bytes_max = 1 << 20;
-    settings.output_bytes_max = 1 << 18;
-    settings.client.max_client_cnxns = 0;
-    settings.client.four_letter_words = vec!["*".to_owned()];
-    let service = Service::new(settings, Database::new(), 0);
-    service.start_serving(Serving::Follower);
-    AdminContext::new(service)
+fn context() -> AdminContext {
+    let mut config = FrontendConfig::default();
+    config.client.connection_bytes_max = 1 << 20;
+    config.output_bytes_max = 1 << 18;
+    config.client.max_client_cnxns = 0;
+    config.client.four_letter_words = vec!["*".to_owned()];
+    let frontend = new_frontend(config);
+    frontend.start_serving(Serving::Follower);
+    AdminContext::new(frontend)
 }
 
-fn watcher(service: &Service, path: &str) -> Arc<Connection> {
-    let connection = service.accept(([127, 0, 0, 1], 1).into()).unwrap();
-    connection.state.lock().phase = Phase::Open;
-    service.watches.lock().add(path, connection.id, WatchMode::Persistent).unwrap();
-    connection
+fn add_watchers(context: &AdminContext, count: usize, path: &str) {
+    for _ in 0..count {
+        let conn = open_connection(&context.frontend, SessionId(0)).id;
+        context.frontend.replica.watches().add(path, conn, WatchMode::Persistent).unwrap();
+    }
 }
 
 #[tokio::test]
 async fn slow_words_wait_for_a_permit_and_only_listings_keep_theirs() {
-    let context = Arc::new(service());
+    let context = Arc::new(context());
     let handler = four_letter::handler(Arc::clone(&context));
     let words = [("cons", &context.listing_word_permits), ("dirs", &context.slow_word_permits)];
     for (word, permits) in words {
@@ -47,20 +49,20 @@ async fn slow_words_wait_for_a_permit_and_only_listings_keep_theirs() {
 
 #[test]
 fn a_list_of_paths_is_omitted_if_it_is_far_longer_than_the_stored_paths() {
-    let service = service();
+    let context = context();
     let long = format!("/{}", "x".repeat(LONG));
-    let _few: Vec<_> = (0..10).map(|_| watcher(&service, &long)).collect();
-    let page = four_letter::execute(&service, "wchc", &[]);
+    add_watchers(&context, 10, &long);
+    let page = four_letter::execute(&context, "wchc", &[]);
     assert!(page.len() > 10 * LONG, "{page}");
-    let _many: Vec<_> = (0..100).map(|_| watcher(&service, &long)).collect();
-    let page = four_letter::execute(&service, "wchc", &[]);
+    add_watchers(&context, 100, &long);
+    let page = four_letter::execute(&context, "wchc", &[]);
     assert!(page.len() < LONG, "{} bytes", page.len());
-    assert!(four_letter::execute(&service, "wchp", &[]).len() > LONG);
+    assert!(four_letter::execute(&context, "wchp", &[]).len() > LONG);
 }
 
 #[test]
 fn mntr_has_all_metrics_named_in_the_document_on_limits() {
-    let mntr = four_letter::execute(&service(), "mntr", &[]);
+    let mntr = four_letter::execute(&context(), "mntr", &[]);
     let page = include_str!("../../../docs/reference/limits.md");
     let rows = page.lines().filter(|line| line.starts_with('|'));
     // The last cell; the page's other tables have no metrics there.

@@ -1,32 +1,29 @@
 //! `POST /commands/hand_over`, not in Java: makes a leader step down for a member that can take
 //! over at once, for example before the leader's restart.
 
-use super::backup::{refuse, require_superuser};
-use super::http::{AdminState, error_body, page};
+use super::context::AdminContext;
+use super::page::{CommandError, Fields, fields};
 use axum::http::StatusCode;
-use axum::http::request::Parts;
-use axum::response::Response;
-use serde_json::{Map, Value};
+use serde_json::json;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tracing::info;
-use zk_frontend::MemberState;
+use zk_frontend::{Frontend, MemberState};
 use zk_protocol::ids::ServerId;
 
 /// How long to wait for the new leader.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-const NAME: &str = "hand_over";
 
 /// Responds once another member leads. Responds with 409 and changes nothing if this member does
 /// not lead, or if the members that have caught up are no quorum without it.
-pub(super) async fn hand_over(admin: &AdminState, request: &Parts, from: SocketAddr) -> Response {
-    if let Err(refusal) = require_superuser(admin, request, from.ip()) {
-        return refuse(NAME, from, refusal);
-    }
+pub(super) async fn hand_over(
+    context: &AdminContext,
+    from: SocketAddr,
+) -> Result<Fields, CommandError> {
     let (leads, successor) = {
-        let status = admin.service.status.read();
+        let status = context.frontend.status.read();
         (status.state == MemberState::Leading, status.successor)
     };
     if !leads || successor.is_none() {
@@ -35,29 +32,28 @@ pub(super) async fn hand_over(admin: &AdminState, request: &Parts, from: SocketA
         } else {
             "this member is not the leader"
         };
-        return page(StatusCode::CONFLICT, NAME, error_body(text));
+        return Err(CommandError::new(StatusCode::CONFLICT, text));
     }
     info!(%from, "handing over leadership, as requested");
-    if let Some(consensus) = admin.service.consensus() {
-        consensus.hand_over();
+    if let Some(maintenance) = &context.maintenance {
+        maintenance.hand_over();
     }
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(leader) = next_leader(admin) {
-            let answer = Map::from_iter([("leader".to_owned(), Value::from(leader.0))]);
-            return page(StatusCode::OK, NAME, answer);
+        if let Some(leader) = next_leader(&context.frontend) {
+            return Ok(fields(json!({"leader": leader.0})));
         }
         if Instant::now() >= deadline {
             let text = "no other member leads yet; check again with GET /member";
-            return page(StatusCode::GATEWAY_TIMEOUT, NAME, error_body(text));
+            return Err(CommandError::new(StatusCode::GATEWAY_TIMEOUT, text));
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
 /// The leader that this member follows, once it serves clients again.
-fn next_leader(admin: &AdminState) -> Option<ServerId> {
-    let status = admin.service.status.read();
+fn next_leader(frontend: &Frontend) -> Option<ServerId> {
+    let status = frontend.status.read();
     let follows = status.leader_id.filter(|leader| *leader != status.server_id);
-    follows.filter(|_| admin.service.serving().is_some())
+    follows.filter(|_| frontend.serving().is_some())
 }

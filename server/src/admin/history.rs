@@ -1,29 +1,26 @@
 //! `/commands/history`, `session_journal` and `has_session`, not in Java: what the tools `history`
 //! and `restore` read. They are for the superuser only. The first two stream [`Item`]s.
 
-use super::AdminContext;
-use super::backup::{refuse, require_superuser};
-use super::http::{AdminState, page};
-use crate::admin::history_items::{ITEMS_TYPE, Item};
-use crate::admin::subtree::{Sink, SubtreeReader};
+use super::context::AdminContext;
+use super::history_items::{ITEMS_TYPE, Item};
+use super::page::{Fields, fields};
+use super::subtree::{Sink, SubtreeReader};
 use axum::body::Body;
 use axum::extract::Query;
+use axum::http::Uri;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::request::Parts;
-use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use serde_json::Map;
+use serde_json::json;
 use std::cell::{Cell, RefCell};
-use std::collections::{HashMap, HashSet};
-use std::net::SocketAddr;
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use zk_archive::Archive;
-use zk_frontend::{JournalEntry, Serving};
+use zk_frontend::{Frontend, JournalEntry, Serving};
 use zk_os::low_priority;
 use zk_protocol::ids::{SessionId, WallMs};
 use zk_protocol::jute::{Record, Writer};
@@ -32,8 +29,6 @@ use zk_protocol::paths;
 use zk_storage::timeline::Source;
 use zk_tree::Database;
 
-/// The number of [`AdminState::history_permits`]. Further requests wait.
-pub(super) const READERS_MAX: usize = 2;
 const PIECE_BYTES: usize = 64 << 10;
 const PIECES_MAX: usize = 4;
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
@@ -43,37 +38,22 @@ const LAG_MAX: Duration = Duration::from_secs(10);
 /// The error's text is for the tool's user.
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-pub(super) fn has_session(
-    admin: &AdminState,
-    name: &str,
-    arguments: &HashMap<String, String>,
-    request: &Parts,
-    from: SocketAddr,
-) -> Response {
-    if let Err(refusal) = require_superuser(admin, request, from.ip()) {
-        return refuse(name, from, refusal);
-    }
-    let (service, id) = (&admin.service, arguments.get("id").and_then(|id| id.parse().ok()));
+pub(super) fn has_session(frontend: &Frontend, id: Option<&str>) -> Fields {
     // A local session has only its connection.
-    let exists = id.map(SessionId).is_some_and(|id| {
-        service.has_session(id) || service.database.read().sessions().contains_key(&id)
+    let exists = id.and_then(|id| id.parse().ok()).map(SessionId).is_some_and(|id| {
+        frontend.connections.has_session(id) || frontend.replica.read().sessions().contains_key(&id)
     });
-    page(StatusCode::OK, name, Map::from_iter([("exists".to_owned(), exists.into())]))
+    fields(json!({"exists": exists}))
 }
 
-/// Responds with what `read` sends from a low-priority thread.
+/// Responds with what `read` sends from a low-priority thread, which waits for one of `permits`.
 pub(super) fn stream(
-    admin: &AdminState,
-    name: &str,
-    request: &Parts,
-    from: SocketAddr,
-    read: fn(&Arc<AdminContext>, &Handle, &Uri, &dyn Sink) -> Outcome,
+    context: &Arc<AdminContext>,
+    permits: &Arc<Semaphore>,
+    uri: &Uri,
+    read: fn(&AdminContext, &Handle, &Uri, &dyn Sink) -> Outcome,
 ) -> Response {
-    if let Err(refusal) = require_superuser(admin, request, from.ip()) {
-        return refuse(name, from, refusal);
-    }
-    let (service, uri) = (Arc::clone(&admin.service), request.uri.clone());
-    let permits = Arc::clone(&admin.history_permits);
+    let (context, permits, uri) = (Arc::clone(context), Arc::clone(permits), uri.clone());
     let (pieces, received) = mpsc::channel(PIECES_MAX);
     tokio::spawn(async move {
         let permit = tokio::select! {
@@ -84,7 +64,7 @@ pub(super) fn stream(
         let started = low_priority::spawn("history", move || {
             let sink =
                 BodySink { pieces, piece: RefCell::default(), reported: Instant::now().into() };
-            let error = read(&service, &runtime, &uri, &sink).err();
+            let error = read(&context, &runtime, &uri, &sink).err();
             sink.send(&Item::End(error.map(|error| error.to_string())));
             sink.flush();
             drop(permit);
@@ -153,7 +133,7 @@ struct HistoryQuery {
 }
 
 pub(super) fn read_history(
-    service: &Arc<AdminContext>,
+    context: &AdminContext,
     runtime: &Handle,
     uri: &Uri,
     sink: &dyn Sink,
@@ -161,17 +141,17 @@ pub(super) fn read_history(
     let Query(query) = Query::<HistoryQuery>::try_from_uri(uri)?;
     paths::validate(&query.path)?;
     let deadline = Instant::now() + LAG_MAX;
-    while require_quorum(service).is_ok() && service.applied().0 < query.seen {
+    while require_quorum(context).is_ok() && context.frontend.replica.applied().0 < query.seen {
         if Instant::now() > deadline {
             return Err("the member is behind the others".into());
         }
         std::thread::sleep(Duration::from_millis(10));
     }
-    require_quorum(service)?;
-    let end = service.applied();
-    let maintenance = service.maintenance.as_ref().ok_or("the server has no disk")?;
-    let archive = query.archive.then(|| open_archive(service)).transpose()?;
-    let extended_types = read_database(service, runtime, |it| it.tree.extended_types())?;
+    require_quorum(context)?;
+    let end = context.frontend.replica.applied();
+    let maintenance = context.maintenance.as_ref().ok_or("the server has no disk")?;
+    let archive = query.archive.then(|| open_archive(context)).transpose()?;
+    let extended_types = read_database(context, runtime, |it| it.tree.extended_types())?;
     let reader = SubtreeReader {
         disk: &maintenance.history(end),
         archive: archive.as_ref().map(|archive| archive as &dyn Source),
@@ -185,9 +165,9 @@ pub(super) fn read_history(
     };
     reader.send_past(query.since.map(|since| Moment::parse(&since, zk_os::now())).transpose()?)?;
     if query.restore {
-        let tree = read_database(service, runtime, Database::freeze)?;
-        require_quorum(service)?;
-        let bytes_max = service.settings.client.jute_buffer_bytes_max.try_into()?;
+        let tree = read_database(context, runtime, Database::freeze)?;
+        require_quorum(context)?;
+        let bytes_max = context.frontend.config.client.jute_buffer_bytes_max.try_into()?;
         sink.send(&Item::Current(tree.last_processed(), bytes_max));
         reader.send_tree(&tree)?;
     }
@@ -196,23 +176,23 @@ pub(super) fn read_history(
 
 /// Takes the lock on the runtime, because a low-priority thread must not hold it.
 fn read_database<T: Send + 'static>(
-    service: &Arc<AdminContext>,
+    context: &AdminContext,
     runtime: &Handle,
     read: fn(&Database) -> T,
 ) -> Outcome<T> {
-    let service = Arc::clone(service);
-    let task = runtime.spawn(async move { read(&service.database.read()) });
+    let replica = Arc::clone(&context.frontend.replica);
+    let task = runtime.spawn(async move { read(&replica.read()) });
     Ok(runtime.block_on(task)?)
 }
 
-fn open_archive(service: &AdminContext) -> Outcome<Archive> {
-    let archiver = service.archiver.as_ref().ok_or("archive.url is not set")?;
+fn open_archive(context: &AdminContext) -> Outcome<Archive> {
+    let archiver = context.archiver.as_ref().ok_or("archive.url is not set")?;
     Ok(Archive::open(archiver.location())?)
 }
 
 /// Without a quorum, a member does not know which of its transactions are committed.
-fn require_quorum(service: &AdminContext) -> Outcome {
-    match service.serving() {
+fn require_quorum(context: &AdminContext) -> Outcome {
+    match context.frontend.serving() {
         None | Some(Serving::ReadOnly) => Err("the member is not part of a quorum".into()),
         Some(_) => Ok(()),
     }
@@ -229,7 +209,7 @@ struct JournalQuery {
 }
 
 pub(super) fn read_journal(
-    service: &Arc<AdminContext>,
+    context: &AdminContext,
     _: &Handle,
     uri: &Uri,
     sink: &dyn Sink,
@@ -246,7 +226,7 @@ pub(super) fn read_journal(
         }
     };
     if query.archive {
-        let archive = open_archive(service)?;
+        let archive = open_archive(context)?;
         let files = archive.read_sessions(WallMs(query.since), WallMs(query.until))?;
         let total = files.len() as f64;
         for (done, file) in files.enumerate() {
@@ -255,7 +235,7 @@ pub(super) fn read_journal(
         }
         return Ok(());
     }
-    let journal = service.journal.get().ok_or("the server has no disk")?;
+    let journal = context.frontend.journal.as_ref().ok_or("the server has no disk")?;
     for path in journal.files()? {
         match fs::read(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}

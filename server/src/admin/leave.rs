@@ -7,9 +7,9 @@
 
 use super::client;
 use super::connection::AdminSecurity;
-use super::http::AdminState;
 use axum::Json;
 use axum::extract::{ConnectInfo, Query, State};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tracing::info;
-use zk_frontend::{MemberState, MemberStatus};
+use zk_frontend::{Frontend, MemberState, MemberStatus};
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::Role;
 use zk_protocol::server_list::{Ensemble, HostPort};
@@ -84,21 +84,49 @@ impl From<Verdict> for LeaveResponse {
     }
 }
 
+/// What `/leave` needs, and keeps between requests.
+pub(super) struct LeaveHandler {
+    frontend: Arc<Frontend>,
+    /// How to connect to the leader's AdminServer.
+    security: AdminSecurity,
+    /// Where this AdminServer listens. Those of other members are expected on the same port.
+    address: SocketAddr,
+    /// Times of shutdown requests count from here.
+    started: Instant,
+    state: Mutex<LeaveState>,
+}
+
+impl LeaveHandler {
+    pub(super) fn new(
+        frontend: Arc<Frontend>,
+        security: AdminSecurity,
+        address: SocketAddr,
+    ) -> Self {
+        LeaveHandler {
+            frontend,
+            security,
+            address,
+            started: Instant::now(),
+            state: Mutex::default(),
+        }
+    }
+}
+
 /// Handles `/leave`, which asks for this member, and `/leave?id=N&leaving=N:MS,N:MS`, which a
 /// follower sends to its leader.
 pub(super) async fn leave(
-    State(admin): State<Arc<AdminState>>,
+    State(handler): State<Arc<LeaveHandler>>,
     ConnectInfo(from): ConnectInfo<SocketAddr>,
     Query(arguments): Query<BTreeMap<String, String>>,
 ) -> Json<LeaveResponse> {
     let from = from.ip().to_canonical();
-    let is_local = from.is_loopback() || from == admin.address.ip().to_canonical();
+    let is_local = from.is_loopback() || from == handler.address.ip().to_canonical();
     let other = arguments.get("id").map(|id| id.parse().map(ServerId));
     let response = match other {
         Some(Ok(id)) => {
             let heard = parse_leaving(arguments.get("leaving").map_or("", String::as_str));
-            let is_recorded = is_local || is_address_of(&admin, id, from).await;
-            let mut response = decide(&admin, id, &heard, is_recorded);
+            let is_recorded = is_local || is_address_of(&handler, id, from).await;
+            let mut response = decide(&handler, id, &heard, is_recorded);
             if !is_recorded {
                 response.because += &format!(
                     "; the leader did not record the request, because {from} is no address of server {id}"
@@ -111,18 +139,18 @@ pub(super) async fn leave(
             "the request came from {from}; run `zookeeper-server leave` on the member's own host"
         )),
         None => {
-            let response = request_permission(&admin).await;
-            record_response(&admin, &response);
+            let response = request_permission(&handler).await;
+            record_response(&handler, &response);
             response
         }
     };
     Json(response)
 }
 
-async fn request_permission(admin: &AdminState) -> LeaveResponse {
-    let heard = admin.leave_state.lock().leaving(Instant::now());
+async fn request_permission(handler: &LeaveHandler) -> LeaveResponse {
+    let heard = handler.state.lock().leaving(Instant::now());
     let leader = {
-        let status = admin.service.status.read();
+        let status = handler.frontend.status.read();
         match status.state {
             MemberState::Standalone | MemberState::Starting => {
                 return LeaveResponse::new(LeavePermission::Free, "it belongs to no quorum");
@@ -132,18 +160,18 @@ async fn request_permission(admin: &AdminState) -> LeaveResponse {
             // It has no vote, and the member that it learns from may not be the leader.
             MemberState::Observing => return Verdict::Exempt(Exemption::NoVote).into(),
             MemberState::Following => {
-                Some((status.server_id, leader_admin_server(&status, admin.address.port())))
+                Some((status.server_id, leader_admin_server(&status, handler.address.port())))
             }
         }
     };
     match leader {
         None => {
-            let me = admin.service.status.read().server_id;
-            decide(admin, me, &heard, true)
+            let me = handler.frontend.status.read().server_id;
+            decide(handler, me, &heard, true)
         }
         Some((_, None)) => LeaveResponse::unknown("the leader's address is unknown"),
         Some((me, Some(leader))) => {
-            match post_leave(&admin.security, &leader, &request_path(me, &heard)).await {
+            match post_leave(&handler.security, &leader, &request_path(me, &heard)).await {
                 Ok(response) => response,
                 Err(error) => LeaveResponse {
                     is_leader_unreachable: true,
@@ -167,13 +195,13 @@ fn leader_admin_server(status: &MemberStatus, port: u16) -> Option<HostPort> {
 
 /// Whether `from` is an address of the member. Its connection to the leader comes first: while a whole
 /// ensemble is deleted, its names may no longer resolve.
-async fn is_address_of(admin: &AdminState, id: ServerId, from: IpAddr) -> bool {
-    let connected_from = (admin.service.status.read().learners.iter())
+async fn is_address_of(handler: &LeaveHandler, id: ServerId, from: IpAddr) -> bool {
+    let connected_from = (handler.frontend.status.read().learners.iter())
         .find_map(|learner| learner.ip.filter(|_| learner.id == id));
     if connected_from == Some(from) {
         return true;
     }
-    let ensemble = Ensemble::parse(&admin.service.status.read().config_text);
+    let ensemble = Ensemble::parse(&handler.frontend.status.read().config_text);
     let Some(member) = ensemble.ok().and_then(|mut all| all.members.remove(&id)) else {
         return false;
     };
@@ -195,16 +223,16 @@ async fn is_address_of(admin: &AdminState, id: ServerId, from: IpAddr) -> bool {
 
 /// The leader's decision. Unless `is_recorded` is set, it has no effect on other members.
 fn decide(
-    admin: &AdminState,
+    handler: &LeaveHandler,
     who: ServerId,
     heard: &StopRequestAges,
     is_recorded: bool,
 ) -> LeaveResponse {
-    let now = admin.started.elapsed();
-    if admin.service.serving().is_none() {
+    let now = handler.started.elapsed();
+    if handler.frontend.serving().is_none() {
         return LeaveResponse::unknown("the leader is not serving yet");
     }
-    let mut status = admin.service.status.write();
+    let mut status = handler.frontend.status.write();
     if status.state != MemberState::Leading {
         return LeaveResponse::unknown("the member that received the request is not the leader");
     }
@@ -264,8 +292,8 @@ fn millis(ago: Duration) -> u64 {
 }
 
 /// Logs a changed response, and stores the stopping members for the next leader.
-fn record_response(admin: &AdminState, response: &LeaveResponse) {
-    let mut told = admin.leave_state.lock();
+fn record_response(handler: &LeaveHandler, response: &LeaveResponse) {
+    let mut told = handler.state.lock();
     let is_news = (told.last_response.as_ref()).is_none_or(|before| {
         (before.answer, &before.because) != (response.answer, &response.because)
     });
@@ -301,7 +329,7 @@ fn parse_response(answer: &client::Response) -> io::Result<LeaveResponse> {
 
 /// The last response to this member's own requests.
 #[derive(Debug, Default)]
-pub(super) struct LeaveState {
+struct LeaveState {
     last_response: Option<LeaveResponse>,
     /// The stopping members that the last decision listed, and when the decision arrived.
     leaving: Option<(BTreeMap<i64, u64>, Instant)>,
@@ -321,23 +349,19 @@ impl LeaveState {
     }
 }
 
-pub(super) type SharedLeaveState = parking_lot::Mutex<LeaveState>;
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::admin::Certificates;
-    use zk_config::AdminConfig;
-    use zk_frontend::{LearnerStatus, Service, Serving, Settings};
+    use zk_frontend::testing::new_frontend;
+    use zk_frontend::{FrontendConfig, LearnerStatus, Serving};
     use zk_protocol::ids::Zxid;
-    use zk_tree::Database;
 
     /// Server 1 leads, and 2 and 3 follow. The address of server `N` is 10.0.0.N.
-    fn leader() -> AdminState {
-        let service = Service::new(Settings::default(), Database::new(), 1);
-        service.start_serving(Serving::Leader);
+    fn leader() -> LeaveHandler {
+        let frontend = new_frontend(FrontendConfig::default());
+        frontend.start_serving(Serving::Leader);
         {
-            let mut status = service.status.write();
+            let mut status = frontend.status.write();
             status.state = MemberState::Leading;
             status.server_id = ServerId(1);
             let members = [1, 2, 3].map(|id| format!("server.{id}=10.0.0.{id}:2888:3888\n"));
@@ -353,19 +377,13 @@ mod tests {
             status.learners = [2, 3].map(learner).into();
         }
         let address = SocketAddr::from(([10, 0, 0, 1], 8080));
-        AdminState::new(
-            crate::admin::AdminContext::new(service).into(),
-            AdminConfig::default(),
-            Certificates::none(),
-            false,
-            address,
-        )
+        LeaveHandler::new(frontend, AdminSecurity::default(), address)
     }
 
     #[tokio::test]
     async fn a_request_counts_only_if_it_comes_from_the_host_of_its_member() {
         use LeavePermission::{Free, Go, Hold, Unknown};
-        let admin = Arc::new(leader());
+        let handler = Arc::new(leader());
         for (host, id, expected) in [
             // A stranger claims that all members stop.
             (9, Some(1), Go),
@@ -379,41 +397,41 @@ mod tests {
             let from = ConnectInfo(SocketAddr::from(([10, 0, 0, host], 1)));
             let id = id.map(|id: i64| ("id".to_owned(), id.to_string()));
             let arguments = Query(id.into_iter().collect());
-            let response = leave(State(Arc::clone(&admin)), from, arguments).await.0;
+            let response = leave(State(Arc::clone(&handler)), from, arguments).await.0;
             assert_eq!(response.answer, expected, "{host}: {}", response.because);
         }
     }
 
     #[tokio::test]
     async fn without_dns_a_member_is_identified_by_its_connection() {
-        let (admin, ip) = (leader(), |host| IpAddr::from([10, 0, 0, host]));
+        let (handler, ip) = (leader(), |host| IpAddr::from([10, 0, 0, host]));
         {
-            let mut status = admin.service.status.write();
+            let mut status = handler.frontend.status.write();
             // A label of this length fails without a query.
             status.config_text = status.config_text.replace("10.0.0.2", &"a".repeat(64));
             assert!(Ensemble::parse(&status.config_text).is_ok());
             status.learners[0].ip = Some(ip(2));
         }
-        assert!(is_address_of(&admin, ServerId(2), ip(2)).await);
-        assert!(!is_address_of(&admin, ServerId(2), ip(9)).await);
-        assert!(!is_address_of(&admin, ServerId(3), ip(2)).await);
-        admin.service.status.write().learners[0].ip = Some([127, 0, 0, 6].into());
-        assert!(is_address_of(&admin, ServerId(2), ip(2)).await);
+        assert!(is_address_of(&handler, ServerId(2), ip(2)).await);
+        assert!(!is_address_of(&handler, ServerId(2), ip(9)).await);
+        assert!(!is_address_of(&handler, ServerId(3), ip(2)).await);
+        handler.frontend.status.write().learners[0].ip = Some([127, 0, 0, 6].into());
+        assert!(is_address_of(&handler, ServerId(2), ip(2)).await);
     }
 
     #[tokio::test]
     async fn a_member_keeps_running_if_the_quorum_would_need_a_follower_that_lags() {
         use LeavePermission::{Go, Hold};
         for (lags_ms, expected) in [([0, 1_000], Go), ([0, 3_000], Hold), ([5_000, 6_000], Go)] {
-            let admin = leader();
+            let handler = leader();
             {
-                let mut status = admin.service.status.write();
+                let mut status = handler.frontend.status.write();
                 status.voters = [1, 2, 3].map(ServerId).into();
                 [status.learners[0].lag.ms, status.learners[1].lag.ms] = lags_ms;
             }
             let restarted = StopRequestAges::from([(ServerId(3), Duration::ZERO)]);
             let answer = |id| {
-                let response = decide(&admin, ServerId(id), &restarted, false);
+                let response = decide(&handler, ServerId(id), &restarted, false);
                 assert_eq!(Vec::from_iter(response.leaving.into_keys()), [id]);
                 response.answer
             };

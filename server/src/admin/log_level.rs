@@ -1,18 +1,13 @@
 //! `/commands/log_level`, not in Java: shows the log level, or changes it until the next start.
 
-use super::backup::{refuse, require_superuser};
-use super::http::{AdminState, error_body, page};
+use super::page::{CommandError, Fields, fields};
 use axum::http::StatusCode;
-use axum::http::request::Parts;
-use axum::response::Response;
-use serde_json::{Map, json};
+use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use tracing::level_filters::LevelFilter;
 use tracing::warn;
 use tracing_subscriber::{EnvFilter, Registry, reload};
-
-pub(super) const NAME: &str = "log_level";
 
 /// Global, like the logger that it belongs to.
 static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
@@ -24,43 +19,41 @@ pub(crate) fn replaceable_filter(level: &str) -> reload::Layer<EnvFilter, Regist
     layer
 }
 
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidLogLevel {
+    #[error("`{0}` is not a log level; use error, warn, info, debug or trace")]
+    Level(String),
+    #[error(transparent)]
+    Filter(#[from] tracing_subscriber::filter::ParseError),
+}
+
 /// Parses a level such as `info,zk_zab=debug`.
-pub(crate) fn parse(text: &str) -> Result<EnvFilter, String> {
+pub(crate) fn parse(text: &str) -> Result<EnvFilter, InvalidLogLevel> {
     // `EnvFilter` reads a misspelt level as the name of a module, and then logs nothing.
     for directive in text.split(',') {
         let level = directive.rsplit('=').next().unwrap_or_default();
         if level.is_empty() || level.parse::<LevelFilter>().is_err() {
-            return Err(format!(
-                "`{level}` is not a log level; use error, warn, info, debug or trace"
-            ));
+            return Err(InvalidLogLevel::Level(level.to_owned()));
         }
     }
-    EnvFilter::try_new(text).map_err(|error| error.to_string())
+    Ok(EnvFilter::try_new(text)?)
 }
 
-pub(super) fn show() -> Response {
+pub(super) fn show() -> Fields {
     let level = FILTER.get().and_then(|filter| filter.with_current(ToString::to_string).ok());
-    page(StatusCode::OK, NAME, Map::from_iter([("level".to_owned(), json!(level))]))
+    fields(json!({"level": level}))
 }
 
-/// Only for the superuser: a level can hide what happens, or fill a disk.
-pub(super) fn change(
-    admin: &AdminState,
-    level: Option<&String>,
-    request: &Parts,
-    from: SocketAddr,
-) -> Response {
-    if let Err(refusal) = require_superuser(admin, request, from.ip()) {
-        return refuse(NAME, from, refusal);
-    }
-    let replace = || -> Result<(), String> {
-        let new = parse(level.ok_or("add the new level to the URL, such as ?level=debug")?)?;
-        let filter = FILTER.get().ok_or("this process has no log")?;
-        warn!(%from, to = %new, "changing the log level, as requested");
-        filter.reload(new).map_err(|error| error.to_string())
-    };
-    match replace() {
-        Ok(()) => show(),
-        Err(problem) => page(StatusCode::BAD_REQUEST, NAME, error_body(&problem)),
-    }
+pub(super) fn change(level: Option<&str>, from: SocketAddr) -> Result<Fields, CommandError> {
+    let level =
+        level.ok_or_else(|| bad_request("add the new level to the URL, such as ?level=debug"))?;
+    let new = parse(level).map_err(bad_request)?;
+    let filter = FILTER.get().ok_or_else(|| bad_request("this process has no log"))?;
+    warn!(%from, to = %new, "changing the log level, as requested");
+    filter.reload(new).map_err(bad_request)?;
+    Ok(show())
+}
+
+fn bad_request(problem: impl ToString) -> CommandError {
+    CommandError::new(StatusCode::BAD_REQUEST, problem)
 }

@@ -100,4 +100,8 @@ pub trait Maintenance: Send + Sync {
 
     /// Resets the counters of those connections.
     fn reset_learner_connections(&self) -> Option<()>;
+
+    /// Makes this leader hand over leadership, if it has a successor. Returns at once; the member's
+    /// status then shows the result.
+    fn hand_over(&self);
 }

@@ -1,12 +1,12 @@
 //! Reads the metrics that describe this member's current state.
 
-use super::AdminContext;
-use super::full_version;
+use super::context::AdminContext;
 use super::values::java_node_count;
+use super::version::full_version;
 use rustix::process::{Resource, getrlimit};
 use serde_json::Value;
 use std::fs;
-use zk_frontend::Serving;
+use zk_frontend::{Frontend, Serving};
 use zk_metrics::{METRICS, OTHER_LABEL, PROPOSAL_SIZES, RESPONSE_SIZES, Report, namespace};
 use zk_protocol::client::Perms;
 use zk_protocol::server_list::Role;
@@ -17,8 +17,8 @@ use zk_tree::quota::{LIMIT_NODE, QUOTA_ROOT, STAT_NODE, StatsTrack};
 const QUOTA_NODES_MAX: usize = 2_000;
 
 /// The keys and values of `monitor` and `mntr`. Source: `ZooKeeperServer.java` dumpMonitorValues.
-pub(super) fn monitor_values(service: &AdminContext) -> Vec<(String, Value)> {
-    let serving = service.serving();
+pub(super) fn monitor_values(context: &AdminContext) -> Vec<(String, Value)> {
+    let serving = context.frontend.serving();
     let mut values = vec![
         ("version".to_owned(), full_version().into()),
         ("server_state".to_owned(), serving.map(Serving::as_str).into()),
@@ -30,40 +30,43 @@ pub(super) fn monitor_values(service: &AdminContext) -> Vec<(String, Value)> {
         _ => None,
     };
     values.extend(peer_state.map(|state| ("peer_state".to_owned(), state.into())));
-    refresh_slow_metrics(service);
-    values.extend(report(service).flatten());
+    refresh_slow_metrics(context);
+    values.extend(report(context).flatten());
     values
 }
 
 /// May wait for the disk, so the caller must not hold a lock.
-pub(super) fn refresh_slow_metrics(service: &AdminContext) {
-    service.slow_metrics.refresh(|| {
-        let mut report = (service.engine_metrics)();
+pub(super) fn refresh_slow_metrics(context: &AdminContext) {
+    context.slow_metrics.refresh(|| {
+        let mut report = (context.engine_metrics)();
         add_process(&mut report);
-        add_unsent_replies(&mut report, service);
-        add_quotas(&mut report, service);
+        add_unsent_replies(&mut report, &context.frontend);
+        add_quotas(&mut report, &context.frontend);
         report
     });
 }
 
 /// All metrics, the slow ones as of the last [`refresh_slow_metrics`].
-pub(super) fn report(service: &AdminContext) -> Report {
-    let mut report = service.slow_metrics.get();
+pub(super) fn report(context: &AdminContext) -> Report {
+    let mut report = context.slow_metrics.get();
     METRICS.report(&mut report);
-    add_clients(&mut report, service);
-    add_memory(&mut report, service);
-    add_ensemble(&mut report, service);
-    if let Some(archiver) = service.archiver.as_ref() {
-        archiver.status.lock().report(service.applied(), &mut report);
+    add_clients(&mut report, &context.frontend);
+    add_memory(&mut report, &context.frontend);
+    add_ensemble(&mut report, &context.frontend);
+    if let Some(at) = *context.last_backup.lock() {
+        report.set(&METRICS.last_backup_age_seconds, at.elapsed().as_secs());
     }
-    let db = service.database.read();
+    if let Some(archiver) = context.archiver.as_ref() {
+        archiver.status.lock().report(context.frontend.replica.applied(), &mut report);
+    }
+    let db = context.frontend.replica.read();
     report.set(&METRICS.znode_count, java_node_count(&db));
     report.set(&METRICS.ephemerals_count, db.tree.ephemerals_count());
     report.set(&METRICS.approximate_data_size, db.tree.approximate_data_size());
     report.set(&METRICS.global_sessions, db.sessions().len());
     report.set(&METRICS.digest_mismatches_count, db.digest_mismatches());
-    let shows_namespaces = service.settings.show_namespaces;
-    if !shows_namespaces.unwrap_or_else(|| is_root_public(service, &db)) {
+    let shows_namespaces = context.configuration.show_namespaces;
+    if !shows_namespaces.unwrap_or_else(|| is_root_public(&context.frontend, &db)) {
         report.remove_namespaces();
     }
     report
@@ -71,74 +74,70 @@ pub(super) fn report(service: &AdminContext) -> Report {
 
 /// Whether a client without credentials may list the root. A member that does not serve may have
 /// replaced its tree by an empty one, whose root is open.
-fn is_root_public(service: &AdminContext, db: &Database) -> bool {
-    let (client, auth) = (&service.settings.client, &service.settings.auth);
+fn is_root_public(frontend: &Frontend, db: &Database) -> bool {
+    let (client, auth) = (&frontend.config.client, &frontend.config.auth);
     let root = db.tree.get("/");
-    service.serving().is_some()
+    frontend.serving().is_some()
         && client.address.is_some()
         && !client.require_tls
         && auth.enforced_schemes.is_none()
         && root.is_some_and(|root| root.access_list().allows(Perms::READ, &[]))
 }
 
-fn add_clients(report: &mut Report, service: &AdminContext) {
-    let stats = &service.stats;
+fn add_clients(report: &mut Report, frontend: &Frontend) {
+    let stats = &frontend.stats;
     let latency = stats.latency();
     report.set(&METRICS.avg_latency, latency.average_ms());
     report.set(&METRICS.min_latency, latency.min_ms);
     report.set(&METRICS.max_latency, latency.max_ms);
     report.set(&METRICS.packets_received, stats.packets_received());
     report.set(&METRICS.packets_sent, stats.packets_sent());
-    report.set(&METRICS.outstanding_requests, stats.outstanding());
+    report.set(&METRICS.outstanding_requests, frontend.admission.outstanding_writes());
     report.set(&METRICS.plaintext_clients, stats.plaintext_clients());
     report.set(&METRICS.wrong_session_passwords, stats.wrong_passwords());
-    report.set(&METRICS.num_alive_connections, service.connection_count());
-    report.set(&METRICS.local_sessions, service.local_session_count());
-    report.set(&METRICS.connection_drop_probability, service.drop_chance());
-    report.set(&METRICS.uptime, service.uptime_ms());
+    report.set(&METRICS.num_alive_connections, frontend.connections.count());
+    report.set(&METRICS.local_sessions, frontend.stats.local_sessions());
+    report.set(&METRICS.connection_drop_probability, frontend.admission.session_drop_chance());
+    report.set(&METRICS.uptime, frontend.uptime_ms());
     let (last, min, max) = RESPONSE_SIZES.get();
     report.set(&METRICS.last_client_response_size, last);
     report.set(&METRICS.min_client_response_size, min);
     report.set(&METRICS.max_client_response_size, max);
-    if let Some(log) = service.audit_log() {
+    if let Some(log) = frontend.audit.log() {
         report.set(&METRICS.audit_lines_dropped, log.dropped_lines());
     }
 }
 
-fn add_memory(report: &mut Report, service: &AdminContext) {
-    let (memory, limits) = (&service.memory, &service.settings.client);
+fn add_memory(report: &mut Report, frontend: &Frontend) {
+    let (memory, limits) = (&frontend.admission.memory, &frontend.config.client);
     report.set(&METRICS.connection_memory_bytes, memory.held_bytes());
     report.set(&METRICS.connection_memory_limit_bytes, limits.connection_bytes_max);
     report.set(&METRICS.connections_closed_for_memory, memory.closed_connections());
     report.set(&METRICS.identity_bytes, memory.identity_bytes());
     report.set(&METRICS.watch_memory_limit_bytes, limits.watch_bytes_max);
-    let watches = service.watches.lock();
+    let watches = frontend.replica.watches();
     report.set(&METRICS.watch_count, watches.len());
     report.set(&METRICS.watch_memory_bytes, watches.bytes());
 }
 
-fn add_unsent_replies(report: &mut Report, service: &AdminContext) {
+fn add_unsent_replies(report: &mut Report, frontend: &Frontend) {
     let (mut sum, mut max) = (0, 0);
-    service.for_each_connection(|connection| {
-        let bytes = connection.state.lock().unsent_bytes();
-        (sum, max) = (sum + bytes, bytes.max(max));
-    });
+    for connection in frontend.connections.summaries() {
+        (sum, max) = (sum + connection.unsent_bytes, connection.unsent_bytes.max(max));
+    }
     report.set(&METRICS.unsent_reply_bytes, sum);
     report.set(&METRICS.unsent_reply_max_bytes, max);
-    report.set(&METRICS.unsent_reply_limit_bytes, service.settings.output_bytes_max);
+    report.set(&METRICS.unsent_reply_limit_bytes, frontend.config.output_bytes_max);
 }
 
-fn add_ensemble(report: &mut Report, service: &AdminContext) {
-    let serving = service.serving();
+fn add_ensemble(report: &mut Report, frontend: &Frontend) {
+    let serving = frontend.serving();
     report.set(&METRICS.serving, u8::from(serving.is_some()));
     let state = serving.map_or("not-serving", Serving::as_str);
     report.set_labelled(&METRICS.member_state, state, 1);
-    let status = service.status.read();
+    let status = frontend.status.read();
     super::disk::report(&status, report);
     report.set(&METRICS.commit_log_bytes, status.commit_log_bytes);
-    if let Some(at) = status.last_backup {
-        report.set(&METRICS.last_backup_age_seconds, at.elapsed().as_secs());
-    }
     if status.voters.is_empty() {
         return;
     }
@@ -170,7 +169,7 @@ fn add_ensemble(report: &mut Report, service: &AdminContext) {
 }
 
 /// Adds up the quotas in each namespace. Source: `QuotaMetricsUtils.java`.
-fn add_quotas(report: &mut Report, service: &AdminContext) {
+fn add_quotas(report: &mut Report, frontend: &Frontend) {
     type Field = fn(&StatsTrack) -> i64;
     fn limit(hard: i64, soft: i64) -> i64 {
         if hard > -1 { hard } else { soft }
@@ -187,7 +186,7 @@ fn add_quotas(report: &mut Report, service: &AdminContext) {
     ];
     // Clients choose the text of quotas, so it is parsed without the lock.
     let (view, root) = {
-        let db = service.database.read();
+        let db = frontend.replica.read();
         match db.tree.get(QUOTA_ROOT) {
             Some(root) if root.num_children() > 0 => (db.freeze(), root.slot()),
             _ => return,

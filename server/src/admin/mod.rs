@@ -1,14 +1,31 @@
-//! Status and administration: four-letter words on the client port, HTTP on the admin port.
+//! Status and administration: four-letter words on the client ports, HTTP on the admin port and on
+//! the metrics port.
+//!
+//! Each module uses only modules below it.
+//!
+//! | module | content |
+//! | --- | --- |
+//! | `http`, `prometheus`, [`four_letter`] | the AdminServer's routes and probes; the metrics port; the words |
+//! | `dispatch` | finds a command of the AdminServer, checks who may run it, and calls its handler |
+//! | `commands` | the handlers of Java's pages |
+//! | `archive`, `backup`, `diagnostics`, `hand_over`, `history`, `leave`, `log_level`, `usage` | the other handlers |
+//! | `metrics`, `disk`, `environment`, `values`, `page_text`, `subtree` | what handlers compute |
+//! | `access`, `audit`, `page` | the superuser; the audit log; pages and errors |
+//! | `context`, `configuration`, [`maintenance`], `version` | the member that all of these report on |
+//! | `serve`, `client`, `connection` | HTTP and TLS |
 
+mod access;
 mod archive;
 mod audit;
 mod backup;
 pub(crate) mod client;
 mod commands;
+mod configuration;
 pub(crate) mod connection;
 mod context;
 pub(crate) mod diagnostics;
 mod disk;
+mod dispatch;
 mod environment;
 pub mod four_letter;
 #[cfg(test)]
@@ -21,25 +38,18 @@ pub(crate) mod leave;
 pub(crate) mod log_level;
 pub mod maintenance;
 mod metrics;
+mod page;
 mod page_text;
 mod prometheus;
 mod serve;
 mod subtree;
 mod usage;
 mod values;
+mod version;
 
+pub(crate) use configuration::ShownConfiguration;
+pub use connection::Certificates;
 pub use context::AdminContext;
-pub use http::{AdminServer, Certificates};
+pub use http::AdminServer;
 pub(crate) use prometheus::serve_metrics;
-
-/// The Apache ZooKeeper version that this server is compatible with, then its own version.
-pub const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));
-
-/// [`VERSION`] with the date that `build.rs` sets. Some clients parse it only in the form that Java
-/// used until 3.5 (MM/DD/YYYY and GMT).
-#[must_use]
-pub fn full_version() -> String {
-    let seconds = env!("BUILD_TIME").parse().unwrap_or_default();
-    let built = jiff::Timestamp::from_second(seconds).unwrap_or_default();
-    format!("{VERSION}, built on {}", built.strftime("%m/%d/%Y %H:%M GMT"))
-}
+pub use version::{VERSION, full_version};

@@ -2,10 +2,9 @@
 //! thousand of them would take six times the memory of their text.
 
 use super::values;
-use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
-use zk_frontend::{Connection, Phase, Service};
+use zk_frontend::{ConnectionSummary, Connections};
 
 /// The field whose value [`render_page`] replaces with the list of connections.
 pub(super) const CONNECTIONS: &str = "connections";
@@ -17,19 +16,19 @@ const CONNECTION_BYTES: usize = 450;
 
 /// Returns a page as JSON. The text can be long, so don't call this in an async task.
 pub(super) fn render_page(
-    service: &Service,
+    connections: &Connections,
     page: &Map<String, Value>,
 ) -> serde_json::Result<Vec<u8>> {
     let mut text = Vec::new();
     if page.contains_key(CONNECTIONS) {
-        text.reserve(service.connection_count() * CONNECTION_BYTES);
+        text.reserve(connections.count() * CONNECTION_BYTES);
     }
-    serde_json::to_writer(&mut text, &Page { service, page })?;
+    serde_json::to_writer(&mut text, &Page { connections, page })?;
     Ok(text)
 }
 
 struct Page<'a> {
-    service: &'a Service,
+    connections: &'a Connections,
     page: &'a Map<String, Value>,
 }
 
@@ -37,8 +36,8 @@ impl Serialize for Page<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map(self.page.iter().map(|(name, value)| {
             let field = if name == CONNECTIONS || name == SECURE_CONNECTIONS {
-                Field::Connections(Connections {
-                    service: self.service,
+                Field::Connections(ConnectionList {
+                    connections: self.connections,
                     is_secure: name == SECURE_CONNECTIONS,
                 })
             } else {
@@ -53,25 +52,19 @@ impl Serialize for Page<'_> {
 #[serde(untagged)]
 enum Field<'a> {
     Value(&'a Value),
-    Connections(Connections<'a>),
+    Connections(ConnectionList<'a>),
 }
 
-struct Connections<'a> {
-    service: &'a Service,
+struct ConnectionList<'a> {
+    connections: &'a Connections,
     is_secure: bool,
 }
 
-impl Serialize for Connections<'_> {
+impl Serialize for ConnectionList<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut list = serializer.serialize_seq(None)?;
-        let mut written = Ok(());
-        self.service.for_each_connection(|connection| {
-            if written.is_ok() && connection.state.lock().is_on_secure_port == self.is_secure {
-                written = list.serialize_element(&ConnectionInfo::of(connection));
-            }
-        });
-        written?;
-        list.end()
+        let of_port =
+            self.connections.summaries().filter(|it| it.is_on_secure_port == self.is_secure);
+        serializer.collect_seq(of_port.map(|connection| ConnectionInfo::of(&connection)))
     }
 }
 
@@ -98,14 +91,13 @@ struct ConnectionInfo {
 }
 
 impl ConnectionInfo {
-    fn of(connection: &Connection) -> Self {
-        let state = connection.state.lock();
-        let info = &state.info;
+    fn of(connection: &ConnectionSummary) -> Self {
+        let info = &connection.stats;
         let latency = &info.latency;
         ConnectionInfo {
             avg_latency: latency.total_ms.checked_div(latency.count).unwrap_or(0),
             established: values::epoch_ms(Some(connection.established)),
-            interest_ops: u8::from(state.phase == Phase::Open),
+            interest_ops: u8::from(connection.is_open),
             last_cxid: info.last_cxid,
             last_latency: info.last_latency_ms,
             last_operation: info.last_op,
@@ -113,12 +105,12 @@ impl ConnectionInfo {
             last_zxid: info.last_zxid.0,
             max_latency: latency.max_ms,
             min_latency: latency.min_ms,
-            outstanding_requests: state.outstanding(),
+            outstanding_requests: connection.outstanding_requests,
             packets_received: info.received,
             packets_sent: info.sent,
             remote_socket_address: values::java_address(connection.peer),
-            session_id: state.session.0,
-            session_timeout: state.timeout_ms,
+            session_id: connection.session.0,
+            session_timeout: connection.timeout_ms,
         }
     }
 }
@@ -126,25 +118,18 @@ impl ConnectionInfo {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::net::{Ipv4Addr, SocketAddr};
-    use zk_frontend::Settings;
+    use zk_frontend::FrontendConfig;
+    use zk_frontend::testing::{new_frontend, open_connection};
     use zk_protocol::ids::SessionId;
-    use zk_tree::Database;
 
     #[test]
     fn the_connections_page_has_javas_fields_and_allocates_no_more_than_its_text() {
-        let service = Service::new(Settings::default(), Database::new(), 0);
-        let connections: Vec<_> = (1..=50)
-            .map(|port| {
-                let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-                service.accept(peer).unwrap()
-            })
-            .collect();
-        connections[0].state.lock().session = SessionId(7);
+        let frontend = new_frontend(FrontendConfig::default());
+        let connections = [(); 50].map(|()| open_connection(&frontend, SessionId(7)));
         let page = ["command", CONNECTIONS, "error"].map(|name| (name.to_owned(), Value::Null));
-        let text = render_page(&service, &Map::from_iter(page)).unwrap();
-        let first = r#"{"command":null,"connections":[{"avg_latency":0,"established":TIME,"interest_ops":0,"last_cxid":-1,"last_latency":0,"last_operation":"NA","last_response_time":0,"last_zxid":-1,"max_latency":0,"min_latency":0,"outstanding_requests":0,"packets_received":0,"packets_sent":0,"remote_socket_address":"127.0.0.1:1","session_id":7,"session_timeout":0},{"#;
-        let established = values::epoch_ms(Some(connections[0].established));
+        let text = render_page(&frontend.connections, &Map::from_iter(page)).unwrap();
+        let first = r#"{"command":null,"connections":[{"avg_latency":0,"established":TIME,"interest_ops":1,"last_cxid":-1,"last_latency":0,"last_operation":"NA","last_response_time":0,"last_zxid":-1,"max_latency":0,"min_latency":0,"outstanding_requests":0,"packets_received":0,"packets_sent":0,"remote_socket_address":"127.0.0.1:1","session_id":7,"session_timeout":0},{"#;
+        let established = values::epoch_ms(Some(connections[0].summary().established));
         let first = first.replace("TIME", &established.to_string());
         let text_of_page = std::str::from_utf8(&text).unwrap();
         assert!(text_of_page.starts_with(&first), "{text_of_page}");

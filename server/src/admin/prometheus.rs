@@ -1,7 +1,7 @@
 //! The metrics port: `GET /metrics` in Prometheus's text format or in OpenMetrics.
 
-use super::AdminContext;
 use super::connection::AdminSecurity;
+use super::context::AdminContext;
 use super::metrics::{refresh_slow_metrics, report};
 use super::serve::serve;
 use axum::Router;
@@ -24,13 +24,13 @@ const PAGE_LIFETIME: Duration = Duration::from_millis(250);
 type Pages = Arc<Mutex<[Option<(Instant, Bytes)>; 2]>>;
 
 /// Serves until dropped.
-pub(crate) async fn serve_metrics(socket: TcpListener, service: Arc<AdminContext>) {
-    let app = Router::new().route("/metrics", get(metrics)).with_state((service, Pages::default()));
+pub(crate) async fn serve_metrics(socket: TcpListener, context: Arc<AdminContext>) {
+    let app = Router::new().route("/metrics", get(metrics)).with_state((context, Pages::default()));
     serve(socket, app, AdminSecurity::default()).await;
 }
 
 async fn metrics(
-    State((service, pages)): State<(Arc<AdminContext>, Pages)>,
+    State((context, pages)): State<(Arc<AdminContext>, Pages)>,
     headers: HeaderMap,
 ) -> Response {
     let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
@@ -43,7 +43,7 @@ async fn metrics(
             (Format::Prometheus, "text/plain; version=0.0.4; charset=utf-8")
         };
     // Before the lock, so that a stalled disk blocks only this request.
-    let refreshed = Arc::clone(&service);
+    let refreshed = Arc::clone(&context);
     if let Err(error) = tokio::task::spawn_blocking(move || refresh_slow_metrics(&refreshed)).await
     {
         return (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response();
@@ -53,7 +53,7 @@ async fn metrics(
     let page = tokio::task::spawn_blocking(move || match &mut pages[format as usize] {
         Some((at, page)) if at.elapsed() < PAGE_LIFETIME => page.clone(),
         stale => {
-            let page = Bytes::from(report(&service).render(format));
+            let page = Bytes::from(report(&context).render(format));
             *stale = Some((Instant::now(), page.clone()));
             page
         }
@@ -67,13 +67,13 @@ async fn metrics(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use zk_frontend::{Service, Settings};
+    use zk_frontend::FrontendConfig;
+    use zk_frontend::testing::new_frontend;
     use zk_metrics::Report;
-    use zk_tree::Database;
 
     #[tokio::test]
     async fn a_stalled_disk_blocks_only_one_scrape() {
-        let service = Service::new(Settings::default(), Database::new(), 0);
+        let frontend = new_frontend(FrontendConfig::default());
         let (stall, mut stalls) = tokio::sync::mpsc::unbounded_channel();
         let read_disk = move || {
             let (resume, resumed) = std::sync::mpsc::channel();
@@ -81,8 +81,8 @@ mod tests {
             resumed.recv().unwrap()
         };
         let engine_metrics = Box::new(read_disk);
-        let service = Arc::new(AdminContext { engine_metrics, ..AdminContext::new(service) });
-        let state = State((service, Pages::default()));
+        let context = Arc::new(AdminContext { engine_metrics, ..AdminContext::new(frontend) });
+        let state = State((context, Pages::default()));
         let first = tokio::spawn(metrics(state.clone(), HeaderMap::new()));
         let resume = stalls.recv().await.unwrap();
         let second =

@@ -1,6 +1,6 @@
 //! Selects one subtree from snapshots, transactions and the current tree, without building a tree.
 
-use crate::admin::history_items::{Item, Node};
+use super::history_items::{Item, Node};
 use std::collections::HashMap;
 use std::io::{self, Read};
 use std::time::{Duration, Instant};

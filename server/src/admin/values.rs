@@ -3,7 +3,7 @@
 
 use hashbrown::HashMap;
 use std::net::SocketAddr;
-use zk_frontend::Service;
+use zk_frontend::Frontend;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_tree::Database;
 
@@ -35,25 +35,21 @@ pub(super) fn wall_time(at: std::time::Instant) -> Option<std::time::SystemTime>
     std::time::SystemTime::now().checked_sub(at.elapsed())
 }
 
-pub(super) fn sessions_by_connection(service: &Service) -> HashMap<ConnId, SessionId> {
-    let mut sessions = HashMap::new();
-    service.for_each_connection(|connection| {
-        sessions.insert(connection.id, connection.state.lock().session);
-    });
-    sessions
+pub(super) fn sessions_by_connection(frontend: &Frontend) -> HashMap<ConnId, SessionId> {
+    frontend.connections.summaries().map(|connection| (connection.id, connection.session)).collect()
 }
 
 /// The paths of each session's data watches. Locks one shard at a time, because writes wait for the
 /// lock, and one session can have most of the watches.
 pub(super) fn watched_paths_by_session(
-    service: &Service,
-) -> Result<HashMap<SessionId, Vec<String>>, &'static str> {
-    let sessions = sessions_by_connection(service);
-    let mut page = PageLimit::new(service);
+    frontend: &Frontend,
+) -> Result<HashMap<SessionId, Vec<String>>, PageTooLong> {
+    let sessions = sessions_by_connection(frontend);
+    let mut page = PageLimit::new(frontend);
     let mut paths: HashMap<_, Vec<_>> = HashMap::new();
-    let parts = service.watches.lock().data_shard_count();
+    let parts = frontend.replica.watches().data_shard_count();
     for part in 0..parts {
-        for (path, conns) in service.watches.lock().data_by_path(part) {
+        for (path, conns) in frontend.replica.watches().data_by_path(part) {
             for session in conns.filter_map(|conn| sessions.get(&conn)) {
                 page.count_entry(path)?;
                 paths.entry(*session).or_default().push(path.to_owned());
@@ -63,8 +59,11 @@ pub(super) fn watched_paths_by_session(
     Ok(paths)
 }
 
-pub(super) const TOO_LONG: &str =
-    "This page is larger than a quarter of connectionMemoryMaxBytes; raise that limit to read it";
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "This page is larger than a quarter of connectionMemoryMaxBytes; raise that limit to read it"
+)]
+pub(super) struct PageTooLong;
 
 /// Limits the size of a page. A list of paths can be far longer than its data in memory: a path is
 /// stored once however many sessions watch it, and a node stores only its own name.
@@ -73,16 +72,16 @@ pub(super) struct PageLimit {
 }
 
 impl PageLimit {
-    pub(super) fn new(service: &Service) -> Self {
-        PageLimit { remaining: service.settings.output_bytes_max }
+    pub(super) fn new(frontend: &Frontend) -> Self {
+        PageLimit { remaining: frontend.config.output_bytes_max }
     }
 
-    /// Counts a path or session. Fails with [`TOO_LONG`] once the page exceeds its limit.
-    pub(super) fn count_entry(&mut self, text: &str) -> Result<(), &'static str> {
+    /// Counts a path or session. Fails once the page exceeds its limit.
+    pub(super) fn count_entry(&mut self, text: &str) -> Result<(), PageTooLong> {
         /// Bytes that an entry takes besides its text.
         const ENTRY_BYTES: usize = 64;
         let left = self.remaining.checked_sub(text.len() + ENTRY_BYTES);
-        self.remaining = left.ok_or(TOO_LONG)?;
+        self.remaining = left.ok_or(PageTooLong)?;
         Ok(())
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct Logging {
     log_level: String,
 }
 
-fn filter(text: &str) -> Result<String, String> {
+fn filter(text: &str) -> Result<String, log_level::InvalidLogLevel> {
     log_level::parse(text).map(|_| text.to_owned())
 }
 

@@ -1,0 +1,81 @@
+//! Who may run a command of the AdminServer. Source: `Commands.java` handleAuthentication.
+
+use super::audit::mark_as_superuser;
+use super::connection::Origin;
+use super::page::CommandError;
+use axum::http::StatusCode;
+use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
+use std::net::IpAddr;
+use zk_config::{AdminConfig, AuthConfig};
+use zk_frontend::identities;
+
+#[derive(Clone, Copy)]
+pub(super) enum Access {
+    Anybody,
+    /// A client on the member's own host, one with a trusted certificate, or the superuser.
+    Trusted,
+    /// Java checks the root node's ACL instead, which allows everybody by default (`Commands.java`
+    /// handleAuthorization).
+    Superuser,
+}
+
+impl Access {
+    pub(super) fn check(
+        self,
+        config: &AdminConfig,
+        auth: &AuthConfig,
+        request: &Parts,
+        from: IpAddr,
+    ) -> Result<(), CommandError> {
+        let origin = request.extensions.get::<Origin>();
+        // With `admin.needClientAuth`, the router has checked the client.
+        let is_trusted = config.need_client_auth || origin.is_some_and(|it| it.is_over_loopback);
+        let checked = match self {
+            Access::Anybody => return Ok(()),
+            Access::Trusted if is_trusted => return Ok(()),
+            Access::Trusted | Access::Superuser => check_superuser(config, auth, request, from),
+        };
+        match (self, checked) {
+            (_, Ok(())) => {
+                mark_as_superuser(request);
+                Ok(())
+            }
+            // Not logged: `top` asks every second.
+            (Access::Trusted, Err(CommandError::Refused(status, _))) => {
+                let text = "log in as the superuser to read this page from another host";
+                Err(CommandError::new(status, text))
+            }
+            (_, refused) => refused,
+        }
+    }
+}
+
+/// Checks that a request has the header `Authorization: digest super:PASSWORD`, or comes from a client
+/// with the certificate of `admin.superUser`.
+fn check_superuser(
+    config: &AdminConfig,
+    auth: &AuthConfig,
+    request: &Parts,
+    from: IpAddr,
+) -> Result<(), CommandError> {
+    let subject = request.extensions.get::<Origin>().and_then(|origin| origin.subject.as_ref());
+    if subject.is_some() && subject == config.super_user.as_ref() {
+        return Ok(());
+    }
+    let Some(header) = request.headers.get(AUTHORIZATION) else {
+        let text = "Auth info is missing for the command";
+        return Err(CommandError::Refused(StatusCode::UNAUTHORIZED, text));
+    };
+    let header = String::from_utf8_lossy(header.as_bytes());
+    let (scheme, proof) = header.split_once(' ').unwrap_or((&header, ""));
+    let Some(ids) = identities(auth, scheme, proof.as_bytes(), from) else {
+        return Err(CommandError::Refused(StatusCode::UNAUTHORIZED, "Not authenticated"));
+    };
+    if !ids.iter().any(|id| id.scheme == "super") {
+        let text = "Not authorized: only the superuser of \
+                    DigestAuthenticationProvider.superDigest may run this command";
+        return Err(CommandError::Refused(StatusCode::FORBIDDEN, text));
+    }
+    Ok(())
+}

@@ -1,0 +1,311 @@
+//! `/commands/NAME`: finds the command, checks who may run it, and calls its handler. The status
+//! codes are Java's. Source: `Commands.java` runCommand.
+
+use super::access::Access;
+use super::backup::Backups;
+use super::context::AdminContext;
+use super::diagnostics::{RecentLookups, diagnostics, largest_nodes};
+use super::hand_over::hand_over;
+use super::history::{self, read_history, read_journal};
+use super::page::{CommandError, page, with_common_fields};
+use super::page_text::render_page;
+use super::usage::usage;
+use super::{archive, commands, log_level};
+use axum::body::Body;
+use axum::extract::{ConnectInfo, Path, Query, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use zk_config::AdminConfig;
+use zk_frontend::Serving;
+
+/// The number of [`Dispatcher::listing_permits`]. A page holds its permit until it is sent.
+const LISTINGS_MAX: usize = 2;
+/// The number of [`Dispatcher::slow_page_permits`].
+const SLOW_PAGES_MAX: usize = 16;
+/// The number of [`Dispatcher::history_permits`].
+const HISTORY_READERS_MAX: usize = 2;
+
+type Arguments = HashMap<String, String>;
+
+#[derive(Clone, Copy)]
+enum Command {
+    /// One of Java's pages in [`commands`].
+    Page(&'static str),
+    Diagnostics,
+    ShowLogLevel,
+    Usage,
+    LargestNodes,
+    History,
+    SessionJournal,
+    HasSession,
+    Snapshot,
+    Restore,
+    SetLogLevel,
+    Archive,
+    Backup,
+    HandOver,
+}
+
+impl Command {
+    /// `name` is no short form.
+    fn parse(method: &Method, name: &str, arguments: &Arguments) -> Result<Self, CommandError> {
+        let not_allowed = |text: &str| Err(CommandError::new(StatusCode::METHOD_NOT_ALLOWED, text));
+        let is_post = method == Method::POST;
+        Ok(match (is_post, name) {
+            (false, "diagnostics") => Command::Diagnostics,
+            (false, "log_level") if arguments.is_empty() => Command::ShowLogLevel,
+            (false, "log_level") => return not_allowed("use POST to change the log level"),
+            (false, "usage") => Command::Usage,
+            (false, "largest_nodes") => Command::LargestNodes,
+            (false, "history") => Command::History,
+            (false, "session_journal") => Command::SessionJournal,
+            (false, "has_session") => Command::HasSession,
+            (false, "snapshot") => Command::Snapshot,
+            (false, "restore") => return not_allowed("use POST to restore a snapshot"),
+            (true, "restore") => Command::Restore,
+            (true, "log_level") => Command::SetLogLevel,
+            (true, "archive") => Command::Archive,
+            (true, "backup") => Command::Backup,
+            (true, "hand_over") => Command::HandOver,
+            _ => match commands::full_name(name) {
+                Some(name) if is_post => return not_allowed(&format!("use GET for {name}")),
+                Some(name) => Command::Page(name),
+                None => {
+                    return Err(CommandError::new(
+                        StatusCode::OK,
+                        format!("Unknown command: {name}"),
+                    ));
+                }
+            },
+        })
+    }
+
+    fn access(self) -> Access {
+        match self {
+            Command::Page(_) | Command::Diagnostics | Command::ShowLogLevel => Access::Anybody,
+            // It names users and paths regardless of access lists.
+            Command::Usage => Access::Trusted,
+            // These read or replace data regardless of access lists.
+            Command::LargestNodes
+            | Command::History
+            | Command::SessionJournal
+            | Command::HasSession
+            | Command::Snapshot
+            | Command::Restore => Access::Superuser,
+            // These change how the member runs. A log level can hide what happens, or fill a disk.
+            Command::SetLogLevel | Command::Archive | Command::Backup | Command::HandOver => {
+                Access::Superuser
+            }
+        }
+    }
+
+    /// As in Java, this is checked before the access.
+    fn is_available(self, serving: Option<Serving>) -> bool {
+        match self {
+            // In read-only mode, the tree may have transactions that were never committed.
+            Command::Snapshot => serving.is_some_and(|serving| serving != Serving::ReadOnly),
+            Command::Restore => serving.is_some(),
+            _ => true,
+        }
+    }
+}
+
+/// Runs commands, and owns what their handlers keep between requests.
+pub(super) struct Dispatcher {
+    context: Arc<AdminContext>,
+    config: AdminConfig,
+    backups: Backups,
+    recent_lookups: Arc<RecentLookups>,
+    /// For pages whose length depends on the number of sessions, connections or watches.
+    listing_permits: Arc<Semaphore>,
+    /// For short pages that wait for the disk or the engine. While a disk is stalled, repeated
+    /// requests would otherwise occupy all blocking threads.
+    slow_page_permits: Arc<Semaphore>,
+    /// For threads that read snapshots and logs.
+    history_permits: Arc<Semaphore>,
+}
+
+/// Handles GET and POST.
+pub(super) async fn handle_command(
+    State(dispatcher): State<Arc<Dispatcher>>,
+    Path(asked): Path<String>,
+    Query(arguments): Query<Arguments>,
+    ConnectInfo(from): ConnectInfo<SocketAddr>,
+    request: Parts,
+    body: Body,
+) -> Response {
+    let name = commands::full_name(&asked).unwrap_or(&asked);
+    let result = dispatcher.run(name, &arguments, from, &request, body).await;
+    result.unwrap_or_else(|error| error.into_page(&asked, name, from))
+}
+
+impl Dispatcher {
+    /// `snapshots_have_zxid` is `serializeLastProcessedZxid.enabled`.
+    pub(super) fn new(
+        context: Arc<AdminContext>,
+        config: AdminConfig,
+        snapshots_have_zxid: bool,
+    ) -> Self {
+        Dispatcher {
+            context,
+            backups: Backups::new(&config, snapshots_have_zxid),
+            config,
+            recent_lookups: Arc::default(),
+            listing_permits: Arc::new(Semaphore::new(LISTINGS_MAX)),
+            slow_page_permits: Arc::new(Semaphore::new(SLOW_PAGES_MAX)),
+            history_permits: Arc::new(Semaphore::new(HISTORY_READERS_MAX)),
+        }
+    }
+
+    async fn run(
+        &self,
+        name: &str,
+        arguments: &Arguments,
+        from: SocketAddr,
+        request: &Parts,
+        body: Body,
+    ) -> Result<Response, CommandError> {
+        let (context, frontend) = (&self.context, &self.context.frontend);
+        let command = Command::parse(&request.method, name, arguments)?;
+        if !command.is_available(frontend.serving()) {
+            return Err(CommandError::NotServing);
+        }
+        command.access().check(&self.config, &frontend.config.auth, request, from.ip())?;
+
+        let argument = |key| arguments.get(key).map(String::as_str);
+        let stream = |read| history::stream(context, &self.history_permits, &request.uri, read);
+        let fields = match command {
+            Command::Page(name) => return self.write_page(name, argument("traceMask")).await,
+            Command::History => return Ok(stream(read_history)),
+            Command::SessionJournal => return Ok(stream(read_journal)),
+            Command::Snapshot => {
+                return self.backups.snapshot(context, argument("streaming")).await;
+            }
+            Command::Restore => self.backups.restore(context, from, body).await?,
+            Command::Diagnostics => diagnostics(context, &self.recent_lookups).await,
+            Command::LargestNodes => largest_nodes(frontend, &self.listing_permits).await?,
+            Command::Usage => usage(frontend, argument("window")).await?,
+            Command::HasSession => history::has_session(frontend, argument("id")),
+            Command::ShowLogLevel => log_level::show(),
+            Command::SetLogLevel => log_level::change(argument("level"), from)?,
+            Command::Archive => archive::set_active(context, argument("active")).await?,
+            Command::Backup => archive::request_backup(context, argument("name"))?,
+            Command::HandOver => hand_over(context, from).await?,
+        };
+        Ok(page(name, fields))
+    }
+
+    /// Writes one of Java's pages on a blocking thread.
+    async fn write_page(
+        &self,
+        name: &'static str,
+        trace_mask: Option<&str>,
+    ) -> Result<Response, CommandError> {
+        let permit = if commands::is_listing(name) {
+            Arc::clone(&self.listing_permits).acquire_owned().await.ok()
+        } else if commands::is_slow(name) {
+            Arc::clone(&self.slow_page_permits).acquire_owned().await.ok()
+        } else {
+            None
+        };
+        let (context, trace_mask) = (Arc::clone(&self.context), trace_mask.map(str::to_owned));
+        // The thread keeps the permit even if the client disconnects.
+        let write = move || {
+            let fields = commands::run_command(&context, name, trace_mask.as_deref())
+                .map_err(|error| CommandError::new(StatusCode::OK, error))?;
+            let text =
+                render_page(&context.frontend.connections, &with_common_fields(name, fields))
+                    .map_err(CommandError::internal)?;
+            Ok(json_response(text, permit.filter(|_| commands::is_listing(name))))
+        };
+        tokio::task::spawn_blocking(write).await?
+    }
+}
+
+/// Responds with a JSON page, and holds its permit until the page's memory is freed.
+fn json_response(bytes: Vec<u8>, permit: Option<OwnedSemaphorePermit>) -> Response {
+    struct Text {
+        bytes: Vec<u8>,
+        _permit: Option<OwnedSemaphorePermit>,
+    }
+    impl AsRef<[u8]> for Text {
+        fn as_ref(&self) -> &[u8] {
+            &self.bytes
+        }
+    }
+    let text = Bytes::from_owner(Text { bytes, _permit: permit });
+    ([(CONTENT_TYPE, "application/json")], text).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::connection::Origin;
+    use axum::http::Request;
+    use futures::FutureExt;
+    use zk_frontend::FrontendConfig;
+    use zk_frontend::testing::new_frontend;
+
+    fn dispatcher() -> Arc<Dispatcher> {
+        let mut config = FrontendConfig::default();
+        config.auth.super_digest = Some(config.auth.digest_algorithm.id_of("super:secret"));
+        let context = AdminContext::new(new_frontend(config));
+        context.frontend.start_serving(Serving::Standalone);
+        Arc::new(Dispatcher::new(context.into(), AdminConfig::default(), true))
+    }
+
+    /// The status of a request from another host.
+    async fn status(dispatcher: &Arc<Dispatcher>, method: &str, uri: &str, login: &str) -> u16 {
+        let request = Request::builder().method(method).uri(uri).extension(Origin::default());
+        let request = request.header("Authorization", login).body(Body::empty()).unwrap();
+        let (request, body) = request.into_parts();
+        let name = Path(request.uri.path()[1..].to_owned());
+        let arguments = Query::try_from_uri(&request.uri).unwrap();
+        let (state, from) = (State(Arc::clone(dispatcher)), ConnectInfo(([10, 0, 0, 1], 1).into()));
+        handle_command(state, name, arguments, from, request, body).await.status().as_u16()
+    }
+
+    #[tokio::test]
+    async fn commands_that_ignore_access_lists_or_control_the_member_need_the_superuser() {
+        let dispatcher = dispatcher();
+        for (method, names) in [
+            (
+                "GET",
+                &["usage", "largest_nodes", "history", "session_journal", "has_session", "snap"][..],
+            ),
+            ("POST", &["rest", "log_level", "archive", "backup", "hand_over"]),
+        ] {
+            for uri in names.iter().map(|name| format!("/{name}")) {
+                assert_eq!(status(&dispatcher, method, &uri, "").await, 401, "{uri}");
+                assert_eq!(
+                    status(&dispatcher, method, &uri, "digest super:guess").await,
+                    403,
+                    "{uri}"
+                );
+            }
+        }
+        for (uri, expected) in [("/usage?window=hour", 200), ("/usage?window=day", 400)] {
+            assert_eq!(status(&dispatcher, "GET", uri, "digest super:secret").await, expected);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_command_keeps_its_permit_while_its_thread_runs() {
+        let dispatcher = dispatcher();
+        let _blocks_the_thread = dispatcher.context.frontend.replica.write();
+        for (uri, permits, count) in [
+            ("/dump", &dispatcher.listing_permits, LISTINGS_MAX),
+            ("/server_stats", &dispatcher.slow_page_permits, SLOW_PAGES_MAX),
+        ] {
+            assert!(status(&dispatcher, "GET", uri, "").now_or_never().is_none());
+            assert_eq!(permits.available_permits(), count - 1);
+        }
+    }
+}

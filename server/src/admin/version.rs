@@ -1,0 +1,13 @@
+//! The version that the server reports.
+
+/// The Apache ZooKeeper version that this server is compatible with, then its own version.
+pub const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));
+
+/// [`VERSION`] with the date that `build.rs` sets. Some clients parse it only in the form that Java
+/// used until 3.5 (MM/DD/YYYY and GMT).
+#[must_use]
+pub fn full_version() -> String {
+    let seconds = env!("BUILD_TIME").parse().unwrap_or_default();
+    let built = jiff::Timestamp::from_second(seconds).unwrap_or_default();
+    format!("{VERSION}, built on {}", built.strftime("%m/%d/%Y %H:%M GMT"))
+}
