@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 use zk_config::AdminConfig;
-use zk_frontend::Settings;
+use zk_frontend::FrontendConfig;
 use zk_protocol::ids::ServerId;
 use zookeeper_server::admin::{AdminContext, AdminServer, Certificates};
 
@@ -19,18 +19,17 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let port = std::env::args().nth(1).map_or(Ok(2181), |port| port.parse())?;
-    let mut settings =
-        Settings { server_id: ServerId(1), tick_time_ms: 2000, ..Settings::default() };
-    settings.client.min_session_timeout_ms = 4000;
-    settings.client.max_session_timeout_ms = 40_000;
-    settings.client.four_letter_words = vec!["*".to_owned()];
-    settings.client.max_client_cnxns = 0;
+    let mut config = FrontendConfig { server_id: ServerId(1), ..FrontendConfig::default() };
+    config.client.min_session_timeout_ms = 4000;
+    config.client.max_session_timeout_ms = 40_000;
+    config.client.four_letter_words = vec!["*".to_owned()];
+    config.client.max_client_cnxns = 0;
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let server = loopback::Server::start(settings, address)?;
+    let server = loopback::Server::start(config, 2000, address)?;
     let admin = AdminServer::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
     println!("serving on {}, admin on {}", server.address, admin.local_address()?);
     tokio::spawn(admin.run(
-        AdminContext::new(Arc::clone(&server.service)).into(),
+        AdminContext::new(Arc::clone(&server.frontend)).into(),
         AdminConfig::default(),
         Certificates::none(),
         true,
@@ -38,6 +37,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut heartbeat = tokio::time::interval(std::time::Duration::from_secs(1));
     loop {
         heartbeat.tick().await;
-        server.service.status.write().heartbeat = Instant::now();
+        server.frontend.status.write().heartbeat = Instant::now();
     }
 }

@@ -27,6 +27,7 @@
 //! | `frontend` | [`Frontend`], which holds the parts below and knows whether the member serves |
 //! | `admission` | [`Admission`]: **all limits for clients**, with a list and how to add one |
 //! | `login`, `journal` | authentication; the record of which client each session is |
+//! | `measurements`, `log_limit` | the metrics of requests; limits on log lines |
 //! | `replica` | [`Replica`]: the tree and the watches |
 //! | `connections`, `connection` | [`Connections`], by id and session; one [`Connection`] and its state |
 //! | `status`, `stats`, [`load`], [`audit`] | what the member reports: [`MemberStatus`], counters, the heaviest clients, the audit log |
@@ -127,6 +128,4 @@ pub use replica::Replica;
 pub use serve::Served;
 pub use session_ids::SessionIds;
 pub use stats::{Latency, Stats};
-pub use status::{
-    DamageStatus, DiskStatus, Lag, LearnerStatus, MemberState, MemberStatus, Serving,
-};
+pub use status::{Lag, LearnerStatus, MemberState, MemberStatus, Serving};

@@ -46,7 +46,8 @@ pub fn frontend_with(config: FrontendConfig, db: Database) -> (Arc<Frontend>, Ar
     (Frontend::new(config, db, Backends::new(submitted.clone()), WallMs(1)), submitted)
 }
 
-/// A connection that is open without a handshake. Unless `session` is 0, it has that session.
+/// A connection that is open without a handshake. Unless `session` is 0, it has that session,
+/// which counts as active.
 pub fn open_connection(frontend: &Frontend, session: SessionId) -> Arc<Connection> {
     let connection = frontend.accept((Ipv4Addr::LOCALHOST, 1).into()).unwrap();
     let mut state = connection.lock();

@@ -1,7 +1,7 @@
 //! Connections to the AdminServers of this ensemble, with or without TLS.
 
-use crate::net::Refusals;
-use crate::net::peer::PeerSecurity;
+use crate::peers::PeerSecurity;
+use crate::peers::Refusals;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;

@@ -10,7 +10,7 @@ use super::leave::{LeaveHandler, leave};
 use super::serve::serve;
 use super::usage::count_seconds;
 use super::version::VERSION;
-use crate::net::Refusals;
+use crate::peers::Refusals;
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn, from_fn_with_state};

@@ -28,7 +28,10 @@ pub(super) async fn usage(
         None | Some("minute") => Window::Minute,
         Some("hour") => Window::Hour,
         Some(_) => {
-            return Err(CommandError::new(StatusCode::BAD_REQUEST, "window must be minute or hour"));
+            return Err(CommandError::new(
+                StatusCode::BAD_REQUEST,
+                "window must be minute or hour",
+            ));
         }
     };
     let load = Arc::clone(&frontend.load);

@@ -1,10 +1,10 @@
 //! Tests of an engine that learns from a leader whose messages the tests send.
 
+use super::events::EventSender;
 use super::maintenance::Query;
-use super::start::{PreparedEngine, prepare};
-use super::storage::write_snapshot;
+use super::tests::new_engine;
 use super::{EngineError, EngineEvent};
-use crate::net::peer::PeerEvent;
+use crate::peers::{PeerEvent, write_snapshot};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -12,7 +12,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 use zk_config::{IdNeed, read_config};
-use zk_frontend::Service;
+use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::Record;
@@ -87,8 +87,8 @@ fn receive(leader: &mut TcpStream) -> PacketType {
 /// A member whose leader, member 2, is the test. It has a client that wants to resume its session.
 struct Learner {
     client: ConnId,
-    events: mpsc::Sender<EngineEvent>,
-    service: Arc<Service>,
+    events: EventSender,
+    frontend: Arc<Frontend>,
     leader: TcpListener,
 }
 
@@ -113,7 +113,7 @@ impl Learner {
                 };
                 let from = ServerId(from);
                 let event = PeerEvent::Notification { from, notification, permit: None };
-                self.events.send(EngineEvent::Peer(event.into())).unwrap();
+                assert!(self.events.send(event));
             }
             let revalidate = EngineEvent::Revalidate {
                 unchecked: None,
@@ -121,7 +121,7 @@ impl Learner {
                 session: SessionId(5),
                 timeout_ms: 1000,
             };
-            self.events.send(revalidate).unwrap();
+            assert!(self.events.send(revalidate));
             thread::sleep(Duration::from_millis(10));
         };
         leader.set_nonblocking(false).unwrap();
@@ -134,7 +134,7 @@ impl Learner {
     }
 
     fn has(&self, path: &str) -> bool {
-        self.service.database.read().tree.get(path).is_some()
+        self.frontend.replica.read().tree.get(path).is_some()
     }
 
     fn wait(&self, what: &str, done: impl Fn(&Self) -> bool) {
@@ -174,13 +174,11 @@ async fn start(dir: &Path, end: Zxid) -> (Learner, thread::JoinHandle<Result<(),
     leader.set_nonblocking(true).unwrap();
     let file = write_disk(dir, leader.local_addr().unwrap().port(), end);
     let config = read_config(&file, &[], IdNeed::Required).unwrap();
-    let (events, receiver) = mpsc::channel();
-    let runtime = tokio::runtime::Handle::current();
-    let prepared = prepare(&config, &events, &runtime).await;
-    let PreparedEngine { service, build_engine, .. } = prepared.unwrap();
-    let engine = thread::spawn(move || build_engine().run(&receiver));
-    let client = service.accept(([127, 0, 0, 1], 1).into()).unwrap().id;
-    let learner = Learner { client, events, service, leader };
+    let engine = new_engine(&config).await;
+    let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
+    let engine = thread::spawn(move || engine.run());
+    let client = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap().id;
+    let learner = Learner { client, events, frontend, leader };
     (learner, engine)
 }
 
@@ -189,7 +187,7 @@ async fn a_member_sends_followerinfo_before_it_revalidates_sessions() {
     let dir = tempfile::tempdir().unwrap();
     let (learner, engine) = start(dir.path(), Zxid::new(Epoch(1), 5)).await;
     tokio::task::block_in_place(|| drop(learner.join()));
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
 }
 
@@ -202,7 +200,7 @@ async fn a_member_stores_the_configuration_of_a_snapshot_that_no_newleader_follo
         send_snapshot_with_config(&mut leader, "/sent");
         learner.wait("the snapshot", |learner| learner.has("/sent"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
     let stored = std::fs::read_to_string(dir.path().join(PROPOSED_FILE));
     assert_eq!(stored.unwrap().trim(), CONFIG);
@@ -220,21 +218,21 @@ async fn a_member_keeps_its_proposed_configuration_if_a_snapshot_without_it_is_n
             let first = Zxid::ZERO;
             Err(StorageError::DiskFull { first, path })
         };
-        engine.storage.log.run_after_appends(job).unwrap();
+        engine.disk.run_after_appends(job).unwrap();
     }));
     tokio::task::block_in_place(|| {
         let mut leader = learner.join();
         send_snapshot_with_config(&mut leader, "/first");
         drop(leader);
         let mut leader = learner.join();
-        learner.events.send(EngineEvent::Query(fail_later)).unwrap();
+        assert!(learner.events.send(EngineEvent::Query(fail_later)));
         let earlier = Zxid::new(Epoch(1), 8);
         write_snapshot(&mut leader, earlier, &tree("/second", earlier).freeze()).unwrap();
         learner.wait("the second snapshot", |learner| learner.has("/second"));
         fail.send(()).unwrap();
         learner.wait("the tree from the disk", |learner| learner.has("/first"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
     let stored = std::fs::read_to_string(dir.path().join(PROPOSED_FILE));
     assert_eq!(stored.unwrap().trim(), CONFIG);
@@ -253,7 +251,7 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
         learner.wait("the old tree to be freed", |learner| !learner.has("/kept"));
         drop(leader);
         // The next leader sends no transactions, so the member must read its tree from the disk.
-        while learner.service.serving().is_none() {
+        while learner.frontend.serving().is_none() {
             let mut leader = learner.join();
             send(&mut leader, LeaderMessage::Diff { zxid: end });
             let zxid = EPOCH.start();
@@ -269,14 +267,14 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
                 Ok(read) => read == 0,
                 Err(error) => error.kind() != ErrorKind::WouldBlock,
             };
-            while learner.service.serving().is_none() && !is_closed(&mut leader) {}
+            while learner.frontend.serving().is_none() && !is_closed(&mut leader) {}
             learner.wait("the complete tree", |learner| {
-                learner.service.serving().is_none() || learner.has("/kept")
+                learner.frontend.serving().is_none() || learner.has("/kept")
             });
         }
         assert!(learner.has("/kept"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
 }
 
@@ -301,10 +299,10 @@ async fn a_truncation_after_an_incomplete_snapshot_applies_no_transaction_twice(
         send(&mut leader, LeaderMessage::Trunc { zxid: end.plus(2) });
         learner.wait("the tree from the disk", |learner| learner.has("/second"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
     assert!(learner.has("/kept") && !learner.has("/truncated"));
-    assert_eq!(learner.service.database.read().digest_mismatches(), 0);
+    assert_eq!(learner.frontend.replica.read().digest_mismatches(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -328,9 +326,9 @@ async fn digests_are_compared_only_after_the_transactions_in_a_fuzzy_snapshot() 
         send(&mut leader, LeaderMessage::UpToDate);
         learner.wait("the last transaction", |learner| learner.has("/wrong"));
     });
-    learner.events.send(EngineEvent::Shutdown).unwrap();
+    assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
-    assert_eq!(learner.service.database.read().digest_mismatches(), 1);
+    assert_eq!(learner.frontend.replica.read().digest_mismatches(), 1);
     let restarted = inspect(dir.path(), dir.path()).unwrap().unwrap();
     assert_eq!(restarted.digest_mismatches(), 1);
 }

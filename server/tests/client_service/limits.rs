@@ -6,9 +6,9 @@ use zk_config::ConnectionThrottleConfig;
 
 #[test]
 fn a_client_that_does_not_read_its_events_is_disconnected() {
-    let mut settings = settings();
-    settings.output_bytes_max = 1 << 20;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.output_bytes_max = 1 << 20;
+    with_server(config, |server| {
         let mut watcher = connect(server);
         let mut watch = Encoder::default();
         watch.string("/").int(1);
@@ -17,7 +17,7 @@ fn a_client_that_does_not_read_its_events_is_disconnected() {
         let mut bystander = connect(server);
         let name = format!("/{}", "x".repeat(60_000));
         writer.exchange_ok(&create(1, &name, b"", 0));
-        assert_eq!(server.service.connection_count(), 3);
+        assert_eq!(server.frontend.connections.count(), 3);
         let mut xid = 2;
         // The events first fill the buffers of both sockets.
         wait_until("the watcher to be disconnected", PATIENCE, || {
@@ -28,7 +28,7 @@ fn a_client_that_does_not_read_its_events_is_disconnected() {
             }
             xid += 20;
             bystander.exchange_ok(&ping());
-            server.service.connection_count() == 2
+            server.frontend.connections.count() == 2
         })
         .unwrap();
     });
@@ -36,7 +36,7 @@ fn a_client_that_does_not_read_its_events_is_disconnected() {
 
 #[test]
 fn the_server_stops_reading_from_a_client_that_does_not_read_replies() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         client.exchange_ok(&create(1, "/d", &vec![1; 500_000], 0));
         let xids = 10..2010;
@@ -50,7 +50,7 @@ fn the_server_stops_reading_from_a_client_that_does_not_read_replies() {
         // The replies would take a gigabyte. The sockets' buffers hold a few megabytes, and the
         // server prepares only one batch more.
         std::thread::sleep(Duration::from_millis(300));
-        let served = server.service.stats.packets_received();
+        let served = server.frontend.stats.packets_received();
         assert!(served < 100, "{served} requests were served");
         for xid in xids {
             assert_eq!(client.next_reply().xid, xid);
@@ -64,10 +64,10 @@ const CONNECTION_BYTES_MAX: usize = 8 << 20;
 
 /// Lets 30 clients fill the memory by `fill`, and checks that another client is served.
 fn is_served_beside(fill: impl Fn(&mut Client) + Send + 'static) {
-    let mut settings = settings();
-    settings.client.connection_bytes_max = CONNECTION_BYTES_MAX;
-    with_server(settings, move |server| {
-        let memory = &server.service.memory;
+    let mut config = config();
+    config.client.connection_bytes_max = CONNECTION_BYTES_MAX;
+    with_server(config, move |server| {
+        let memory = &server.frontend.admission.memory;
         let data = [1; 900_000];
         let mut client = connect(server);
         client.exchange_ok(&create(1, "/d", &data, 0));
@@ -109,11 +109,11 @@ fn incomplete_requests_share_one_limit_and_other_clients_are_served() {
 #[test]
 fn watches_beyond_the_memory_limit_are_refused_and_the_connection_stays_open() {
     const MIB: usize = 1 << 20;
-    let mut settings = settings();
-    settings.client.watch_bytes_max = 3 * MIB;
-    settings.client.session_watch_bytes_max = Some(2 * MIB);
-    let limits = settings.client.watches();
-    with_server(settings, move |server| {
+    let mut config = config();
+    config.client.watch_bytes_max = 3 * MIB;
+    config.client.session_watch_bytes_max = Some(2 * MIB);
+    let limits = config.client.watches();
+    with_server(config, move |server| {
         // Returns how many of ten watches on missing paths of nearly a megabyte are accepted.
         let watch = |client: &mut Client| {
             let session = client.session.id;
@@ -156,13 +156,13 @@ fn watches_beyond_the_memory_limit_are_refused_and_the_connection_stays_open() {
 
 #[test]
 fn connections_of_one_address_are_limited() {
-    let mut settings = settings();
-    settings.client.max_client_cnxns = 3;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.client.max_client_cnxns = 3;
+    with_server(config, |server| {
         let clients = [connect(server), connect(server), connect(server)];
         assert_closed(&mut connect_tcp(server.address).unwrap());
         drop(clients);
-        wait_until("the connections to end", PATIENCE, || server.service.connection_count() == 0)
+        wait_until("the connections to end", PATIENCE, || server.frontend.connections.count() == 0)
             .unwrap();
         connect(server);
     });
@@ -170,9 +170,9 @@ fn connections_of_one_address_are_limited() {
 
 #[test]
 fn the_total_number_of_connections_is_limited() {
-    let mut settings = settings();
-    settings.client.max_cnxns = 2;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.client.max_cnxns = 2;
+    with_server(config, |server| {
         let mut clients = [connect(server), connect(server)];
         assert_closed(&mut connect_tcp(server.address).unwrap());
         for client in &mut clients {
@@ -183,7 +183,7 @@ fn the_total_number_of_connections_is_limited() {
 
 fn wait_for_outstanding(server: &Server, count: i64) {
     wait_until(&format!("{count} outstanding requests"), PATIENCE, || {
-        server.service.stats.outstanding() == count
+        server.frontend.admission.outstanding_writes() == count
     })
     .unwrap();
 }
@@ -196,9 +196,9 @@ fn creates(count: i32, prefix: &str) -> Vec<u8> {
 
 #[test]
 fn beyond_the_global_outstanding_limit_each_connection_has_one_write_and_reads_continue() {
-    let mut settings = settings();
-    settings.client.global_outstanding_limit = 10;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.client.global_outstanding_limit = 10;
+    with_server(config, |server| {
         let mut first = connect(server);
         let mut second = connect(server);
         let mut reader = connect(server);
@@ -208,7 +208,7 @@ fn beyond_the_global_outstanding_limit_each_connection_has_one_write_and_reads_c
         second.write(&creates(3, "second"));
         wait_for_outstanding(server, 12);
         reader.exchange_ok(&read(1, op::GET_DATA, "/", false));
-        assert_eq!(server.service.stats.outstanding(), 12);
+        assert_eq!(server.frontend.admission.outstanding_writes(), 12);
         drop(paused);
         for xid in 1..=100 {
             assert_eq!(first.next_reply().xid, xid);
@@ -222,9 +222,9 @@ fn beyond_the_global_outstanding_limit_each_connection_has_one_write_and_reads_c
 
 #[test]
 fn the_request_throttle_limits_outstanding_writes_and_keeps_their_order() {
-    let mut settings = settings();
-    settings.client.request_throttle_max_requests = 2;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.client.request_throttle_max_requests = 2;
+    with_server(config, |server| {
         let mut clients: Vec<Client> = (0..6).map(|_| connect(server)).collect();
         let mut reader = connect(server);
         let paused = server.pause_writes();
@@ -234,7 +234,7 @@ fn the_request_throttle_limits_outstanding_writes_and_keeps_their_order() {
         }
         wait_for_outstanding(server, 2);
         reader.exchange_ok(&read(1, op::GET_DATA, "/", false));
-        assert_eq!(server.service.stats.outstanding(), 2);
+        assert_eq!(server.frontend.admission.outstanding_writes(), 2);
         drop(paused);
         for client in &mut clients {
             for xid in 1..=20 {
@@ -248,10 +248,10 @@ fn the_request_throttle_limits_outstanding_writes_and_keeps_their_order() {
 
 #[test]
 fn requests_that_waited_too_long_at_the_throttle_are_refused_with_those_behind_them() {
-    let mut settings = settings();
-    settings.client.request_throttle_max_requests = 1;
-    settings.client.throttled_op_wait_ms = 200;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.client.request_throttle_max_requests = 1;
+    config.client.throttled_op_wait_ms = 200;
+    with_server(config, |server| {
         let mut first = connect(server);
         let mut late = connect(server);
         let paused = server.pause_writes();
@@ -266,7 +266,7 @@ fn requests_that_waited_too_long_at_the_throttle_are_refused_with_those_behind_t
             late.write(&frame);
             held_bytes += frame.len();
             wait_until("the server to read the request", PATIENCE, || {
-                server.service.memory.held_bytes() == held_bytes
+                server.frontend.admission.memory.held_bytes() == held_bytes
             })
             .unwrap();
         }
@@ -288,15 +288,15 @@ fn requests_that_waited_too_long_at_the_throttle_are_refused_with_those_behind_t
 
 #[test]
 fn the_connection_throttle_limits_new_and_resumed_sessions() {
-    let mut settings = settings();
-    settings.client.connection_throttle = ConnectionThrottleConfig {
+    let mut config = config();
+    config.client.connection_throttle = ConnectionThrottleConfig {
         tokens_max: 4,
         // No token is added while the test runs.
         fill_time_ms: i32::MAX,
         new_session_weight: 2,
         ..ConnectionThrottleConfig::default()
     };
-    with_server(settings, |server| {
+    with_server(config, |server| {
         let is_refused = |request: &Connect| {
             let mut stream = connect_tcp(server.address).unwrap();
             stream.write_all(&request.frame()).unwrap();
@@ -315,9 +315,9 @@ fn the_connection_throttle_limits_new_and_resumed_sessions() {
 
 #[test]
 fn a_write_that_waits_at_the_throttle_until_its_session_expires_is_dropped() {
-    let mut settings = settings();
-    settings.client.request_throttle_max_requests = 1;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.client.request_throttle_max_requests = 1;
+    with_server(config, |server| {
         let mut first = connect(server);
         let mut expiring = connect_for(server, 600);
         let paused = server.pause_writes();
@@ -336,10 +336,10 @@ fn a_write_that_waits_at_the_throttle_until_its_session_expires_is_dropped() {
 
 #[test]
 fn large_requests_beyond_their_limit_close_the_connection_and_small_ones_pass() {
-    let mut settings = settings();
-    settings.client.large_request_threshold_bytes = 10_000;
-    settings.client.large_request_bytes_max = 50_000;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.client.large_request_threshold_bytes = 10_000;
+    config.client.large_request_bytes_max = 50_000;
+    with_server(config, |server| {
         let [mut first, mut small, mut third, mut fourth] =
             std::array::from_fn(|_| connect(server));
         let paused = server.pause_writes();
@@ -365,9 +365,9 @@ fn large_requests_beyond_their_limit_close_the_connection_and_small_ones_pass() 
 
 #[test]
 fn the_bytes_of_outstanding_requests_are_limited_for_each_connection() {
-    let mut settings = settings();
-    settings.connection_outstanding_bytes = 2 << 20;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.connection_outstanding_bytes = 2 << 20;
+    with_server(config, |server| {
         let mut client = connect(server);
         let paused = server.pause_writes();
         let mut sender = client.stream.try_clone().unwrap();
@@ -380,7 +380,7 @@ fn the_bytes_of_outstanding_requests_are_limited_for_each_connection() {
                 sender.write_all(&frame).unwrap();
             }
         });
-        let received = || server.service.stats.packets_received();
+        let received = || server.frontend.stats.packets_received();
         wait_until("five requests to be read", PATIENCE, || received() >= 5).unwrap();
         std::thread::sleep(Duration::from_millis(100));
         assert_eq!(received(), 5);
@@ -394,7 +394,7 @@ fn the_bytes_of_outstanding_requests_are_limited_for_each_connection() {
 
 #[test]
 fn large_writes_of_several_clients_take_turns_and_small_writes_pass_them() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut clients = [connect(server), connect(server)];
         let mut other = connect(server);
         let paused = server.pause_writes();

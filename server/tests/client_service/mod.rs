@@ -1,7 +1,7 @@
-//! What clients see, byte for byte: real sockets and raw frames against a [`Service`] without an
+//! What clients see, byte for byte: real sockets and raw frames against a [`Frontend`] without an
 //! ensemble.
 //!
-//! [`Service`]: zk_frontend::Service
+//! [`Frontend`]: zk_frontend::Frontend
 
 mod admin;
 mod auth;
@@ -20,26 +20,25 @@ use harness::{
 use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
-use zk_frontend::Settings;
+use zk_frontend::FrontendConfig;
 use zk_protocol::ids::ServerId;
 
-fn settings() -> Settings {
-    let mut settings =
-        Settings { server_id: ServerId(1), tick_time_ms: 200, ..Settings::default() };
-    settings.client.min_session_timeout_ms = 400;
-    settings.client.max_session_timeout_ms = 40_000;
+fn config() -> FrontendConfig {
+    let mut config = FrontendConfig { server_id: ServerId(1), ..FrontendConfig::default() };
+    config.client.min_session_timeout_ms = 400;
+    config.client.max_session_timeout_ms = 40_000;
     let words = ["ruok", "stat", "mntr", "conf", "isro", "wchs"];
-    settings.client.four_letter_words = words.map(str::to_owned).to_vec();
-    settings
+    config.client.four_letter_words = words.map(str::to_owned).to_vec();
+    config
 }
 
 /// Starts a server and runs `test` on a thread that may block.
-fn with_server(settings: Settings, test: impl FnOnce(&Server) + Send + 'static) {
+fn with_server(config: FrontendConfig, test: impl FnOnce(&Server) + Send + 'static) {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     runtime.block_on(async move {
-        let server = Server::start(settings, any).unwrap();
+        let server = Server::start(config, 200, any).unwrap();
         let run = tokio::task::spawn_blocking(move || test(&server));
         run.await.unwrap();
     });

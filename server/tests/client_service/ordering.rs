@@ -10,7 +10,7 @@ fn data(reply: &Reply) -> Vec<u8> {
 
 #[test]
 fn replies_come_in_the_order_of_requests_and_reads_see_the_writes_before_them() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         client.exchange_ok(&create(1, "/n", b"0", 0));
         let mut bytes = Vec::new();
@@ -41,7 +41,7 @@ fn replies_come_in_the_order_of_requests_and_reads_see_the_writes_before_them() 
 
 #[test]
 fn reads_and_pings_wait_for_the_writes_before_them() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         let paused = server.pause_writes();
         client.write(&create(1, "/w", b"", 0));
@@ -62,7 +62,7 @@ fn reads_and_pings_wait_for_the_writes_before_them() {
 
 #[test]
 fn an_event_comes_before_any_read_that_sees_its_change() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut watcher = connect(server);
         let mut writer = connect(server);
         writer.exchange_ok(&create(1, "/e", b"0", 0));
@@ -89,7 +89,7 @@ fn an_event_comes_before_any_read_that_sees_its_change() {
 
 #[test]
 fn events_carry_the_zxid_of_their_transaction() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         let missing = client.exchange(&read(1, op::EXISTS, "/x", true));
         assert_eq!(missing.error, code::NO_NODE);
@@ -106,7 +106,7 @@ fn events_carry_the_zxid_of_their_transaction() {
 
 #[test]
 fn set_watches_sends_missed_events_before_its_reply() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         client.exchange_ok(&create(1, "/m", b"", 0));
         let changed = client.exchange_ok(&set_data(2, "/m", b"1"));
@@ -135,7 +135,7 @@ fn set_watches_sends_missed_events_before_its_reply() {
 
 #[test]
 fn sync_returns_its_path_in_order() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         client.write(&create(1, "/s", b"", 0));
         client.write(&request(2, op::SYNC, &Encoder::default().string("/s").0));

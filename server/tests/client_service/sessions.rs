@@ -5,7 +5,7 @@ use harness::{four_letter_word, wire::password};
 
 #[test]
 fn a_new_session_gets_javas_password_and_a_timeout_within_bounds() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let client = connect_for(server, 1);
         assert_eq!(client.session.timeout_ms, 400);
         assert_eq!(client.session.id >> 56, 1, "the server's id");
@@ -18,7 +18,7 @@ fn a_new_session_gets_javas_password_and_a_timeout_within_bounds() {
 
 #[test]
 fn clients_older_than_read_only_mode_get_a_response_without_its_field() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         for (read_only, length) in [(None, 36), (Some(false), 37)] {
             let mut stream = connect_tcp(server.address).unwrap();
             let request = Connect { read_only, ..Connect::default() };
@@ -33,7 +33,7 @@ fn clients_older_than_read_only_mode_get_a_response_without_its_field() {
 
 #[test]
 fn a_session_resumes_with_its_password_and_its_older_connection_is_closed() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut first = connect(server);
         let mut second = resume(server, &first.session);
         assert_eq!(second.session.id, first.session.id);
@@ -44,7 +44,7 @@ fn a_session_resumes_with_its_password_and_its_older_connection_is_closed() {
 
 #[test]
 fn a_wrong_password_or_an_unknown_session_is_answered_with_zeros_and_closed() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut open = connect(server);
         let unknown = 0x0100_0000_0000_0077;
         for (id, password) in [(open.session.id, [1; 16]), (unknown, password(unknown))] {
@@ -61,7 +61,7 @@ fn a_wrong_password_or_an_unknown_session_is_answered_with_zeros_and_closed() {
 
 #[test]
 fn a_client_that_has_seen_a_later_zxid_is_disconnected_without_a_response() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut stream = connect_tcp(server.address).unwrap();
         let request = Connect { last_zxid: i64::MAX, ..Connect::default() };
         stream.write_all(&request.frame()).unwrap();
@@ -71,9 +71,9 @@ fn a_client_that_has_seen_a_later_zxid_is_disconnected_without_a_response() {
 
 #[test]
 fn a_member_that_stops_serving_closes_connections_and_opens_no_session() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
-        server.service.stop_serving();
+        server.frontend.stop_serving();
         assert_closed(&mut client.stream);
         let mut stream = connect_tcp(server.address).unwrap();
         stream.write_all(&Connect::default().frame()).unwrap();
@@ -87,7 +87,7 @@ fn a_member_that_stops_serving_closes_connections_and_opens_no_session() {
 
 #[test]
 fn closing_a_session_replies_then_closes_the_connection_and_deletes_ephemeral_nodes() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         client.exchange_ok(&create(1, "/eph", b"", 1));
         let mut other = connect(server);
@@ -103,7 +103,7 @@ fn closing_a_session_replies_then_closes_the_connection_and_deletes_ephemeral_no
 
 #[test]
 fn a_silent_session_expires_and_its_connection_is_closed() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut owner = connect(server);
         owner.exchange_ok(&create(1, "/quiet", b"", 1));
         let mut watcher = connect(server);

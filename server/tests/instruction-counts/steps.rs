@@ -9,7 +9,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use zk_frontend::{Connection, Consensus, Service, Serving, Settings, WriteRequest};
+use zk_frontend::{
+    Backends, Connection, Consensus, Frontend, FrontendConfig, Serving, WaitState, WriteRequest,
+};
 use zk_protocol::client::OpCode;
 use zk_protocol::client::change::SetDataRequest;
 use zk_protocol::client::connect::ConnectRequest;
@@ -36,7 +38,7 @@ const NODE: &str = "/application/node";
 /// Steps of a write in their order. A read has only the first one.
 const STEPS: [&str; 5] = ["serve", "prepare", "codec", "log", "apply"];
 
-/// Keeps what the service submits.
+/// Keeps what the frontend submits.
 #[derive(Default)]
 struct Submitted(Mutex<Vec<WriteRequest>>);
 
@@ -45,12 +47,11 @@ impl Consensus for Submitted {
         self.0.lock().unwrap().extend(requests);
     }
     fn revalidate(&self, _: ConnId, _: SessionId, _: i32, _: Option<Password>) {}
-    fn hand_over(&self) {}
 }
 
 /// A server's parts, run one after the other on one thread.
 struct Server {
-    service: Arc<Service>,
+    frontend: Arc<Frontend>,
     submitted: Arc<Submitted>,
     preparer: Preparer,
     last: Zxid,
@@ -58,13 +59,13 @@ struct Server {
 
 impl Server {
     fn new() -> Self {
-        let settings = Settings { server_id: ServerId(1), ..Settings::default() };
-        let service = Service::new(settings, Database::new(), 0);
+        let config = FrontendConfig { server_id: ServerId(1), ..FrontendConfig::default() };
         let submitted = Arc::new(Submitted::default());
-        service.set_consensus(Arc::clone(&submitted) as Arc<dyn Consensus>);
-        service.start_serving(Serving::Standalone);
+        let backends = Backends::new(submitted.clone());
+        let frontend = Frontend::new(config, Database::new(), backends, WallMs(0));
+        frontend.start_serving(Serving::Standalone);
         Server {
-            service,
+            frontend,
             submitted,
             preparer: Preparer::new(PrepareSettings::default()),
             last: Zxid::new(Epoch(1), 0),
@@ -73,7 +74,7 @@ impl Server {
 
     fn connect(&mut self) -> Arc<Connection> {
         let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        let connection = self.service.accept(peer).unwrap();
+        let connection = self.frontend.accept(peer).unwrap();
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: Zxid::ZERO,
@@ -82,7 +83,7 @@ impl Server {
             passwd: vec![0; 16],
             read_only: Some(false),
         };
-        self.service.connect(&connection, &request.to_vec());
+        self.frontend.connect(&connection, &request.to_vec());
         self.finish_writes();
         connection
     }
@@ -93,7 +94,7 @@ impl Server {
 
     fn prepare<'a>(&mut self, write: &'a WriteRequest) -> TxnEntry<'a> {
         self.last = self.last.next();
-        let db = self.service.database.read();
+        let db = self.frontend.replica.read();
         let (check, now) = (SessionCheck::Ok, WallMs(1));
         let entry = self.preparer.prepare(&db, &write.request, check, self.last, now);
         assert_eq!(entry.header.op, write.request.op, "a refused request");
@@ -103,7 +104,7 @@ impl Server {
     fn finish_writes(&mut self) {
         for write in self.submitted() {
             let entry = self.prepare(&write);
-            self.service.apply(&[entry]);
+            self.frontend.apply(&[entry]);
         }
     }
 }
@@ -161,9 +162,9 @@ fn main() {
         std::cmp::Ordering::Greater => 0,
     };
     let mut server = Server::new();
-    let connection = server.connect();
+    let (connection, mut waiting) = (server.connect(), WaitState::default());
     for path in ["/application", NODE] {
-        server.service.serve(&connection, &create(path.into()));
+        server.frontend.serve(&connection, &create(path.into()), &mut waiting);
         server.finish_writes();
     }
     let requests = (0..REQUESTS).map(|number| request(kind, number));
@@ -177,7 +178,7 @@ fn main() {
     let mut log = TxnLog::open(Path::new("."), options, server.last, &[]).unwrap();
 
     for request in &requests[..count_at(0)] {
-        let served = server.service.serve(&connection, request);
+        let served = server.frontend.serve(&connection, request, &mut waiting);
         assert_eq!(served.consumed, request.len());
     }
     let writes = server.submitted();
@@ -201,7 +202,7 @@ fn main() {
         log.commit().unwrap();
     }
     for entry in entries.iter().take(count_at(4)) {
-        server.service.apply(std::slice::from_ref(entry));
+        server.frontend.apply(std::slice::from_ref(entry));
     }
     // Not freed: the time for that does not belong to any step.
     std::process::exit(0);

@@ -70,8 +70,8 @@ impl LocalSessions {
         self.tracker.postpone(pause_ms);
     }
 
-    /// Notes activity: extends a local session, and keeps a global one for the next report.
-    fn note_activity(&mut self, session: SessionId, timeout_ms: i32, now_ms: i64) {
+    /// Extends a local session, and keeps a global one for the next report.
+    fn record_activity(&mut self, session: SessionId, timeout_ms: i32, now_ms: i64) {
         if !self.tracker.touch(session, timeout_ms, now_ms) {
             self.unreported.insert(session, timeout_ms);
         }
@@ -108,10 +108,6 @@ pub(crate) enum LocalResult {
 }
 
 impl Sessions {
-    pub(crate) fn has_local_sessions(&self) -> bool {
-        self.local.is_some()
-    }
-
     /// Processes a request that concerns only a local session.
     pub(crate) fn submit_local(&mut self, mode: &Mode, request: &WriteRequest) -> LocalResult {
         let Some(local) = &mut self.local else {
@@ -128,7 +124,7 @@ impl Sessions {
                 };
                 local.tracker.add(session, timeout_ms, now_ms);
                 self.update_local_session_count();
-                self.service.complete_revalidation(conn, session, true);
+                self.frontend.complete_revalidation(conn, session, true);
                 LocalResult::Answered
             }
             _ if !local.tracker.contains(session) => LocalResult::Submit,
@@ -155,19 +151,19 @@ impl Sessions {
     }
 
     fn answer_locally(&self, conn: ConnId, number: u64, err: ErrorCode) -> LocalResult {
-        self.service.answer_locally(conn, number, err);
+        self.frontend.answer_locally(conn, number, err);
         LocalResult::Answered
     }
 
     /// Returns the global sessions that were active since the last report. Extends the local ones.
     pub(super) fn take_active_sessions(&mut self) -> Vec<(SessionId, i32)> {
-        let touched = self.service.drain_touched();
+        let touched = self.frontend.connections.drain_touched();
         let now_ms = self.clock.now_ms();
         let Some(local) = &mut self.local else {
             return touched;
         };
         for (session, timeout_ms) in touched {
-            local.note_activity(session, timeout_ms, now_ms);
+            local.record_activity(session, timeout_ms, now_ms);
         }
         local.unreported.drain().collect()
     }
@@ -188,9 +184,9 @@ impl Sessions {
                 continue;
             }
             debug!(%session, "a local session expired");
-            self.service.record_expired_session(session);
+            self.frontend.audit.record_expired_session(session);
             local.tracker.remove(session);
-            self.service.close_session_connections(session);
+            self.frontend.connections.close_expired_session(session);
         }
         self.update_local_session_count();
     }
@@ -199,7 +195,7 @@ impl Sessions {
     /// session that a client knows.
     pub(super) fn update_local_session_count(&self) {
         if let Some(local) = &self.local {
-            self.service.set_local_session_count(local.tracker.len());
+            self.frontend.stats.set_local_sessions(local.tracker.len());
         }
     }
 }

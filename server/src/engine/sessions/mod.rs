@@ -31,7 +31,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 use zk_config::ServerConfig;
-use zk_frontend::Service;
+use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ServerId, SessionId, Xid, Zxid};
 use zk_protocol::jute::Reader;
@@ -43,7 +43,7 @@ use zk_zab::LearnerConn;
 /// The sessions that the engine knows, and pending requests that concern them.
 pub(super) struct Sessions {
     me: ServerId,
-    service: Arc<Service>,
+    frontend: Arc<Frontend>,
     clock: Clock,
     tick_ms: i32,
     /// Expires sessions. Used only by a leader and a standalone server.
@@ -84,13 +84,13 @@ impl Sessions {
     pub(super) fn new(
         config: &ServerConfig,
         me: ServerId,
-        service: Arc<Service>,
+        frontend: Arc<Frontend>,
         clock: Clock,
     ) -> Self {
         let tick_ms = config.tick_time_ms;
         Sessions {
             me,
-            service,
+            frontend,
             clock,
             tick_ms,
             tracker: SessionTracker::new(tick_ms),
@@ -119,7 +119,7 @@ impl Sessions {
             Mode::Member(_) => self.clock.now_ms() + self.lease.length_ms(),
         };
         let mut tracker = SessionTracker::new(self.tick_ms);
-        for (session, timeout_ms) in self.service.database.read().sessions().iter() {
+        for (session, timeout_ms) in self.frontend.replica.read().sessions().iter() {
             tracker.add(*session, *timeout_ms, active_ms);
         }
         self.tracker = tracker;
@@ -154,12 +154,12 @@ impl Sessions {
     }
 
     /// Tracks the sessions that committed transactions create, and removes those that they close.
-    pub(super) fn note_committed(&mut self, mode: &Mode, entries: &[TxnEntry]) {
+    pub(super) fn track_committed(&mut self, mode: &Mode, entries: &[TxnEntry]) {
         let now_ms = self.clock.now_ms();
         let orders_transactions = mode.orders_transactions();
         for entry in entries {
             let session = entry.header.client_id;
-            self.close_queue.note_applied(entry);
+            self.close_queue.subtract_applied(entry);
             match &entry.txn {
                 Txn::CreateSession { timeout_ms } => {
                     if orders_transactions {
@@ -171,7 +171,7 @@ impl Sessions {
                 }
                 Txn::CloseSession { .. } => {
                     if orders_transactions && entry.header.cxid == Xid(0) {
-                        self.service.record_expired_session(session);
+                        self.frontend.audit.record_expired_session(session);
                     }
                     self.observer_sessions.remove_session(session);
                     if self.session_observers.remove(&session).is_some() {

@@ -26,14 +26,14 @@ pub(crate) enum RevalidationOrigin {
 impl Sessions {
     pub(crate) fn revalidate(&mut self, mode: &Mode, request: Revalidation) {
         let (conn, session, timeout_ms) = (request.conn, request.session, request.timeout_ms);
-        if !self.service.is_connected(conn) {
+        if !self.frontend.connections.contains(conn) {
             // The client may have resumed its session at another member. It must not move back.
             return;
         }
         let now_ms = self.clock.now_ms();
         let local = self.local.as_mut();
         if local.is_some_and(|local| local.touch(session, timeout_ms, now_ms)) {
-            self.service.complete_revalidation(conn, session, true);
+            self.frontend.complete_revalidation(conn, session, true);
         } else if mode.link().is_none() {
             // Also during a handover, which may fail.
             let origin = RevalidationOrigin::Client(conn);
@@ -90,7 +90,7 @@ impl Sessions {
             // Without its connection, the observer reports nothing, and the reports to the leader
             // would stay incomplete.
             if let Some(conn) = observer.filter(|conn| self.learners.contains_key(conn)) {
-                let database = self.service.database.read();
+                let database = self.frontend.replica.read();
                 if let Some(timeout_ms) = database.sessions().get(&session) {
                     self.observer_sessions.add_session(conn, session, *timeout_ms);
                 }
@@ -102,7 +102,7 @@ impl Sessions {
     /// Closes the connection of a session that has moved, here or at one of our observers, before a
     /// request from its new connection takes effect.
     pub(crate) fn disconnect_moved_session(&mut self, mode: &Mode, session: SessionId) {
-        self.service.close_moved_session(session);
+        self.frontend.connections.close_moved_session(session);
         if let Some(conn) = self.session_observers.remove(&session).flatten() {
             mode.send_to_learner(conn, FromLeader::SessionMoved { session });
         }
@@ -124,7 +124,7 @@ impl Sessions {
             && self.tracker.set_owner(session, owner);
         if valid && former != Some(owner) {
             // Java closes the old connection only when its next request or ping arrives.
-            self.service.close_moved_session(session);
+            self.frontend.connections.close_moved_session(session);
             if let Some(conn) = former.and_then(|id| mode.zab()?.synced_learner(id)) {
                 mode.send_to_learner(conn, FromLeader::SessionMoved { session });
             }
@@ -160,7 +160,7 @@ impl Sessions {
     ) {
         match origin {
             RevalidationOrigin::Client(conn) => {
-                self.service.complete_revalidation(conn, session, valid)
+                self.frontend.complete_revalidation(conn, session, valid)
             }
             RevalidationOrigin::Learner(conn) => {
                 mode.send_to_learner(conn, FromLeader::Revalidated { session, valid })

@@ -3,7 +3,7 @@
 use super::{Revalidation, Sessions};
 use crate::engine::consensus::Mode;
 use std::sync::mpsc;
-use zk_frontend::Permit;
+use tokio::sync::OwnedSemaphorePermit;
 use zk_protocol::ids::{ConnId, Zxid};
 use zk_tree::sessions::Password;
 use zk_zab::LearnerConn;
@@ -15,13 +15,13 @@ pub(crate) enum SyncOrigin {
         conn: ConnId,
         number: u64,
         /// See [`zk_frontend::WriteRequest::permit`].
-        _permit: Option<Permit>,
+        _permit: Option<OwnedSemaphorePermit>,
     },
     Learner(LearnerConn),
     /// This server follows each large write with a sync, which holds the write's permit until the
     /// write has been processed. Waiting for the transaction instead could take forever: the leader
     /// creates none if the session has moved.
-    LargeWrite(#[expect(dead_code, reason = "held, not read")] Permit),
+    LargeWrite(#[expect(dead_code, reason = "held, not read")] OwnedSemaphorePermit),
     /// This server has to know all sessions and passwords before it checks this one.
     Password(Revalidation, Password),
     Archiver(mpsc::Sender<()>),
@@ -54,7 +54,7 @@ impl Sessions {
         }
     }
 
-    pub(crate) fn note_forwarded_sync(&mut self, origin: SyncOrigin) {
+    pub(crate) fn add_forwarded_sync(&mut self, origin: SyncOrigin) {
         self.forwarded_syncs.push_back(origin);
     }
 
@@ -67,14 +67,14 @@ impl Sessions {
 
     pub(crate) fn answer_sync(&mut self, mode: &Mode, origin: SyncOrigin) {
         match origin {
-            SyncOrigin::Client { conn, number, .. } => self.service.complete_sync(conn, number),
+            SyncOrigin::Client { conn, number, .. } => self.frontend.complete_sync(conn, number),
             SyncOrigin::Learner(conn) => mode.send_to_learner(conn, FromLeader::Sync),
             SyncOrigin::LargeWrite(_) => {}
             SyncOrigin::Lease { sent_ms } => self.lease.confirm(sent_ms),
             SyncOrigin::Archiver(done) => _ = done.send(()),
             // This member still serves, because it discards all syncs when it stops serving.
             SyncOrigin::Password(request, password) => {
-                if self.service.check_password(request.conn, request.session, &password) {
+                if self.frontend.check_password(request.conn, request.session, &password) {
                     self.revalidate(mode, request);
                 }
             }
