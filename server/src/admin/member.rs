@@ -1,18 +1,21 @@
 //! `GET /member`. `zk_admin_api::member` defines the page, and explains how to add a field.
 
-use super::{AdminContext, Certificates, VERSION};
+use super::connection::Certificates;
+use super::context::AdminContext;
+use super::version::VERSION;
 use zk_admin_api::disk::{DamageReport, DiskReport};
 use zk_admin_api::member::{CertificateReports, LearnerReport, MemberReport, SessionPasswordMode};
 use zk_frontend::{MemberStatus, Serving};
 use zk_protocol::ids::Zxid;
 use zk_tree::sessions::{KeyingMode, SessionPasswords};
 
-pub(super) fn member_report(service: &AdminContext, certificates: &Certificates) -> MemberReport {
+pub(super) fn member_report(context: &AdminContext, certificates: &Certificates) -> MemberReport {
+    let frontend = &context.frontend;
     let Certificates { clients, members } = certificates;
-    let serving = service.serving();
-    let connections = service.connection_count();
+    let serving = frontend.serving();
+    let connections = frontend.connections.count();
     let (last_zxid, passwords) = {
-        let database = service.database.read();
+        let database = frontend.replica.read();
         (database.last_processed(), SessionPasswords::of(&database))
     };
     let session_passwords = match passwords.mode() {
@@ -20,8 +23,8 @@ pub(super) fn member_report(service: &AdminContext, certificates: &Certificates)
         KeyingMode::Waiting => SessionPasswordMode::Waiting,
         KeyingMode::Keyed => SessionPasswordMode::Keyed,
     };
-    let archive = service.archiver.as_ref().map(|archiver| archiver.status.lock().page(last_zxid));
-    let status = service.status.read();
+    let archive = context.archiver.as_ref().map(|archiver| archiver.status.lock().page(last_zxid));
+    let status = frontend.status.read();
     let learners = status.learners.iter().map(|learner| LearnerReport {
         id: learner.id,
         role: learner.role.into(),
@@ -44,7 +47,7 @@ pub(super) fn member_report(service: &AdminContext, certificates: &Certificates)
         voters: status.voters.clone(),
         learners: learners.collect(),
         connections,
-        plaintext_clients: service.stats.plaintext_clients().try_into().unwrap_or_default(),
+        plaintext_clients: frontend.stats.plaintext_clients().try_into().unwrap_or_default(),
         fault: status.fault.clone(),
         disk: disk_report(&status),
         session_passwords: session_passwords.into(),

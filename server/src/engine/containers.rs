@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tracing::{debug, warn};
 use zk_config::ContainerConfig;
-use zk_frontend::Service;
+use zk_frontend::Frontend;
 use zk_os::low_priority;
 use zk_protocol::client::OpCode;
 use zk_protocol::ephemeral::EphemeralKind;
@@ -54,7 +54,7 @@ impl Containers {
 
     /// Starts a search for unused nodes when one is due, and returns the request that deletes the
     /// next found node.
-    pub(super) fn next_deletion(&mut self, service: &Service) -> Option<Request> {
+    pub(super) fn next_deletion(&mut self, frontend: &Frontend) -> Option<Request> {
         let now = Instant::now();
         let interval = self.check_interval;
         let next_check = *self.next_check.get_or_insert(now + interval);
@@ -62,7 +62,7 @@ impl Containers {
         if self.candidates.is_empty() && now >= next_check {
             self.next_check = Some(now + interval);
             if self.search.is_none() {
-                let frozen = service.database.read().freeze();
+                let frozen = frontend.replica.read().freeze();
                 self.start_search(frozen, zk_os::now());
             }
         }
@@ -71,7 +71,7 @@ impl Containers {
         }
         let path = self.candidates.pop_front()?;
         let is_unused = {
-            let database = service.database.read();
+            let database = frontend.replica.read();
             self.is_still_unused(&database, &path, zk_os::now())
         };
         if !is_unused {

@@ -76,10 +76,6 @@ impl Consensus for EventSender {
     ) {
         self.send(EngineEvent::Revalidate { conn, session, timeout_ms, unchecked });
     }
-
-    fn hand_over(&self) {
-        self.send(EngineEvent::HandOver);
-    }
 }
 
 /// The events that wait for the engine, in order.

@@ -12,7 +12,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 use zk_config::{IdNeed, read_config};
-use zk_frontend::Service;
+use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::Record;
@@ -88,7 +88,7 @@ fn receive(leader: &mut TcpStream) -> PacketType {
 struct Learner {
     client: ConnId,
     events: EventSender,
-    service: Arc<Service>,
+    frontend: Arc<Frontend>,
     leader: TcpListener,
 }
 
@@ -134,7 +134,7 @@ impl Learner {
     }
 
     fn has(&self, path: &str) -> bool {
-        self.service.database.read().tree.get(path).is_some()
+        self.frontend.replica.read().tree.get(path).is_some()
     }
 
     fn wait(&self, what: &str, done: impl Fn(&Self) -> bool) {
@@ -175,10 +175,10 @@ async fn start(dir: &Path, end: Zxid) -> (Learner, thread::JoinHandle<Result<(),
     let file = write_disk(dir, leader.local_addr().unwrap().port(), end);
     let config = read_config(&file, &[], IdNeed::Required).unwrap();
     let engine = new_engine(&config).await;
-    let (service, events) = (Arc::clone(&engine.service), engine.events.sender());
+    let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
     let engine = thread::spawn(move || engine.run());
-    let client = service.accept(([127, 0, 0, 1], 1).into()).unwrap().id;
-    let learner = Learner { client, events, service, leader };
+    let client = frontend.accept(([127, 0, 0, 1], 1).into()).unwrap().id;
+    let learner = Learner { client, events, frontend, leader };
     (learner, engine)
 }
 
@@ -251,7 +251,7 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
         learner.wait("the old tree to be freed", |learner| !learner.has("/kept"));
         drop(leader);
         // The next leader sends no transactions, so the member must read its tree from the disk.
-        while learner.service.serving().is_none() {
+        while learner.frontend.serving().is_none() {
             let mut leader = learner.join();
             send(&mut leader, LeaderMessage::Diff { zxid: end });
             let zxid = EPOCH.start();
@@ -267,9 +267,9 @@ async fn a_member_serves_its_own_tree_again_if_the_leaders_snapshot_is_incomplet
                 Ok(read) => read == 0,
                 Err(error) => error.kind() != ErrorKind::WouldBlock,
             };
-            while learner.service.serving().is_none() && !is_closed(&mut leader) {}
+            while learner.frontend.serving().is_none() && !is_closed(&mut leader) {}
             learner.wait("the complete tree", |learner| {
-                learner.service.serving().is_none() || learner.has("/kept")
+                learner.frontend.serving().is_none() || learner.has("/kept")
             });
         }
         assert!(learner.has("/kept"));
@@ -302,7 +302,7 @@ async fn a_truncation_after_an_incomplete_snapshot_applies_no_transaction_twice(
     assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
     assert!(learner.has("/kept") && !learner.has("/truncated"));
-    assert_eq!(learner.service.database.read().digest_mismatches(), 0);
+    assert_eq!(learner.frontend.replica.read().digest_mismatches(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -328,7 +328,7 @@ async fn digests_are_compared_only_after_the_transactions_in_a_fuzzy_snapshot() 
     });
     assert!(learner.events.send(EngineEvent::Shutdown));
     engine.join().unwrap().unwrap();
-    assert_eq!(learner.service.database.read().digest_mismatches(), 1);
+    assert_eq!(learner.frontend.replica.read().digest_mismatches(), 1);
     let restarted = inspect(dir.path(), dir.path()).unwrap().unwrap();
     assert_eq!(restarted.digest_mismatches(), 1);
 }

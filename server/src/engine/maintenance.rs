@@ -13,7 +13,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 use tracing::info;
 use zk_archive::{ArchivedMember, Archiver, Committed, Secret};
-use zk_frontend::{Service, Serving};
+use zk_frontend::{Frontend, Serving};
 use zk_os::now;
 use zk_protocol::ids::{WallMs, Zxid};
 use zk_protocol::moment::Position;
@@ -129,6 +129,10 @@ impl Maintenance for DiskMaintenance {
             }
         })
     }
+
+    fn hand_over(&self) {
+        self.events.send(EngineEvent::HandOver);
+    }
 }
 
 /// The engine reads the tree for the archiver, whose threads are too slow to hold its lock.
@@ -145,13 +149,13 @@ impl ArchivedMember for DiskMaintenance {
 
     fn secret(&self) -> Option<Secret> {
         self.query(|engine| {
-            let database = engine.service.database.read();
+            let database = engine.frontend.replica.read();
             database.tree.secret().map(|(data, changed)| (data.clone(), changed))
         })
     }
 
     fn freeze(&self) -> Option<(Committed, FrozenDatabase)> {
-        self.query(|engine| Some((committed(engine)?, engine.service.database.read().freeze())))?
+        self.query(|engine| Some((committed(engine)?, engine.frontend.replica.read().freeze())))?
     }
 
     fn save(&self, tree: &FrozenDatabase) -> Result<File, StorageError> {
@@ -160,8 +164,8 @@ impl ArchivedMember for DiskMaintenance {
 }
 
 fn committed(engine: &Engine) -> Option<Committed> {
-    let serving_since = serving_since(&engine.service)?;
-    let database = engine.service.database.read();
+    let serving_since = serving_since(&engine.frontend)?;
+    let database = engine.frontend.replica.read();
     let zxid = database.last_processed();
     let time = WallMs(now().0 - engine.sessions.without_contact_ms(&engine.mode));
     Some(Committed {
@@ -172,25 +176,25 @@ fn committed(engine: &Engine) -> Option<Committed> {
     })
 }
 
-fn serving_since(service: &Service) -> Option<Instant> {
-    service.serving().filter(|serving| *serving != Serving::ReadOnly)?;
-    Some(service.status.read().serving_since)
+fn serving_since(frontend: &Frontend) -> Option<Instant> {
+    frontend.serving().filter(|serving| *serving != Serving::ReadOnly)?;
+    Some(frontend.status.read().serving_since)
 }
 
 /// This member, as the disk's monitor sees it.
 pub(super) struct MonitorLink {
-    pub(super) service: Arc<Service>,
+    pub(super) frontend: Arc<Frontend>,
     pub(super) archiver: Option<Arc<Archiver>>,
     pub(super) events: EventSender,
 }
 
 impl MonitoredMember for MonitorLink {
     fn serving_since(&self) -> Option<Instant> {
-        serving_since(&self.service)
+        serving_since(&self.frontend)
     }
 
     fn freeze_if_changed(&self, known: Zxid) -> Option<FrozenDatabase> {
-        let database = self.service.database.read();
+        let database = self.frontend.replica.read();
         (database.last_processed() != known).then(|| database.freeze())
     }
 
@@ -199,11 +203,11 @@ impl MonitoredMember for MonitorLink {
     }
 
     fn syncing_from(&self) -> Option<Zxid> {
-        self.service.status.read().syncing_from
+        self.frontend.status.read().syncing_from
     }
 
     fn publish(&self, status: DiskStatus) {
-        self.service.status.write().disk = Some(status);
+        self.frontend.status.write().disk = Some(status);
     }
 
     fn report(&self, is_low: bool, wanted: WantedFiles) -> bool {

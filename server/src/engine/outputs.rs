@@ -31,7 +31,7 @@ impl Engine {
         match output {
             Output::Append(batch) => {
                 if self.serving {
-                    self.measurements.record_append(&self.mode, &self.service, &batch);
+                    self.measurements.record_append(&self.mode, &self.frontend, &batch);
                 }
                 self.disk.append(batch);
             }
@@ -68,7 +68,7 @@ impl Engine {
             Output::ConnectToLeader { leader } => self.connect_to_leader(leader),
             Output::SnapshotToLearner { conn, zxid } => self.send_snapshot(conn, zxid)?,
             Output::SearchLog { conn, end, log_from } => {
-                let snapshot_bytes = self.service.database.read().freeze().snapshot_bytes();
+                let snapshot_bytes = self.frontend.replica.read().freeze().snapshot_bytes();
                 self.disk.search_log(conn, self.log_range(end, log_from), snapshot_bytes);
             }
             Output::LogToLearner { conn, role, after, log_from } => {
@@ -105,7 +105,7 @@ impl Engine {
             Output::ConfigActivated(config) => {
                 if let Some(peers) = self.mode.peers_mut() {
                     let (address, disk) = (&self.client_address, &self.disk);
-                    peers.activate_config(&config, self.me, &self.service, address, disk)?;
+                    peers.activate_config(&config, self.me, &self.frontend, address, disk)?;
                 }
             }
             Output::Serve => self.start_serving()?,
@@ -130,7 +130,7 @@ impl Engine {
             // The learner stores this configuration with the snapshot.
             self.write_config_node(self.mode.peers().and_then(Peers::proposed));
         }
-        let frozen = self.service.database.read().freeze();
+        let frozen = self.frontend.replica.read().freeze();
         info!(conn = conn.0, %zxid, nodes = frozen.node_count(), "sending a snapshot to a learner");
         self.queue_transfer(conn, Box::new(move |out| write_snapshot(out, zxid, &frozen)));
         Ok(())
@@ -188,7 +188,7 @@ impl Engine {
             return;
         };
         member.peers.learners.set_following();
-        self.service.status.write().leader_ip = None;
+        self.frontend.status.write().leader_ip = None;
         member.last_link += 1;
         let observes = member.zab.role() == Role::Observer;
         let (peers, link) = (&mut member.peers, member.last_link);
@@ -205,7 +205,9 @@ impl Engine {
             self.sessions.load_password_mode();
         }
         let link = self.mode.link();
-        self.service.set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
+        self.frontend
+            .session_ids
+            .set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
         self.resume_session_closes()?;
         if serving != Serving::Leader {
             self.sessions.start_lease();
@@ -213,10 +215,10 @@ impl Engine {
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
         self.measurements.record_serving(serving);
-        self.service.status.write().serving_since = Instant::now();
+        self.frontend.status.write().serving_since = Instant::now();
         self.publish_status(true);
         self.sessions.renew_lease(&self.mode, self.serving);
-        self.service.start_serving(serving);
+        self.frontend.start_serving(serving);
         if let (Serving::Follower, Some(peers)) = (serving, self.mode.peers()) {
             peers.start_observer_master();
         }
@@ -231,11 +233,11 @@ impl Engine {
             let (text, version) = match proposed {
                 Some(config) => (config.text, config.version),
                 None => {
-                    let status = self.service.status.read();
+                    let status = self.frontend.status.read();
                     (status.config_text.clone(), Zxid(status.config_version))
                 }
             };
-            let mut database = self.service.database.write();
+            let mut database = self.frontend.replica.write();
             database.set_config(text.as_bytes(), version, zk_os::now());
         }
     }
@@ -252,7 +254,7 @@ impl Engine {
 
     /// Closes the connections to clients, learners and the leader.
     pub(super) fn disconnect_all(&mut self) {
-        self.service.stop_serving();
+        self.frontend.stop_serving();
         if let Some(member) = self.mode.member_mut() {
             member.peers.learners.set_leading(false);
             member.link = None;
@@ -271,7 +273,7 @@ impl Engine {
 
     pub(super) fn update_write_refusal(&mut self) {
         let refuses =
-            self.low_disks.update_refusal(&self.mode, self.me, self.serving, &self.service);
+            self.low_disks.update_refusal(&self.mode, self.me, self.serving, &self.frontend);
         self.writes.preparer.set_refuses_data(refuses);
     }
 
@@ -292,7 +294,7 @@ impl Engine {
         self.flush()?;
         info!("no leader found: serving reads to clients that asked for a read-only server");
         // `serving` stays false, because it means serving as part of the ensemble.
-        self.service.start_serving(Serving::ReadOnly);
+        self.frontend.start_serving(Serving::ReadOnly);
         Ok(())
     }
 
@@ -302,8 +304,8 @@ impl Engine {
         if let Some(member) = self.mode.member_mut() {
             member.read_only.cancel_timer();
         }
-        if self.service.serving() == Some(Serving::ReadOnly) {
-            self.service.stop_serving();
+        if self.frontend.serving() == Some(Serving::ReadOnly) {
+            self.frontend.stop_serving();
         }
     }
 }

@@ -21,8 +21,8 @@ use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::Semaphore;
 use zk_config::ServerConfig;
-use zk_frontend::test_client::{Client, create, sync};
-use zk_frontend::{CloseReason, MemberState, Service, WriteRequest};
+use zk_frontend::testing::{Client, create, sync};
+use zk_frontend::{CloseReason, Frontend, MemberState, WriteRequest};
 use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
@@ -44,7 +44,7 @@ const ME: ServerId = ServerId(3);
 const APACHE: ServerId = ServerId(9);
 
 struct TestMember {
-    service: Arc<Service>,
+    frontend: Arc<Frontend>,
     events: EventSender,
     engine: Option<JoinHandle<Result<(), EngineError>>>,
     /// The port that learners connect to: the quorum port of a leader, the observer master port of
@@ -100,8 +100,7 @@ impl TestMember {
         let dir = tempfile::tempdir().unwrap();
         let config = config(dir.path(), ports, settings);
         let engine = new_engine(&config).await;
-        let (service, events) = (Arc::clone(&engine.service), engine.events.sender());
-        service.set_consensus(Arc::new(events.clone()));
+        let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
         for from in [1, 2].map(ServerId) {
             let state = match leader {
                 ME => PeerState::Looking,
@@ -119,7 +118,7 @@ impl TestMember {
         }
         let engine = thread::spawn(move || engine.run());
         TestMember {
-            service,
+            frontend,
             events,
             engine: Some(engine),
             learner_port: ports[if leader == ME { 4 } else { 6 }],
@@ -183,9 +182,9 @@ impl TestMember {
         (member, leader)
     }
 
-    fn wait_for(&self, what: &str, done: impl Fn(&Service) -> bool) {
+    fn wait_for(&self, what: &str, done: impl Fn(&Frontend) -> bool) {
         let deadline = Instant::now() + PATIENCE;
-        while !done(&self.service) {
+        while !done(&self.frontend) {
             assert!(Instant::now() < deadline, "timed out waiting for {what}");
             thread::sleep(Duration::from_millis(1));
         }
@@ -201,7 +200,7 @@ impl TestMember {
 
     /// Connects a client to the leader, with a new session.
     fn client(&self, learners: &[Learner; 2]) -> Client {
-        let client = Client::connect(&self.service, SessionId(0));
+        let client = Client::connect(&self.frontend, SessionId(0));
         for learner in learners {
             learner.ack(learner.next_proposal().0);
         }
@@ -406,7 +405,7 @@ async fn a_leader_that_does_not_serve_yet_sends_its_proposed_configuration_in_a_
             break snapshot;
         }
     };
-    assert_eq!(leader.service.serving(), None);
+    assert_eq!(leader.frontend.serving(), None);
     let config = read_config_node(&snapshot.database).unwrap();
     assert_eq!(config.version, Epoch(1).start());
     assert_eq!(config.membership.voters().len(), 3);
@@ -459,7 +458,7 @@ fn members_are_served_while_all_client_threads_are_busy() {
     let (clients, peers) = (runtime(), runtime());
     let (dir, ports) = (tempfile::tempdir().unwrap(), free_ports(7));
     let config = config(dir.path(), &ports, &[]);
-    let prepared = clients.block_on(prepare(&config, EventQueue::new(), peers.handle()));
+    let prepared = clients.block_on(prepare(&config, EventQueue::new(), None, peers.handle()));
     let _member = prepared.unwrap();
     let (_dropped_at_end, test_end) = mpsc::channel::<()>();
     let (started, is_busy) = mpsc::channel();
@@ -491,7 +490,8 @@ async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
     one.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
     // Without the second follower, no member can take over.
     drop(two);
-    leader.wait_for("a learner to be removed", |service| service.status.read().learners.len() == 1);
+    leader
+        .wait_for("a learner to be removed", |frontend| frontend.status.read().learners.len() == 1);
     one.ack(before);
     let (mut numbers, mut answers) = (Vec::new(), Vec::new());
     while numbers.len() < 2 || answers.len() < 2 {
@@ -562,7 +562,7 @@ async fn a_member_learns_that_a_session_moved_before_the_new_connection_changes_
     two.forward(session, create(1, "/a"));
     assert_eq!(one.next(), moved);
     assert_eq!(one.next_proposal().1, 1);
-    let client = Client::connect(&leader.service, session);
+    let client = Client::connect(&leader.frontend, session);
     assert_eq!(client.await_replies(1).len(), 1);
     client.send(&[create(1, "/b")]);
     two.next_proposal();
@@ -613,7 +613,7 @@ async fn only_apaches_revalidations_wait_behind_that_of_a_closing_session() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_followers_large_write_releases_its_permit_once_a_later_sync_returns() {
     let (follower, mut leader) = TestMember::following().await;
-    follower.wait_for("the service", |service| service.serving().is_some());
+    follower.wait_for("the frontend", |frontend| frontend.serving().is_some());
     let permits = Arc::new(Semaphore::new(1));
     let (xid, op, body) = create(1, "/large");
     let request = WriteRequest {
@@ -670,7 +670,7 @@ async fn a_follower_notices_sessions_that_move_between_its_observers() {
     assert_dropped(&mut leader, one);
 
     // The session moves to the follower itself, and loses that connection too.
-    let client = Client::connect(&follower.service, session);
+    let client = Client::connect(&follower.frontend, session);
     leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
     leader.send(revalidated);
     assert_eq!(two.next(), moved);
@@ -719,7 +719,7 @@ async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stoppe
     let config = config(dir.path(), &free_ports(7), &[]);
     let mut engine = new_engine(&config).await;
     let session = SessionId(77);
-    engine.service.apply(&[session_creation(session, TIMEOUT_MS)]);
+    engine.frontend.apply(&[session_creation(session, TIMEOUT_MS)]);
     let start_ms = engine.clock.now_ms();
     engine.sessions.track_all(&engine.mode);
     let earliest_ms = start_ms + engine.sessions.lease_length_ms() + i64::from(TIMEOUT_MS);
@@ -750,10 +750,10 @@ async fn check_silent_observer(earlier_ping: Option<i64>, reported_stamp: i64) {
     its_leader.receive(|it| matches!(it, FromLearner::Request { .. }).then_some(()));
     let report = answer_ping(&mut its_leader, 1_000_000);
     assert!(matches!(report, FromLearner::Ping { stamp, .. } if stamp == reported_stamp));
-    let lease_end = leader.service.answer_deadline();
-    leader.wait_for("a longer lease", |service| {
+    let lease_end = leader.frontend.answer_deadline();
+    leader.wait_for("a longer lease", |frontend| {
         learners[0].send(report.clone());
-        service.answer_deadline() > lease_end
+        frontend.answer_deadline() > lease_end
     });
 }
 
@@ -762,11 +762,12 @@ async fn check_silent_observer(earlier_ping: Option<i64>, reported_stamp: i64) {
 async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping() {
     let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
     let leader = TestMember::start(ME, &free_ports(7), &settings).await;
-    leader.wait_for("the election", |service| service.status.read().state == MemberState::Leading);
+    leader
+        .wait_for("the election", |frontend| frontend.status.read().state == MemberState::Leading);
     thread::sleep(Duration::from_secs(2));
     let learner = Learner::join(&leader, ServerId(1), Role::Participant);
-    let refusal = || Client::connect(&leader.service, SessionId(0)).closed();
-    assert!(leader.service.serving().is_some());
+    let refusal = || Client::connect(&leader.frontend, SessionId(0)).closed();
+    assert!(leader.frontend.serving().is_some());
     assert_eq!(refusal(), Some(CloseReason::NotServing));
     learner.send(FromLearner::Ping { stamp: i64::MAX, touched: Vec::new() });
     leader.wait_for("the lease", |_| refusal().is_none());
@@ -799,7 +800,7 @@ async fn the_sessions_of_a_follower_that_stops_acknowledging_outlast_its_lease()
 async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
     const PROPOSALS: u32 = 70;
     let (follower, mut leader) = TestMember::following().await;
-    follower.wait_for("the service", |service| service.serving().is_some());
+    follower.wait_for("the frontend", |frontend| frontend.serving().is_some());
     let (resume, resumed) = mpsc::channel::<()>();
     let stall = move || resumed.recv().or(Ok(()));
     follower.query(|engine| engine.disk.run_after_appends(stall)).unwrap();
@@ -811,11 +812,11 @@ async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
     let received = || follower.query(|engine| engine.mode.zab().unwrap().history().end());
     follower.wait_for("a full read-ahead", |_| received() == zxid(63));
     thread::sleep(Duration::from_secs(2));
-    let lease_end = follower.service.answer_deadline();
+    let lease_end = follower.frontend.answer_deadline();
     drop(resume);
     let last_ack = FromLearner::Zab(LearnerMessage::Ack { zxid: zxid(PROPOSALS) });
     leader.receive(|message| (*message == last_ack).then_some(()));
-    assert_eq!(follower.service.answer_deadline(), lease_end);
+    assert_eq!(follower.frontend.answer_deadline(), lease_end);
     leader.send(FromLeader::Sync);
     follower.wait_for("a longer lease", |it| it.answer_deadline() > lease_end);
 }
@@ -826,8 +827,8 @@ async fn a_member_that_frees_its_tree_cancels_only_the_snapshots_in_progress() {
     let config = config(dir.path(), &free_ports(7), &[]);
     let mut engine = new_engine(&config).await;
     let snapshots = engine.disk.snapshot_dir();
-    engine.service.apply(&[large_write(Zxid(1))]);
-    let frozen = engine.service.database.read().freeze();
+    engine.frontend.apply(&[large_write(Zxid(1))]);
+    let frozen = engine.frontend.replica.read().freeze();
     let earlier = engine.disk.snapshot_job();
     engine.drop_tree();
     let saved = earlier.run(&snapshots, &frozen);

@@ -11,7 +11,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Instant;
 use tracing::{info, warn};
-use zk_frontend::Service;
+use zk_frontend::Frontend;
 use zk_protocol::ids::Zxid;
 use zk_storage::{StorageError, Truncation};
 use zk_tree::Database;
@@ -23,7 +23,7 @@ impl Engine {
         warn!(%to, reload, "truncating the log: the leader does not have the later transactions");
         let disk = &mut self.disk;
         if let Truncation::HistoryUnusable =
-            run_with_heartbeat(&self.service, || disk.truncate(to))?
+            run_with_heartbeat(&self.frontend, || disk.truncate(to))?
         {
             self.counts_as_empty = true;
             return self.step(Input::HistoryUnusable);
@@ -32,7 +32,7 @@ impl Engine {
         if reload {
             self.drop_tree();
             let disk = &self.disk;
-            let database = run_with_heartbeat(&self.service, || disk.read_tree())?;
+            let database = run_with_heartbeat(&self.frontend, || disk.read_tree())?;
             if database.last_processed() > to {
                 return Err(EngineError::TruncationFailed { to, at: database.last_processed() });
             }
@@ -84,7 +84,7 @@ impl Engine {
         self.stop_serving()?;
         database.set_last_processed(zxid);
         let (disk, tree) = (&mut self.disk, database.freeze());
-        run_with_heartbeat(&self.service, move || disk.restore(&tree))?;
+        run_with_heartbeat(&self.frontend, move || disk.restore(&tree))?;
         self.set_tree(*database);
         self.mode = Mode::Standalone(Standalone::new(zxid));
         self.start_serving()?;
@@ -95,16 +95,16 @@ impl Engine {
     /// Frees the tree before another one is read, because there may not be enough memory for both.
     pub(super) fn drop_tree(&mut self) {
         self.disk.cancel_snapshots();
-        let last = self.service.database.read().last_processed();
+        let last = self.frontend.replica.read().last_processed();
         let mut empty = Database::new();
         // Keep a negative zxid: it marks a disk without a usable history.
         empty.set_last_processed(last.min(Zxid::ZERO));
-        self.service.replace_database(empty);
+        self.frontend.replica.replace(empty);
         self.is_tree_released = true;
     }
 
     pub(super) fn set_tree(&mut self, database: Database) {
-        self.service.replace_database(database);
+        self.frontend.replica.replace(database);
         self.is_tree_released = false;
     }
 
@@ -123,7 +123,7 @@ impl Engine {
 /// large tree can take minutes, and `/live` must fail only for a hanging engine, not for a slow
 /// disk.
 pub(super) fn run_with_heartbeat<T: Send>(
-    service: &Service,
+    frontend: &Frontend,
     work: impl FnOnce() -> Result<T, StorageError> + Send,
 ) -> Result<T, EngineError> {
     thread::scope(|scope| {
@@ -142,7 +142,7 @@ pub(super) fn run_with_heartbeat<T: Send>(
             match result.recv_timeout(HEARTBEAT) {
                 Ok(result) => return Ok(result?),
                 Err(mpsc::RecvTimeoutError::Timeout) => {
-                    service.status.write().heartbeat = Instant::now();
+                    frontend.status.write().heartbeat = Instant::now();
                 }
                 // The thread has panicked; the scope will panic too.
                 Err(mpsc::RecvTimeoutError::Disconnected) => {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tracing::{info, warn};
-use zk_frontend::{Service, WriteRequest};
+use zk_frontend::{Frontend, WriteRequest};
 use zk_metrics::METRICS;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::ServerId;
@@ -51,7 +51,7 @@ pub(super) enum LeaderRequest {
 /// The state of a server.
 pub(super) struct Engine {
     pub(super) me: ServerId,
-    pub(super) service: Arc<Service>,
+    pub(super) frontend: Arc<Frontend>,
     pub(super) mode: Mode,
     pub(super) disk: Disk,
     pub(super) held_messages: HeldMessages,
@@ -65,7 +65,7 @@ pub(super) struct Engine {
     pub(super) counts_as_empty: bool,
     pub(super) writes: Writes,
     /// Requests that arrived during a handover of leadership, in order. If the handover fails, this
-    /// member processes them. Otherwise [`Service::stop_serving`] interrupts their connections.
+    /// member processes them. Otherwise [`Frontend::stop_serving`] interrupts their connections.
     pub(super) postponed: VecDeque<LeaderRequest>,
     pub(super) sessions: Sessions,
     pub(super) containers: Containers,
@@ -151,7 +151,7 @@ impl Engine {
         self.update_sendable_end();
         self.sessions.renew_lease(&self.mode, self.serving);
         if self.serving {
-            self.disk.start_snapshot_if_due(|| self.service.database.read().freeze())?;
+            self.disk.start_snapshot_if_due(|| self.frontend.replica.read().freeze())?;
         }
         self.publish_status(has_half_tick_passed);
         Ok(())
@@ -250,7 +250,7 @@ impl Engine {
                 self.step(Input::LearnerDisconnected { conn })
             }
             PeerEvent::LeaderConnected { ip, .. } => {
-                self.service.status.write().leader_ip = ip;
+                self.frontend.status.write().leader_ip = ip;
                 self.step(Input::LeaderConnected)
             }
             PeerEvent::FromLeader { link, messages, read_ahead } => {
@@ -382,7 +382,9 @@ impl Engine {
                 self.sessions.revalidate(&self.mode, request);
                 Ok(())
             }
-            LeaderRequest::Revalidate(request, _) if !self.service.is_connected(request.conn) => {
+            LeaderRequest::Revalidate(request, _)
+                if !self.frontend.connections.contains(request.conn) =>
+            {
                 Ok(())
             }
             LeaderRequest::Revalidate(request, Some(password)) => {

@@ -16,7 +16,9 @@ use super::sessions::Sessions;
 use super::standalone::Standalone;
 use super::writes::Writes;
 use super::{EngineEvent, settings};
-use crate::admin::{AdminContext, AdminServer, Certificates, four_letter, serve_metrics};
+use crate::admin::{
+    AdminContext, AdminServer, Certificates, ShownConfiguration, four_letter, serve_metrics,
+};
 use crate::engine::run_loop::Engine;
 use crate::peers::{PeerSecurity, PeerSink};
 use std::collections::VecDeque;
@@ -31,10 +33,10 @@ use tokio::task::JoinHandle;
 use tracing::{info, warn};
 use zk_archive::Archiver;
 use zk_config::{AuditConfig, MetricsConfig, ServerConfig};
-use zk_frontend::Service;
 use zk_frontend::audit::AuditLog;
 use zk_frontend::listen::{BACKLOG, listen_on};
 use zk_frontend::ports::{Listener, Security, WordHandler, accept_clients, resolve};
+use zk_frontend::{Backends, Frontend, FrontendConfig, Journal, watch_users_file};
 use zk_os::now;
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::HostPort;
@@ -63,10 +65,10 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
     let events = queue.sender();
     let has_loaded = Arc::new(AtomicBool::new(false));
     handle_signals(events.clone(), Arc::clone(&has_loaded))?;
-    let (engine, peer_security) = prepare(&config, queue, peers).await?;
+    let (journal, journal_writer) = Journal::new(&config.data_dir);
+    let (engine, peer_security) = prepare(&config, queue, Some(journal), peers).await?;
     has_loaded.store(true, Ordering::Relaxed);
-    let service = Arc::clone(&engine.service);
-    service.set_consensus(Arc::new(events.clone()));
+    let frontend = Arc::clone(&engine.frontend);
     let maintenance = Arc::new(DiskMaintenance::new(
         engine.disk.snapshot_dir(),
         config.container.extended_types_enabled,
@@ -80,16 +82,18 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
     let (files, reported) = (engine.disk.snapshot_dir(), certificates.clone());
     let report = move || measurements::report(started, &files, &reported);
     let context = Arc::new(AdminContext {
+        configuration: ShownConfiguration::new(&config),
         maintenance: Some(maintenance),
         archiver: archiver.clone(),
         engine_metrics: Box::new(report),
-        ..AdminContext::new(Arc::clone(&service))
+        ..AdminContext::new(Arc::clone(&frontend))
     });
     let words = four_letter::handler(Arc::clone(&context));
 
+    let journaled = Arc::clone(&frontend);
     let mut listeners = vec![
-        service.start_journal(&config.data_dir),
-        tokio::spawn(Arc::clone(&service).watch_users_file()),
+        tokio::spawn(async move { journal_writer.run(&journaled.connections).await }),
+        tokio::spawn(watch_users_file(Arc::clone(&frontend))),
         start_client_port(&config, &engine, Arc::clone(&words), tls.as_ref()).await?,
     ];
     if let Some(tls) = tls.clone() {
@@ -102,7 +106,7 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
         let (listener, bound) = bind_client(address, config.client.listen_backlog).await?;
         info!(address = %bound, "listening for clients with TLS");
         let listener = listener.with_security(Security::Tls(tls));
-        listeners.push(tokio::spawn(listener.run(Arc::clone(&service), words)));
+        listeners.push(tokio::spawn(listener.run(Arc::clone(&frontend), words)));
     }
     if config.admin.enabled {
         listeners.extend(start_admin(&config, &context, certificates).await);
@@ -112,7 +116,7 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
         listeners.extend(start_metrics(&config.metrics, &context).await);
     }
 
-    let monitored = MonitorLink { service: Arc::clone(&service), archiver, events };
+    let monitored = MonitorLink { frontend: Arc::clone(&frontend), archiver, events };
     engine.disk.start_monitor(Box::new(monitored))?;
     let (result_sender, result) = oneshot::channel();
     thread::Builder::new()
@@ -125,7 +129,7 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
     for listener in listeners {
         listener.abort();
     }
-    if let Some(log) = service.audit_log() {
+    if let Some(log) = frontend.audit.log() {
         log.flush(AUDIT_FLUSH_TIMEOUT);
     }
     result
@@ -169,7 +173,7 @@ fn handle_signals(events: EventSender, has_loaded: Arc<AtomicBool>) -> Result<()
 /// servers on a machine have the same default port.
 async fn start_admin(
     config: &ServerConfig,
-    service: &Arc<AdminContext>,
+    context: &Arc<AdminContext>,
     certificates: Certificates,
 ) -> Option<JoinHandle<()>> {
     let admin = config.admin.clone();
@@ -183,15 +187,15 @@ async fn start_admin(
         }
     };
     info!(%address, "the AdminServer is listening");
-    let service = Arc::clone(service);
+    let context = Arc::clone(context);
     let snapshots_have_zxid = config.storage.serialize_last_processed_zxid;
-    Some(tokio::spawn(server.run(service, admin, certificates, snapshots_have_zxid)))
+    Some(tokio::spawn(server.run(context, admin, certificates, snapshots_have_zxid)))
 }
 
 /// Starts the metrics endpoint. If its port is in use, the server runs without it.
 async fn start_metrics(
     config: &MetricsConfig,
-    service: &Arc<AdminContext>,
+    context: &Arc<AdminContext>,
 ) -> Option<JoinHandle<()>> {
     let address = HostPort::new(config.host.clone(), config.port);
     let bound = async { listen_on(resolve(&address).await?, BACKLOG) };
@@ -203,8 +207,8 @@ async fn start_metrics(
         }
     };
     info!(%address, "serving metrics for Prometheus at /metrics");
-    let service = Arc::clone(service);
-    Some(tokio::spawn(serve_metrics(socket, service)))
+    let context = Arc::clone(context);
+    Some(tokio::spawn(serve_metrics(socket, context)))
 }
 
 /// The TLS settings of the client ports, or `None` if no port uses TLS.
@@ -233,9 +237,9 @@ async fn start_client_port(
         info!(address = %bound, "listening for clients");
         first = Some(listener);
     }
-    let service = Arc::clone(&engine.service);
+    let frontend = Arc::clone(&engine.frontend);
     let address = engine.client_address.subscribe();
-    Ok(tokio::spawn(accept_clients(first, service, words, security, address)))
+    Ok(tokio::spawn(accept_clients(first, frontend, words, security, address)))
 }
 
 async fn bind_client(
@@ -283,6 +287,7 @@ async fn open_disk(
 pub(super) async fn prepare(
     config: &ServerConfig,
     events: EventQueue,
+    journal: Option<Journal>,
     peers_runtime: &Handle,
 ) -> Result<(Engine, PeerSecurity), EngineError> {
     let audit_log = start_audit_log(&config.audit)?;
@@ -301,12 +306,11 @@ pub(super) async fn prepare(
     );
 
     let me = config.server_id.unwrap_or(ServerId(0));
-    let service = Service::new(settings::service_settings(config, me), database, now().0);
-    if let Some(log) = audit_log {
-        service.set_audit_log(log);
-    }
+    let frontend_config = FrontendConfig::new(me, config.client.clone(), config.auth.clone());
+    let backends = Backends { consensus: Arc::new(events.sender()), audit_log, journal };
+    let frontend = Frontend::new(frontend_config, database, backends, now());
     {
-        let mut status = service.status.write();
+        let mut status = frontend.status.write();
         status.cluster_id = cluster_id;
         status.config_version = config.ensemble.version;
         status.config_text = config.ensemble.to_string();
@@ -337,8 +341,8 @@ pub(super) async fn prepare(
     };
     let engine = Engine {
         me,
-        sessions: Sessions::new(config, me, Arc::clone(&service), clock),
-        service,
+        sessions: Sessions::new(config, me, Arc::clone(&frontend), clock),
+        frontend,
         mode,
         disk,
         held_messages: HeldMessages::default(),

@@ -15,7 +15,7 @@ impl Engine {
     /// progress and the counters take longer to collect. They are copied only with
     /// `includes_progress`, or if the learners differ from the published ones.
     pub(super) fn publish_status(&mut self, includes_progress: bool) {
-        let mut status = self.service.status.write();
+        let mut status = self.frontend.status.write();
         status.heartbeat = Instant::now();
         set_clock(status.heartbeat - self.clock.started);
         status.pending_syncs = self.sessions.held_sync_count();
@@ -38,7 +38,7 @@ impl Engine {
 
     /// Keeps autopurge from deleting the logs that learners need next.
     pub(super) fn publish_syncing_from(&self) {
-        self.service.status.write().syncing_from = self.mode.zab().and_then(Zab::syncing_from);
+        self.frontend.status.write().syncing_from = self.mode.zab().and_then(Zab::syncing_from);
     }
 }
 

@@ -6,14 +6,14 @@ use super::run_loop::Engine;
 use super::sessions::IN_FLIGHT_MAX;
 use super::start::prepare;
 use super::{EngineError, EngineEvent};
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use zk_config::ServerConfig;
-use zk_frontend::{Service, WriteRequest};
+use zk_frontend::testing::open_connection;
+use zk_frontend::{Frontend, WriteRequest};
 use zk_protocol::client::create::CreateRequest;
 use zk_protocol::client::multi::{MultiRequest, WriteOp};
 use zk_protocol::client::{Id, OpCode};
@@ -27,14 +27,14 @@ use zk_zab::{Entry, Output};
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) async fn new_engine(config: &ServerConfig) -> Engine {
-    prepare(config, EventQueue::new(), &Handle::current()).await.unwrap().0
+    prepare(config, EventQueue::new(), None, &Handle::current()).await.unwrap().0
 }
 
 /// A server whose engine runs on a thread of its own.
 struct Server {
     dir: tempfile::TempDir,
     config: ServerConfig,
-    service: Arc<Service>,
+    frontend: Arc<Frontend>,
     events: EventSender,
     engine: JoinHandle<Result<(), EngineError>>,
 }
@@ -52,10 +52,10 @@ impl Server {
         ];
         let config = ServerConfig::without_file(&settings).unwrap();
         let engine = new_engine(&config).await;
-        let (service, events) = (Arc::clone(&engine.service), engine.events.sender());
+        let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
         let engine = thread::spawn(move || engine.run());
-        let server = Server { dir, config, service, events, engine };
-        server.wait("the server to serve", || server.service.serving().is_some());
+        let server = Server { dir, config, frontend, events, engine };
+        server.wait("the server to serve", || server.frontend.serving().is_some());
         server
     }
 
@@ -81,7 +81,7 @@ impl Server {
     }
 
     fn has_session(&self, session: i64) -> bool {
-        let database = self.service.database.read();
+        let database = self.frontend.replica.read();
         database.sessions().contains_key(&SessionId(session))
     }
 }
@@ -124,8 +124,8 @@ impl SteppedServer {
     }
 
     /// Processes events until `done` returns true.
-    fn apply_until(&mut self, done: impl Fn(&Service) -> bool) {
-        while !done(&self.engine.service) {
+    fn apply_until(&mut self, done: impl Fn(&Frontend) -> bool) {
+        while !done(&self.engine.frontend) {
             self.process_event();
         }
     }
@@ -146,7 +146,7 @@ impl SteppedServer {
 
 /// The number of transactions that are prepared but not applied.
 fn uncommitted(engine: &Engine) -> usize {
-    let applied = engine.service.database.read().last_processed();
+    let applied = engine.frontend.replica.read().last_processed();
     let proposed = engine.mode.last_uncommitted().unwrap_or(applied);
     (proposed.0 - applied.0) as usize + engine.writes.prepared.count()
 }
@@ -168,7 +168,7 @@ async fn other_requests_are_processed_while_thousands_of_sessions_are_closed() {
     for are_closed_by_clients in [false, true] {
         let mut server = SteppedServer::start().await;
         let timeout_ms = if are_closed_by_clients { 60_000 } else { 1 };
-        let sessions = |service: &Service| service.database.read().sessions().len();
+        let sessions = |frontend: &Frontend| frontend.replica.read().sessions().len();
         for session in 1..=SESSIONS {
             let creation = create_session_request(session, timeout_ms);
             server.engine.submit(creation).unwrap();
@@ -176,8 +176,8 @@ async fn other_requests_are_processed_while_thousands_of_sessions_are_closed() {
         let other = SESSIONS + 1;
         let creation = create_session_request(other, 60_000);
         server.engine.submit(creation).unwrap();
-        server.apply_until(|service| sessions(service) == other as usize);
-        let before = server.engine.service.database.read().last_processed();
+        server.apply_until(|frontend| sessions(frontend) == other as usize);
+        let before = server.engine.frontend.replica.read().last_processed();
         if are_closed_by_clients {
             for session in 1..=SESSIONS {
                 let end = request(session, OpCode::CLOSE_SESSION, Vec::new());
@@ -190,19 +190,19 @@ async fn other_requests_are_processed_while_thousands_of_sessions_are_closed() {
         }
         let create = create_node_request(other, "/other");
         server.engine.submit(create).unwrap();
-        server.apply_until(|service| service.database.read().tree.get("/other").is_some());
+        server.apply_until(|frontend| frontend.replica.read().tree.get("/other").is_some());
         {
-            let database = server.engine.service.database.read();
+            let database = server.engine.frontend.replica.read();
             let created = database.tree.get("/other").unwrap().stat().czxid;
             assert_eq!(created.0 - before.0, IN_FLIGHT_MAX as i64 + 1);
         }
         // The other sessions are closed, too.
-        while sessions(&server.engine.service) > 1 {
-            let left = sessions(&server.engine.service);
+        while sessions(&server.engine.frontend) > 1 {
+            let left = sessions(&server.engine.frontend);
             server.engine.expire_sessions().unwrap();
             // On a slow machine, they may not have expired yet.
             if uncommitted(&server.engine) > 0 {
-                server.apply_until(|service| sessions(service) < left);
+                server.apply_until(|frontend| sessions(frontend) < left);
             }
         }
     }
@@ -233,7 +233,7 @@ async fn nothing_is_applied_after_an_undecodable_transaction() {
     assert!(matches!(flushed, Err(EngineError::Undecodable { zxid: UNDECODABLE, .. })));
     // The engine flushes again before it ends.
     engine.flush().unwrap();
-    assert!(engine.service.database.read().last_processed() < UNDECODABLE);
+    assert!(engine.frontend.replica.read().last_processed() < UNDECODABLE);
 }
 
 #[tokio::test]
@@ -247,17 +247,18 @@ async fn a_client_that_closes_its_session_does_not_wait_for_thousands_that_have_
     let closed = SessionId(SESSIONS + 1);
     let creation = create_session_request(closed.0, 60_000);
     server.engine.submit(creation).unwrap();
-    let has_session = |service: &Service| service.database.read().sessions().contains_key(&closed);
+    let has_session =
+        |frontend: &Frontend| frontend.replica.read().sessions().contains_key(&closed);
     server.apply_until(has_session);
     while uncommitted(&server.engine) < IN_FLIGHT_MAX {
         server.engine.expire_sessions().unwrap();
     }
     let end = request(closed.0, OpCode::CLOSE_SESSION, Vec::new());
     server.engine.submit(end).unwrap();
-    while has_session(&server.engine.service) {
+    while has_session(&server.engine.frontend) {
         server.run_once();
     }
-    let left = server.engine.service.database.read().sessions().len();
+    let left = server.engine.frontend.replica.read().sessions().len();
     assert!(left >= IN_FLIGHT_MAX, "{left}");
 }
 
@@ -265,24 +266,23 @@ async fn a_client_that_closes_its_session_does_not_wait_for_thousands_that_have_
 async fn activity_is_collected_every_half_tick_even_if_sessions_expire_more_often() {
     let mut server = SteppedServer::start().await;
     let engine = &mut server.engine;
-    let peer = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    let connection = engine.service.accept(peer).unwrap();
-    let mut registry = engine.service.registry.lock();
-    registry.bind(SessionId(1), &connection);
-    drop(registry);
-    connection.note_activity();
+    open_connection(&engine.frontend, SessionId(1));
     engine.sessions.set_next_activity_report(Instant::now() + PATIENCE);
     engine.sessions.tracker_mut().add(SessionId(2), 0, 0);
     engine.expire_sessions().unwrap();
     assert_eq!(uncommitted(engine), 1, "the second session is closed");
-    assert!(connection.take_activity(), "its activity was already collected");
+    assert_eq!(
+        engine.frontend.connections.drain_touched().len(),
+        1,
+        "its activity was already collected"
+    );
 }
 
 /// Ephemeral nodes whose deletion takes several transactions.
 const LARGE: usize = 2_000;
 
 fn ephemeral_count(server: &SteppedServer) -> usize {
-    let database = server.engine.service.database.read();
+    let database = server.engine.frontend.replica.read();
     database.tree.ephemerals_count()
 }
 
@@ -305,7 +305,7 @@ async fn closing_large_session(session: i64) -> SteppedServer {
         let creations = request(session, OpCode::MULTI, MultiRequest { ops }.to_vec());
         server.engine.submit(creations).unwrap();
     }
-    server.apply_until(|service| service.database.read().tree.ephemerals_count() == LARGE);
+    server.apply_until(|frontend| frontend.replica.read().tree.ephemerals_count() == LARGE);
     let end = request(session, OpCode::CLOSE_SESSION, Vec::new());
     server.engine.submit(end).unwrap();
     server
@@ -315,8 +315,8 @@ async fn closing_large_session(session: i64) -> SteppedServer {
 async fn other_requests_are_processed_while_a_session_with_very_many_nodes_is_closed() {
     let mut server = closing_large_session(1).await;
     server.engine.submit(create_session_request(2, 60_000)).unwrap();
-    server.apply_until(|service| {
-        let database = service.database.read();
+    server.apply_until(|frontend| {
+        let database = frontend.replica.read();
         database.sessions().contains_key(&SessionId(2))
     });
     assert_eq!(ephemeral_count(&server), LARGE);
@@ -333,8 +333,8 @@ async fn a_member_frees_its_tree_before_it_reads_its_disk_again() {
         let mut server = SteppedServer::start().await;
         let creation = create_session_request(1, 60_000);
         server.engine.submit(creation).unwrap();
-        let sessions = |service: &Service| service.database.read().sessions().len();
-        server.apply_until(|service| sessions(service) == 1);
+        let sessions = |frontend: &Frontend| frontend.replica.read().sessions().len();
+        server.apply_until(|frontend| sessions(frontend) == 1);
         // Recovery starts by removing unfinished snapshots, and fails because this is a directory.
         let unfinished = server.dir.path().join("version-2/tmp.snapshot.1");
         std::fs::create_dir(unfinished).unwrap();
@@ -345,7 +345,7 @@ async fn a_member_frees_its_tree_before_it_reads_its_disk_again() {
             server.engine.reload_disk()
         };
         assert!(read.is_err());
-        assert_eq!(sessions(&server.engine.service), 0);
+        assert_eq!(sessions(&server.engine.frontend), 0);
     }
 }
 
@@ -378,7 +378,7 @@ async fn a_large_write_releases_its_permit_once_it_is_applied() {
     server.engine.submit(write).unwrap();
     assert_eq!(permits.available_permits(), 0);
     server.apply_until(|_| permits.available_permits() == 1);
-    let database = server.engine.service.database.read();
+    let database = server.engine.frontend.replica.read();
     assert!(database.tree.get("/large").is_some());
 }
 
@@ -408,15 +408,15 @@ async fn after_a_failed_fsync_the_server_stops_and_acknowledges_nothing() {
     // This device accepts the write, but can't be synced.
     server.redirect_log("/dev/null");
     server.create_session(2);
-    let Server { dir, config, service, engine, .. } = server;
+    let Server { dir, config, frontend, engine, .. } = server;
     let ended = engine.join().unwrap().unwrap_err();
     assert!(matches!(ended, EngineError::Storage(StorageError::Io { .. })), "{ended}");
-    assert!(!service.database.read().sessions().contains_key(&SessionId(2)));
-    assert_eq!(service.serving(), None);
-    drop(service);
+    assert!(!frontend.replica.read().sessions().contains_key(&SessionId(2)));
+    assert_eq!(frontend.serving(), None);
+    drop(frontend);
     // The next process recovers the acknowledged transaction and no other.
     let engine = new_engine(&config).await;
-    let database = engine.service.database.read();
+    let database = engine.frontend.replica.read();
     assert_eq!(database.last_processed(), Zxid(1));
     assert!(database.sessions().contains_key(&SessionId(1)));
     drop(dir);
@@ -436,7 +436,7 @@ async fn a_write_that_finds_the_disk_full_is_dropped_and_the_server_recovers_fro
         server.has_session(3)
     });
     assert!(server.has_session(1) && !server.has_session(2));
-    assert_eq!(server.service.status.read().fault, None);
+    assert_eq!(server.frontend.status.read().fault, None);
     assert!(server.events.send(EngineEvent::Shutdown));
     server.engine.join().unwrap().unwrap();
 }

@@ -9,7 +9,7 @@
 //!    write it in [`Engine::append_if_idle`].
 //! 4. [`Engine::acknowledge`] lets the consensus acknowledge it. With a quorum, the consensus
 //!    commits it, and every member calls [`Engine::deliver`].
-//! 5. [`Engine::apply_committed`] changes the tree, and the service writes the reply.
+//! 5. [`Engine::apply_committed`] changes the tree, and the frontend writes the reply.
 //!
 //! The rest of this file handles syncs and the server's own writes. Source:
 //! `PrepRequestProcessor.java`, `LeaderRequestProcessor.java`, `Leader.java` processSync,
@@ -22,6 +22,7 @@ use crate::engine::run_loop::Engine;
 use bytes::Bytes;
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use zk_frontend::{OPERATIONS_PER_LOCK, WriteRequest};
 use zk_metrics::{METRICS, Site, ms, sample};
@@ -62,7 +63,7 @@ impl Engine {
         if self.may_propose() && bodies.clone().nth(1).is_some() {
             // The body of a write to a single node starts with the path. Others match no node.
             let paths = bodies.filter_map(|body| Reader::new(body).buffer().ok());
-            self.service.database.read().tree.prefetch(paths);
+            self.frontend.replica.read().tree.prefetch(paths);
         }
     }
 
@@ -75,8 +76,8 @@ impl Engine {
         if !self.may_propose() || !self.postponed.is_empty() || self.sessions.allows_local() {
             return Ok(0);
         }
-        let service = Arc::clone(&self.service);
-        let db = service.database.read();
+        let frontend = Arc::clone(&self.frontend);
+        let db = frontend.replica.read();
         let mut count = 0;
         while let Some(WriteRequest { request, permit: None, .. }) = writes.get(count)
             && !matches!(request.op, OpCode::SYNC | OpCode::CLOSE_SESSION | OpCode::RECONFIG)
@@ -190,8 +191,8 @@ impl Engine {
         let Some(zxid) = self.next_zxid()? else {
             return Ok(());
         };
-        let service = Arc::clone(&self.service);
-        self.prepare_at(zxid, &service.database.read(), request, owner);
+        let frontend = Arc::clone(&self.frontend);
+        self.prepare_at(zxid, &frontend.replica.read(), request, owner);
         // The next reconfiguration is checked against this one, so the consensus must know it.
         if self.writes.prepared.is_full() || request.op == OpCode::RECONFIG {
             self.propose_prepared()?;
@@ -248,7 +249,7 @@ impl Engine {
     pub(super) fn flush(&mut self) -> Result<(), EngineError> {
         self.propose_prepared()?;
         self.mode.send_queued();
-        count_logged(&self.service, self.disk.queued_count());
+        count_logged(&self.frontend, self.disk.queued_count());
         self.disk.submit_queued(self.mode.take_read_ahead())?;
         self.apply_committed()
     }
@@ -275,13 +276,13 @@ impl Engine {
         self.mode.send_queued();
         self.apply_committed()?;
         let begun = Instant::now();
-        self.service.set_writing_log(true);
+        self.frontend.is_writing_log.store(true, Ordering::Relaxed);
         let written = self.disk.write_queued_if_idle();
-        self.service.set_writing_log(false);
+        self.frontend.is_writing_log.store(false, Ordering::Relaxed);
         let Some(zxid) = written? else {
             return Ok(());
         };
-        count_logged(&self.service, count);
+        count_logged(&self.frontend, count);
         if let Some(member) = self.mode.member_mut() {
             member.read_ahead.clear();
         }
@@ -293,14 +294,14 @@ impl Engine {
 
     /// Tells the consensus that the log is durable up to `zxid`.
     pub(super) fn acknowledge(&mut self, zxid: Zxid) -> Result<(), EngineError> {
-        self.measurements.record_durable(&self.service, self.me, zxid);
+        self.measurements.record_durable(&self.frontend, self.me, zxid);
         self.step(Input::Persisted { zxid })
     }
 
     /// Queues committed transactions for [`Engine::apply_committed`].
     pub(super) fn deliver(&mut self, batch: Batch) -> Result<(), EngineError> {
         if self.serving {
-            self.measurements.sample_commits(&self.mode, &self.service, &batch);
+            self.measurements.sample_commits(&self.mode, &self.frontend, &batch);
         }
         let last = batch.last();
         self.writes.deliveries.push(batch);
@@ -319,7 +320,7 @@ impl Engine {
         // Taken, so that nothing is applied twice after an undecodable transaction, which is fatal.
         let mut deliveries = mem::take(&mut self.writes.deliveries);
         let count = deliveries.iter().map(Batch::count).sum();
-        self.measurements.record_commits(&self.service, count, last);
+        self.measurements.record_commits(&self.frontend, count, last);
         let sample = sample(Site::ApplyBatch);
         // Only a few at a time, so that they are still in the CPU's cache when they are applied.
         let mut decoded = Vec::with_capacity(OPERATIONS_PER_LOCK.min(count));
@@ -330,7 +331,7 @@ impl Engine {
             }
             if decoded.len() == OPERATIONS_PER_LOCK || zxid == last {
                 self.sessions.track_committed(&self.mode, &decoded);
-                self.service.apply_part(&decoded, decoded.len() == count);
+                self.frontend.apply_part(&decoded, decoded.len() == count);
                 decoded.clear();
             }
         }
@@ -425,7 +426,7 @@ impl Engine {
     pub(super) fn delete_unused_nodes(&mut self) -> Result<(), EngineError> {
         if !self.may_propose() {
             self.containers.stop();
-        } else if let Some(request) = self.containers.next_deletion(&self.service) {
+        } else if let Some(request) = self.containers.next_deletion(&self.frontend) {
             self.propose(&request, self.me)?;
         }
         Ok(())
@@ -444,7 +445,7 @@ impl Engine {
         };
         let now = zk_os::now();
         let entry = {
-            let database = self.service.database.read();
+            let database = self.frontend.replica.read();
             let preparer = &mut self.writes.preparer;
             preparer.prepare_secret(&database, passwords.encode(), zxid, now)
         };

@@ -11,7 +11,7 @@ const VERSION: &str = concat!("3.9.5-", env!("CARGO_PKG_VERSION"));
 
 #[test]
 fn four_letter_words_are_answered_as_by_java() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let _client = connect(server);
         let ask = |word| four_letter_word(server.address, word, PATIENCE).unwrap();
         assert_eq!(ask("ruok"), "imok");
@@ -53,14 +53,14 @@ fn http_get(address: SocketAddr, path: &str) -> (u16, String) {
 
 #[test]
 fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let runtime = tokio::runtime::Handle::current();
         let admin = runtime.block_on(AdminServer::bind(any)).unwrap();
         let address = admin.local_address().unwrap();
-        let service = Arc::clone(&server.service);
+        let frontend = Arc::clone(&server.frontend);
         let task = runtime.spawn(admin.run(
-            AdminContext::new(service).into(),
+            AdminContext::new(frontend).into(),
             AdminConfig::default(),
             Certificates::none(),
             true,
@@ -119,10 +119,10 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         let (code, list) = http_get(address, "/commands");
         assert_eq!((code, list.matches("<a href=").count()), (200, 32));
 
-        server.service.stop_serving();
+        server.frontend.stop_serving();
         assert_eq!(http_get(address, "/ready").0, 503);
         assert_eq!(http_get(address, "/live").0, 200);
-        server.service.status.write().heartbeat -= Duration::from_secs(61);
+        server.frontend.status.write().heartbeat -= Duration::from_secs(61);
         assert_eq!(http_get(address, "/live").0, 503);
         task.abort();
     });

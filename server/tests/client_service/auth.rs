@@ -16,7 +16,7 @@ fn create_with_acl(xid: i32, path: &str, data: &[u8], acl: &[(i32, &str, &str)])
 
 #[test]
 fn digest_credentials_grant_access_and_hashes_are_masked_for_other_clients() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut owner = connect(server);
         let mut other = connect(server);
         let reply = owner.exchange_ok(&auth("digest", b"u:p"));
@@ -53,9 +53,9 @@ fn digest_credentials_grant_access_and_hashes_are_masked_for_other_clients() {
 
 #[test]
 fn the_superuser_may_read_any_node() {
-    let mut settings = settings();
-    settings.auth.super_digest = Some("super:gG7s8t3oDEtIqF6DM9LlI/R+9Ss=".to_owned());
-    with_server(settings, |server| {
+    let mut config = config();
+    config.auth.super_digest = Some("super:gG7s8t3oDEtIqF6DM9LlI/R+9Ss=".to_owned());
+    with_server(config, |server| {
         let mut owner = connect(server);
         owner.exchange_ok(&auth("digest", b"u:p"));
         owner.exchange_ok(&create_with_acl(1, "/s", b"s", &[(31, "auth", "")]));

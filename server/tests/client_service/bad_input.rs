@@ -8,7 +8,7 @@ const MAX_BUFFER: u32 = 0xf_ffff;
 
 #[test]
 fn invalid_frames_close_only_their_own_connection() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut bystander = connect(server);
         for length in [-1, i32::MIN, 0x10_0000, i32::MAX] {
             let mut stream = connect_tcp(server.address).unwrap();
@@ -43,7 +43,7 @@ fn invalid_frames_close_only_their_own_connection() {
 
 #[test]
 fn an_invalid_body_is_a_marshalling_error_and_an_unknown_type_closes_the_connection() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         for op in [
             op::EXISTS,
@@ -69,7 +69,7 @@ fn an_invalid_body_is_a_marshalling_error_and_an_unknown_type_closes_the_connect
 
 #[test]
 fn requests_may_arrive_byte_by_byte_and_be_as_long_as_jute_maxbuffer() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         let create_and_read =
             [create(1, "/slow", b"data", 0), read(2, op::GET_DATA, "/slow", false)];
@@ -88,9 +88,9 @@ fn requests_may_arrive_byte_by_byte_and_be_as_long_as_jute_maxbuffer() {
 
 #[test]
 fn a_connection_without_a_connect_request_is_closed() {
-    let mut settings = settings();
-    settings.handshake_timeout_ms = 200;
-    with_server(settings, |server| {
+    let mut config = config();
+    config.handshake_timeout = Duration::from_millis(200);
+    with_server(config, |server| {
         let mut stream = connect_tcp(server.address).unwrap();
         stream.write_all(&[0, 0]).unwrap();
         assert_closed(&mut stream);
@@ -99,12 +99,12 @@ fn a_connection_without_a_connect_request_is_closed() {
 
 fn wait_for_connections(server: &Server, count: usize) {
     let what = format!("the server to hold at most {count} connections");
-    wait_until(&what, PATIENCE, || server.service.connection_count() <= count).unwrap();
+    wait_until(&what, PATIENCE, || server.frontend.connections.count() <= count).unwrap();
 }
 
 #[test]
 fn a_request_before_the_connect_request_closes_the_connection() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut bystander = connect(server);
         for early in [
             read(1, op::GET_DATA, "/", false),
@@ -125,7 +125,7 @@ fn a_request_before_the_connect_request_closes_the_connection() {
 
 #[test]
 fn requests_sent_with_the_connect_request_are_served_after_it() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut stream = connect_tcp(server.address).unwrap();
         let all = [
             Connect::default().frame(),
@@ -147,7 +147,7 @@ fn requests_sent_with_the_connect_request_are_served_after_it() {
 
 #[test]
 fn an_incomplete_request_ends_with_its_session() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut incomplete: Vec<Client> = (0..50)
             .map(|_| {
                 let mut client = connect_for(server, 600);
@@ -166,7 +166,7 @@ fn an_incomplete_request_ends_with_its_session() {
 
 #[test]
 fn a_half_closed_connection_is_closed_and_its_session_can_be_resumed() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         client.exchange_ok(&create(1, "/half", b"", 1));
         client.stream.shutdown(Shutdown::Write).unwrap();

@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn sync_returns_its_path_as_decoded_text() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         let mut body = Encoder::default();
         body.buffer(b"/\xf0\x9f\x98\xed\xa0\x80");
@@ -17,7 +17,7 @@ fn sync_returns_its_path_as_decoded_text() {
 
 #[test]
 fn a_reply_to_a_ping_has_the_xid_of_pings_whatever_the_request_had() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         assert_eq!(client.exchange_ok(&request(7, op::PING, &[])).xid, xid::PING);
     });
@@ -25,7 +25,7 @@ fn a_reply_to_a_ping_has_the_xid_of_pings_whatever_the_request_had() {
 
 #[test]
 fn a_write_with_an_invalid_body_uses_no_zxid_and_is_answered_in_order() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         let requests = [
             create(1, "/a", b"", 0),
@@ -42,7 +42,7 @@ fn a_write_with_an_invalid_body_uses_no_zxid_and_is_answered_in_order() {
 
 #[test]
 fn a_null_list_in_set_watches_stops_restoring_watches() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         let mut body = Encoder::default();
         body.long(0).strings(&["/gone"]).null();
@@ -55,7 +55,7 @@ fn a_null_list_in_set_watches_stops_restoring_watches() {
 
 #[test]
 fn a_persistent_watch_may_have_a_null_path_and_can_be_removed() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         let without_path = |xid, op, kind| request(xid, op, &Encoder::default().null().int(kind).0);
         client.exchange_ok(&without_path(1, op::ADD_WATCH, 1));
@@ -67,7 +67,7 @@ fn a_persistent_watch_may_have_a_null_path_and_can_be_removed() {
 
 #[test]
 fn a_multi_read_with_an_invalid_operation_returns_the_results_before_it() {
-    with_server(settings(), |server| {
+    with_server(config(), |server| {
         let mut client = connect(server);
         let mut end = Encoder::default();
         end.int(op::ERROR).boolean(true).int(-1);

@@ -1,5 +1,5 @@
 //! A standalone server without a disk: it prepares and applies each write at once. Clients reach it
-//! through a real [`Service`] and real sockets, so that everything between clients and consensus can
+//! through a real [`Frontend`] and real sockets, so that everything between clients and consensus can
 //! be tested and measured alone.
 #![allow(dead_code, unreachable_pub)] // Each program that includes this file uses a part of it.
 
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use zk_frontend::ports::Listener;
-use zk_frontend::{Consensus, Service, Serving, Settings, WriteRequest};
+use zk_frontend::{Backends, Consensus, Frontend, FrontendConfig, Serving, WriteRequest};
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::txn::{Request, SessionCheck, TxnEntry};
@@ -49,13 +49,10 @@ impl Consensus for Loopback {
         let task = Task::Revalidate(conn, session, timeout_ms, unchecked);
         let _ = self.0.send(task);
     }
-
-    // A standalone server has no successor.
-    fn hand_over(&self) {}
 }
 
 struct Engine {
-    service: Arc<Service>,
+    frontend: Arc<Frontend>,
     preparer: Preparer,
     tracker: SessionTracker,
     zxid: Zxid,
@@ -88,7 +85,7 @@ impl Engine {
             }
             self.flush();
             let now = self.now_ms();
-            let touched = self.service.drain_touched();
+            let touched = self.frontend.connections.drain_touched();
             self.tracker.report(OWN_ID, now, touched, self.now_ms());
             for session in self.tracker.expired(now) {
                 if !self.tracker.close_if_expired(session, now) {
@@ -120,17 +117,17 @@ impl Engine {
             Task::Revalidate(conn, session, timeout_ms, unchecked) => {
                 self.flush();
                 if unchecked
-                    .is_some_and(|given| !self.service.check_password(conn, session, &given))
+                    .is_some_and(|given| !self.frontend.check_password(conn, session, &given))
                 {
                     return;
                 }
                 let valid = self.tracker.touch(session, timeout_ms, now);
-                self.service.complete_revalidation(conn, session, valid);
+                self.frontend.complete_revalidation(conn, session, valid);
             }
             Task::Write(WriteRequest { conn, number, request, .. }) => match request.op {
                 OpCode::SYNC => {
                     self.flush();
-                    self.service.complete_sync(conn, number);
+                    self.frontend.complete_sync(conn, number);
                 }
                 OpCode::CREATE_SESSION => {
                     let mut timeout = [0; 4];
@@ -152,14 +149,14 @@ impl Engine {
 
     fn propose(&mut self, request: &Request, check: SessionCheck) {
         self.zxid = self.zxid.next();
-        let db = self.service.database.read();
+        let db = self.frontend.replica.read();
         let now = WallMs(wall_ms());
         let entry = self.preparer.prepare(&db, request, check, self.zxid, now);
         self.batch.push(entry.into_owned());
     }
 
     fn flush(&mut self) {
-        self.service.apply(&self.batch);
+        self.frontend.apply(&self.batch);
         self.batch.clear();
         for session in self.removed.drain(..) {
             self.tracker.remove(session);
@@ -169,7 +166,7 @@ impl Engine {
 
 /// A running server.
 pub struct Server {
-    pub service: Arc<Service>,
+    pub frontend: Arc<Frontend>,
     pub address: SocketAddr,
     tasks: Sender<Task>,
     listener: tokio::task::JoinHandle<()>,
@@ -183,16 +180,19 @@ impl Drop for Server {
 
 impl Server {
     /// Starts a server that ends when it is dropped.
-    pub fn start(settings: Settings, address: SocketAddr) -> std::io::Result<Server> {
-        let listener = Listener::bind(address, settings.client.listen_backlog)?;
+    pub fn start(
+        config: FrontendConfig,
+        tick_ms: i32,
+        address: SocketAddr,
+    ) -> std::io::Result<Server> {
+        let listener = Listener::bind(address, config.client.listen_backlog)?;
         let address = listener.local_address()?;
-        let tick_ms = settings.tick_time_ms;
-        let service = Service::new(settings, Database::new(), wall_ms());
         let (tasks, inbox) = channel();
-        service.set_consensus(Arc::new(Loopback(tasks.clone())));
-        service.start_serving(Serving::Standalone);
+        let backends = Backends::new(Arc::new(Loopback(tasks.clone())));
+        let frontend = Frontend::new(config, Database::new(), backends, WallMs(wall_ms()));
+        frontend.start_serving(Serving::Standalone);
         let engine = Engine {
-            service: Arc::clone(&service),
+            frontend: Arc::clone(&frontend),
             preparer: Preparer::new(PrepareSettings::default()),
             tracker: SessionTracker::new(tick_ms),
             zxid: Zxid::new(Epoch(1), 0),
@@ -200,11 +200,11 @@ impl Server {
             batch: Vec::new(),
             removed: Vec::new(),
         };
-        // The thread ends when the service and the server are dropped, which hold its channel.
+        // The thread ends when the frontend and the server are dropped, which hold its channel.
         std::thread::spawn(move || engine.run(&inbox));
-        let words = four_letter::handler(Arc::new(AdminContext::new(Arc::clone(&service))));
-        let listener = tokio::spawn(listener.run(Arc::clone(&service), words));
-        Ok(Server { service, address, tasks, listener })
+        let words = four_letter::handler(Arc::new(AdminContext::new(Arc::clone(&frontend))));
+        let listener = tokio::spawn(listener.run(Arc::clone(&frontend), words));
+        Ok(Server { frontend, address, tasks, listener })
     }
 
     /// Stops processing writes until the returned value is dropped.

@@ -8,10 +8,11 @@
 //! The fields have the names of Apache's server, whose lines are `key=value` pairs. Source:
 //! `AuditEvent.java`, `AuditConstants.java`, `AuditHelper.java`.
 
+mod auditor;
 mod event;
 mod line;
-#[allow(clippy::disallowed_methods, clippy::disallowed_types)]
 mod log;
 
+pub use auditor::Auditor;
 pub use event::{Event, Login, Outcome, path_in_request};
 pub use log::AuditLog;

@@ -1,11 +1,12 @@
-//! Who causes the load, and limits for users and subtrees. Pure: `service` measures the requests
-//! and passes the time.
+//! Finds the clients, users, subtrees and operations that cause the most load, from samples and in
+//! fixed memory.
 
-mod history;
-mod rate;
+mod meter;
 mod sampler;
 mod sketch;
+mod windows;
 
-pub use history::{History, shorten};
-pub use rate::Bucket;
-pub use sampler::{Sampler, SamplingPeriod};
+pub use meter::LoadMeter;
+pub(crate) use meter::{LARGE_BYTES, LoadSample, one_request};
+pub(crate) use sampler::Sampler;
+pub(crate) use windows::shorten;

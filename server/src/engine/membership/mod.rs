@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 use unanswered_links::UnansweredLinks;
-use zk_frontend::Service;
+use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::jute::Record;
@@ -173,13 +173,13 @@ impl Peers {
         &mut self,
         config: &Arc<Config>,
         me: ServerId,
-        service: &Service,
+        frontend: &Frontend,
         client_address: &watch::Sender<Option<HostPort>>,
         disk: &Disk,
     ) -> Result<(), StorageError> {
         info!(version = %config.version, members = ?config.membership.voters(), observers = ?config.membership.observers(), "the configuration is active");
         {
-            let mut status = service.status.write();
+            let mut status = frontend.status.write();
             status.config_version = config.version.0;
             status.config_text.clone_from(&config.text);
         }
@@ -199,7 +199,7 @@ impl Peers {
                     }
                     is_new
                 });
-                service.status.write().client_port = Some(client.port);
+                frontend.status.write().client_port = Some(client.port);
             }
         }
         self.active = ensemble;

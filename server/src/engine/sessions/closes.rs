@@ -184,7 +184,7 @@ impl Sessions {
 
     /// Requests for the sessions that an earlier leader has begun to close in several transactions.
     pub(crate) fn unfinished_closes(&self) -> Vec<Request> {
-        let database = self.service.database.read();
+        let database = self.frontend.replica.read();
         let sessions = database.sessions().iter();
         let ending = sessions.filter(|(_, timeout_ms)| **timeout_ms == ENDING_TIMEOUT_MS);
         ending.map(|(session, _)| close_request(*session)).collect()

@@ -4,7 +4,7 @@
 //! With each answer, a client relies on its session for another timeout. The leader expires
 //! sessions by the members' reports, and a new leader by what it knows about the old one. So a
 //! member that is disconnected or paused must stop answering in time. Connections therefore check
-//! the end of the lease themselves ([`zk_frontend::Service::answer_until`]), without the engine.
+//! the end of the lease themselves ([`zk_frontend::Frontend::answer_until`]), without the engine.
 
 use super::{Sessions, SyncOrigin};
 use crate::engine::consensus::Mode;
@@ -122,7 +122,7 @@ impl Sessions {
         // No other server can expire the sessions of a standalone server.
         if serving && mode.member().is_some() {
             let end_ms = u64::try_from(self.lease.end_ms()).unwrap_or(0);
-            self.service.answer_until(self.clock.instant_at(end_ms));
+            self.frontend.answer_until(self.clock.instant_at(end_ms));
         }
     }
 }

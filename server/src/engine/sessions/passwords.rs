@@ -45,7 +45,7 @@ impl PasswordMode {
 impl Sessions {
     /// Reads the mode from the tree. To be called when this member starts to order transactions.
     pub(crate) fn load_password_mode(&mut self) {
-        let database = self.service.database.read();
+        let database = self.frontend.replica.read();
         let mode = &mut self.password_mode;
         mode.proposed = SessionPasswords::of(&database);
         mode.changed = database.tree.secret().map(|(_, changed)| changed);
