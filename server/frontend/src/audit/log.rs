@@ -134,7 +134,7 @@ impl AuditLog {
     }
 
     /// Queues what [`write_events`] returns.
-    pub fn record_write(&self, request: &Request, ip: IpAddr, txn: Option<&Txn>) {
+    pub(super) fn record_write(&self, request: &Request, ip: IpAddr, txn: Option<&Txn>) {
         let events = write_events(request, ip, txn, self.includes_writes);
         if !events.is_empty() {
             self.record(events);
