@@ -28,8 +28,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let server = loopback::Server::start(config, 2000, address)?;
     let admin = AdminServer::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
     println!("serving on {}, admin on {}", server.address, admin.local_address()?);
+    let context = Arc::new(AdminContext::new(Arc::clone(&server.frontend)));
     tokio::spawn(admin.run(
-        AdminContext::new(Arc::clone(&server.frontend)).into(),
+        Arc::clone(&context),
         AdminConfig::default(),
         Certificates::none(),
         true,
@@ -37,6 +38,6 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut heartbeat = tokio::time::interval(std::time::Duration::from_secs(1));
     loop {
         heartbeat.tick().await;
-        server.frontend.status.write().heartbeat = Instant::now();
+        context.status.set_heartbeat(Instant::now());
     }
 }

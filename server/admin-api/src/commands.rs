@@ -35,7 +35,7 @@ pub struct Diagnostics {
     pub boot_id: Option<String>,
     /// One for each host name in the configuration.
     pub lookups: Vec<Lookup>,
-    /// The time since `snapshot` last began to send a backup, or else since the member's start.
+    /// The time since `snapshot` last sent a backup, or else since the member's start.
     pub without_backup_ms: u64,
 }
 

@@ -10,13 +10,12 @@ use crate::journal::Journal;
 use crate::load::LoadMeter;
 use crate::log_limit::LogLimits;
 use crate::replica::Replica;
+use crate::serving::Serving;
 use crate::session_ids::SessionIds;
 use crate::stats::Stats;
-use crate::status::{MemberStatus, Serving};
 use crossbeam_utils::CachePadded;
-use parking_lot::RwLock;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use zk_protocol::ids::WallMs;
 use zk_tree::Database;
@@ -54,11 +53,6 @@ pub struct Frontend {
     pub admission: Admission,
     /// The ids of new sessions.
     pub session_ids: SessionIds,
-    /// This member's state, written by the engine.
-    pub status: RwLock<MemberStatus>,
-    /// The engine waits for the disk, and can't update [`MemberStatus::heartbeat`]. This changes
-    /// too often for the lock of `status`.
-    pub is_writing_log: AtomicBool,
     /// Counters over all connections. They change with every request.
     pub stats: CachePadded<Stats>,
     /// Which clients cause the load.
@@ -85,14 +79,11 @@ impl Frontend {
         backends: Backends,
         now: WallMs,
     ) -> Arc<Self> {
-        let status = MemberStatus { server_id: config.server_id, ..MemberStatus::default() };
         Arc::new(Frontend {
             replica: Arc::new(Replica::new(database, &config.client)),
             connections: Connections::default(),
             admission: Admission::new(&config, now.0.cast_unsigned()),
             session_ids: SessionIds::new(config.server_id, now),
-            status: RwLock::new(status),
-            is_writing_log: AtomicBool::new(false),
             stats: CachePadded::default(),
             load: Arc::default(),
             audit: Auditor::new(backends.audit_log),

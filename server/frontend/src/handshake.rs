@@ -6,7 +6,7 @@ use crate::connection::{CloseReason, ConnState, Connection, Phase, Queued};
 use crate::consensus::WriteRequest;
 use crate::frontend::Frontend;
 use crate::measurements::record_stale;
-use crate::status::Serving;
+use crate::serving::Serving;
 use bytes::Bytes;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl Frontend {
         let throttle = &self.admission.request_throttle;
         throttle.remove(connection);
         self.admission.finish(&unanswered);
-        if throttle.take_turn(connection) {
+        if throttle.take_wake_up(connection) {
             throttle.wake_next();
         }
         self.connections.lock().remove(connection, session, timeout_ms);

@@ -30,8 +30,8 @@
 //! | `measurements`, `log_limit` | the metrics of requests; limits on log lines |
 //! | `replica` | [`Replica`]: the tree and the watches |
 //! | `connections`, `connection` | [`Connections`], by id and session; one [`Connection`] and its state |
-//! | `status`, `stats`, [`load`], [`audit`] | what the member reports: [`MemberStatus`], counters, the heaviest clients, the audit log |
-//! | `config`, `request`, `consensus`, `session_ids` | [`FrontendConfig`]; the framing of requests; the link to the ensemble; new ids |
+//! | `stats`, [`load`], [`audit`] | what the member reports: counters, the heaviest clients, the audit log |
+//! | `config`, `serving`, `request`, `consensus`, `session_ids` | [`FrontendConfig`]; [`Serving`]; the framing of requests; the link to the ensemble; new ids |
 //!
 //! # Locks
 //!
@@ -105,9 +105,9 @@ mod removed_users;
 mod replica;
 mod request;
 mod serve;
+mod serving;
 mod session_ids;
 mod stats;
-mod status;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
@@ -126,6 +126,6 @@ pub use login::identities;
 pub use removed_users::watch_users_file;
 pub use replica::Replica;
 pub use serve::Served;
+pub use serving::Serving;
 pub use session_ids::SessionIds;
 pub use stats::{Latency, Stats};
-pub use status::{Lag, LearnerStatus, MemberState, MemberStatus, Serving};

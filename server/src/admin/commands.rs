@@ -10,7 +10,8 @@ use super::values::{self, PageLimit, PageTooLong};
 use super::version::full_version;
 use serde_json::{Map, Value, json};
 use std::time::UNIX_EPOCH;
-use zk_frontend::{Frontend, MemberState, Serving};
+use zk_admin_api::member::MemberState;
+use zk_frontend::{Frontend, Serving};
 use zk_metrics::{METRICS, PROPOSAL_SIZES, RESPONSE_SIZES};
 use zk_protocol::server_list::Role;
 use zk_protocol::server_list::{Ensemble, HostPort, Member, PeerAddress};
@@ -82,6 +83,8 @@ pub(super) enum PageError {
     EngineBusy,
     #[error("server is not initialized")]
     Standalone,
+    #[error("Unknown command: {0}")]
+    Unknown(String),
     #[error("setTraceMask requires long traceMask argument")]
     NoTraceMask,
     #[error("setTraceMask requires long traceMask argument, got {0}")]
@@ -111,7 +114,7 @@ pub(super) fn run_command(
             let text = context.configuration.initial.as_str();
             Ok(fields(json!({"initial_configuration": text})))
         }
-        "leader" => leader(&context.frontend),
+        "leader" => leader(context),
         "is_read_only" => {
             let read_only = context.frontend.serving() == Some(Serving::ReadOnly);
             Ok(fields(json!({"read_only": read_only})))
@@ -139,12 +142,12 @@ pub(super) fn run_command(
                 context.maintenance.as_ref().and_then(|engine| engine.reset_learner_connections());
             reset.map(|()| Map::new()).ok_or(PageError::EngineBusy)
         }
-        "voting_view" => Ok(voting_view(&context.frontend)),
-        "zabstate" => Ok(zabstate(&context.frontend)),
+        "voting_view" => Ok(voting_view(context)),
+        "zabstate" => Ok(zabstate(context)),
         "get_trace_mask" => Ok(fields(json!({"tracemask": *context.trace_mask.lock()}))),
         "set_trace_mask" => set_trace_mask(context, trace_mask),
-        // `ruok`.
-        _ => Ok(Map::new()),
+        "ruok" => Ok(Map::new()),
+        _ => Err(PageError::Unknown(name.to_owned())),
     }
 }
 
@@ -251,13 +254,13 @@ fn configuration(context: &AdminContext) -> Fields {
             (snake_case(key), number.unwrap_or_else(|_| Value::from(value.as_str())))
         })
         .collect();
-    let text = context.frontend.status.read().config_text.clone();
+    let text = context.status.read().config_text.clone();
     page.insert("membership".to_owned(), Value::from(text));
     page
 }
 
-fn leader(frontend: &Frontend) -> PageResult {
-    let status = frontend.status.read();
+fn leader(context: &AdminContext) -> PageResult {
+    let status = context.status.read();
     if status.state == MemberState::Standalone {
         return Err(PageError::Standalone);
     }
@@ -266,7 +269,7 @@ fn leader(frontend: &Frontend) -> PageResult {
     let addresses = leader.iter().flat_map(|leader| &leader.addresses);
     let hosts: Vec<_> = addresses.map(|address| address.host.as_str()).collect();
     Ok(fields(json!({
-        "is_leader": frontend.serving() == Some(Serving::Leader),
+        "is_leader": context.frontend.serving() == Some(Serving::Leader),
         "leader_id": status.leader_id.map_or(-1, |id| id.0),
         "leader_ip": hosts.join("|"),
     })))
@@ -377,7 +380,7 @@ fn watches_by_path(frontend: &Frontend) -> PageResult {
 fn observers(context: &AdminContext) -> PageResult {
     let connections = context.maintenance.as_ref().and_then(|engine| engine.learner_connections());
     let mut synced = connections.ok_or(PageError::EngineBusy)?;
-    let status = context.frontend.status.read();
+    let status = context.status.read();
     synced.retain(|connection| {
         let mut learners = status.learners.iter();
         learners.any(|learner| {
@@ -387,8 +390,8 @@ fn observers(context: &AdminContext) -> PageResult {
     Ok(fields(json!({"synced_observers": synced.len(), "observers": synced})))
 }
 
-fn voting_view(frontend: &Frontend) -> Fields {
-    let ensemble = Ensemble::parse(&frontend.status.read().config_text).unwrap_or_default();
+fn voting_view(context: &AdminContext) -> Fields {
+    let ensemble = Ensemble::parse(&context.status.read().config_text).unwrap_or_default();
     let voters = ensemble.voters().map(|voter| (voter.id.to_string(), voter_view(voter)));
     fields(json!({"current_config": voters.collect::<Map<_, _>>()}))
 }
@@ -418,10 +421,10 @@ fn addresses_view(member: &Member, port: fn(&PeerAddress) -> HostPort) -> Value 
     })
 }
 
-fn zabstate(frontend: &Frontend) -> Fields {
-    let serving = frontend.serving();
-    let last_zxid = frontend.replica.read().last_processed();
-    let status = frontend.status.read();
+fn zabstate(context: &AdminContext) -> Fields {
+    let serving = context.frontend.serving();
+    let last_zxid = context.frontend.replica.read().last_processed();
+    let status = context.status.read();
     let (voting, state) = match (status.state, serving) {
         (MemberState::Standalone | MemberState::Starting, _) => {
             return fields(json!({"voting": false, "zabstate": ""}));
@@ -433,7 +436,7 @@ fn zabstate(frontend: &Frontend) -> Fields {
     let ensemble = Ensemble::parse(&status.config_text).unwrap_or_default();
     let own = ensemble.members.get(&status.server_id);
     let client =
-        own.and_then(|own| own.client.as_ref()).or(frontend.config.client.address.as_ref());
+        own.and_then(|own| own.client.as_ref()).or(context.frontend.config.client.address.as_ref());
     fields(json!({
         "myid": status.server_id.0,
         "quorum_address": own.map(|own| addresses_view(own, PeerAddress::quorum)),

@@ -2,6 +2,7 @@
 
 use super::configuration::ShownConfiguration;
 use super::maintenance::Maintenance;
+use crate::status::{MemberStatus, SharedStatus};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Instant;
@@ -18,6 +19,8 @@ const LISTING_WORDS_MAX: usize = 2;
 /// What the commands read and control.
 pub struct AdminContext {
     pub(crate) frontend: Arc<Frontend>,
+    /// What the engine publishes.
+    pub status: Arc<SharedStatus>,
     pub(crate) configuration: ShownConfiguration,
     pub(crate) maintenance: Option<Arc<dyn Maintenance>>,
     /// Set if this member has `archive.url`.
@@ -25,7 +28,7 @@ pub struct AdminContext {
     /// Reads the metrics of the disk and the certificates. May block.
     pub(crate) engine_metrics: Box<dyn Fn() -> Report + Send + Sync>,
     pub(crate) slow_metrics: ReportCache,
-    /// When the AdminServer last began to send a snapshot.
+    /// When the AdminServer last read the end of a snapshot that it sent.
     pub(crate) last_backup: Mutex<Option<Instant>>,
     /// The value of `gtmk` and `stmk`. It has no effect: it selects what Java logs.
     pub(crate) trace_mask: Mutex<i64>,
@@ -39,8 +42,10 @@ impl AdminContext {
     /// The context of a member without a disk.
     #[must_use]
     pub fn new(frontend: Arc<Frontend>) -> Self {
+        let server_id = frontend.config.server_id;
         AdminContext {
             frontend,
+            status: SharedStatus::new(MemberStatus { server_id, ..MemberStatus::default() }),
             configuration: ShownConfiguration::default(),
             maintenance: None,
             archiver: None,
@@ -56,6 +61,6 @@ impl AdminContext {
 
     /// What `conf` prints, line by line.
     pub(super) fn configuration_lines(&self) -> Vec<(String, String)> {
-        self.configuration.lines(self.frontend.status.read().client_port)
+        self.configuration.lines(self.status.read().client_port)
     }
 }

@@ -3,6 +3,7 @@
 
 use super::context::AdminContext;
 use super::page::{CommandError, Fields, fields};
+use crate::status::SharedStatus;
 use jiff::Timestamp;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -31,7 +32,7 @@ pub(super) async fn diagnostics(context: &AdminContext, recent: &Arc<RecentLooku
     let uptime_ms = context.frontend.uptime_ms();
     // In its own task, so that the results are kept even if the client disconnects.
     let lookups =
-        tokio::spawn(resolve_members(Arc::clone(&context.frontend), Arc::clone(recent))).await;
+        tokio::spawn(resolve_members(Arc::clone(&context.status), Arc::clone(recent))).await;
     let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
     let facts = Diagnostics {
         received_ms,
@@ -43,14 +44,14 @@ pub(super) async fn diagnostics(context: &AdminContext, recent: &Arc<RecentLooku
     fields(json!(facts))
 }
 
-async fn resolve_members(frontend: Arc<Frontend>, recent: Arc<RecentLookups>) -> Vec<Lookup> {
+async fn resolve_members(status: Arc<SharedStatus>, recent: Arc<RecentLookups>) -> Vec<Lookup> {
     let mut recent = recent.lock().await;
     if let Some((at, lookups)) = &*recent
         && at.elapsed() < LOOKUP_REUSE
     {
         return lookups.clone();
     }
-    let ensemble = Ensemble::parse(&frontend.status.read().config_text).unwrap_or_default();
+    let ensemble = Ensemble::parse(&status.read().config_text).unwrap_or_default();
     let hosts = ensemble.members.values().map(|member| member.address().host.clone());
     let names: BTreeSet<_> = hosts.filter(|host| host.parse::<IpAddr>().is_err()).collect();
     let tasks: JoinSet<_> = names.into_iter().map(resolve).collect();

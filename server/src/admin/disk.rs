@@ -1,6 +1,6 @@
 //! The state of the disks as metrics.
 
-use zk_frontend::MemberStatus;
+use crate::status::MemberStatus;
 use zk_metrics::{METRICS, Report};
 use zk_os::now;
 use zk_protocol::ids::WallMs;

@@ -255,7 +255,7 @@ fn conf(context: &AdminContext) -> String {
             _ => Ok(()),
         };
     }
-    let status = context.frontend.status.read();
+    let status = context.status.read();
     if context.frontend.serving() != Some(Serving::Standalone) {
         let _ = write!(out, "membership: \n{}", status.config_text);
     }

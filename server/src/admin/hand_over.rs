@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tracing::info;
 use zk_admin_api::commands::HandOver;
-use zk_frontend::{Frontend, MemberState};
+use zk_admin_api::member::MemberState;
 use zk_protocol::ids::ServerId;
 
 /// How long to wait for the new leader.
@@ -24,7 +24,7 @@ pub(super) async fn hand_over(
     from: SocketAddr,
 ) -> Result<Fields, CommandError> {
     let (leads, successor) = {
-        let status = context.frontend.status.read();
+        let status = context.status.read();
         (status.state == MemberState::Leading, status.successor)
     };
     if !leads || successor.is_none() {
@@ -41,7 +41,7 @@ pub(super) async fn hand_over(
     }
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(leader) = next_leader(&context.frontend) {
+        if let Some(leader) = next_leader(context) {
             return Ok(fields(json!(HandOver { leader })));
         }
         if Instant::now() >= deadline {
@@ -53,8 +53,8 @@ pub(super) async fn hand_over(
 }
 
 /// The leader that this member follows, once it serves clients again.
-fn next_leader(frontend: &Frontend) -> Option<ServerId> {
-    let status = frontend.status.read();
+fn next_leader(context: &AdminContext) -> Option<ServerId> {
+    let status = context.status.read();
     let follows = status.leader_id.filter(|leader| *leader != status.server_id);
-    follows.filter(|_| frontend.serving().is_some())
+    follows.filter(|_| context.frontend.serving().is_some())
 }

@@ -24,9 +24,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use zk_admin_api::member::MemberState;
 use zk_config::AdminConfig;
+use zk_frontend::Serving;
 use zk_frontend::listen::{BACKLOG, listen_on};
-use zk_frontend::{Frontend, MemberState, Serving};
 
 /// `/live` fails if the engine loop's last heartbeat is older.
 const HEARTBEAT_MAX: Duration = Duration::from_secs(15);
@@ -67,7 +68,7 @@ impl AdminServer {
         security.refusals = Arc::new(Refusals::new(frontend.audit.log(), "adminLogin"));
         // A listening socket always has an address.
         let address = self.local_address().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into());
-        let leave_handler = LeaveHandler::new(Arc::clone(&frontend), security.clone(), address);
+        let leave_handler = LeaveHandler::new(Arc::clone(&context), security.clone(), address);
         let dispatcher = Dispatcher::new(Arc::clone(&context), config.clone(), snapshots_have_zxid);
         let commands = get(handle_command).post(handle_command).with_state(Arc::new(dispatcher));
 
@@ -76,7 +77,7 @@ impl AdminServer {
         let url = url.trim_end_matches('/');
         let list = get(list_commands(url));
         let mut app = Router::new()
-            .route("/member", get(member).with_state((context, certificates)))
+            .route("/member", get(member).with_state((Arc::clone(&context), certificates)))
             .route("/leave", post(leave).with_state(Arc::new(leave_handler)))
             .route(&format!("{url}/{{name}}"), commands)
             .route(&format!("{url}/"), list.clone());
@@ -94,7 +95,7 @@ impl AdminServer {
         }
         // Kubernetes' probes have no certificate.
         app = app.route("/live", get(live)).route("/ready", get(ready));
-        let pages = serve(self.socket, app.with_state(Arc::clone(&frontend)), security);
+        let pages = serve(self.socket, app.with_state(context), security);
         tokio::join!(count_seconds(&frontend), pages);
     }
 }
@@ -114,9 +115,9 @@ async fn require_certificate(
 
 /// Liveness: fails when the engine loop has not updated its heartbeat for [`HEARTBEAT_MAX`], unless it
 /// waits for the disk. A restart would not make that faster.
-async fn live(State(frontend): State<Arc<Frontend>>) -> Response {
-    let age = frontend.status.read().heartbeat.elapsed();
-    if age > HEARTBEAT_MAX && !frontend.is_writing_log.load(Ordering::Relaxed) {
+async fn live(State(context): State<Arc<AdminContext>>) -> Response {
+    let age = context.status.read().heartbeat.elapsed();
+    if age > HEARTBEAT_MAX && !context.status.is_writing_log.load(Ordering::Relaxed) {
         let text =
             format!("the engine loop has not updated its heartbeat for {} s\n", age.as_secs());
         return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();
@@ -125,8 +126,8 @@ async fn live(State(frontend): State<Arc<Frontend>>) -> Response {
 }
 
 /// Readiness: succeeds while this member serves reads and writes. Fails in read-only mode.
-async fn ready(State(frontend): State<Arc<Frontend>>) -> Response {
-    match frontend.serving() {
+async fn ready(State(context): State<Arc<AdminContext>>) -> Response {
+    match context.frontend.serving() {
         Some(Serving::ReadOnly) => {
             let text = "read-only: this member has no connection to a quorum\n";
             (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
@@ -136,7 +137,7 @@ async fn ready(State(frontend): State<Arc<Frontend>>) -> Response {
             (StatusCode::OK, text).into_response()
         }
         None => {
-            let status = frontend.status.read();
+            let status = context.status.read();
             let text = match (&status.fault, status.state) {
                 (Some(fault), _) => format!("{fault}\n"),
                 (None, MemberState::Starting) => "starting: reading its disk\n".into(),

@@ -7,6 +7,8 @@
 
 use super::client;
 use super::connection::AdminSecurity;
+use super::context::AdminContext;
+use crate::status::MemberStatus;
 use axum::Json;
 use axum::extract::{ConnectInfo, Query, State};
 use parking_lot::Mutex;
@@ -19,8 +21,8 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tracing::info;
 use zk_admin_api::leave::{LeavePermission, LeaveResponse};
+use zk_admin_api::member::MemberState;
 use zk_client::http::{Method, Response};
-use zk_frontend::{Frontend, MemberState, MemberStatus};
 use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::Role;
 use zk_protocol::server_list::{Ensemble, HostPort};
@@ -40,7 +42,7 @@ fn response_for(verdict: Verdict) -> LeaveResponse {
 
 /// What `/leave` needs, and keeps between requests.
 pub(super) struct LeaveHandler {
-    frontend: Arc<Frontend>,
+    context: Arc<AdminContext>,
     /// How to connect to the leader's AdminServer.
     security: AdminSecurity,
     /// Where this AdminServer listens. Those of other members are expected on the same port.
@@ -52,12 +54,12 @@ pub(super) struct LeaveHandler {
 
 impl LeaveHandler {
     pub(super) fn new(
-        frontend: Arc<Frontend>,
+        context: Arc<AdminContext>,
         security: AdminSecurity,
         address: SocketAddr,
     ) -> Self {
         LeaveHandler {
-            frontend,
+            context,
             security,
             address,
             started: Instant::now(),
@@ -104,7 +106,7 @@ pub(super) async fn leave(
 async fn request_permission(handler: &LeaveHandler) -> LeaveResponse {
     let heard = handler.state.lock().leaving(Instant::now());
     let leader = {
-        let status = handler.frontend.status.read();
+        let status = handler.context.status.read();
         match status.state {
             MemberState::Standalone | MemberState::Starting => {
                 return LeaveResponse::new(LeavePermission::Free, "it belongs to no quorum");
@@ -120,7 +122,7 @@ async fn request_permission(handler: &LeaveHandler) -> LeaveResponse {
     };
     match leader {
         None => {
-            let me = handler.frontend.status.read().server_id;
+            let me = handler.context.status.read().server_id;
             decide(handler, me, &heard, true)
         }
         Some((_, None)) => LeaveResponse::unknown("the leader's address is unknown"),
@@ -150,12 +152,12 @@ fn leader_admin_server(status: &MemberStatus, port: u16) -> Option<HostPort> {
 /// Whether `from` is an address of the member. Its connection to the leader comes first: while a whole
 /// ensemble is deleted, its names may no longer resolve.
 async fn is_address_of(handler: &LeaveHandler, id: ServerId, from: IpAddr) -> bool {
-    let connected_from = (handler.frontend.status.read().learners.iter())
+    let connected_from = (handler.context.status.read().learners.iter())
         .find_map(|learner| learner.ip.filter(|_| learner.id == id));
     if connected_from == Some(from) {
         return true;
     }
-    let ensemble = Ensemble::parse(&handler.frontend.status.read().config_text);
+    let ensemble = Ensemble::parse(&handler.context.status.read().config_text);
     let Some(member) = ensemble.ok().and_then(|mut all| all.members.remove(&id)) else {
         return false;
     };
@@ -183,10 +185,10 @@ fn decide(
     is_recorded: bool,
 ) -> LeaveResponse {
     let now = handler.started.elapsed();
-    if handler.frontend.serving().is_none() {
+    if handler.context.frontend.serving().is_none() {
         return LeaveResponse::unknown("the leader is not serving yet");
     }
-    let mut status = handler.frontend.status.write();
+    let mut status = handler.context.status.write();
     if status.state != MemberState::Leading {
         return LeaveResponse::unknown("the member that received the request is not the leader");
     }
@@ -306,16 +308,18 @@ impl LeaveState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::status::LearnerStatus;
     use zk_frontend::testing::new_frontend;
-    use zk_frontend::{FrontendConfig, LearnerStatus, Serving};
+    use zk_frontend::{FrontendConfig, Serving};
     use zk_protocol::ids::Zxid;
 
     /// Server 1 leads, and 2 and 3 follow. The address of server `N` is 10.0.0.N.
     fn leader() -> LeaveHandler {
         let frontend = new_frontend(FrontendConfig::default());
         frontend.start_serving(Serving::Leader);
+        let context = Arc::new(AdminContext::new(frontend));
         {
-            let mut status = frontend.status.write();
+            let mut status = context.status.write();
             status.state = MemberState::Leading;
             status.server_id = ServerId(1);
             let members = [1, 2, 3].map(|id| format!("server.{id}=10.0.0.{id}:2888:3888\n"));
@@ -331,7 +335,7 @@ mod tests {
             status.learners = [2, 3].map(learner).into();
         }
         let address = SocketAddr::from(([10, 0, 0, 1], 8080));
-        LeaveHandler::new(frontend, AdminSecurity::default(), address)
+        LeaveHandler::new(context, AdminSecurity::default(), address)
     }
 
     #[tokio::test]
@@ -360,7 +364,7 @@ mod tests {
     async fn without_dns_a_member_is_identified_by_its_connection() {
         let (handler, ip) = (leader(), |host| IpAddr::from([10, 0, 0, host]));
         {
-            let mut status = handler.frontend.status.write();
+            let mut status = handler.context.status.write();
             // A label of this length fails without a query.
             status.config_text = status.config_text.replace("10.0.0.2", &"a".repeat(64));
             assert!(Ensemble::parse(&status.config_text).is_ok());
@@ -369,7 +373,7 @@ mod tests {
         assert!(is_address_of(&handler, ServerId(2), ip(2)).await);
         assert!(!is_address_of(&handler, ServerId(2), ip(9)).await);
         assert!(!is_address_of(&handler, ServerId(3), ip(2)).await);
-        handler.frontend.status.write().learners[0].ip = Some([127, 0, 0, 6].into());
+        handler.context.status.write().learners[0].ip = Some([127, 0, 0, 6].into());
         assert!(is_address_of(&handler, ServerId(2), ip(2)).await);
     }
 
@@ -379,7 +383,7 @@ mod tests {
         for (lags_ms, expected) in [([0, 1_000], Go), ([0, 3_000], Hold), ([5_000, 6_000], Go)] {
             let handler = leader();
             {
-                let mut status = handler.frontend.status.write();
+                let mut status = handler.context.status.write();
                 status.voters = [1, 2, 3].map(ServerId).into();
                 [status.learners[0].lag.ms, status.learners[1].lag.ms] = lags_ms;
             }

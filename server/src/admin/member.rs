@@ -3,9 +3,10 @@
 use super::connection::Certificates;
 use super::context::AdminContext;
 use super::version::VERSION;
+use crate::status::MemberStatus;
 use zk_admin_api::disk::{DamageReport, DiskReport};
 use zk_admin_api::member::{CertificateReports, LearnerReport, MemberReport, SessionPasswordMode};
-use zk_frontend::{MemberStatus, Serving};
+use zk_frontend::Serving;
 use zk_protocol::ids::Zxid;
 use zk_tree::sessions::{KeyingMode, SessionPasswords};
 
@@ -24,7 +25,7 @@ pub(super) fn member_report(context: &AdminContext, certificates: &Certificates)
         KeyingMode::Keyed => SessionPasswordMode::Keyed,
     };
     let archive = context.archiver.as_ref().map(|archiver| archiver.status.lock().page(last_zxid));
-    let status = frontend.status.read();
+    let status = context.status.read();
     let learners = status.learners.iter().map(|learner| LearnerReport {
         id: learner.id,
         role: learner.role.into(),

@@ -52,7 +52,7 @@ pub(super) fn report(context: &AdminContext) -> Report {
     METRICS.report(&mut report);
     add_clients(&mut report, &context.frontend);
     add_memory(&mut report, &context.frontend);
-    add_ensemble(&mut report, &context.frontend);
+    add_ensemble(&mut report, context);
     if let Some(at) = *context.last_backup.lock() {
         report.set(&METRICS.last_backup_age_seconds, at.elapsed().as_secs());
     }
@@ -130,12 +130,12 @@ fn add_unsent_replies(report: &mut Report, frontend: &Frontend) {
     report.set(&METRICS.unsent_reply_limit_bytes, frontend.config.output_bytes_max);
 }
 
-fn add_ensemble(report: &mut Report, frontend: &Frontend) {
-    let serving = frontend.serving();
+fn add_ensemble(report: &mut Report, context: &AdminContext) {
+    let serving = context.frontend.serving();
     report.set(&METRICS.serving, u8::from(serving.is_some()));
     let state = serving.map_or("not-serving", Serving::as_str);
     report.set_labelled(&METRICS.member_state, state, 1);
-    let status = frontend.status.read();
+    let status = context.status.read();
     super::disk::report(&status, report);
     report.set(&METRICS.commit_log_bytes, status.commit_log_bytes);
     if status.voters.is_empty() {

@@ -1,9 +1,9 @@
 //! Refuses writes that add data while the quorum depends on a member whose disk is almost full.
 
 use crate::engine::consensus::Mode;
+use crate::status::SharedStatus;
 use std::collections::HashSet;
 use tracing::{error, info};
-use zk_frontend::Frontend;
 use zk_protocol::ids::{ServerId, SessionId};
 use zk_protocol::server_list::Role;
 use zk_zab::LearnerConn;
@@ -71,12 +71,12 @@ impl LowDisks {
         mode: &Mode,
         me: ServerId,
         serving: bool,
-        frontend: &Frontend,
+        status: &SharedStatus,
     ) -> bool {
         let members: Vec<_> = self.critical_low_disks(mode, me).iter().map(|id| id.0).collect();
         let leads = serving && mode.link().is_none();
         let refuses = leads && !members.is_empty();
-        let refused = std::mem::replace(&mut frontend.status.write().refuses_writes, refuses);
+        let refused = std::mem::replace(&mut status.write().refuses_writes, refuses);
         if refuses && !refused {
             error!(
                 ?members,

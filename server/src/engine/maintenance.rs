@@ -6,6 +6,7 @@ use super::events::EventSender;
 use crate::admin::maintenance::{DirectorySizes, Maintenance, RestoreError, TakenSnapshot};
 use crate::engine::run_loop::Engine;
 use crate::peers::LearnerConnection;
+use crate::status::SharedStatus;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
@@ -164,7 +165,7 @@ impl ArchivedMember for DiskMaintenance {
 }
 
 fn committed(engine: &Engine) -> Option<Committed> {
-    let serving_since = serving_since(&engine.frontend)?;
+    let serving_since = serving_since(&engine.frontend, &engine.status)?;
     let database = engine.frontend.replica.read();
     let zxid = database.last_processed();
     let time = WallMs(now().0 - engine.sessions.without_contact_ms(&engine.mode));
@@ -176,21 +177,22 @@ fn committed(engine: &Engine) -> Option<Committed> {
     })
 }
 
-fn serving_since(frontend: &Frontend) -> Option<Instant> {
+fn serving_since(frontend: &Frontend, status: &SharedStatus) -> Option<Instant> {
     frontend.serving().filter(|serving| *serving != Serving::ReadOnly)?;
-    Some(frontend.status.read().serving_since)
+    Some(status.read().serving_since)
 }
 
 /// This member, as the disk's monitor sees it.
 pub(super) struct MonitorLink {
     pub(super) frontend: Arc<Frontend>,
+    pub(super) status: Arc<SharedStatus>,
     pub(super) archiver: Option<Arc<Archiver>>,
     pub(super) events: EventSender,
 }
 
 impl MonitoredMember for MonitorLink {
     fn serving_since(&self) -> Option<Instant> {
-        serving_since(&self.frontend)
+        serving_since(&self.frontend, &self.status)
     }
 
     fn freeze_if_changed(&self, known: Zxid) -> Option<FrozenDatabase> {
@@ -203,11 +205,11 @@ impl MonitoredMember for MonitorLink {
     }
 
     fn syncing_from(&self) -> Option<Zxid> {
-        self.frontend.status.read().syncing_from
+        self.status.read().syncing_from
     }
 
     fn publish(&self, status: DiskStatus) {
-        self.frontend.status.write().disk = Some(status);
+        self.status.write().disk = Some(status);
     }
 
     fn report(&self, is_low: bool, wanted: WantedFiles) -> bool {

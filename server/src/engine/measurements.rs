@@ -3,12 +3,13 @@
 
 use super::consensus::Mode;
 use crate::admin::Certificates;
+use crate::status::Lag;
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use tracing::debug;
 use zk_frontend::audit::path_in_request;
-use zk_frontend::{Frontend, Lag, Serving};
+use zk_frontend::{Frontend, Serving};
 use zk_metrics::{
     METRICS, OTHER_LABEL, PROPOSAL_SIZES, Report, Sample, Site, age_ms, ms, namespace, sample,
 };

@@ -105,7 +105,7 @@ impl Engine {
             Output::ConfigActivated(config) => {
                 if let Some(peers) = self.mode.peers_mut() {
                     let (address, disk) = (&self.client_address, &self.disk);
-                    peers.activate_config(&config, self.me, &self.frontend, address, disk)?;
+                    peers.activate_config(&config, self.me, &self.status, address, disk)?;
                 }
             }
             Output::Serve => self.start_serving()?,
@@ -188,7 +188,7 @@ impl Engine {
             return;
         };
         member.peers.learners.set_following();
-        self.frontend.status.write().leader_ip = None;
+        self.status.write().leader_ip = None;
         member.last_link += 1;
         let observes = member.zab.role() == Role::Observer;
         let (peers, link) = (&mut member.peers, member.last_link);
@@ -215,7 +215,7 @@ impl Engine {
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
         self.measurements.record_serving(serving);
-        self.frontend.status.write().serving_since = Instant::now();
+        self.status.write().serving_since = Instant::now();
         self.publish_status(true);
         self.sessions.renew_lease(&self.mode, self.serving);
         self.frontend.start_serving(serving);
@@ -233,7 +233,7 @@ impl Engine {
             let (text, version) = match proposed {
                 Some(config) => (config.text, config.version),
                 None => {
-                    let status = self.frontend.status.read();
+                    let status = self.status.read();
                     (status.config_text.clone(), Zxid(status.config_version))
                 }
             };
@@ -273,7 +273,7 @@ impl Engine {
 
     pub(super) fn update_write_refusal(&mut self) {
         let refuses =
-            self.low_disks.update_refusal(&self.mode, self.me, self.serving, &self.frontend);
+            self.low_disks.update_refusal(&self.mode, self.me, self.serving, &self.status);
         self.writes.preparer.set_refuses_data(refuses);
     }
 

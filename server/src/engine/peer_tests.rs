@@ -9,6 +9,7 @@ use super::{EngineError, EngineEvent};
 use crate::engine::run_loop::Engine;
 use crate::peers::{Destination, LeaderLink, LinkSettings, PeerEvent, PeerSink};
 use crate::peers::{LearnerNet, LearnerSettings, PeerSecurity, ReadAhead};
+use crate::status::SharedStatus;
 use harness::free_ports;
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -20,9 +21,10 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::Semaphore;
+use zk_admin_api::member::MemberState;
 use zk_config::ServerConfig;
 use zk_frontend::testing::{Client, create, sync};
-use zk_frontend::{CloseReason, Frontend, MemberState, WriteRequest};
+use zk_frontend::{CloseReason, Frontend, WriteRequest};
 use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
@@ -44,6 +46,7 @@ const ME: ServerId = ServerId(3);
 const APACHE: ServerId = ServerId(9);
 
 struct TestMember {
+    status: Arc<SharedStatus>,
     frontend: Arc<Frontend>,
     events: EventSender,
     engine: Option<JoinHandle<Result<(), EngineError>>>,
@@ -100,6 +103,7 @@ impl TestMember {
         let dir = tempfile::tempdir().unwrap();
         let config = config(dir.path(), ports, settings);
         let engine = new_engine(&config).await;
+        let status = Arc::clone(&engine.status);
         let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
         for from in [1, 2].map(ServerId) {
             let state = match leader {
@@ -118,6 +122,7 @@ impl TestMember {
         }
         let engine = thread::spawn(move || engine.run());
         TestMember {
+            status,
             frontend,
             events,
             engine: Some(engine),
@@ -490,8 +495,7 @@ async fn requests_that_arrive_during_a_failed_hand_over_are_answered() {
     one.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
     // Without the second follower, no member can take over.
     drop(two);
-    leader
-        .wait_for("a learner to be removed", |frontend| frontend.status.read().learners.len() == 1);
+    leader.wait_for("a learner to be removed", |_| leader.status.read().learners.len() == 1);
     one.ack(before);
     let (mut numbers, mut answers) = (Vec::new(), Vec::new());
     while numbers.len() < 2 || answers.len() < 2 {
@@ -762,8 +766,7 @@ async fn check_silent_observer(earlier_ping: Option<i64>, reported_stamp: i64) {
 async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping() {
     let settings = [("tickTime", "100"), ("syncLimit", "20"), ("initLimit", "600")];
     let leader = TestMember::start(ME, &free_ports(7), &settings).await;
-    leader
-        .wait_for("the election", |frontend| frontend.status.read().state == MemberState::Leading);
+    leader.wait_for("the election", |_| leader.status.read().state == MemberState::Leading);
     thread::sleep(Duration::from_secs(2));
     let learner = Learner::join(&leader, ServerId(1), Role::Participant);
     let refusal = || Client::connect(&leader.frontend, SessionId(0)).closed();

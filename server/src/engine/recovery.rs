@@ -124,7 +124,7 @@ impl Engine {
     /// Deletes old files. Returns the time between checks for free space.
     fn purge_full_disk(&mut self, cause: &StorageError) -> Duration {
         let disk = &self.disk;
-        if let Err(problem) = run_with_heartbeat(&self.frontend, || disk.purge_after(cause)) {
+        if let Err(problem) = run_with_heartbeat(&self.status, || disk.purge_after(cause)) {
             warn!(%problem, "autopurge failed");
         }
         self.full_disk_backoff.next_pause(Instant::now())
@@ -153,9 +153,9 @@ impl Engine {
         self.held_messages = HeldMessages::default();
         self.outputs.clear();
         self.discard_requests();
-        let mut status = self.frontend.status.write();
+        let mut status = self.status.write();
         status.fault = Some(fault);
-        status.state = zk_frontend::MemberState::Looking;
+        status.state = zk_admin_api::member::MemberState::Looking;
         status.leader_id = None;
         status.learners.clear();
     }
@@ -165,7 +165,7 @@ impl Engine {
     fn discard_events_for(&mut self, pause: Duration) -> WaitResult {
         let until = Instant::now() + pause;
         loop {
-            self.frontend.status.write().heartbeat = Instant::now();
+            self.status.set_heartbeat(Instant::now());
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return WaitResult::Resume;
@@ -186,7 +186,7 @@ impl Engine {
         self.disk.close_log();
         self.drop_tree();
         let disk = &mut self.disk;
-        let content = run_with_heartbeat(&self.frontend, || disk.reopen())?;
+        let content = run_with_heartbeat(&self.status, || disk.reopen())?;
         self.set_tree(content.database);
         self.counts_as_empty = false;
         let now = self.clock.now();
@@ -242,7 +242,7 @@ impl Engine {
             error!("{fault}");
             METRICS.disk_damaged_files.add(1);
         }
-        self.frontend.status.write().fault = fault;
+        self.status.write().fault = fault;
     }
 }
 

@@ -7,11 +7,11 @@ use super::run_loop::{Engine, HEARTBEAT};
 use super::standalone::Standalone;
 use crate::admin::maintenance::RestoreError;
 use crate::peers::LeaderSnapshot;
+use crate::status::SharedStatus;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Instant;
 use tracing::{info, warn};
-use zk_frontend::Frontend;
 use zk_protocol::ids::Zxid;
 use zk_storage::{StorageError, Truncation};
 use zk_tree::Database;
@@ -22,8 +22,7 @@ impl Engine {
         self.flush()?;
         warn!(%to, reload, "truncating the log: the leader does not have the later transactions");
         let disk = &mut self.disk;
-        if let Truncation::HistoryUnusable =
-            run_with_heartbeat(&self.frontend, || disk.truncate(to))?
+        if let Truncation::HistoryUnusable = run_with_heartbeat(&self.status, || disk.truncate(to))?
         {
             self.counts_as_empty = true;
             return self.step(Input::HistoryUnusable);
@@ -32,7 +31,7 @@ impl Engine {
         if reload {
             self.drop_tree();
             let disk = &self.disk;
-            let database = run_with_heartbeat(&self.frontend, || disk.read_tree())?;
+            let database = run_with_heartbeat(&self.status, || disk.read_tree())?;
             if database.last_processed() > to {
                 return Err(EngineError::TruncationFailed { to, at: database.last_processed() });
             }
@@ -84,7 +83,7 @@ impl Engine {
         self.stop_serving()?;
         database.set_last_processed(zxid);
         let (disk, tree) = (&mut self.disk, database.freeze());
-        run_with_heartbeat(&self.frontend, move || disk.restore(&tree))?;
+        run_with_heartbeat(&self.status, move || disk.restore(&tree))?;
         self.set_tree(*database);
         self.mode = Mode::Standalone(Standalone::new(zxid));
         self.start_serving()?;
@@ -123,7 +122,7 @@ impl Engine {
 /// large tree can take minutes, and `/live` must fail only for a hanging engine, not for a slow
 /// disk.
 pub(super) fn run_with_heartbeat<T: Send>(
-    frontend: &Frontend,
+    status: &SharedStatus,
     work: impl FnOnce() -> Result<T, StorageError> + Send,
 ) -> Result<T, EngineError> {
     thread::scope(|scope| {
@@ -142,7 +141,7 @@ pub(super) fn run_with_heartbeat<T: Send>(
             match result.recv_timeout(HEARTBEAT) {
                 Ok(result) => return Ok(result?),
                 Err(mpsc::RecvTimeoutError::Timeout) => {
-                    frontend.status.write().heartbeat = Instant::now();
+                    status.set_heartbeat(Instant::now());
                 }
                 // The thread has panicked; the scope will panic too.
                 Err(mpsc::RecvTimeoutError::Disconnected) => {

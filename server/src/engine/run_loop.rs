@@ -13,6 +13,7 @@ use super::sessions::{Revalidation, Sessions, SyncOrigin};
 use super::writes::Writes;
 use super::{EngineError, EngineEvent};
 use crate::peers::PeerEvent;
+use crate::status::SharedStatus;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -52,6 +53,7 @@ pub(super) enum LeaderRequest {
 pub(super) struct Engine {
     pub(super) me: ServerId,
     pub(super) frontend: Arc<Frontend>,
+    pub(super) status: Arc<SharedStatus>,
     pub(super) mode: Mode,
     pub(super) disk: Disk,
     pub(super) held_messages: HeldMessages,
@@ -250,7 +252,7 @@ impl Engine {
                 self.step(Input::LearnerDisconnected { conn })
             }
             PeerEvent::LeaderConnected { ip, .. } => {
-                self.frontend.status.write().leader_ip = ip;
+                self.status.write().leader_ip = ip;
                 self.step(Input::LeaderConnected)
             }
             PeerEvent::FromLeader { link, messages, read_ahead } => {

@@ -21,6 +21,7 @@ use crate::admin::{
 };
 use crate::engine::run_loop::Engine;
 use crate::peers::{PeerSecurity, PeerSink};
+use crate::status::{MemberStatus, SharedStatus};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -82,6 +83,7 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
     let (files, reported) = (engine.disk.snapshot_dir(), certificates.clone());
     let report = move || measurements::report(started, &files, &reported);
     let context = Arc::new(AdminContext {
+        status: Arc::clone(&engine.status),
         configuration: ShownConfiguration::new(&config),
         maintenance: Some(maintenance),
         archiver: archiver.clone(),
@@ -116,7 +118,8 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
         listeners.extend(start_metrics(&config.metrics, &context).await);
     }
 
-    let monitored = MonitorLink { frontend: Arc::clone(&frontend), archiver, events };
+    let status = Arc::clone(&engine.status);
+    let monitored = MonitorLink { frontend: Arc::clone(&frontend), status, archiver, events };
     engine.disk.start_monitor(Box::new(monitored))?;
     let (result_sender, result) = oneshot::channel();
     thread::Builder::new()
@@ -274,7 +277,7 @@ async fn open_disk(
         if !has_purged {
             let purged = Disk::purge_before_start(config);
             has_purged = !purged.as_ref().is_err_and(StorageError::is_disk_full);
-            if let Err(problem) = purged {
+            if has_purged && let Err(problem) = purged {
                 warn!(%problem, "autopurge failed");
             }
         }
@@ -309,12 +312,13 @@ pub(super) async fn prepare(
     let frontend_config = FrontendConfig::new(me, config.client.clone(), config.auth.clone());
     let backends = Backends { consensus: Arc::new(events.sender()), audit_log, journal };
     let frontend = Frontend::new(frontend_config, database, backends, now());
-    {
-        let mut status = frontend.status.write();
-        status.cluster_id = cluster_id;
-        status.config_version = config.ensemble.version;
-        status.config_text = config.ensemble.to_string();
-    }
+    let status = SharedStatus::new(MemberStatus {
+        server_id: me,
+        cluster_id,
+        config_version: config.ensemble.version,
+        config_text: config.ensemble.to_string(),
+        ..MemberStatus::default()
+    });
     let clock = Clock { started: Instant::now() };
     let mut outputs = Vec::new();
     let mode = match durable {
@@ -343,6 +347,7 @@ pub(super) async fn prepare(
         me,
         sessions: Sessions::new(config, me, Arc::clone(&frontend), clock),
         frontend,
+        status,
         mode,
         disk,
         held_messages: HeldMessages::default(),

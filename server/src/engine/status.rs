@@ -3,8 +3,9 @@
 use super::consensus::ZabMember;
 use super::measurements::Measurements;
 use super::run_loop::Engine;
+use crate::status::{LearnerStatus, MemberStatus};
 use std::time::Instant;
-use zk_frontend::{LearnerStatus, MemberState, MemberStatus};
+use zk_admin_api::member::MemberState;
 use zk_metrics::{METRICS, set_clock};
 use zk_protocol::server_list::Role;
 use zk_zab::shutdown_permission::ShutdownPermissions;
@@ -15,7 +16,7 @@ impl Engine {
     /// progress and the counters take longer to collect. They are copied only with
     /// `includes_progress`, or if the learners differ from the published ones.
     pub(super) fn publish_status(&mut self, includes_progress: bool) {
-        let mut status = self.frontend.status.write();
+        let mut status = self.status.write();
         status.heartbeat = Instant::now();
         set_clock(status.heartbeat - self.clock.started);
         status.pending_syncs = self.sessions.held_sync_count();
@@ -38,7 +39,7 @@ impl Engine {
 
     /// Keeps autopurge from deleting the logs that learners need next.
     pub(super) fn publish_syncing_from(&self) {
-        self.frontend.status.write().syncing_from = self.mode.zab().and_then(Zab::syncing_from);
+        self.status.write().syncing_from = self.mode.zab().and_then(Zab::syncing_from);
     }
 }
 
@@ -65,7 +66,7 @@ fn publish_role(status: &mut MemberStatus, zab: &Zab) {
 
 fn has_same_learners(status: &MemberStatus, zab: &Zab) -> bool {
     let published = status.learners.iter().map(|it| (it.id, it.role, it.synced));
-    published.eq(zab.learner_views().map(|it| (it.id, it.role, it.synced)))
+    published.eq(zab.learners().map(|it| (it.id, it.role, it.synced)))
 }
 
 fn publish_learners(
@@ -73,7 +74,7 @@ fn publish_learners(
     member: &ZabMember,
     measurements: &mut Measurements,
 ) {
-    let learners = member.zab.learner_views().map(|learner| LearnerStatus {
+    let learners = member.zab.learners().map(|learner| LearnerStatus {
         id: learner.id,
         role: learner.role,
         synced: learner.synced,

@@ -35,6 +35,8 @@ struct Server {
     dir: tempfile::TempDir,
     config: ServerConfig,
     frontend: Arc<Frontend>,
+    #[cfg_attr(not(target_os = "linux"), expect(dead_code))]
+    status: Arc<crate::status::SharedStatus>,
     events: EventSender,
     engine: JoinHandle<Result<(), EngineError>>,
 }
@@ -53,8 +55,9 @@ impl Server {
         let config = ServerConfig::without_file(&settings).unwrap();
         let engine = new_engine(&config).await;
         let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
+        let status = Arc::clone(&engine.status);
         let engine = thread::spawn(move || engine.run());
-        let server = Server { dir, config, frontend, events, engine };
+        let server = Server { dir, config, frontend, status, events, engine };
         server.wait("the server to serve", || server.frontend.serving().is_some());
         server
     }
@@ -414,7 +417,7 @@ async fn after_a_failed_fsync_the_server_stops_and_acknowledges_nothing() {
     assert!(!frontend.replica.read().sessions().contains_key(&SessionId(2)));
     assert_eq!(frontend.serving(), None);
     drop(frontend);
-    // The next process recovers the acknowledged transaction and no other.
+    // The next process recovers the acknowledged transaction.
     let engine = new_engine(&config).await;
     let database = engine.frontend.replica.read();
     assert_eq!(database.last_processed(), Zxid(1));
@@ -436,7 +439,7 @@ async fn a_write_that_finds_the_disk_full_is_dropped_and_the_server_recovers_fro
         server.has_session(3)
     });
     assert!(server.has_session(1) && !server.has_session(2));
-    assert_eq!(server.frontend.status.read().fault, None);
+    assert_eq!(server.status.read().fault, None);
     assert!(server.events.send(EngineEvent::Shutdown));
     server.engine.join().unwrap().unwrap();
 }

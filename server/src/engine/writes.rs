@@ -264,7 +264,7 @@ impl Engine {
         const COUNT_MAX: usize = 4;
         const BYTES_MAX: usize = 64 << 10;
         let serves_learners = |zab: &Zab| {
-            matches!(zab.state(), ZabState::Leading { .. }) || zab.learner_views().next().is_some()
+            matches!(zab.state(), ZabState::Leading { .. }) || zab.learners().next().is_some()
         };
         self.propose_prepared()?;
         let count = self.disk.queued_count();
@@ -276,9 +276,9 @@ impl Engine {
         self.mode.send_queued();
         self.apply_committed()?;
         let begun = Instant::now();
-        self.frontend.is_writing_log.store(true, Ordering::Relaxed);
+        self.status.is_writing_log.store(true, Ordering::Relaxed);
         let written = self.disk.write_queued_if_idle();
-        self.frontend.is_writing_log.store(false, Ordering::Relaxed);
+        self.status.is_writing_log.store(false, Ordering::Relaxed);
         let Some(zxid) = written? else {
             return Ok(());
         };
@@ -432,7 +432,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Proposes another mode of session passwords if the members' releases require or allow it.
+    /// Proposes another mode of session passwords if the members require or allow it.
     pub(super) fn update_password_mode(&mut self) -> Result<(), EngineError> {
         if !self.may_propose() {
             return Ok(());

@@ -58,9 +58,9 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         let runtime = tokio::runtime::Handle::current();
         let admin = runtime.block_on(AdminServer::bind(any)).unwrap();
         let address = admin.local_address().unwrap();
-        let frontend = Arc::clone(&server.frontend);
+        let context = Arc::new(AdminContext::new(Arc::clone(&server.frontend)));
         let task = runtime.spawn(admin.run(
-            AdminContext::new(frontend).into(),
+            Arc::clone(&context),
             AdminConfig::default(),
             Certificates::none(),
             true,
@@ -122,7 +122,7 @@ fn live_reports_a_stale_heartbeat_and_ready_a_member_that_does_not_serve() {
         server.frontend.stop_serving();
         assert_eq!(http_get(address, "/ready").0, 503);
         assert_eq!(http_get(address, "/live").0, 200);
-        server.frontend.status.write().heartbeat -= Duration::from_secs(61);
+        context.status.set_heartbeat(std::time::Instant::now() - Duration::from_secs(61));
         assert_eq!(http_get(address, "/live").0, 503);
         task.abort();
     });

@@ -29,7 +29,7 @@ impl Simulation {
             if end.epoch() != epoch || !(has_sync(end) || last == Some(at)) {
                 continue;
             }
-            let learners = zab.learners().into_iter();
+            let learners = zab.learners();
             for follower in learners.filter(|it| it.synced && it.role == Role::Participant) {
                 let is_commit = |output: &Output| match output {
                     Output::ToLearner {

@@ -169,7 +169,7 @@ impl Simulation {
             !pending.flat_map(Batch::payloads).any(is_config),
             "leader {leader} accepts a second reconfiguration while one is in flight"
         );
-        let learners = zab.learners().into_iter();
+        let learners = zab.learners();
         let synced = learners
             .filter(|learner| learner.synced && learner.role == Role::Participant)
             .map(|learner| learner.id)

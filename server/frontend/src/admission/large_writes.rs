@@ -43,7 +43,7 @@ impl LargeWrites {
         let kilobytes = u32::try_from(len_bytes >> 10).unwrap_or(u32::MAX).min(KILOBYTES_MAX);
         Arc::clone(&self.kilobytes).try_acquire_many_owned(kilobytes).map(Some).map_err(|_| {
             waiting.large_write.request(&self.kilobytes, kilobytes, connection);
-            Wait::Permit
+            Wait::Semaphore
         })
     }
 }

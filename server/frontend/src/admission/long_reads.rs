@@ -68,7 +68,7 @@ impl<'a> ReadBudget<'a> {
     /// Fails if no further request may be processed with this budget.
     pub(crate) fn check(&self) -> Result<(), Wait> {
         match self {
-            ReadBudget { needs_permit: true, .. } => Err(Wait::Permit),
+            ReadBudget { needs_permit: true, .. } => Err(Wait::Semaphore),
             ReadBudget { nodes_left: 0, .. } => Err(Wait::NextTurn),
             _ => Ok(()),
         }
@@ -119,7 +119,7 @@ impl<'a> ReadBudget<'a> {
         self.needs_permit = permit.is_none();
         self.permit = permit;
         if self.needs_permit {
-            return Err(Wait::Permit);
+            return Err(Wait::Semaphore);
         }
         Ok(false)
     }

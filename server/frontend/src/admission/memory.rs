@@ -110,10 +110,13 @@ impl MemoryLimit {
         if state.input.is_partial {
             state.add_progress(input.len().saturating_sub(state.input.received_bytes));
         }
+        // A connection is closed for an invalid length, which may be 2 GiB.
+        let is_open = state.is_open();
         let (kept, rest) = (&mut state.input, &input[consumed..]);
         let has_begun = kept.is_partial && consumed == 0 && kept.held_bytes > SMALL_BYTES;
         (kept.received_bytes, kept.held_bytes) = (rest.len(), rest.len());
         if wait.is_none()
+            && is_open
             && let Some(announced) = announced_length(rest).filter(|bytes| *bytes > SMALL_BYTES)
         {
             if has_begun || !self.is_scarce() {

@@ -18,12 +18,12 @@
 //! | outstanding writes, except one for each connection | `globalOutstandingLimit` | `admit` | [`Wait::Backlog`] |
 //! | all outstanding writes | `request_throttle_max_requests` | `admit` | [`Wait::Throttle`] |
 //! | the memory of all connections | `connectionMemoryMaxBytes` | `admit`, [`memory`] | [`Wait::Memory`] |
-//! | outstanding long writes | [`large_writes`] | `admit` | [`Wait::Permit`] |
+//! | outstanding long writes | [`large_writes`] | `admit` | [`Wait::Semaphore`] |
 //! | the time at the request throttle | `throttled_op_wait_time` | `admit` | `ThrottledOp` |
 //! | **a request in its turn** | | | |
 //! | the rates of a user or subtree | `limit.NAME.*PerSecond` | [`RateLimits::allows`] | `ThrottledOp` |
 //! | outstanding large requests | `largeRequestMaxBytes` | [`large_requests`] | closed |
-//! | reads of thousands of nodes | [`long_reads`] | [`ReadBudget::try_spend`] | [`Wait::Permit`] |
+//! | reads of thousands of nodes | [`long_reads`] | [`ReadBudget::try_spend`] | [`Wait::Semaphore`] |
 //! | the reply to multiRead or getEphemerals | [`RESULTS_BYTES_MAX`] | `serve/queries.rs` | `MarshallingError` |
 //! | a session's watches in a subtree | `limit.NAME.watchesPerSession` | [`watches`] | `QuotaExceeded` |
 //! | the memory of watches | `watchMaxBytes`, `sessionWatchMaxBytes` | [`zk_tree::Watches`] | `QuotaExceeded` |
@@ -39,8 +39,9 @@
 //!    [`LimitState`].
 //! 3. Check it in [`Admission::accept`] or [`Admission::admit`]. A request that must wait gets a
 //!    [`Wait`]; with [`Wait::Pause`], the connection retries by itself. A request that must fail
-//!    gets [`Permit::is_refused`]. If the limit counts outstanding requests, subtract them in
-//!    [`Admission::release`].
+//!    gets [`Permit::is_refused`]. `admit` may run several times for one request, so it must count
+//!    nothing. Count an outstanding request where it is queued (`Dispatcher::read` and
+//!    `enqueue_write`), and subtract it in [`Admission::release`].
 //! 4. Add it to the table above and to `docs/reference/limits.md`. Test it in
 //!    `server/tests/client_service/limits.rs`.
 
@@ -117,7 +118,7 @@ pub(crate) struct Requester<'a> {
     /// The database, if it is locked.
     pub(crate) db: Option<&'a Database>,
     /// The request throttle has woken the connection, which has submitted no write since.
-    pub(crate) has_throttle_turn: bool,
+    pub(crate) was_woken_by_throttle: bool,
     pub(crate) now: Instant,
 }
 
@@ -199,7 +200,7 @@ impl Admission {
         }
         // Closing a session only frees capacity.
         if is_write && op != OpCode::CLOSE_SESSION {
-            self.request_throttle.admit_or_enqueue(from.connection, from.has_throttle_turn)?;
+            self.request_throttle.admit_or_enqueue(from.connection, from.was_woken_by_throttle)?;
         }
         if self.memory.is_scarce() && from.db.is_some_and(|db| has_long_reply(db, op, body)) {
             return Err(Wait::Memory);

@@ -88,8 +88,8 @@ impl RequestThrottle {
 
     /// Whether the connection was woken for capacity since the last call. If it then submits no
     /// write, the caller must pass the capacity on by [`RequestThrottle::wake_next`].
-    pub(crate) fn take_turn(&self, connection: &Connection) -> bool {
-        connection.limits.has_throttle_turn.swap(false, Ordering::AcqRel)
+    pub(crate) fn take_wake_up(&self, connection: &Connection) -> bool {
+        connection.limits.was_woken_by_throttle.swap(false, Ordering::AcqRel)
     }
 
     /// Wakes as many connections as there is capacity for.
@@ -103,7 +103,7 @@ impl RequestThrottle {
             let Some(connection) = waiting.pop_front() else {
                 return;
             };
-            connection.limits.has_throttle_turn.store(true, Ordering::Release);
+            connection.limits.was_woken_by_throttle.store(true, Ordering::Release);
             connection.limits.waits_at_throttle.store(false, Ordering::Release);
             connection.wake();
         }

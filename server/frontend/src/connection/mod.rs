@@ -58,7 +58,7 @@ pub(crate) struct LimitState {
     /// The connection is in the queue of the request throttle.
     pub(crate) waits_at_throttle: AtomicBool,
     /// The request throttle has woken the connection, which may submit a write now.
-    pub(crate) has_throttle_turn: AtomicBool,
+    pub(crate) was_woken_by_throttle: AtomicBool,
     /// For `perSession`, in the order of the rate limits.
     pub(crate) rates: Box<[RateBuckets]>,
     /// Requests that a rate limit has refused.

@@ -56,7 +56,7 @@ pub enum CloseReason {
 }
 
 /// Why a connection's requests wait. Its socket is not read from meanwhile. Of several reasons, the
-/// last one in this list counts.
+/// last one in this list counts. So those that need a retry come last, and `Memory` at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Wait {
     /// For its own earlier requests to be answered, or their replies to be sent.
@@ -66,7 +66,7 @@ pub enum Wait {
     /// In the queue of the request throttle.
     Throttle,
     /// In the queue for the permit of a long read or a large write.
-    Permit,
+    Semaphore,
     /// For some time: rate limits have refused too many of its requests, or there are too many
     /// orphaned writes.
     Pause,

@@ -18,7 +18,7 @@ use crate::request::{
     Class, ClientRequest, NextFrame, RequestBodies, announced_length, class_of_request, needs_tree,
     next_frame,
 };
-use crate::status::Serving;
+use crate::serving::Serving;
 use bytes::Bytes;
 use parking_lot::RwLockReadGuard;
 use queries::estimate_cost;
@@ -62,7 +62,7 @@ impl Frontend {
             connection.close(CloseReason::NotServing);
             return Served::default();
         }
-        let has_throttle_turn = self.admission.request_throttle.take_turn(connection);
+        let was_woken_by_throttle = self.admission.request_throttle.take_wake_up(connection);
         // The database's lock comes before the connection's, so the need for it is checked first.
         let has_ready_work = connection.lock().has_ready_work();
         let bytes_max = self.config.client.jute_buffer_bytes_max;
@@ -79,7 +79,7 @@ impl Frontend {
             bodies: RequestBodies::default(),
             writes: Vec::new(),
             is_read_only,
-            has_throttle_turn,
+            was_woken_by_throttle,
         };
 
         dispatcher.serve_queue();
@@ -90,7 +90,7 @@ impl Frontend {
         // The engine needs these locks for the writes. The connection's lock stays: a connection
         // that takes over the session closes this one first, and so submits its writes later.
         dispatcher.unlock_tree();
-        if has_throttle_turn && dispatcher.writes.is_empty() {
+        if was_woken_by_throttle && dispatcher.writes.is_empty() {
             // The write was refused, or has to wait for something else.
             self.admission.request_throttle.wake_next();
         }
@@ -112,7 +112,7 @@ struct Dispatcher<'a> {
     /// They are submitted together at the end.
     writes: Vec<WriteRequest>,
     is_read_only: bool,
-    has_throttle_turn: bool,
+    was_woken_by_throttle: bool,
 }
 
 impl<'a> Dispatcher<'a> {
@@ -135,7 +135,7 @@ impl<'a> Dispatcher<'a> {
                 state: self.turn.state,
                 budget: &self.turn.budget,
                 db: self.db.as_deref(),
-                has_throttle_turn: self.has_throttle_turn && self.writes.is_empty(),
+                was_woken_by_throttle: self.was_woken_by_throttle && self.writes.is_empty(),
                 now: self.turn.now,
             };
             let permit = admission.admit(request, &from, waiting)?;

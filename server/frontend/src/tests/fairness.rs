@@ -265,7 +265,7 @@ fn few_long_reads_run_at_a_time_and_a_waiting_one_has_no_effect() {
     assert_eq!(others.len(), 4);
     let waiting = &mut WaitState::default();
     let served = frontend.serve(&connection, &list, waiting);
-    assert_eq!(served, Served { consumed: 0, wait: Some(Wait::Permit) });
+    assert_eq!(served, Served { consumed: 0, wait: Some(Wait::Semaphore) });
     assert!(frontend.replica.watches().is_empty());
     assert!(packets(&connection).is_empty());
     assert!(!poll_permit(waiting));
@@ -337,7 +337,7 @@ fn large_writes_are_limited_to_a_megabyte_and_small_ones_of_other_clients_pass()
     assert_eq!((served.consumed, served.wait), (large.len(), Some(Wait::Backlog)));
     let waiting = &mut WaitState::default();
     let served = frontend.serve(&other, &medium, waiting);
-    assert_eq!((served.consumed, served.wait), (0, Some(Wait::Permit)));
+    assert_eq!((served.consumed, served.wait), (0, Some(Wait::Semaphore)));
     assert!(!poll_permit(waiting));
     assert_eq!(serve(&frontend, &other, &small).consumed, small.len());
 
@@ -346,7 +346,7 @@ fn large_writes_are_limited_to_a_megabyte_and_small_ones_of_other_clients_pass()
     for _ in 0..2 {
         assert_eq!(frontend.serve(&other, &medium, waiting).consumed, medium.len());
     }
-    assert_eq!(serve(&frontend, &third, &large).wait, Some(Wait::Permit));
+    assert_eq!(serve(&frontend, &third, &large).wait, Some(Wait::Semaphore));
     assert_eq!(serve(&frontend, &hostile, &large).consumed, 0);
 }
 
@@ -465,7 +465,7 @@ fn a_connection_that_is_overtaken_at_the_throttle_stays_first() {
     let newcomer = connect_and_write();
     assert_eq!(serve(&frontend, &overtaken, &write).consumed, 0);
     frontend.remove_connection(&newcomer);
-    assert!(overtaken.limits.has_throttle_turn.load(Ordering::Acquire));
+    assert!(overtaken.limits.was_woken_by_throttle.load(Ordering::Acquire));
 }
 
 #[test]

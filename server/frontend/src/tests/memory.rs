@@ -142,6 +142,15 @@ fn a_long_request_waits_for_memory_although_it_arrives_with_the_end_of_another()
 }
 
 #[test]
+fn an_invalid_length_holds_no_memory_while_its_connection_ends() {
+    let frontend = frontend();
+    let connection = watcher(&frontend, "/a");
+    frontend.serve(&connection, &i32::MAX.to_be_bytes(), &mut WaitState::default());
+    assert!(!connection.summary().is_open);
+    assert!(!frontend.admission.memory.is_scarce());
+}
+
+#[test]
 fn of_slow_clients_the_one_that_holds_most_is_disconnected_first() {
     let frontend = frontend();
     let holding = |bytes| {

@@ -8,6 +8,7 @@ mod unanswered_links;
 pub(super) use start::start_peers;
 
 use crate::peers::{BindAddress, ElectionNet, LeaderLink, LearnerNet, LinkSettings, PeerSink};
+use crate::status::SharedStatus;
 use observer_masters::ObserverMasters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +16,6 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 use unanswered_links::UnansweredLinks;
-use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::jute::Record;
@@ -173,13 +173,13 @@ impl Peers {
         &mut self,
         config: &Arc<Config>,
         me: ServerId,
-        frontend: &Frontend,
+        status: &SharedStatus,
         client_address: &watch::Sender<Option<HostPort>>,
         disk: &Disk,
     ) -> Result<(), StorageError> {
         info!(version = %config.version, members = ?config.membership.voters(), observers = ?config.membership.observers(), "the configuration is active");
         {
-            let mut status = frontend.status.write();
+            let mut status = status.write();
             status.config_version = config.version.0;
             status.config_text.clone_from(&config.text);
         }
@@ -199,7 +199,7 @@ impl Peers {
                     }
                     is_new
                 });
-                frontend.status.write().client_port = Some(client.port);
+                status.write().client_port = Some(client.port);
             }
         }
         self.active = ensemble;
@@ -251,7 +251,7 @@ impl Peers {
             return None;
         };
         let synced = zab
-            .learner_views()
+            .learners()
             .filter(|learner| {
                 learner.synced && learner.role == zk_protocol::server_list::Role::Participant
             })

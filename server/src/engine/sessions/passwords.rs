@@ -57,7 +57,7 @@ impl Sessions {
         self.password_mode.next_check = self.clock.started;
     }
 
-    /// Returns the passwords to propose if the members' releases require or allow another mode.
+    /// Returns the passwords to propose if the members require or allow another mode.
     pub(crate) fn next_passwords(&mut self, peers: Option<&Peers>) -> Option<SessionPasswords> {
         let now = Instant::now();
         if now < self.password_mode.next_check {
@@ -69,7 +69,7 @@ impl Sessions {
         let PasswordMode { delay_ms, proposed, changed, is_ensemble_new, was_mixed, .. } =
             &self.password_mode;
         let mode = proposed.mode();
-        // A new ensemble has no earlier release to return to.
+        // A new ensemble has no Apache server to return to.
         let is_new = *is_ensemble_new && !was_mixed && changed.is_none();
         let delay_ms = delay_ms.filter(|_| !is_new).unwrap_or(0);
         let unchanged_ms = changed.map_or(0, |changed| zk_os::now().0.saturating_sub(changed.0));
@@ -93,7 +93,7 @@ impl Sessions {
                 "all members can check keyed session passwords; new sessions get them after the delay"
             ),
             sessions::KeyingMode::Apache => info!(
-                "new sessions get Apache's passwords: a member is an Apache server or an earlier build, or has keyedPasswordsDelayMs=-1 or observerMasterPort"
+                "new sessions get Apache's passwords: a member is an Apache server, or has keyedPasswordsDelayMs=-1 or observerMasterPort"
             ),
         }
         Some(passwords)

@@ -54,7 +54,8 @@ impl Snapshots {
         let seed = config.server_id.map_or(0, |id| id.0.unsigned_abs());
         let storage = &config.storage;
         Snapshots {
-            dir: configured_dir(directories, config),
+            dir: SnapshotDir::new(directories, SnapshotOptions::of(storage))
+                .with_log_reserve(log_step_bytes(directories, storage)),
             schedule: SnapshotSchedule::new(
                 storage.snap_count,
                 storage.snap_size_limit_bytes,
@@ -67,15 +68,10 @@ impl Snapshots {
     }
 }
 
-fn configured_dir(directories: &Directories, config: &ServerConfig) -> SnapshotDir {
-    SnapshotDir::new(directories, SnapshotOptions::of(&config.storage))
-        .with_log_reserve(log_step_bytes(directories, &config.storage))
-}
-
 impl Disk {
-    /// The directory, for other threads. Their snapshots don't wait for the scheduled ones.
+    /// The directory, for other threads.
     pub fn snapshot_dir(&self) -> SnapshotDir {
-        configured_dir(&self.directories, &self.config)
+        self.snapshots.dir.clone()
     }
 
     /// Makes a snapshot due, unless one is being written or has just failed.
@@ -110,7 +106,10 @@ impl Disk {
             sink(DiskEvent::SnapshotDone(job.run(&dir, &frozen).map(|_| frozen.last_processed())));
         });
         if let Err(source) = spawned {
-            self.finish_snapshot(Err(StorageError::Thread { thread: "its thread", source }));
+            self.finish_snapshot(Err(StorageError::Thread {
+                thread: "the snapshot's thread",
+                source,
+            }));
         }
     }
 

@@ -25,7 +25,7 @@ pub struct SnapshotDir {
     options: SnapshotOptions,
     /// Free bytes that a snapshot must leave for the log.
     log_reserve_bytes: u64,
-    /// This value and its clones write one snapshot at a time, which limits the load on the disk.
+    /// This value and its clones write one snapshot at a time, because the reserve of free space is for one.
     write_lock: Arc<Mutex<()>>,
 }
 
@@ -62,6 +62,7 @@ impl SnapshotDir {
         frozen: &FrozenDatabase,
         cancel: Arc<AtomicBool>,
     ) -> Result<PathBuf, StorageError> {
+        let _alone = self.write_lock.lock();
         let wanted = self.estimate_bytes(frozen) + self.log_reserve_bytes;
         let free = free_space::available_bytes(&self.snapshots)
             .map_err(StorageError::io("inspect", &self.snapshots))?;
@@ -70,7 +71,7 @@ impl SnapshotDir {
             return Err(StorageError::io("write a snapshot in", &self.snapshots)(full));
         }
         let file = self.create(frozen.last_processed())?;
-        self.write(file.sync_in_small_steps(cancel), frozen)
+        Self::write(file.sync_in_small_steps(cancel), frozen)
     }
 
     pub(crate) fn estimate_bytes(&self, frozen: &FrozenDatabase) -> u64 {
@@ -92,15 +93,11 @@ impl SnapshotDir {
     /// # Errors
     /// [`StorageError::Io`]; no file is left then.
     pub fn save(&self, zxid: Zxid, frozen: &FrozenDatabase) -> Result<PathBuf, StorageError> {
-        self.write(self.create(zxid)?, frozen)
+        let _alone = self.write_lock.lock();
+        Self::write(self.create(zxid)?, frozen)
     }
 
-    fn write(
-        &self,
-        file: SnapshotWriter,
-        frozen: &FrozenDatabase,
-    ) -> Result<PathBuf, StorageError> {
-        let _alone = self.write_lock.lock();
+    fn write(file: SnapshotWriter, frozen: &FrozenDatabase) -> Result<PathBuf, StorageError> {
         let started = Instant::now();
         file.save(frozen).inspect(|_| METRICS.snapshottime.add_ms_since(started))
     }
@@ -158,5 +155,27 @@ impl SnapshotDir {
             report.set(&METRICS.last_snapshot_age_seconds, age.as_secs());
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    #[test]
+    fn free_space_is_checked_only_once_the_previous_snapshot_is_written() {
+        let dir = tempfile::tempdir().unwrap();
+        let directories = Directories::open(dir.path(), dir.path(), true).unwrap();
+        let snapshots = SnapshotDir::new(&directories, SnapshotOptions::default());
+        let second = snapshots.clone().with_log_reserve(u64::MAX / 2);
+        let first = snapshots.write_lock.lock();
+        let (done, result) = mpsc::channel();
+        let tree = zk_tree::Database::new().freeze();
+        std::thread::spawn(move || done.send(second.save_while_serving(&tree, Arc::default())));
+        assert!(result.recv_timeout(Duration::from_millis(100)).is_err());
+        drop(first);
+        assert!(result.recv().unwrap().unwrap_err().is_disk_full());
     }
 }

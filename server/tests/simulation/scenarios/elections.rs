@@ -77,7 +77,7 @@ fn observers_of_a_follower_receive_every_committed_transaction() {
         sim.write(5);
         // The observers must find another member when their follower crashes.
         for is_silent in [false, true] {
-            let observers = |id: &usize| sim.zab(*id).learners().len();
+            let observers = |id: &usize| sim.zab(*id).learners().count();
             let followers = sim.followers().into_iter().filter(|id| *id < 3);
             let follower = followers.max_by_key(observers);
             let Some(follower) = follower.filter(|id| observers(id) > 0) else {

@@ -592,7 +592,7 @@ fn a_follower_sends_only_committed_transactions_to_its_observers() {
     member.now = member.now.plus(5 * 2000 + 1);
     member.step(Input::LeaderActive);
     assert!(is_refused(&member.step(Input::Tick), CONN));
-    assert_eq!(member.zab.learners(), []);
+    assert_eq!(member.zab.learners().count(), 0);
 }
 
 #[test]

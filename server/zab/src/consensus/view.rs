@@ -30,13 +30,7 @@ impl Zab {
     }
 
     /// The learners of a leader, or the observers of a follower.
-    #[must_use]
-    pub fn learners(&self) -> Vec<LearnerView> {
-        self.learner_views().collect()
-    }
-
-    /// Like [`Zab::learners`], without an allocation.
-    pub fn learner_views(&self) -> impl Iterator<Item = LearnerView> {
+    pub fn learners(&self) -> impl Iterator<Item = LearnerView> {
         self.known_learners().into_iter().flat_map(Learners::views)
     }
 

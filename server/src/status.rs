@@ -1,95 +1,75 @@
 //! The state of this member: written by the engine, read by admin pages and four-letter words.
 
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
-pub use zk_admin_api::member::MemberState;
+use zk_admin_api::member::MemberState;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 use zk_storage::retention::DiskStatus;
 use zk_zab::shutdown_permission::ShutdownPermissions;
 
-/// How clients are served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Serving {
-    /// As the ensemble's leader.
-    Leader,
-    /// As a follower.
-    Follower,
-    /// As an observer.
-    Observer,
-    /// Without an ensemble.
-    Standalone,
-    /// Without a quorum: reads only, for clients that accept it.
-    ReadOnly,
+/// The status that the engine shares with other threads.
+#[derive(Debug, Default)]
+pub struct SharedStatus {
+    status: RwLock<MemberStatus>,
+    /// The engine waits for the disk, and can't update [`MemberStatus::heartbeat`]. This changes too
+    /// often for the lock.
+    pub(crate) is_writing_log: AtomicBool,
 }
 
-impl Serving {
-    /// For an atomic, where 0 stands for not serving.
-    pub(crate) fn code(self) -> u8 {
-        match self {
-            Serving::Leader => 1,
-            Serving::Follower => 2,
-            Serving::Observer => 3,
-            Serving::Standalone => 4,
-            Serving::ReadOnly => 5,
-        }
+impl SharedStatus {
+    pub(crate) fn new(status: MemberStatus) -> Arc<Self> {
+        Arc::new(SharedStatus { status: RwLock::new(status), ..SharedStatus::default() })
     }
 
-    pub(crate) fn from_code(code: u8) -> Option<Self> {
-        Some(match code {
-            1 => Serving::Leader,
-            2 => Serving::Follower,
-            3 => Serving::Observer,
-            4 => Serving::Standalone,
-            5 => Serving::ReadOnly,
-            _ => return None,
-        })
+    pub(crate) fn read(&self) -> RwLockReadGuard<'_, MemberStatus> {
+        self.status.read()
     }
 
-    /// The mode in `srvr`, `stat` and `mntr`. Source: `*ZooKeeperServer.java` getState.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Serving::Leader => "leader",
-            Serving::Follower => "follower",
-            Serving::Observer => "observer",
-            Serving::Standalone => "standalone",
-            Serving::ReadOnly => "read-only",
-        }
+    pub(crate) fn write(&self) -> RwLockWriteGuard<'_, MemberStatus> {
+        self.status.write()
+    }
+
+    /// Records that the engine's loop ran at this time.
+    pub fn set_heartbeat(&self, at: Instant) {
+        self.write().heartbeat = at;
     }
 }
 
 /// A learner, as the member that it learns from sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LearnerStatus {
+pub(crate) struct LearnerStatus {
     /// Its id.
-    pub id: ServerId,
+    pub(crate) id: ServerId,
     /// Whether it votes.
-    pub role: Role,
+    pub(crate) role: Role,
     /// Whether it has acknowledged its whole synchronisation and gets new proposals at once.
-    pub synced: bool,
+    pub(crate) synced: bool,
     /// The last zxid that it acknowledged.
-    pub zxid: Zxid,
+    pub(crate) zxid: Zxid,
     /// The address from which it is connected.
-    pub ip: Option<IpAddr>,
+    pub(crate) ip: Option<IpAddr>,
     /// How far it is behind.
-    pub lag: Lag,
+    pub(crate) lag: Lag,
 }
 
 /// How far a learner is behind, at least.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lag {
+pub(crate) struct Lag {
     /// Transactions of the current epoch.
-    pub transactions: i64,
+    pub(crate) transactions: i64,
     /// Milliseconds since the first of them was sent.
-    pub ms: u64,
+    pub(crate) ms: u64,
 }
 
 impl MemberStatus {
     /// Whether the learner is synchronised, and commits would not stall if the quorum needed it.
     /// A follower is compared with the slowest one that commits wait for now. So a quorum is in sync
     /// even if all members are overloaded.
-    pub fn is_in_sync(&self, learner: &LearnerStatus) -> bool {
+    pub(crate) fn is_in_sync(&self, learner: &LearnerStatus) -> bool {
         /// Longer than the usual stalls of a disk, and much shorter than the usual `syncLimit`.
         const LAG_MS_MAX: u64 = 2_000;
         let votes = |it: &&LearnerStatus| it.synced && self.voters.contains(&it.id);
@@ -103,53 +83,53 @@ impl MemberStatus {
 
 /// The state of this member.
 #[derive(Clone, Debug)]
-pub struct MemberStatus {
+pub(crate) struct MemberStatus {
     /// Its id.
-    pub server_id: ServerId,
+    pub(crate) server_id: ServerId,
     /// Its part in the ensemble.
-    pub state: MemberState,
+    pub(crate) state: MemberState,
     /// Whether it votes.
-    pub role: Role,
+    pub(crate) role: Role,
     /// Its leader, if it has one.
-    pub leader_id: Option<ServerId>,
+    pub(crate) leader_id: Option<ServerId>,
     /// Address of the member that it learns from.
-    pub leader_ip: Option<IpAddr>,
+    pub(crate) leader_ip: Option<IpAddr>,
     /// From its epoch file.
-    pub current_epoch: Epoch,
+    pub(crate) current_epoch: Epoch,
     /// From its epoch file.
-    pub accepted_epoch: Epoch,
+    pub(crate) accepted_epoch: Epoch,
     /// Version of the active membership configuration.
-    pub config_version: i64,
+    pub(crate) config_version: i64,
     /// The active membership configuration, as in `/zookeeper/config`.
-    pub config_text: String,
+    pub(crate) config_text: String,
     /// The client port, if a reconfiguration has set it.
-    pub client_port: Option<u16>,
+    pub(crate) client_port: Option<u16>,
     /// The cluster that its disk was created for.
-    pub cluster_id: Option<String>,
+    pub(crate) cluster_id: Option<String>,
     /// Voting members.
-    pub voters: Vec<ServerId>,
+    pub(crate) voters: Vec<ServerId>,
     /// On the leader: a member that could take over at once.
-    pub successor: Option<ServerId>,
+    pub(crate) successor: Option<ServerId>,
     /// On the leader: its learners. On a follower: the observers that learn from it.
-    pub learners: Vec<LearnerStatus>,
+    pub(crate) learners: Vec<LearnerStatus>,
     /// On the leader: members that were asked to shut down.
-    pub shutdown_permissions: ShutdownPermissions,
+    pub(crate) shutdown_permissions: ShutdownPermissions,
     /// Why the member does not participate for now, for example a full disk: a sentence for people.
-    pub fault: Option<String>,
+    pub(crate) fault: Option<String>,
     /// `None` until the disks are measured.
-    pub disk: Option<DiskStatus>,
+    pub(crate) disk: Option<DiskStatus>,
     /// On the leader: whether it refuses writes that add data, because disks are almost full.
-    pub refuses_writes: bool,
+    pub(crate) refuses_writes: bool,
     /// The oldest position from which a learner may still be sent the log on disk.
-    pub syncing_from: Option<Zxid>,
+    pub(crate) syncing_from: Option<Zxid>,
     /// When the engine loop last ran. `/live` fails if that is too long ago.
-    pub heartbeat: Instant,
+    pub(crate) heartbeat: Instant,
     /// When it last began to serve.
-    pub serving_since: Instant,
+    pub(crate) serving_since: Instant,
     /// On the leader: syncs that wait for a commit.
-    pub pending_syncs: usize,
+    pub(crate) pending_syncs: usize,
     /// Bytes of the committed transactions that are kept in memory for learners.
-    pub commit_log_bytes: usize,
+    pub(crate) commit_log_bytes: usize,
 }
 
 impl Default for MemberStatus {
