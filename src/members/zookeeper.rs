@@ -228,7 +228,8 @@ impl Connector for SecureClientPort {
     type Error = EnsembleError;
 
     async fn connect(&mut self, handshake: &mut Handshake) -> Result<Self::Stream, EnsembleError> {
-        let stream = self.tls.connect_client(self.address).await;
+        // The session also calls this to reconnect, outside of the pass and its time limits.
+        let stream = within(HANDSHAKE_TIMEOUT, self.tls.connect_client(self.address)).await;
         let stream = stream.map_err(|error| unconfirmed(ConnectionError::Tls(error)))?;
         within(HANDSHAKE_TIMEOUT, handshake.perform(stream)).await.map_err(|error| {
             match error.kind() {
@@ -256,9 +257,19 @@ impl From<RequestError> for EnsembleError {
         match error.code {
             ErrorCode::BAD_VERSION => Self::Outdated,
             ErrorCode::NO_AUTH | ErrorCode::AUTH_FAILED => wrong_password(),
-            ErrorCode::CONNECTION_LOSS
-            | ErrorCode::OPERATION_TIMEOUT
-            | ErrorCode::SESSION_EXPIRED => Self::Unconfirmed(error.to_string()),
+            ErrorCode::CONNECTION_LOSS => {
+                Self::Unconfirmed("the connection to the leader was lost".to_owned())
+            }
+            ErrorCode::NOT_READ_ONLY => Self::Refused(
+                "the ensemble refuses writes: it has no quorum, or its disks are almost full"
+                    .to_owned(),
+            ),
+            ErrorCode::RECONFIG_DISABLED => {
+                Self::Refused("the members run with reconfigEnabled=false".to_owned())
+            }
+            ErrorCode::OPERATION_TIMEOUT | ErrorCode::SESSION_EXPIRED => {
+                Self::Unconfirmed(error.to_string())
+            }
             ErrorCode::NEW_CONFIG_NO_QUORUM => Self::Refused(
                 "too few voters of the new membership are in sync with the leader".to_owned(),
             ),

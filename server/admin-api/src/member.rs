@@ -1,8 +1,8 @@
 //! `GET /member`: what a member reports about itself. The operator decides by it.
 //!
 //! To add a field:
-//! 1. Add it to [`MemberReport`], as an `Option` or with `#[serde(default)]`. Members of an earlier
-//!    build don't send it.
+//! 1. Add it to [`MemberReport`], as an `Option` or with `#[serde(default)]`. During an upgrade, members of
+//!    the previous release don't send it.
 //! 2. Fill it in `server/src/admin/member.rs`.
 //! 3. To show it in a ZooKeeperCluster's status, add it to `src/crd/status.rs` and copy it in the
 //!    operator's `src/status`. If it changes all the time, clear it in `src/controller/idle.rs`.

@@ -26,6 +26,7 @@ const ACTIVE_FILE: &str = "archive-active";
 pub struct Committed {
     /// The tree's last transaction, and when the member last had contact with a quorum.
     pub position: Position,
+    /// The tree's digest.
     pub digest: i64,
     /// The last committed transaction in the log files.
     pub durable: Zxid,
@@ -36,11 +37,15 @@ pub struct Committed {
 /// The member that is archived. Without a quorum, its tree may have transactions that are not
 /// committed, so the methods return `None`.
 pub trait ArchivedMember: Send + Sync {
+    /// What it has committed now.
     fn committed(&self) -> Option<Committed>;
     /// Waits briefly until the tree has all transactions that the leader has committed.
     fn sync(&self) -> Option<()>;
+    /// The node with the keys of session passwords, and when it changed.
     fn secret(&self) -> Option<Secret>;
+    /// A view of its tree, and what that contains.
     fn freeze(&self) -> Option<(Committed, FrozenDatabase)>;
+    /// Writes the view as a snapshot on the member's disk, and opens the file.
     fn save(&self, tree: &FrozenDatabase) -> std::result::Result<File, StorageError>;
 }
 
@@ -72,6 +77,7 @@ impl LocalSnapshot {
     }
 }
 
+/// Ships one member's transactions and snapshots, on threads of its own.
 pub struct Archiver {
     location: Location,
     pub(crate) config: ArchiveConfig,
@@ -84,6 +90,7 @@ pub struct Archiver {
     pub(crate) catalog: Mutex<(String, Catalog)>,
     /// `None` on a standby, and while shipping fails.
     pub(crate) shipped: Mutex<Option<Shipped>>,
+    /// What `/member` and the metrics report.
     pub status: Mutex<Status>,
     /// Makes [`ACTIVE_FILE`] and the status change together.
     activation: Mutex<()>,
@@ -117,6 +124,7 @@ impl Archiver {
         archiver
     }
 
+    /// Where the archive is.
     pub fn location(&self) -> &Location {
         &self.location
     }

@@ -22,11 +22,11 @@ pub(crate) enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Object {
     /// The transaction before a segment's first. For a snapshot, it equals `last`.
-    pub after: Zxid,
+    pub(crate) after: Zxid,
     /// Its last transaction.
-    pub last: Zxid,
+    pub(crate) last: Zxid,
     /// The time of a segment's last transaction, or when a snapshot was taken.
-    pub time: WallMs,
+    pub(crate) time: WallMs,
     /// Its size in the storage.
     pub bytes: u64,
     pub(crate) checksum: u64,
@@ -79,7 +79,7 @@ pub struct Catalog {
     /// Oldest first.
     pub snapshots: BTreeSet<Object>,
     /// Oldest first.
-    pub segments: BTreeSet<Object>,
+    pub(crate) segments: BTreeSet<Object>,
     /// Objects that failed a verification. They count as missing.
     pub damaged: BTreeSet<Object>,
     /// At this time, the ensemble had no later transaction than this one.
@@ -174,7 +174,7 @@ impl Catalog {
 
     /// What can't be restored between the ranges, and after the last one.
     #[must_use]
-    pub fn gaps(&self) -> Vec<Range> {
+    pub(crate) fn gaps(&self) -> Vec<Range> {
         let ranges = self.ranges();
         let ends = ranges.iter().skip(1).map(|next| next.from).chain(self.end());
         let gaps = ranges.iter().zip(ends).map(|(range, to)| Range { from: range.to, to });

@@ -27,9 +27,9 @@ pub struct JaasError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Module {
     /// Its Java class.
-    pub class: String,
+    pub(crate) class: String,
     /// Its options, in the order of the file.
-    pub options: Vec<(String, String)>,
+    pub(crate) options: Vec<(String, String)>,
 }
 
 impl Module {

@@ -38,7 +38,7 @@ impl DynamicConfig {
     /// The version at the end of a file's name, in hexadecimal.
     /// Source: `QuorumPeerConfig.java` getVersionFromFilename.
     #[must_use]
-    pub fn version_of(path: &Path) -> Option<i64> {
+    pub(crate) fn version_of(path: &Path) -> Option<i64> {
         let (_, version) = path.file_name()?.to_str()?.rsplit_once('.')?;
         i64::from_str_radix(version, 16).ok()
     }

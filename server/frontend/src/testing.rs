@@ -1,6 +1,6 @@
 //! A frontend without an engine and clients without sockets, for tests.
 
-#![allow(clippy::unwrap_used)]
+#![allow(clippy::unwrap_used, missing_docs)]
 
 use crate::admission::WaitState;
 use crate::config::FrontendConfig;

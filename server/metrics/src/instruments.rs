@@ -29,14 +29,17 @@ impl Number {
         Number(definition, AtomicU64::new(0))
     }
 
+    /// Increases the value.
     pub fn add(&self, count: usize) {
         self.1.fetch_add(count as u64, Relaxed);
     }
 
+    /// Replaces the value.
     pub fn set(&self, value: u64) {
         self.1.store(value, Relaxed);
     }
 
+    /// The current value.
     pub fn get(&self) -> u64 {
         self.1.load(Relaxed)
     }

@@ -15,9 +15,12 @@ pub(crate) enum Value {
     Distribution(Box<Distribution>),
 }
 
+/// A text format for scrapers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
+    /// Prometheus' own format.
     Prometheus,
+    /// OpenMetrics.
     OpenMetrics,
 }
 
@@ -37,10 +40,12 @@ impl Polled {
 pub struct Report(BTreeMap<&'static str, (&'static Definition, BTreeMap<String, Value>)>);
 
 impl Report {
+    /// Sets the value of a metric without labels.
     pub fn set(&mut self, metric: &Polled, number: impl Into<Json>) {
         self.set_labelled(metric, "", number);
     }
 
+    /// Sets the metric's value for one label.
     pub fn set_labelled(&mut self, metric: &Polled, label: &str, number: impl Into<Json>) {
         self.insert(metric.0, label, Value::Number(number.into()));
     }
@@ -179,6 +184,7 @@ impl ReportCache {
         }
     }
 
+    /// The result of the last refresh.
     pub fn get(&self) -> Report {
         self.report.lock().clone()
     }

@@ -32,21 +32,37 @@ pub(crate) fn clock() -> u32 {
 /// A kind of event. Each is sampled independently.
 #[derive(Clone, Copy)]
 pub enum Site {
+    /// A read from a client's socket.
     Input,
+    /// The requests of such a read.
     RequestBatch,
+    /// A read request.
     Read,
+    /// The reads that waited for a write.
     QueuedReads,
+    /// Writes on their way to the engine.
     Submit,
+    /// A request that becomes a transaction.
     Prepare,
+    /// A batch that is passed to the log.
     Append,
+    /// A batch in the queue of the log's thread.
     LogQueue,
+    /// One write and sync of the log.
     LogBatch,
+    /// A packet in the queue to a learner.
     ToLearner,
+    /// A message from the leader.
     FromLeader,
+    /// A commit.
     Commit,
+    /// The transactions that the engine applies together.
     ApplyBatch,
+    /// Those that are applied while the tree is locked once.
     ApplyPiece,
+    /// One applied transaction.
     Apply,
+    /// The reply to a write.
     Reply,
 }
 
@@ -57,6 +73,7 @@ const SITES: usize = Site::Reply as usize + 1;
 pub struct Sample {
     /// The number of events that it stands for.
     pub weight: u32,
+    /// When it began.
     pub at: Instant,
 }
 

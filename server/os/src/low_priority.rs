@@ -19,7 +19,7 @@ pub fn spawn<T: Send + 'static>(
 }
 
 /// Permanently lowers the priority of the calling thread.
-pub fn lower_priority() {
+pub(crate) fn lower_priority() {
     if let Err(error) = crate::set_thread_priority(NICE) {
         tracing::debug!(%error, "could not lower the priority of a background thread");
     }

@@ -10,7 +10,7 @@ const EXTENDED_MASK: u64 = 0xff00_0000_0000_0000;
 /// The two bytes that name the extended feature; 0 is TTL. Source: RESERVED_BITS_MASK.
 const FEATURE_MASK: u64 = 0x00ff_ff00_0000_0000;
 /// The largest time to live in milliseconds, about 34 years. Source: EXTENDED_FEATURE_VALUE_MASK.
-pub const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
+pub(crate) const TTL_MAX_MS: i64 = 0xff_ffff_ffff;
 
 /// How long a node lives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

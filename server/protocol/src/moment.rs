@@ -28,6 +28,7 @@ impl Moment {
         }
     }
 
+    /// Says why none of the sorted `ranges` has this moment, and which moments to choose instead.
     pub fn explain_absence(self, ranges: &[Range]) -> String {
         let (before, after) = ranges.split_at(ranges.partition_point(|it| self.includes(it.from)));
         match (before.last(), after.first()) {
@@ -126,6 +127,7 @@ pub struct Range {
 }
 
 impl Range {
+    /// Whether the moment is in this range. [`Moment::Latest`] is in none.
     pub fn contains(&self, moment: Moment) -> bool {
         match moment {
             Moment::Latest => false,

@@ -6,11 +6,11 @@ use std::io;
 use std::path::Path;
 use tokio::net::TcpStream;
 use zk_tls::TlsClient;
-use zk_tools::target::{Connection, TlsConnector};
+use zk_tools::target::{ClientTls, Connection};
 
 pub(super) struct ToolsTls(TlsClient);
 
-impl TlsConnector for ToolsTls {
+impl ClientTls for ToolsTls {
     fn load(
         trusted: &Path,
         certificate: Option<&Path>,

@@ -4,7 +4,7 @@
 //! ```text
 //!  client connections ──Submit──┐              ┌──> log thread ──Persisted──┐
 //!  peer connections ──PeerEvent─┼─> engine ────┼──> peers' queues           │
-//!  log thread ──────────────────┘   (Zab)      └──> Frontend::apply          │
+//!  log thread ──────────────────┘   (Zab)      └──> Frontend::apply         │
 //!        ^──────────────────────────────────────────────────────────────────┘
 //! ```
 //!

@@ -48,10 +48,9 @@ pub use files::directories::{Directories, LOCK_FILE, lock_directory_of};
 pub use files::dynamic_config::DynamicConfigFiles;
 pub use files::gaps::list_gaps;
 pub use files::identity::{
-    ARCHIVE_ID_FILE, CLUSTER_ID_FILE, INITIALIZE_FILE, MYID_FILE, accept_any_loss,
-    accept_loss_after, is_empty_disk, read_cluster_id, read_restore_record,
-    remove_initialize_marker, remove_restore_record, write_cluster_id, write_initialize_marker,
-    write_myid, write_restore_record,
+    ARCHIVE_ID_FILE, accept_any_loss, accept_loss_after, is_empty_disk, read_cluster_id,
+    read_restore_record, remove_initialize_marker, remove_restore_record, write_cluster_id,
+    write_initialize_marker, write_myid, write_restore_record,
 };
 pub use files::{VERSION_DIR, list_logs};
 pub use log::{

@@ -6,7 +6,7 @@ use crate::process::{FAILED, Failure, print};
 use crate::shell::with_long_options;
 use crate::target::ClusterOptions;
 use crate::tool::Tool;
-use clap::{Command, CommandFactory, Parser};
+use clap::{CommandFactory, Parser};
 use std::env;
 use std::io::{self, Write};
 use std::path::Path;
@@ -19,18 +19,9 @@ const COMPLETION_NAME: &str = "kubectl_complete-zk";
 /// Inspect a ZooKeeperCluster. Finds its members, forwards their ports and logs in by running kubectl.
 #[derive(Parser)]
 #[command(name = "kubectl-zk", bin_name = "kubectl zk", version = VERSION)]
-#[command(mut_subcommand("doctor", omit_data_directory))]
 struct Plugin {
     #[command(subcommand)]
     tool: Tool<ClusterOptions, NoDataDirectory>,
-}
-
-fn omit_data_directory(doctor: Command) -> Command {
-    let [about, long_about] = [doctor.get_about(), doctor.get_long_about()].map(|text| {
-        let text = text.map(ToString::to_string).unwrap_or_default();
-        text.replace(", a manifest or a data directory", " or a manifest")
-    });
-    doctor.about(about).long_about(long_about)
 }
 
 /// Runs the command line of this process.

@@ -15,7 +15,7 @@ use std::process::ExitCode;
 /// select a data directory for `doctor`.
 #[derive(Subcommand)]
 pub enum Tool<L: Location, D: DataDirectory> {
-    /// Examine an ensemble, a manifest or a data directory, and say what is wrong and what to do.
+    /// Examine an ensemble or its files, and say what is wrong and what to do.
     ///
     /// Exits with 0 if it finds nothing, 1 for errors, 3 for warnings only, and 2 if it can't start.
     Doctor(Box<Doctor<L, D>>),

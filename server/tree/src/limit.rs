@@ -34,6 +34,7 @@ impl Limit {
             && !client.iter().any(acl::is_super)
     }
 
+    /// Whether the path is in the limited subtree.
     pub fn covers(&self, path: &str) -> bool {
         paths::is_same_or_below(path, &self.path)
     }

@@ -7,10 +7,11 @@ const CAPACITY_MIN: usize = 512;
 
 /// The capacity to shrink a table to, or `None` if it is not mostly empty. A shrunk table is half
 /// full, so that it neither grows nor shrinks again soon.
-pub fn shrunk_capacity(used: usize, capacity: usize) -> Option<usize> {
+pub(crate) fn shrunk_capacity(used: usize, capacity: usize) -> Option<usize> {
     (capacity > CAPACITY_MIN && used < capacity / 8).then_some(used * 2)
 }
 
+/// A table that can return memory.
 pub trait ShrinkIfSparse {
     /// Call this after removing entries. It costs little per entry, since a table must lose most of
     /// its entries before it shrinks again.

@@ -69,6 +69,7 @@ impl Login<'_> {
     }
 }
 
+/// Lowercase hexadecimal digits.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

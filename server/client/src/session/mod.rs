@@ -264,7 +264,8 @@ impl Session {
         self.request(OpCode::RECONFIG, CONFIG_NODE, request.to_vec(), read_data).await
     }
 
-    /// Ends the session. If no server is reachable, the session expires instead.
+    /// Ends the session. If no server is reachable, the session expires instead. Dropping the session
+    /// also ends it, but only if the runtime runs long enough afterwards.
     pub async fn close(&self) {
         let closed = self.request(OpCode::CLOSE_SESSION, "", Vec::new(), |_| Ok(()));
         drop(closed.await);

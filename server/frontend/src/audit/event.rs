@@ -19,6 +19,7 @@ pub(super) const LOGIN: &str = "login";
 /// How a request ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Outcome {
+    /// It succeeded.
     #[default]
     Success,
     /// With the reason.
@@ -38,14 +39,14 @@ impl From<ErrorCode> for Outcome {
 
 /// A login's scheme and result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Login {
+pub(crate) struct Login {
     scheme: String,
-    pub outcome: Outcome,
+    pub(crate) outcome: Outcome,
 }
 
 impl Login {
     /// `scheme` is empty if the request was refused without decoding it.
-    pub fn new(scheme: &str, outcome: Outcome) -> Self {
+    pub(crate) fn new(scheme: &str, outcome: Outcome) -> Self {
         Login { scheme: cut(scheme), outcome }
     }
 }
@@ -58,22 +59,27 @@ pub struct Event {
     pub session: SessionId,
     /// `None` for what the server does itself.
     pub ip: Option<IpAddr>,
+    /// The client's identities.
     pub user: Arc<[Id]>,
+    /// Apache's name of the operation.
     pub operation: &'static str,
     /// Of a login.
     pub scheme: Option<String>,
     /// The method and path of a request to the AdminServer.
     pub request: Option<String>,
+    /// The path in the request.
     pub znode: Option<String>,
     /// Of a created node.
     pub znode_type: Option<&'static str>,
+    /// The access list that the request sets.
     pub acl: Option<Vec<String>>,
+    /// How the request ended.
     pub outcome: Outcome,
 }
 
 impl Event {
     /// The login of this event's client.
-    pub fn with_login(self, login: Login) -> Self {
+    pub(crate) fn with_login(self, login: Login) -> Self {
         Event {
             operation: LOGIN,
             scheme: Some(login.scheme).filter(|scheme| !scheme.is_empty()),
@@ -83,7 +89,7 @@ impl Event {
     }
 
     /// A request that was refused before it reached the ensemble.
-    pub fn refused(self, op: OpCode, znode: Option<String>, err: ErrorCode) -> Self {
+    pub(crate) fn refused(self, op: OpCode, znode: Option<String>, err: ErrorCode) -> Self {
         Event { operation: operation_name(op), znode, outcome: err.into(), ..self }
     }
 

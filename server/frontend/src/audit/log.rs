@@ -32,7 +32,7 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(10);
 #[derive(Clone, Debug)]
 pub struct AuditLog {
     /// `audit.writes`.
-    pub includes_writes: bool,
+    pub(crate) includes_writes: bool,
     queue: Arc<Queue>,
 }
 

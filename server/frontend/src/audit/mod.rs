@@ -14,5 +14,6 @@ mod line;
 mod log;
 
 pub use auditor::Auditor;
-pub use event::{Event, Login, Outcome, path_in_request};
+pub(crate) use event::Login;
+pub use event::{Event, Outcome, path_in_request};
 pub use log::AuditLog;

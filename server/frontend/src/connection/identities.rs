@@ -14,9 +14,9 @@ pub(crate) struct Identities {
     /// Memory that they take; 0 while there is only the client's address.
     pub bytes: usize,
     /// The SASL login in progress.
-    pub sasl: Option<Box<Exchange>>,
+    pub(crate) sasl: Option<Box<Exchange>>,
     /// Whether the session journal has this connection with its current identities.
-    pub are_in_journal: bool,
+    pub(crate) are_in_journal: bool,
 }
 
 impl Identities {

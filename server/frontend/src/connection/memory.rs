@@ -49,7 +49,7 @@ pub(crate) struct Account {
     /// Memory is held until the client reads or sends more.
     waits_for_client: bool,
     /// When that wait began, or the client last made progress.
-    pub stalled_since: Instant,
+    pub(crate) stalled_since: Instant,
     /// Bytes that the client has read or sent since then.
     progress_bytes: usize,
 }

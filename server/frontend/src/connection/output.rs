@@ -23,20 +23,20 @@ pub(crate) trait TryWrite: fmt::Debug + Send + Sync {
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     /// Bytes that the task is writing to the socket. They come first.
-    pub sending_bytes: usize,
+    pub(crate) sending_bytes: usize,
     /// They come next.
-    pub pending_replies: VecDeque<PendingReply>,
+    pub(crate) pending_replies: VecDeque<PendingReply>,
     /// It comes last.
-    pub buffer: Writer,
+    pub(crate) buffer: Writer,
     /// Packets that are not counted as sent yet.
-    pub packets: u64,
+    pub(crate) packets: u64,
     /// The newest zxid sent to the client. A ping's reply must not have an older one: some clients
     /// take the last zxid that they read for the newest that they have seen.
-    pub newest_zxid: Zxid,
+    pub(crate) newest_zxid: Zxid,
     /// The socket, once it is known that the client does not use TLS.
-    pub socket: Option<Weak<dyn TryWrite>>,
+    pub(crate) socket: Option<Weak<dyn TryWrite>>,
     /// The thread that applies transactions will send the output, or wake the task.
-    pub is_in_wake_list: bool,
+    pub(crate) is_in_wake_list: bool,
 }
 
 /// A reply that a background thread is writing.

@@ -87,7 +87,7 @@ pub(crate) struct RequestQueue {
     submitted: u64,
     /// Whether a sync has returned since this connection resumed its session; always true for a new
     /// session. Until then, a transaction may answer a request of the session's former connection.
-    pub has_passed_barrier: bool,
+    pub(crate) has_passed_barrier: bool,
 }
 
 impl RequestQueue {

@@ -134,12 +134,12 @@ impl Session {
 /// The input that the task keeps: waiting requests, or the beginning of one.
 #[derive(Debug, Default)]
 pub(crate) struct Input {
-    pub received_bytes: usize,
+    pub(crate) received_bytes: usize,
     /// The same, but a long incomplete request counts with its full length.
-    pub held_bytes: usize,
+    pub(crate) held_bytes: usize,
     /// The server waits for the rest of a request.
-    pub is_partial: bool,
-    pub wait: Option<Wait>,
+    pub(crate) is_partial: bool,
+    pub(crate) wait: Option<Wait>,
 }
 
 /// Watches of a reconnected client that are not restored yet.

@@ -10,15 +10,20 @@ use std::borrow::Cow;
 
 /// Any kind of create.
 pub struct Create<'a> {
+    /// The node's path; for a sequential node, its prefix.
     pub path: Cow<'a, str>,
+    /// `None` is null, which differs from empty data.
     pub data: Option<&'a [u8]>,
+    /// The new node's access list.
     pub acl: AclBytes<'a>,
+    /// The number of a [`CreateMode`](super::create::CreateMode), not checked yet.
     pub flags: i32,
     /// -1 unless the operation is a createTTL. In a multi, the flags decide that.
     pub ttl_ms: i64,
 }
 
 impl<'a> Create<'a> {
+    /// Reads the record of a request of type `op`.
     pub fn read(op: OpCode, input: &mut Reader<'a>) -> Result<Self, JuteError> {
         Ok(Create {
             path: input.text()?,
@@ -42,14 +47,18 @@ impl<'a> Create<'a> {
     }
 }
 
+/// A setData.
 pub struct SetData<'a> {
+    /// The node's path.
     pub path: Cow<'a, str>,
+    /// `None` is null, which differs from empty data.
     pub data: Option<&'a [u8]>,
     /// The expected version, -1 for any.
     pub version: i32,
 }
 
 impl<'a> SetData<'a> {
+    /// Reads the request's record.
     #[inline(always)]
     pub fn read(input: &mut Reader<'a>) -> Result<Self, JuteError> {
         Ok(SetData { path: input.text()?, data: input.buffer_or_null()?, version: input.int()? })
@@ -58,9 +67,13 @@ impl<'a> SetData<'a> {
 
 /// One write of a multi. Delete and check have a path and an expected version.
 pub enum Operation<'a> {
+    /// A create of this type.
     Create(OpCode, Create<'a>),
+    /// A delete.
     Delete(Cow<'a, str>, i32),
+    /// A setData.
     SetData(SetData<'a>),
+    /// A check.
     Check(Cow<'a, str>, i32),
 }
 
@@ -104,6 +117,7 @@ impl<'a> Operation<'a> {
         })
     }
 
+    /// The path that the operation names.
     pub fn path(&self) -> &str {
         match self {
             Operation::Create(_, Create { path, .. })
@@ -113,6 +127,7 @@ impl<'a> Operation<'a> {
         }
     }
 
+    /// The operation's type.
     pub fn op(&self) -> OpCode {
         match self {
             Operation::Create(op, _) => *op,

@@ -22,7 +22,7 @@ fn cut_to(text: &str, bytes_max: usize) -> String {
 }
 
 /// Limits the length of all texts together. Does not evaluate those that are left out.
-pub fn cut_list(texts: impl Iterator<Item = String>) -> Vec<String> {
+pub(crate) fn cut_list(texts: impl Iterator<Item = String>) -> Vec<String> {
     let mut remaining = TEXT_BYTES_MAX;
     let mut list = Vec::new();
     for text in texts {
@@ -82,7 +82,7 @@ pub fn acl_texts(acl: &[Acl]) -> Vec<String> {
 }
 
 /// An identity without secrets: the hash in a `digest` would help to guess the password.
-pub fn identity_text(id: &Id) -> String {
+pub(crate) fn identity_text(id: &Id) -> String {
     let name = match id.scheme.as_str() {
         "digest" => id.id.split(':').next().unwrap_or_default(),
         _ => &id.id,

@@ -101,6 +101,7 @@ fn skip_multi(input: &mut Reader<'_>) -> Result<(), JuteError> {
     Ok(())
 }
 
+/// Reads past the record of one operation of a multi, without an allocation.
 pub fn skip_multi_op(op: OpCode, input: &mut Reader<'_>) -> Result<(), JuteError> {
     match op {
         OpCode::CREATE

@@ -10,8 +10,11 @@ const MAGIC: &[u8] = b"restore1";
 /// What a node must still have. An operation itself checks only one version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expected {
+    /// The transaction that created it.
     pub czxid: Zxid,
+    /// The version of its data.
     pub version: i32,
+    /// The version of its access list.
     pub aversion: i32,
     /// The highest allowed sequence counter.
     pub counter_max: i32,
@@ -20,6 +23,7 @@ pub struct Expected {
 /// Extends one operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RestoreOptions {
+    /// The operation fails unless its node is still like this.
     pub expected: Option<Expected>,
     /// A create raises its parent's sequence counter to at least this, if it is positive.
     pub parent_counter: i32,

@@ -17,7 +17,7 @@ pub fn read_path<'a>(input: &mut Reader<'a>) -> Result<Cow<'a, str>, JuteError> 
 }
 
 /// Represents a null path where Java accepts one. No node can have it, so its watches never fire.
-pub const NULL_PATH: &str = "\0";
+pub(crate) const NULL_PATH: &str = "\0";
 
 /// Reads the path of a request that adds a persistent watch, or that checks or removes watches. It
 /// may be null. Source: `WatchManager.java`, whose tables accept null.

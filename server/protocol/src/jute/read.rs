@@ -157,7 +157,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::buffer_or_null`].
-    pub fn nested(&mut self) -> Result<Self, JuteError> {
+    pub(crate) fn nested(&mut self) -> Result<Self, JuteError> {
         Ok(Reader::new(self.buffer()?))
     }
 

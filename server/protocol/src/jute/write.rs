@@ -86,7 +86,7 @@ impl Writer {
 
     /// Several fields without lengths. If their sizes are constant, this checks the capacity once.
     #[inline(always)]
-    pub fn fields<const N: usize>(&mut self, fields: [&[u8]; N]) {
+    pub(crate) fn fields<const N: usize>(&mut self, fields: [&[u8]; N]) {
         let start = self.len();
         let len: usize = fields.iter().map(|field| field.len()).sum();
         self.bytes.extend(std::iter::repeat_n(0, len));

@@ -167,7 +167,7 @@ impl<'a> Txn<'a> {
     /// # Errors
     /// [`JuteError`] where the bytes are not such a transaction.
     #[inline(always)]
-    pub fn read(op: OpCode, input: &mut Reader<'a>) -> Result<Self, JuteError> {
+    pub(crate) fn read(op: OpCode, input: &mut Reader<'a>) -> Result<Self, JuteError> {
         match op {
             OpCode::MULTI => Self::read_multi(input),
             _ => Self::read_single(op, input),
@@ -327,7 +327,7 @@ impl<'a> Txn<'a> {
     }
 
     /// Appends the body. The type is in the header.
-    pub fn write(&self, out: &mut Writer) {
+    pub(crate) fn write(&self, out: &mut Writer) {
         match self {
             Txn::Create { path, data, acl, ephemeral, parent_cversion } => {
                 out.string(path);

@@ -98,7 +98,7 @@ impl Directories {
     ///
     /// # Errors
     /// [`StorageError::Io`] for any failure except a full disk.
-    pub fn have_free_space(&self, pre_alloc_bytes: u64) -> Result<bool, StorageError> {
+    pub(crate) fn have_free_space(&self, pre_alloc_bytes: u64) -> Result<bool, StorageError> {
         for dir in [self.snapshots(), self.logs()] {
             if !free_space::can_allocate(&dir, free_space::required_bytes(&dir, pre_alloc_bytes))? {
                 return Ok(false);

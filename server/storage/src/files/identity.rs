@@ -11,15 +11,15 @@ use zk_protocol::ids::{ServerId, Zxid};
 pub const ARCHIVE_ID_FILE: &str = "archive-id";
 /// Java's name for the marker that lets an empty disk vote. Source: `FileTxnSnapLog.java` restore.
 /// Its content can also accept the loss of data on a damaged disk, which may vote then.
-pub const INITIALIZE_FILE: &str = "initialize";
+pub(crate) const INITIALIZE_FILE: &str = "initialize";
 /// The marker's content that accepts any loss.
 const ANY_LOSS: &str = "everything";
 /// The file with the id of the disk's cluster, beside `myid`. Java has no such file.
-pub const CLUSTER_ID_FILE: &str = "cluster-id";
+pub(crate) const CLUSTER_ID_FILE: &str = "cluster-id";
 /// The file in which `init` records what it restored.
 const RESTORE_RECORD_FILE: &str = "restored-from";
 /// The file with the member's id.
-pub const MYID_FILE: &str = "myid";
+pub(crate) const MYID_FILE: &str = "myid";
 
 /// Writes `myid`, or checks an existing one.
 ///
@@ -56,14 +56,17 @@ pub fn read_cluster_id(data_dir: &Path) -> Result<Option<String>, StorageError> 
     Ok(id.filter(|id| !id.is_empty()))
 }
 
+/// What `init` has restored to this disk, if anything.
 pub fn read_restore_record(data_dir: &Path) -> Result<Option<String>, StorageError> {
     files::read_text(&data_dir.join(RESTORE_RECORD_FILE))
 }
 
+/// Records durably what `init` has restored.
 pub fn write_restore_record(data_dir: &Path, record: &str) -> Result<(), StorageError> {
     files::replace(&data_dir.join(RESTORE_RECORD_FILE), record.as_bytes())
 }
 
+/// Deletes that record.
 pub fn remove_restore_record(data_dir: &Path) -> Result<(), StorageError> {
     files::remove(&data_dir.join(RESTORE_RECORD_FILE)).map(drop)
 }

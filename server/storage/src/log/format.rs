@@ -14,6 +14,7 @@ use zk_protocol::ids::Zxid;
 /// `ZKLG`. Source: `FileTxnLog.java` TXNLOG_MAGIC.
 const MAGIC: [u8; 4] = *b"ZKLG";
 const VERSION: i32 = 2;
+/// Bytes of a log file's header.
 pub const FILE_HEADER_LEN: usize = 16;
 /// Bytes before the payload.
 pub(super) const RECORD_HEADER_LEN: usize = 12;
@@ -65,6 +66,7 @@ fn checksum_of(payload: &[u8]) -> u32 {
     sum.finish()
 }
 
+/// Appends the record of a transaction. `len` is the payload's length.
 pub fn write_record(out: &mut Vec<u8>, payload: &[u8], len: i32) {
     out.reserve(RECORD_HEADER_LEN + payload.len() + 1);
     out.extend_from_slice(&u64::from(checksum_of(payload)).to_be_bytes());
@@ -73,10 +75,20 @@ pub fn write_record(out: &mut Vec<u8>, payload: &[u8], len: i32) {
     out.push(END_OF_RECORD);
 }
 
+/// What a log file has at some offset.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Parsed<'a> {
-    /// An intact record; `len` includes its header and end mark.
-    Record { zxid: Zxid, checksum: u32, payload: &'a [u8], len: usize },
+    /// An intact record.
+    Record {
+        /// Of its transaction.
+        zxid: Zxid,
+        /// The Adler-32 of the payload.
+        checksum: u32,
+        /// The encoded transaction.
+        payload: &'a [u8],
+        /// Its bytes, with the header and the end mark.
+        len: usize,
+    },
     /// The end of the file, or a length of 0.
     End,
     /// An invalid record.

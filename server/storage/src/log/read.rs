@@ -95,6 +95,7 @@ impl LogReader {
         self.file.as_ref().map(|file| (file.path.as_path(), file.window.position()))
     }
 
+    /// The last transaction before the requested ones, in the files that were read.
     pub fn last_skipped(&self) -> Option<Zxid> {
         self.last_skipped
     }

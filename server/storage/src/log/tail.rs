@@ -14,7 +14,7 @@ use zk_protocol::ids::Zxid;
 /// The smallest unit that every disk writes atomically.
 const SECTOR_BYTES: usize = 512;
 /// A batch accepts no more transactions once it has this size.
-pub const BATCH_BYTES: usize = 4 << 20;
+pub(crate) const BATCH_BYTES: usize = 4 << 20;
 /// The first bytes of every record are zeros, so zeros there do not indicate a lost sector.
 const RECORD_LEADING_ZEROS: usize = 4;
 

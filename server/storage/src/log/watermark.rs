@@ -17,9 +17,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use zk_protocol::ids::Zxid;
 
-pub const WATERMARK_FILE: &str = "durableZxid";
+pub(crate) const WATERMARK_FILE: &str = "durableZxid";
 /// Recorded instead of a zxid: no history on this disk counts until a leader has synced the member.
-pub const UNTRUSTED: Zxid = Zxid(i64::MAX);
+pub(crate) const UNTRUSTED: Zxid = Zxid(i64::MAX);
 /// The shortest time between two syncs of the file.
 const SYNC_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The same, as a multiple of the duration of the last log sync: a slow disk spends at most 1% of
@@ -46,19 +46,19 @@ pub(super) struct Watermark {
 }
 
 /// The last durable transaction of a log directory; `None` if the file is missing or damaged.
-pub fn read(dir: &Path) -> Option<Zxid> {
+pub(crate) fn read(dir: &Path) -> Option<Zxid> {
     Content::read(dir).map(|content| content.zxid)
 }
 
 /// Whether the watermark covers this log file. If not, the file is judged as if there were no
 /// watermark.
-pub fn covers(dir: &Path, log: &Path) -> bool {
+pub(crate) fn covers(dir: &Path, log: &Path) -> bool {
     let first = log.file_name().and_then(|name| files::parse_log_name(name.to_str()?));
     Content::read(dir).is_some_and(|content| first.is_some_and(|first| first <= content.newest_log))
 }
 
 /// Sets the last durable transaction; durable on return. The covered log files remain the same.
-pub fn write(dir: &Path, zxid: Zxid) -> Result<(), StorageError> {
+pub(crate) fn write(dir: &Path, zxid: Zxid) -> Result<(), StorageError> {
     let newest_log = Content::read(dir).map_or(Zxid::ZERO, |content| content.newest_log);
     let line = Content { zxid, newest_log }.to_line();
     files::replace(&dir.join(WATERMARK_FILE), line.as_bytes())

@@ -149,7 +149,10 @@ impl TxnLog {
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn open_beside_damage(dir: &Path, options: LogOptions) -> Result<Self, StorageError> {
+    pub(crate) fn open_beside_damage(
+        dir: &Path,
+        options: LogOptions,
+    ) -> Result<Self, StorageError> {
         // Creates no watermark: the next start must judge the damaged files in the same way.
         let found = watermark::read(dir);
         let watermark = found.map(|found| Watermark::open(dir, found)).transpose()?;
@@ -183,31 +186,31 @@ impl TxnLog {
     /// The end of the history without the buffered transactions. It is durable, unless `force_sync`
     /// is off.
     #[must_use]
-    pub fn last_durable(&self) -> Zxid {
+    pub(crate) fn last_durable(&self) -> Zxid {
         self.last_durable
     }
 
     /// The log's directory.
     #[must_use]
-    pub fn dir(&self) -> &Path {
+    pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
 
     /// Bytes of the current file without the zeros at its end.
     #[must_use]
-    pub fn file_bytes(&self) -> u64 {
+    pub(crate) fn file_bytes(&self) -> u64 {
         self.current.as_ref().map_or(0, |current| current.position)
     }
 
     /// Bytes in the buffer.
     #[must_use]
-    pub fn pending_bytes(&self) -> usize {
+    pub(crate) fn pending_bytes(&self) -> usize {
         self.pending.len()
     }
 
     /// How long the last write with its fsync took.
     #[must_use]
-    pub fn last_sync(&self) -> Duration {
+    pub(crate) fn last_sync(&self) -> Duration {
         self.last_sync
     }
 
@@ -321,7 +324,7 @@ impl TxnLog {
     ///
     /// # Errors
     /// [`StorageError`], which poisons the log unless it is damage.
-    pub fn truncate(&mut self, to: Zxid) -> Result<Zxid, StorageError> {
+    pub(crate) fn truncate(&mut self, to: Zxid) -> Result<Zxid, StorageError> {
         self.check_poison()?;
         self.pending.clear();
         self.current = None;
@@ -357,7 +360,7 @@ impl TxnLog {
     /// # Errors
     /// As [`TxnLog::commit`], or [`StorageError::NotAfterLast`] if the log has more than the
     /// snapshot: truncate it first.
-    pub fn continue_after_snapshot(&mut self, zxid: Zxid) -> Result<(), StorageError> {
+    pub(crate) fn continue_after_snapshot(&mut self, zxid: Zxid) -> Result<(), StorageError> {
         self.roll()?;
         if zxid < self.last_appended {
             return Err(StorageError::NotAfterLast { zxid, last: self.last_appended });
@@ -388,11 +391,11 @@ impl TxnLog {
     }
 
     /// When [`TxnLog::sync_watermark`] is due, if at all.
-    pub fn watermark_sync_at(&self) -> Option<Instant> {
+    pub(crate) fn watermark_sync_at(&self) -> Option<Instant> {
         self.watermark.as_ref()?.next_sync_at(self.last_sync)
     }
 
-    pub fn sync_watermark(&mut self) {
+    pub(crate) fn sync_watermark(&mut self) {
         if let Some(watermark) = &mut self.watermark {
             watermark.sync();
         }

@@ -106,7 +106,7 @@ impl Recovered {
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn open_log(
+    pub(crate) fn open_log(
         &self,
         directories: &Directories,
         options: LogOptions,
@@ -122,7 +122,7 @@ impl Recovered {
     ///
     /// # Errors
     /// The problem that was found.
-    pub fn ensure_undamaged(self) -> Result<Self, StorageError> {
+    pub(crate) fn ensure_undamaged(self) -> Result<Self, StorageError> {
         match self.damage {
             Some(damage) => Err(damage.problem),
             None => Ok(self),
@@ -144,7 +144,7 @@ pub struct Damage {
 impl Damage {
     /// Damage after `whole_to`, without a record of later transactions.
     #[must_use]
-    pub fn new(problem: StorageError, whole_to: Zxid) -> Self {
+    pub(crate) fn new(problem: StorageError, whole_to: Zxid) -> Self {
         Damage { problem, last_intact: whole_to.max(Zxid::ZERO), last_durable: None }
     }
 }

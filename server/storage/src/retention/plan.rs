@@ -21,11 +21,11 @@ pub(crate) struct StoredFile {
 /// A file system.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Volume {
-    pub size_bytes: u64,
-    pub free_bytes: u64,
+    pub(crate) size_bytes: u64,
+    pub(crate) free_bytes: u64,
     /// The member's snapshots, logs and quarantined files on this volume.
-    pub own_bytes: u64,
-    pub quarantined_bytes: u64,
+    pub(crate) own_bytes: u64,
+    pub(crate) quarantined_bytes: u64,
 }
 
 impl Volume {
@@ -237,9 +237,9 @@ enum Shortage {
 #[derive(Debug)]
 pub(crate) struct Plan {
     /// In this order, every remaining snapshot has its logs after each step.
-    pub delete: Vec<PathBuf>,
-    pub deletes_quarantined: bool,
-    pub remaining: Inventory,
+    pub(crate) delete: Vec<PathBuf>,
+    pub(crate) deletes_quarantined: bool,
+    pub(crate) remaining: Inventory,
 }
 
 impl Plan {

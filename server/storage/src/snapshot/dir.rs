@@ -92,7 +92,11 @@ impl SnapshotDir {
     ///
     /// # Errors
     /// [`StorageError::Io`]; no file is left then.
-    pub fn save(&self, zxid: Zxid, frozen: &FrozenDatabase) -> Result<PathBuf, StorageError> {
+    pub(crate) fn save(
+        &self,
+        zxid: Zxid,
+        frozen: &FrozenDatabase,
+    ) -> Result<PathBuf, StorageError> {
         let _alone = self.write_lock.lock();
         Self::write(self.create(zxid)?, frozen)
     }

@@ -37,15 +37,18 @@ impl InvalidSnapshot {
     }
 }
 
+/// An intact snapshot.
 #[derive(Debug)]
 pub struct LoadedSnapshot {
+    /// Its sessions and nodes.
     pub database: Database,
+    /// Facts about its file.
     pub info: SnapshotInfo,
 }
 
 impl LoadedSnapshot {
     /// Whether the tree matches the snapshot's digest. The empty tree has none.
-    pub fn digest_matches(&self) -> bool {
+    pub(crate) fn digest_matches(&self) -> bool {
         match self.info.digest {
             Some((zxid, digest)) => zxid == self.info.zxid && digest == self.database.digest(),
             None => self.info.zxid == Zxid::ZERO,
@@ -93,7 +96,7 @@ pub struct Checked {
 ///
 /// # Errors
 /// As [`verify_snapshot`].
-pub fn check(file: &SnapshotFile) -> Result<Checked, StorageError> {
+pub(crate) fn check(file: &SnapshotFile) -> Result<Checked, StorageError> {
     let open = File::open(&file.path).map_err(StorageError::io("read", &file.path))?;
     scan(open, file.zxid, &mut |_, _| {}).map_err(|problem| problem.in_file(&file.path))
 }
@@ -127,7 +130,7 @@ pub fn scan_parts(
 }
 
 /// The content of a snapshot file, whose first bytes tell its compression.
-pub fn decompress<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+pub(crate) fn decompress<'a>(mut input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut first = [0; 7];
     input.read_exact(&mut first)?;
     let input = BufReader::with_capacity(64 * 1024, io::Cursor::new(first).chain(input));
@@ -157,7 +160,10 @@ pub fn read_snapshot_stream(
     Ok((loaded.database, zxid))
 }
 
-pub fn load(file: &SnapshotFile, extended_types: bool) -> Result<LoadedSnapshot, StorageError> {
+pub(crate) fn load(
+    file: &SnapshotFile,
+    extended_types: bool,
+) -> Result<LoadedSnapshot, StorageError> {
     let open = File::open(&file.path).map_err(StorageError::io("read", &file.path))?;
     let packed = BufReader::with_capacity(64 * 1024, open);
     let loaded = match file.compression {
@@ -172,7 +178,7 @@ pub fn load(file: &SnapshotFile, extended_types: bool) -> Result<LoadedSnapshot,
 }
 
 /// Source: `FileSnap.java` deserialize.
-pub fn read_stream<R: Read>(
+pub(crate) fn read_stream<R: Read>(
     input: R,
     zxid: Zxid,
     extended_types: bool,

@@ -12,11 +12,12 @@ mod write;
 
 pub use dir::SnapshotDir;
 pub use load::{
-    InvalidSnapshot, LoadedSnapshot, SnapshotInfo, check, decompress, load, open_snapshot,
-    read_snapshot_stream, read_stream, scan, scan_parts, verify_snapshot,
+    InvalidSnapshot, LoadedSnapshot, SnapshotInfo, open_snapshot, read_snapshot_stream, scan,
+    scan_parts, verify_snapshot,
 };
+pub(crate) use load::{check, decompress, load, read_stream};
 pub use name::{SnapshotFile, list_snapshots};
-pub use write::remove_leftovers;
+pub(crate) use write::remove_leftovers;
 pub use write::{SnapshotOptions, SnapshotWriter, UnpublishedSnapshot, save_snapshot};
 
 /// `ZKSN`. Source: `FileSnap.java` SNAP_MAGIC.

@@ -98,7 +98,11 @@ impl SnapshotWriter {
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn create(dir: &Path, zxid: Zxid, options: SnapshotOptions) -> Result<Self, StorageError> {
+    pub(crate) fn create(
+        dir: &Path,
+        zxid: Zxid,
+        options: SnapshotOptions,
+    ) -> Result<Self, StorageError> {
         /// Makes names unique: an aborted transfer may still be ending when the next one starts.
         static WRITTEN: AtomicU64 = AtomicU64::new(0);
         let name = snapshot_name(zxid, options.compression);
@@ -130,12 +134,12 @@ impl SnapshotWriter {
 
     /// Makes the snapshot slower, but keeps it from delaying the log's syncs for long.
     /// Once `cancel` is set, the next step fails.
-    pub fn sync_in_small_steps(self, cancel: Arc<AtomicBool>) -> Self {
+    pub(crate) fn sync_in_small_steps(self, cancel: Arc<AtomicBool>) -> Self {
         SnapshotWriter { unsynced_bytes_max: SERVING_SYNC_BYTES, cancel, ..self }
     }
 
     /// Writes the whole content, and publishes the file.
-    pub fn save(mut self, frozen: &FrozenDatabase) -> Result<PathBuf, StorageError> {
+    pub(crate) fn save(mut self, frozen: &FrozenDatabase) -> Result<PathBuf, StorageError> {
         let written = frozen.write_snapshot(&mut self);
         written.map_err(|error| self.wrap_error(error))?;
         self.complete(frozen.digest())?.publish()
@@ -219,7 +223,7 @@ impl Drop for UnpublishedSnapshot {
 }
 
 /// Deletes the files of interrupted snapshots.
-pub fn remove_leftovers(dir: &Path) -> Result<(), StorageError> {
+pub(crate) fn remove_leftovers(dir: &Path) -> Result<(), StorageError> {
     for path in files::list_with_prefix(dir, "tmp.snapshot.")? {
         files::remove(&path)?;
     }

@@ -157,7 +157,7 @@ fn not_covered(source: &dyn Source, moment: Moment) -> HistoryError {
 
 /// The snapshots up to a moment, newest first; at least one. Use the next one if a snapshot is
 /// damaged, or has parts of transactions after the moment.
-pub fn bases(source: &dyn Source, moment: Moment) -> Result<Vec<Snapshot>, HistoryError> {
+pub(crate) fn bases(source: &dyn Source, moment: Moment) -> Result<Vec<Snapshot>, HistoryError> {
     let mut snapshots = source.snapshots()?;
     snapshots.retain(|snapshot| moment.includes(snapshot.position()));
     snapshots.reverse();
@@ -169,7 +169,7 @@ pub fn bases(source: &dyn Source, moment: Moment) -> Result<Vec<Snapshot>, Histo
 
 /// The transactions that lead from a snapshot to a moment. They end with
 /// [`HistoryError::NotCovered`] if the moment is in a gap or after the end.
-pub fn transactions_until<'a>(
+pub(crate) fn transactions_until<'a>(
     source: &'a dyn Source,
     base: &Snapshot,
     moment: Moment,

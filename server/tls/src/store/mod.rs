@@ -42,7 +42,7 @@ pub struct Identity {
 ///
 /// # Errors
 /// [`TlsError`] with the file's path.
-pub fn read(file: &StoreFile) -> Result<Store, TlsError> {
+pub(crate) fn read(file: &StoreFile) -> Result<Store, TlsError> {
     let password = match &file.password_path {
         None => file.password.clone(),
         // Source: `SecretUtils.java` readSecret, which removes one newline.

@@ -12,7 +12,7 @@ pub use dev::{DevEnsemble, DevMember};
 pub use kubernetes::ClusterOptions;
 pub use options::{AddressOptions, Location};
 pub(crate) use options::{ConnectString, TargetOptions};
-pub use tls::{Connection, TlsConnector};
+pub use tls::{ClientTls, Connection};
 
 use crate::text::printable;
 use kubernetes::Kubernetes;
@@ -107,7 +107,7 @@ enum Route {
         /// Whether `servers` expect TLS.
         uses_tls: bool,
         admins: Vec<MemberAddress>,
-        tls: Option<Arc<dyn TlsConnector>>,
+        tls: Option<Arc<dyn ClientTls>>,
     },
     Kubernetes(Arc<Kubernetes>),
 }

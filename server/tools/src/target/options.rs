@@ -1,6 +1,6 @@
 //! The options that select an ensemble and a login.
 
-use super::TlsConnector;
+use super::ClientTls;
 use super::{
     ADMIN_PORT, CLIENT_PORT, DevEnsemble, Endpoint, MemberAddress, Route, SUPERUSER, Target,
     TargetError, login_with,
@@ -42,7 +42,7 @@ impl<L: Location> TargetOptions<L> {
 
 /// Selects an ensemble by its addresses, and a login.
 #[derive(Args)]
-pub struct AddressOptions<T: TlsConnector> {
+pub struct AddressOptions<T: ClientTls> {
     /// The connect string, which may end with a path. Default: the members of a running `dev`;
     /// otherwise the hosts of --admin or localhost, at port 2181, or 2281 with TLS.
     #[arg(short, long, value_name = "HOST:PORT,...", value_parser = ConnectString::parse)]
@@ -76,7 +76,7 @@ pub struct AddressOptions<T: TlsConnector> {
     connector: PhantomData<T>,
 }
 
-impl<T: TlsConnector + 'static> Location for AddressOptions<T> {
+impl<T: ClientTls + 'static> Location for AddressOptions<T> {
     async fn resolve(mut self, timeout: Duration) -> Result<Target, TargetError> {
         let dev = self.default_to_dev().filter(|_| self.user.is_none());
         let login = dev.as_ref().map(|dev| Login::Digest(format!("{SUPERUSER}:{}", dev.password)));
@@ -84,7 +84,7 @@ impl<T: TlsConnector + 'static> Location for AddressOptions<T> {
     }
 }
 
-impl<T: TlsConnector + 'static> AddressOptions<T> {
+impl<T: ClientTls + 'static> AddressOptions<T> {
     /// Takes the addresses of a running `dev`, unless an option describes other servers.
     fn default_to_dev(&mut self) -> Option<DevEnsemble> {
         let has_tls = self.tls || self.cacert.is_some() || self.cert.is_some();

@@ -14,7 +14,7 @@ pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
 /// The client's side of TLS.
-pub trait TlsConnector: Send + Sync {
+pub trait ClientTls: Send + Sync {
     /// Reads the stores. Without `key`, the private key is in the file of the certificate.
     ///
     /// # Errors

@@ -20,7 +20,7 @@ pub struct AccessList {
 
 impl AccessList {
     /// Whether one entry gives everyone all permissions.
-    pub fn allows_everything(&self) -> bool {
+    pub(crate) fn allows_everything(&self) -> bool {
         self.allows_everything
     }
 

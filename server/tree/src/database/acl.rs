@@ -7,7 +7,7 @@ use zk_auth::x509;
 use zk_protocol::client::{Acl, Id};
 
 /// Every access list allows such an identity.
-pub fn is_super(id: &Id) -> bool {
+pub(crate) fn is_super(id: &Id) -> bool {
     id.scheme == "super"
 }
 
@@ -46,7 +46,7 @@ impl Schemes {
     /// Whether identities of the scheme are authenticated, so that `auth` stands for them.
     /// Source: isAuthenticated of the providers.
     #[must_use]
-    pub fn authenticates(self, scheme: &str) -> bool {
+    pub(crate) fn authenticates(self, scheme: &str) -> bool {
         match scheme {
             "sasl" => self.sasl,
             "x509" => self.x509,
@@ -98,12 +98,12 @@ const AUTH_EXPANSION_BYTES_MAX: usize = 16 << 20;
 /// of the connection, so a small request could become a huge transaction. Java has no limit;
 /// clients with one or two identities never reach this one.
 #[derive(Debug)]
-pub struct AuthExpansionLimit(usize);
+pub(crate) struct AuthExpansionLimit(usize);
 
 impl AuthExpansionLimit {
     /// For a request of `len_bytes`.
     #[must_use]
-    pub fn for_request(len_bytes: usize) -> Self {
+    pub(crate) fn for_request(len_bytes: usize) -> Self {
         let bytes = AUTH_EXPANSION_BYTES_MIN + AUTH_EXPANSION_FACTOR * len_bytes;
         AuthExpansionLimit(bytes.min(AUTH_EXPANSION_BYTES_MAX))
     }
@@ -117,7 +117,7 @@ impl AuthExpansionLimit {
 /// Whether a connection with the identities `ids` may set a list of these schemes and identities.
 /// Copies nothing, because the client's permission is not checked yet.
 /// Source: `PrepRequestProcessor.java` fixupACL.
-pub fn is_valid<S: AsRef<str>>(
+pub(crate) fn is_valid<S: AsRef<str>>(
     list: impl IntoIterator<Item = (S, S)>,
     ids: &[Id],
     schemes: Schemes,
@@ -135,7 +135,7 @@ pub fn is_valid<S: AsRef<str>>(
 /// Removes duplicates from a valid list and replaces `auth` by the connection's identities. `None`
 /// if these take more bytes than `left` allows. Source: `PrepRequestProcessor.java` fixupACL.
 #[must_use]
-pub fn fix_up<'a>(
+pub(crate) fn fix_up<'a>(
     list: Cow<'a, [Acl]>,
     ids: &[Id],
     schemes: Schemes,

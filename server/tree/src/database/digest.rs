@@ -16,13 +16,13 @@ pub const DIGEST_VERSION: i32 = 2;
 const OUTSIDE_DIGEST_PREFIX: &str = "/zookeeper/";
 
 #[must_use]
-pub fn is_outside_digest(path: &str) -> bool {
+pub(crate) fn is_outside_digest(path: &str) -> bool {
     path.starts_with(OUTSIDE_DIGEST_PREFIX)
 }
 
 /// 0 for a node that digests exclude. `path` is "" for the root.
 #[must_use]
-pub fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
+pub(crate) fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32 {
     if is_outside_digest(path) {
         return 0;
     }
@@ -40,7 +40,7 @@ pub fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u32
 /// A node's digest after only its stat has changed. Needs neither path nor data: the CRCs of two
 /// inputs of equal length differ by the CRC of their difference.
 #[must_use]
-pub fn digest_with_stat(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 {
+pub(crate) fn digest_with_stat(digest: u32, before: &StatPersisted, after: &StatPersisted) -> u32 {
     let (before, after) = (encode(before), encode(after));
     let difference: [u8; STAT_BYTES] = std::array::from_fn(|at| before[at] ^ after[at]);
     // That rule holds without CRC-32's inversions at the start and at the end, so undo both.
@@ -51,7 +51,7 @@ pub fn digest_with_stat(digest: u32, before: &StatPersisted, after: &StatPersist
 
 /// A tree's digest after one node's digest has changed. A missing node has the digest 0.
 #[must_use]
-pub fn replace_in_sum(sum: i64, before: u32, after: u32) -> i64 {
+pub(crate) fn replace_in_sum(sum: i64, before: u32, after: u32) -> i64 {
     sum.wrapping_add(i64::from(after) - i64::from(before))
 }
 

@@ -31,10 +31,12 @@ impl FrozenDatabase {
         Nodes { slab: &self.slab, lists: &self.lists, extended_types: self.extended_types }
     }
 
+    /// The node `/`.
     pub fn root(&self) -> NodeRef<'_> {
         self.nodes().at(Slot::ROOT)
     }
 
+    /// The node at a place that was taken from this view.
     pub fn at(&self, place: NodeSlot) -> NodeRef<'_> {
         self.nodes().at(place.0)
     }

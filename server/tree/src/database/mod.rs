@@ -38,17 +38,16 @@ pub use acl_table::OPEN_UNSAFE_ID;
 pub use acl_table::{open_unsafe, read_unsafe};
 pub use apply::{Applied, DigestCheck, OpResult, Outcome};
 pub use digest::DIGEST_VERSION;
-pub use digest::{digest_with_stat, is_outside_digest, node_digest, replace_in_sum};
+pub(crate) use digest::{digest_with_stat, is_outside_digest, node_digest, replace_in_sum};
 pub use frozen::FrozenDatabase;
 pub use node::StatPersisted;
 pub use read::NodeRef;
 pub use reply::write_reply;
-pub use secret::is_reserved;
-pub use secret::{SECRET_NODE, access_list as secret_access_list};
+pub use secret::SECRET_NODE;
+pub(crate) use secret::access_list as secret_access_list;
+pub(crate) use secret::is_reserved;
 pub use shared::SessionMap;
-pub use snapshot::{
-    SnapshotCounts, SnapshotError, check_snapshot, read_snapshot, read_snapshot_with,
-};
+pub use snapshot::{SnapshotCounts, SnapshotError, read_snapshot, read_snapshot_with};
 pub use snapshot::{SnapshotPart, read_leader_snapshot, scan_snapshot};
 pub use store::Tree;
 pub use watch_memory::{WatchLimits, WatchesFull};

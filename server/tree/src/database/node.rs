@@ -48,7 +48,7 @@ pub struct StatPersisted {
 impl StatPersisted {
     /// The stat of a node that has just been created. Source: `DataTree.java` createStat.
     #[must_use]
-    pub fn created(zxid: Zxid, time: WallMs, ephemeral_owner: SessionId) -> Self {
+    pub(crate) fn created(zxid: Zxid, time: WallMs, ephemeral_owner: SessionId) -> Self {
         StatPersisted {
             czxid: zxid,
             mzxid: zxid,
@@ -63,7 +63,7 @@ impl StatPersisted {
     /// The stat that clients see. `owned` says whether the owner is a session: clients do not see
     /// the markers of containers and TTL nodes. Source: `DataNode.java` copyStat.
     #[must_use]
-    pub fn to_client(&self, owned: bool, data_length: usize, num_children: u32) -> Stat {
+    pub(crate) fn to_client(self, owned: bool, data_length: usize, num_children: u32) -> Stat {
         let num_children = num_children.cast_signed();
         Stat {
             czxid: self.czxid,
@@ -103,15 +103,15 @@ impl Default for OwnedList {
 /// What a plain leaf does not need: children, an owner, a changed access list.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Extra {
-    pub pzxid: Zxid,
-    pub ephemeral_owner: SessionId,
-    pub cversion: i32,
-    pub aversion: i32,
-    pub first_child: Slot,
-    pub num_children: u32,
+    pub(crate) pzxid: Zxid,
+    pub(crate) ephemeral_owner: SessionId,
+    pub(crate) cversion: i32,
+    pub(crate) aversion: i32,
+    pub(crate) first_child: Slot,
+    pub(crate) num_children: u32,
     /// Neighbours in the [`OwnedList`].
-    pub next_owned: Slot,
-    pub previous_owned: Slot,
+    pub(crate) next_owned: Slot,
+    pub(crate) previous_owned: Slot,
 }
 
 /// Set in `name_length_and_flags` where the data is null rather than empty.
@@ -125,21 +125,21 @@ pub(super) const NAME_BYTES_MAX: usize = (1 << 30) - 1;
 /// [`Extra`].
 #[derive(Clone, Debug)]
 pub(super) struct Node {
-    pub czxid: Zxid,
-    pub mzxid: Zxid,
-    pub ctime: WallMs,
-    pub mtime: WallMs,
+    pub(crate) czxid: Zxid,
+    pub(crate) mzxid: Zxid,
+    pub(crate) ctime: WallMs,
+    pub(crate) mtime: WallMs,
     pub version: i32,
     /// Index in the tree's table of access lists.
-    pub acl: u32,
+    pub(crate) acl: u32,
     /// CRC-32 of path, data and stat; 0 if digests exclude the node.
-    pub digest: u32,
+    pub(crate) digest: u32,
     /// Lets the index grow without rebuilding paths.
-    pub path_hash: u32,
-    pub parent: Slot,
+    pub(crate) path_hash: u32,
+    pub(crate) parent: Slot,
     /// Siblings form a linked list. A parent needs no set of children: the index finds them.
     pub next: Slot,
-    pub previous: Slot,
+    pub(crate) previous: Slot,
     name_length_and_flags: u32,
     /// `None` marks a free slot.
     body: Option<Body>,

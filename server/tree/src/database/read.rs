@@ -13,9 +13,9 @@ use zk_protocol::ids::SessionId;
 /// The nodes of a tree or of a frozen view.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Nodes<'a> {
-    pub slab: &'a Slab,
-    pub lists: &'a Lists,
-    pub extended_types: bool,
+    pub(crate) slab: &'a Slab,
+    pub(crate) lists: &'a Lists,
+    pub(crate) extended_types: bool,
 }
 
 impl<'a> Nodes<'a> {
@@ -164,14 +164,14 @@ impl<'a> NodeRef<'a> {
         NodeSlot(self.slot)
     }
 
-    pub fn digest(&self) -> u32 {
+    pub(crate) fn digest(&self) -> u32 {
         self.node.digest
     }
 }
 
 impl Tree {
     /// The tree's copy of an access list, or a new one.
-    pub fn shared_list(&self, list: &[Acl]) -> Arc<AccessList> {
+    pub(crate) fn shared_list(&self, list: &[Acl]) -> Arc<AccessList> {
         self.acls.shared(list)
     }
 
@@ -230,7 +230,7 @@ impl Tree {
     /// The deepest subtree with a quota that contains `path`. Source: `DataTree.java`
     /// getMaxPrefixWithQuota.
     #[must_use]
-    pub fn quota_prefix<'p>(&self, path: &'p str) -> Option<&'p str> {
+    pub(crate) fn quota_prefix<'p>(&self, path: &'p str) -> Option<&'p str> {
         self.quotas.deepest(path)
     }
 

@@ -92,6 +92,7 @@ fn parse_counts(data: Option<&[u8]>) -> StatsTrack {
 }
 
 impl Database {
+    /// Whether the usage of a quota waits to be counted.
     pub fn has_recounts(&self) -> bool {
         !self.tree.recounts.waiting.is_empty()
     }

@@ -36,12 +36,12 @@ impl fmt::Debug for Secret {
 /// The node's access list. Servers refuse lists with an unknown scheme, so no client can create a
 /// node that has this one.
 #[must_use]
-pub fn access_list() -> Vec<Acl> {
+pub(crate) fn access_list() -> Vec<Acl> {
     vec![Acl { perms: Perms(0), id: Id::new("ensemble-secret", "") }]
 }
 
 /// Whether clients cannot use the path.
-pub fn is_reserved(path: &str) -> bool {
+pub(crate) fn is_reserved(path: &str) -> bool {
     let rest = path.strip_prefix(SECRET_NODE);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
@@ -56,7 +56,7 @@ impl Tree {
 
     /// The secret's version; `None` if there is no secret.
     #[must_use]
-    pub fn secret_version(&self) -> Option<i32> {
+    pub(crate) fn secret_version(&self) -> Option<i32> {
         self.secret.as_ref().map(|secret| secret.stat.version)
     }
 

@@ -166,12 +166,12 @@ impl<V: Clone> SessionMap<V> {
         Arc::make_mut(&mut tables[table_of(session)])
     }
 
-    pub fn insert(&mut self, session: SessionId, value: V) {
+    pub(crate) fn insert(&mut self, session: SessionId, value: V) {
         let before = self.table_mut(session).insert(session, value);
         self.len += usize::from(before.is_none());
     }
 
-    pub fn get_or_default(&mut self, session: SessionId) -> &mut V
+    pub(crate) fn get_or_default(&mut self, session: SessionId) -> &mut V
     where
         V: Default,
     {
@@ -179,6 +179,7 @@ impl<V: Clone> SessionMap<V> {
         self.table_mut(session).entry(session).or_default()
     }
 
+    /// Removes the session, if it is there.
     pub fn remove(&mut self, session: SessionId) {
         if self.contains_key(&session) {
             let table = self.table_mut(session);

@@ -247,27 +247,29 @@ pub struct SnapshotCounts {
     pub nodes: usize,
 }
 
-/// Reads the same bytes as [`read_snapshot_with`] without building a tree, so that a check does not
-/// need the memory of a second one. The caller compares the checksum.
-///
-/// # Errors
-/// [`SnapshotError`], all but `Misplaced`.
-pub fn check_snapshot(input: &mut dyn Read) -> Result<SnapshotCounts, SnapshotError> {
-    scan_snapshot(input, &mut |_| {})
-}
-
+/// What [`scan_snapshot`] reports, in the order of the file.
 pub enum SnapshotPart<'a> {
     /// An entry of the access list with this id. All lists precede the nodes.
     Acl(i64, Acl),
+    /// A node. Its parent precedes it.
     Node {
+        /// The full path; empty for the root.
         path: &'a [u8],
+        /// `None` is null.
         data: Option<&'a [u8]>,
+        /// The id of its access list.
         acl: i64,
+        /// Its stat.
         stat: &'a StatPersisted,
     },
 }
 
-/// Like [`check_snapshot`], and calls `visit` with each part.
+/// Reads the same bytes as [`read_snapshot_with`] without building a tree, so that a check does not
+/// need the memory of a second one. Calls `visit` with each part. The caller compares the
+/// checksum.
+///
+/// # Errors
+/// [`SnapshotError`], all but `Misplaced`.
 pub fn scan_snapshot(
     input: &mut dyn Read,
     visit: &mut dyn FnMut(SnapshotPart<'_>),

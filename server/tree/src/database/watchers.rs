@@ -94,7 +94,7 @@ impl Watchers {
 /// The connections that get an event, each once.
 #[derive(Debug, Default)]
 pub(super) struct Recipients {
-    pub conns: Vec<ConnId>,
+    pub(crate) conns: Vec<ConnId>,
     /// The same connections, for lookups once there are many.
     known: HashSet<ConnId>,
 }

@@ -19,11 +19,11 @@ use zk_protocol::ids::{SessionId, WallMs, Zxid};
 pub(super) struct NodeState {
     /// Private, because `digest` depends on it.
     stat: StatPersisted,
-    pub num_children: u32,
+    pub(crate) num_children: u32,
     /// `None` allows everything. Most nodes do, and then need no reference count.
-    pub acl: Option<Arc<AccessList>>,
+    pub(crate) acl: Option<Arc<AccessList>>,
     /// For quotas.
-    pub data_length: usize,
+    pub(crate) data_length: usize,
     digest: u32,
     /// What the tree's digest includes for this node, until [`Changes::push`] replaces it.
     counted_digest: u32,

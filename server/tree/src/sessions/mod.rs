@@ -10,7 +10,8 @@ pub use observer_sessions::ObserverSessions;
 pub use passwords::{
     Key, KeyingMode, Password, PasswordSupport, SessionPasswords, apache_password,
 };
-pub use tracker::{LOST_MEMBER_GRACE_MS, SessionTracker};
+pub(crate) use tracker::LOST_MEMBER_GRACE_MS;
+pub use tracker::SessionTracker;
 
 use zk_protocol::ephemeral::CONTAINER_OWNER;
 use zk_protocol::ids::{ServerId, SessionId};

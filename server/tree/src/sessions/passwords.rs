@@ -140,7 +140,7 @@ impl SessionPasswords {
 
     /// Decodes the node's data. Data of an unknown format counts as none.
     #[must_use]
-    pub fn decode(data: &[u8]) -> Self {
+    pub(crate) fn decode(data: &[u8]) -> Self {
         let [FORMAT, mode, generations @ ..] = data else {
             return Self::default();
         };

@@ -44,7 +44,7 @@ use zk_protocol::txn::SessionCheck;
 /// For how many milliseconds a member may still answer clients after the leader has lost it. Both
 /// time out after syncLimit. But if only the member's packets are lost, it still receives pings
 /// until TCP notices the missing acknowledgements.
-pub const LOST_MEMBER_GRACE_MS: i64 = 1_500;
+pub(crate) const LOST_MEMBER_GRACE_MS: i64 = 1_500;
 
 const BUCKETS_PER_TICK: i64 = 8;
 

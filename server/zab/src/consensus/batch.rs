@@ -88,7 +88,7 @@ impl Batch {
 
     /// The transactions up to `zxid`, and those after it.
     #[must_use]
-    pub fn split_after(mut self, zxid: Zxid) -> (Option<Batch>, Option<Batch>) {
+    pub(crate) fn split_after(mut self, zxid: Zxid) -> (Option<Batch>, Option<Batch>) {
         if zxid < self.first {
             return (None, Some(self));
         }

@@ -157,7 +157,7 @@ impl Configs {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Activated {
-    pub role_changed: bool,
+    pub(crate) role_changed: bool,
 }
 
 impl Core {

@@ -93,13 +93,13 @@ impl History {
 
     /// Whether all of the log is durable.
     #[must_use]
-    pub fn is_durable(&self) -> bool {
+    pub(crate) fn is_durable(&self) -> bool {
         self.persisted >= self.end()
     }
 
     /// Committed transactions in memory, oldest first.
     #[must_use]
-    pub fn recent(&self) -> &VecDeque<Batch> {
+    pub(crate) fn recent(&self) -> &VecDeque<Batch> {
         &self.recent
     }
 

@@ -54,7 +54,7 @@ pub struct NowMs(pub u64);
 impl NowMs {
     /// `ms` milliseconds later.
     #[must_use]
-    pub fn plus(self, ms: u64) -> NowMs {
+    pub(crate) fn plus(self, ms: u64) -> NowMs {
         NowMs(self.0.saturating_add(ms))
     }
 }

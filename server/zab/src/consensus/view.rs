@@ -57,6 +57,7 @@ impl Zab {
         self.known_learners()?.syncing_from()
     }
 
+    /// The learners that are being synchronised.
     pub fn transfer_counts(&self) -> super::learners::TransferCounts {
         self.known_learners().map(Learners::transfer_counts).unwrap_or_default()
     }

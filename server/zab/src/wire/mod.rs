@@ -20,6 +20,6 @@ pub const ELECTION_FRAME_MAX: usize = 512 * 1024;
 pub const USUAL_PACKET_BYTES: usize = 160;
 /// The version of the leader-learner protocol since ZooKeeper 3.4.
 /// Source: `Learner.java` registerWithLeader.
-pub const ZAB_PROTOCOL_VERSION: i32 = 0x10000;
+pub(crate) const ZAB_PROTOCOL_VERSION: i32 = 0x10000;
 /// Ends the snapshot that follows SNAP. Source: `LearnerHandler.java` run.
 pub const SNAPSHOT_SIGNATURE: &str = "BenWasHere";
