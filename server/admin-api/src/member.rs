@@ -1,12 +1,10 @@
 //! `GET /member`: what a member reports about itself. The operator decides by it.
 //!
 //! To add a field:
-//! 1. Add it to [`MemberReport`], as an `Option` or with `#[serde(default)]`. During an upgrade, members of
-//!    the previous release don't send it.
-//! 2. Fill it in `server/src/admin/member.rs`.
-//! 3. To show it in a ZooKeeperCluster's status, add it to `src/crd/status.rs` and copy it in the
-//!    operator's `src/status`. If it changes all the time, clear it in `src/controller/idle.rs`.
-//!    Otherwise the operator never considers a cluster idle.
+//! 1. Add it to [`MemberReport`] as an `Option`: during an upgrade, some members don't send it yet.
+//! 2. Fill it in `server/src/admin/member.rs`. Add its key to the test of the complete page below,
+//!    and to the list in `server/tests/client_service/admin.rs`.
+//! 3. To show it in a ZooKeeperCluster, follow "Add a field of the status" in `CONTRIBUTING.md`.
 
 use crate::OrUnknown;
 use crate::archive::ArchiveReport;

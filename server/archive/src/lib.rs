@@ -8,7 +8,7 @@
 //! | `store`, `encryption`, `objects` | the storage at a [`Location`]; uploads and downloads with checksums |
 //! | `read`, `import` | [`Archive`] reads and verifies; [`import()`] archives a data directory once |
 //! | `status`, `archiver` | the state of a member's [`Archiver`] |
-//! | `local_log`, `shipping` | proves that the archive has the member's history, and ships the log |
+//! | `local_log`, `shipping` | proves that the archive has the member's history, and ships the log. A new history begins with a snapshot, which is deleted if another archiver was first |
 //! | `upkeep` | uploads snapshots, verifies, and deletes expired objects |
 //! | `threads` | runs `shipping` and `upkeep` |
 //!

@@ -53,7 +53,7 @@ section! {
             number("keyedPasswordsDelayMs", -1, i64::MAX, 86_400_000).only_here();
         /// Serves reads without a quorum to clients that ask for it.
         read_only_mode: bool = flag("readonlymode.enabled", false);
-        /// Requests in progress on all connections. Above it, the server reads no further request
+        /// Writes in progress on all connections. Above it, the server reads no further request
         /// from a connection that has one in progress.
         global_outstanding_limit: u32 = number("globalOutstandingLimit", 1, COUNT_MAX, 1000);
         /// Longest request in bytes.

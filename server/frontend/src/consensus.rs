@@ -21,7 +21,8 @@ pub struct WriteRequest {
 }
 
 /// Where the frontend sends what only the ensemble can decide. Implementations must neither block
-/// nor call the frontend on the same thread.
+/// nor call the frontend on the same thread. The server's is `EventSender`, in
+/// `server/src/engine/events.rs`.
 pub trait Consensus: Send + Sync {
     /// Submits requests for proposal. Their results arrive in order, by `Frontend::apply`. The
     /// result of a sync arrives by `Frontend::complete_sync`, between the transactions that were

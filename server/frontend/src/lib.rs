@@ -6,14 +6,17 @@
 //!
 //! 1. The connection's task reads the socket (`ports/task.rs`), and calls [`Frontend::serve`].
 //! 2. `Admission::admit` (`admission/mod.rs`) gives each request a permit, or a reason to [`Wait`].
-//! 3. `dispatch` (`serve/mod.rs`) processes a request that has a permit:
+//! 3. `dispatch` (`serve/mod.rs`) processes a request that has a permit. A `Turn` (`serve/turn.rs`)
+//!    is the work on one connection while its lock is held.
 //!    - A **read** is answered from the tree (`serve/read.rs`). If a write of its connection is
 //!      outstanding, the read joins the connection's queue, and is answered after that write.
 //!    - A **write** joins that queue, and goes to [`Consensus::submit`]. Once it is committed, the
-//!      engine calls [`Frontend::apply`] (`apply.rs`), which changes the tree and writes the reply.
+//!      engine calls [`Frontend::apply`] or [`Frontend::apply_part`] (`apply.rs`), which changes the
+//!      tree and writes the reply.
 //! 4. Replies and events are appended to the connection's one buffer (`connection/output.rs`) while
 //!    the tree is locked. So no client sees a state before the event that announces it.
-//! 5. The task sends that buffer. For a small batch, [`Frontend::apply`] sends it directly.
+//! 5. The task sends that buffer. For a small batch, [`Frontend::apply`] sends it directly if the
+//!    connection is otherwise idle and has no TLS.
 //!
 //! # Modules
 //!

@@ -24,7 +24,7 @@
 //!
 //! 1. `events` and `run_loop`: the events, and which goes where.
 //! 2. `writes`: one write from the client's request to its reply.
-//! 3. `outputs`: the other outputs of the consensus, and changes of the role.
+//! 3. `outputs`: passes each output of the consensus to the disk, the peers or the tree.
 //! 4. `replace`: truncations, and snapshots that replace the tree.
 //! 5. `recovery`: a full or damaged disk.
 

@@ -11,10 +11,12 @@
 //! | [`files`] | the directories, and the small files in them: epochs, ids, markers, configurations |
 //! | [`log`] | the transaction log: its format, appends, reads, truncation |
 //! | [`snapshot`] | snapshot files. `truncate` deletes those that a leader's history lacks |
-//! | `recovery` | reads a disk at the start, and tells damage from a torn write |
+//! | `recovery` | reads a disk at the start, and tells damage from a torn write. `quarantine` keeps damaged files |
 //! | [`retention`] | deletes old snapshots and logs, keeps free space, and finds damaged files |
 //! | `disk` | [`Disk`]: the disk of a running server, with the threads that write to it |
 //! | [`timeline`] | reads the past from a data directory or an archive, and restores a moment |
+//!
+//! `docs/inside/storage.md` lists all places that delete a snapshot.
 //!
 //! ```
 //! use zk_protocol::ids::Zxid;

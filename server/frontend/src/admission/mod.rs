@@ -34,14 +34,16 @@
 //!
 //! # Adding a limit
 //!
-//! 1. Define its key in [`zk_config::ClientConfig`].
-//! 2. Give it a module here and a field in [`Admission`]. State for each connection goes into
-//!    [`LimitState`].
-//! 3. Check it in [`Admission::accept`] or [`Admission::admit`]. A request that must wait gets a
-//!    [`Wait`]; with [`Wait::Pause`], the connection retries by itself. A request that must fail
-//!    gets [`Permit::is_refused`]. `admit` may run several times for one request, so it must count
-//!    nothing. Count an outstanding request where it is queued (`Dispatcher::read` and
-//!    `enqueue_write`), and subtract it in [`Admission::release`].
+//! 1. Define its key in [`zk_config::ClientConfig`], as `CONTRIBUTING.md` describes.
+//! 2. Check it in [`Admission::accept`] or [`Admission::admit`]. A request that must fail gets
+//!    [`Permit::is_refused`]. One that must wait gets a [`Wait`]: `Backlog` if the connection's own
+//!    replies end the wait, or `Pause` to retry after a delay.
+//! 3. `admit` may run several times for one request, so count elsewhere:
+//!    - A limit on one connection's outstanding requests is a count in its `RequestQueue`
+//!      (`connection/queue.rs`), and a condition in `has_backlog`.
+//!    - A limit across connections is a module here and a field of [`Admission`]. Count where a
+//!      request is queued (`Dispatcher::read`, `enqueue_write`), and subtract in
+//!      [`Admission::release`]. That also gets refused writes, which have the number 0.
 //! 4. Add it to the table above and to `docs/reference/limits.md`. Test it in
 //!    `server/tests/client_service/limits.rs`.
 

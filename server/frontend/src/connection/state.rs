@@ -55,8 +55,9 @@ pub enum CloseReason {
     Overloaded,
 }
 
-/// Why a connection's requests wait. Its socket is not read from meanwhile. Of several reasons, the
-/// last one in this list counts. So those that need a retry come last, and `Memory` at the end.
+/// Why a connection's requests wait. Its socket is not read from meanwhile, except to measure the wait
+/// at the throttle. Of several reasons, the last one in this list counts. So those that need a retry
+/// come last, and `Memory` at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Wait {
     /// For its own earlier requests to be answered, or their replies to be sent.

@@ -1,5 +1,5 @@
-//! Keeps damaged files after a leader's tree has replaced them: an administrator can look for lost
-//! data in them. Only the newest set is kept.
+//! Keeps damaged files that the member no longer uses: an administrator can look for lost data in
+//! them. They are deleted when space is short, or when the whole disk is replaced again.
 
 use crate::error::StorageError;
 use crate::files;

@@ -1,5 +1,5 @@
 //! Deletes old snapshots and logs. A serving member follows a [`Plan`]. The command `purge`, and a
-//! member whose disk is full, keep a count of snapshots.
+//! member whose disk is full, keep a count of snapshots: one, on a full disk (`disk/free_space.rs`).
 
 use super::plan::Plan;
 use crate::error::StorageError;
