@@ -35,7 +35,7 @@ pub(crate) fn check(helm: &Path, chart: &Path, log: &Path) -> Result<()> {
     );
     let monitoring = MONITORING.map(|part| format!("monitoring.{part}.enabled=true"));
     let mut values = monitoring.to_vec();
-    values.push(r#"watchNamespaces=["two","one","two"]"#.to_owned());
+    values.push(r#"watchNamespaces=["two","one"]"#.to_owned());
     check_namespaces(&template(&values)?, &["one", "two"])?;
     let runbooks = r#"monitoring.prometheusRule={"enabled":true,"runbookUrl":"https://docs/page"}"#;
     let rendered = template(&[runbooks.to_owned()])?;

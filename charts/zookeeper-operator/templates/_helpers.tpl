@@ -92,5 +92,5 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 
 {{- /* The namespaces that the operator manages, separated by commas. Empty: all namespaces. */ -}}
 {{- define "zookeeper-operator.watchNamespaces" -}}
-{{- .Values.watchNamespaces | uniq | sortAlpha | join "," -}}
+{{- .Values.watchNamespaces | sortAlpha | join "," -}}
 {{- end -}}

@@ -1,20 +1,21 @@
 //! Copies the version from `Cargo.toml` to the files that must contain it.
 
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use fs_err as fs;
+use local_cluster::command;
 
 use crate::names::VERSION;
 
 /// Each file, and the text before the version in it. Cargo updates the workspace's `Cargo.lock` itself.
-const COPIES: [(&str, &str); 6] = [
+const COPIES: [(&str, &str); 5] = [
     ("charts/zookeeper-operator/Chart.yaml", "\nversion: "),
     ("charts/zookeeper-operator/Chart.yaml", "\nappVersion: \""),
     ("deploy/Dockerfile", ".image.version=\""),
     ("deploy/compose/compose.yaml", "ensemble.dev/zookeeper:"),
     ("docs/start/compose.md", "ensemble.dev/zookeeper:"),
-    ("server/fuzz/Cargo.lock", "name = \"zookeeper-server\"\nversion = \""),
 ];
 
 /// Updates the copies. With `check`, only fails if one is stale.
@@ -27,6 +28,12 @@ pub(super) fn update_copies(root: &Path, check: bool) -> Result<()> {
             ensure!(!check, "{file} is stale: run `cargo xtask manifest`");
             fs::write(root.join(file), new)?;
         }
+    }
+    if !check {
+        // Its lock file has the versions of our crates. Its build checks that it is current.
+        let mut update = Command::new("cargo");
+        update.args(["update", "--workspace"]).current_dir(root.join("server/fuzz"));
+        command::output(&mut update)?;
     }
     Ok(())
 }
