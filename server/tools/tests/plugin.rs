@@ -31,6 +31,6 @@ fn the_man_pages_have_the_options_of_the_plugin() {
 #[test]
 fn doctor_offers_no_data_directory() {
     let help = output(Command::new(PLUGIN).args(["doctor", "--help"]));
-    assert!(help.contains("manifest"), "{help}");
+    assert!(help.contains("--manifest"), "{help}");
     assert!(!help.contains("data-dir"), "{help}");
 }
