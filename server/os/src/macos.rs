@@ -1,5 +1,7 @@
 //! The calls on macOS, where the server is meant for development. `linux.rs` documents them.
 
+#![allow(missing_docs)]
+
 use memmap2::MmapMut;
 use std::fs::File;
 use std::io;

@@ -185,7 +185,7 @@ fn ensure_only_probes(environment: &Environment, address: &str) -> Outcome {
     }
     for path in ["/member", "/commands", "/commands/monitor"] {
         let page = get(environment, address, path);
-        let is_refused = page.as_ref().is_err_and(|error| error.contains(" 403 "));
+        let is_refused = page.as_ref().is_err_and(|error| error.contains("has the status 403"));
         ensure(is_refused, || format!("{address}{path}: {page:?}"))?;
     }
     Ok(())
