@@ -1,12 +1,12 @@
 //! All client connections, by id, by session and by address.
 
 use crate::connection::{CloseReason, Connection, ConnectionStats, ConnectionSummary};
-use hashbrown::HashMap;
 use parking_lot::{Mutex, MutexGuard};
 use std::net::IpAddr;
 use std::sync::Arc;
 use zk_metrics::METRICS;
 use zk_protocol::ids::{ConnId, SessionId};
+use zk_tree::hash::HashMap;
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
 
 /// The connections of all client ports, from their acceptance until their tasks end.

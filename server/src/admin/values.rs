@@ -1,11 +1,11 @@
 //! Values that several commands report.
 //! Source: `Commands.java`.
 
-use hashbrown::HashMap;
 use std::net::SocketAddr;
 use zk_frontend::Frontend;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_tree::Database;
+use zk_tree::hash::HashMap;
 
 /// Java counts the root twice, as `""` and `"/"`.
 pub(super) fn java_node_count(db: &Database) -> usize {
@@ -46,7 +46,7 @@ pub(super) fn watched_paths_by_session(
 ) -> Result<HashMap<SessionId, Vec<String>>, PageTooLong> {
     let sessions = sessions_by_connection(frontend);
     let mut page = PageLimit::new(frontend);
-    let mut paths: HashMap<_, Vec<_>> = HashMap::new();
+    let mut paths: HashMap<_, Vec<_>> = HashMap::default();
     let parts = frontend.replica.watches().data_shard_count();
     for part in 0..parts {
         for (path, conns) in frontend.replica.watches().data_by_path(part) {

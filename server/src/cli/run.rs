@@ -3,12 +3,14 @@
 use super::logging::Logging;
 use super::{FAILED, USAGE, fail, key_value, memory, open_files};
 use crate::engine;
-use crate::engine::EngineError;
+use crate::engine::{EngineError, StopHandle};
 use clap::Args;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use tokio::runtime::{Builder, Runtime};
+use tokio::signal::unix::{SignalKind, signal};
+use tracing::info;
 use zk_config::{IdNeed, ServerConfig, read_config};
 use zk_metrics::log_writer::FlushOnDrop;
 
@@ -48,6 +50,33 @@ fn exit_when_stdin_closes() -> io::Result<()> {
     thread.spawn(wait).map(drop)
 }
 
+/// Stops the server after SIGTERM or SIGINT. The first process of a container ignores signals for
+/// which it has no handler.
+fn stop_on_signal() -> Result<StopHandle, EngineError> {
+    let system = |source| EngineError::System { operation: "handle signals", source };
+    let mut terminate = signal(SignalKind::terminate()).map_err(system)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(system)?;
+    let mut quit = signal(SignalKind::quit()).map_err(system)?;
+    let handle = StopHandle::default();
+    let stop = handle.clone();
+    tokio::spawn(async move {
+        let signal = loop {
+            tokio::select! {
+                _ = terminate.recv() => break "SIGTERM",
+                _ = interrupt.recv() => break "SIGINT",
+                // Runbooks for Apache's server send it.
+                Some(()) = quit.recv() => info!("ignoring SIGQUIT: this server has no thread dumps"),
+            }
+        };
+        info!(signal, "stopping");
+        if !stop.request() {
+            zk_metrics::log_writer::flush();
+            std::process::exit(0);
+        }
+    });
+    Ok(handle)
+}
+
 impl Run {
     pub(super) fn execute(self) -> ExitCode {
         self.logging.start();
@@ -71,7 +100,8 @@ impl Run {
             Err(error) => return fail(FAILED, format!("can't start threads: {error}")),
         };
         clients.spawn(memory::wake_threads());
-        let ended = clients.block_on(engine::run(config, peers.handle()));
+        let ended = clients
+            .block_on(async { engine::run(config, peers.handle(), stop_on_signal()?).await });
         // Doesn't wait for pending DNS lookups.
         peers.shutdown_background();
         match ended {

@@ -58,4 +58,4 @@ mod writes;
 
 pub use error::EngineError;
 use events::EngineEvent;
-pub use start::run;
+pub use start::{StopHandle, run};

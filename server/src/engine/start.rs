@@ -24,8 +24,7 @@ use crate::peers::{PeerSecurity, PeerSink};
 use crate::status::{MemberStatus, SharedStatus};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 use tokio::runtime::Handle;
@@ -49,12 +48,28 @@ use zk_zab::{NowMs, Zab};
 /// How long a server that stops waits until the last lines of the audit log are written.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs a server until SIGTERM or SIGINT. The caller's tokio runtime needs several threads; it
-/// serves the clients. `peers` serves the connections between members.
+/// Lets another thread stop a server.
+#[derive(Clone, Default)]
+pub struct StopHandle(Arc<OnceLock<EventSender>>);
+
+impl StopHandle {
+    /// Lets the server complete its writes, hand over leadership and end. Returns false while it
+    /// reads its disk, which can't be cancelled: end the process then, the disk survives that.
+    pub fn request(&self) -> bool {
+        self.0.get().inspect(|events| _ = events.send(EngineEvent::Shutdown)).is_some()
+    }
+}
+
+/// Runs a server until it is stopped. The caller's tokio runtime needs several threads; it serves
+/// the clients. `peers` serves the connections between members.
 ///
 /// # Errors
 /// [`EngineError`], which says what failed and what to do about it.
-pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError> {
+pub async fn run(
+    config: ServerConfig,
+    peers: &Handle,
+    stop: StopHandle,
+) -> Result<(), EngineError> {
     let started = SystemTime::now();
     for warning in &config.warnings {
         warn!("{warning}");
@@ -64,11 +79,9 @@ pub async fn run(config: ServerConfig, peers: &Handle) -> Result<(), EngineError
     let tls = client_tls(&config)?;
     let queue = EventQueue::new();
     let events = queue.sender();
-    let has_loaded = Arc::new(AtomicBool::new(false));
-    handle_signals(events.clone(), Arc::clone(&has_loaded))?;
     let (journal, journal_writer) = Journal::new(&config.data_dir);
     let (engine, peer_security) = prepare(&config, queue, Some(journal), peers).await?;
-    has_loaded.store(true, Ordering::Relaxed);
+    stop.0.get_or_init(|| events.clone());
     let frontend = Arc::clone(&engine.frontend);
     let maintenance = Arc::new(DiskMaintenance::new(
         engine.disk.snapshot_dir(),
@@ -142,34 +155,6 @@ fn start_audit_log(config: &AuditConfig) -> Result<Option<AuditLog>, EngineError
     let log = config.enabled.then(|| AuditLog::start(config));
     log.transpose()
         .map_err(|source| EngineError::System { operation: "start the audit log", source })
-}
-
-/// Stops the engine after a signal, or the process while it reads its disk. The first process of a
-/// container ignores signals for which it has no handler.
-fn handle_signals(events: EventSender, has_loaded: Arc<AtomicBool>) -> Result<(), EngineError> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let system = |source| EngineError::System { operation: "handle signals", source };
-    let mut terminate = signal(SignalKind::terminate()).map_err(system)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(system)?;
-    let mut quit = signal(SignalKind::quit()).map_err(system)?;
-    tokio::spawn(async move {
-        let signal = loop {
-            tokio::select! {
-                _ = terminate.recv() => break "SIGTERM",
-                _ = interrupt.recv() => break "SIGINT",
-                // Runbooks for Apache's server send it.
-                Some(()) = quit.recv() => info!("ignoring SIGQUIT: this server has no thread dumps"),
-            }
-        };
-        info!(signal, "stopping");
-        if !has_loaded.load(Ordering::Relaxed) {
-            zk_metrics::log_writer::flush();
-            // Reading can't be cancelled, and the disk survives an end at any moment.
-            std::process::exit(0);
-        }
-        events.send(EngineEvent::Shutdown);
-    });
-    Ok(())
 }
 
 /// Starts the AdminServer. If its port is in use, the server runs without it, as in Java: several

@@ -9,7 +9,6 @@ use super::progress::{ProgressReader, ProgressReporter};
 use super::send_queue::{COPIED_BYTES_MAX, SendQueue};
 use super::stream::{PeerReadHalf, PeerStream, PeerWriteHalf};
 use super::{BindAddress, PeerEvent, PeerSecurity, PeerSink};
-use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -26,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_tls::HandshakeError;
+use zk_tree::hash::HashMap;
 use zk_zab::wire::{FromLeader, FromLearner, PacketType, write_proposal};
 use zk_zab::{LeaderMessage, LearnerConn, LearnerMessage};
 

@@ -38,6 +38,7 @@
 #![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod database;
+pub mod hash;
 mod limit;
 pub mod prepare;
 pub mod sessions;

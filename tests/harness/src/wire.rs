@@ -56,6 +56,7 @@ pub mod code {
     pub const INVALID_ACL: i32 = -114;
     pub const AUTH_FAILED: i32 = -115;
     pub const SESSION_MOVED: i32 = -118;
+    pub const NOT_READ_ONLY: i32 = -119;
     pub const EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
     pub const NO_WATCHER: i32 = -121;
     pub const SASL_REQUIRED: i32 = -124;

@@ -9,12 +9,37 @@ use harness::wire::{Decoder, Encoder, code, op};
 use harness::{Client, Connect, Outcome, PATIENCE, wait_for};
 use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// How long a member may take to respond.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(2);
 /// No reconfig leaves fewer voters.
 const VOTERS_MIN: usize = 2;
+
+/// The members of a real or a simulated ensemble. The one at index 0 has the id 1.
+pub trait Members {
+    /// Where clients connect to each member.
+    fn client_addresses(&self) -> Vec<SocketAddr>;
+    /// The indexes of the members that run and are not paused.
+    fn running(&self) -> Vec<usize>;
+    /// The first running member that leads, if there is one.
+    fn current_leader(&self) -> Option<usize>;
+}
+
+impl Members for Ensemble {
+    fn client_addresses(&self) -> Vec<SocketAddr> {
+        Ensemble::client_addresses(self)
+    }
+
+    fn running(&self) -> Vec<usize> {
+        Ensemble::running(self)
+    }
+
+    fn current_leader(&self) -> Option<usize> {
+        Ensemble::current_leader(self)
+    }
+}
 
 /// A member's role in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +111,7 @@ impl Reconfigurer {
     }
 
     /// Sends a reconfig without waiting for the reply. Does nothing if no member serves.
-    pub fn send(&mut self, ensemble: &Ensemble) {
+    pub fn send(&mut self, ensemble: &impl Members) {
         if let Some((mut client, roles)) = self.read_roles(ensemble) {
             let reconfig = self.generate(ensemble, &roles);
             let sent = client.send(op::RECONFIG, &reconfig.body());
@@ -109,10 +134,10 @@ impl Reconfigurer {
     ///
     /// One member joins at a time: the leader refuses voters that would leave the new configuration
     /// without a synced quorum, for example three observers at once in an ensemble of two voters.
-    pub fn restore(mut self, ensemble: &Ensemble) -> Outcome<ReconfigCounts> {
+    pub fn restore(mut self, ensemble: &impl Members) -> Outcome<ReconfigCounts> {
         wait_for("all members to be voters", PATIENCE, || {
             let (mut client, roles) = self.read_roles(ensemble)?;
-            let mut members = 1..=ensemble.members.len();
+            let mut members = 1..=ensemble.client_addresses().len();
             let Some(id) = members.find(|id| roles.get(id) != Some(&ConfiguredRole::Participant))
             else {
                 return Some(());
@@ -128,7 +153,7 @@ impl Reconfigurer {
     }
 
     /// The configuration as a random running member has it, and a connection to that member.
-    fn read_roles(&mut self, ensemble: &Ensemble) -> Option<(Client, Roles)> {
+    fn read_roles(&mut self, ensemble: &impl Members) -> Option<(Client, Roles)> {
         let mut running = ensemble.running();
         while !running.is_empty() {
             let member = running.swap_remove(self.random.usize(..running.len()));
@@ -140,9 +165,9 @@ impl Reconfigurer {
     }
 
     /// Generates a reconfig that leaves at least [`VOTERS_MIN`] voters.
-    fn generate(&mut self, ensemble: &Ensemble, roles: &Roles) -> Reconfig {
+    fn generate(&mut self, ensemble: &impl Members, roles: &Roles) -> Reconfig {
         let with_role = |wanted: ConfiguredRole| {
-            (1..=ensemble.members.len())
+            (1..=ensemble.client_addresses().len())
                 .filter(move |id| {
                     roles.get(id).copied().unwrap_or(ConfiguredRole::Removed) == wanted
                 })
@@ -182,8 +207,8 @@ impl Reconfigurer {
     }
 }
 
-fn read_roles(ensemble: &Ensemble, member: usize) -> io::Result<(Client, Roles)> {
-    let address = ensemble.members[member].client;
+fn read_roles(ensemble: &impl Members, member: usize) -> io::Result<(Client, Roles)> {
+    let address = ensemble.client_addresses()[member];
     let mut client = Client::connect_timeout(address, &Connect::default(), RESPONSE_LIMIT)?;
     let mut path = Encoder::default();
     path.string("/zookeeper/config");

@@ -4,11 +4,11 @@
 //! A key's counts are never too high. Each is too low by at most the sum over all keys divided by
 //! [`KEPT`] + 1, because every reduction takes the same amount from that many keys.
 
-use hashbrown::HashMap;
 use std::borrow::Borrow;
 use std::cmp::Reverse;
 use std::hash::Hash;
 use zk_admin_api::usage::{Counts, Entry, Measure};
+use zk_tree::hash::HashMap;
 
 /// Keys that remain after a reduction, for each measure.
 const KEPT: usize = 64;
@@ -30,7 +30,7 @@ struct Counter {
 
 impl<K> Default for Sketch<K> {
     fn default() -> Self {
-        Sketch(HashMap::new())
+        Sketch(HashMap::default())
     }
 }
 
@@ -75,7 +75,7 @@ impl<K: Hash + Eq> Sketch<K> {
 pub(super) fn heaviest<'a, K: Hash + Ord + Clone + 'a>(
     sketches: impl Iterator<Item = &'a Sketch<K>>,
 ) -> Vec<Entry<K>> {
-    let mut sums = HashMap::<_, Counts>::new();
+    let mut sums = HashMap::<_, Counts>::default();
     for (key, counter) in sketches.flat_map(|sketch| &sketch.0) {
         sums.entry(key).or_default().add(counter.counts, 1);
     }

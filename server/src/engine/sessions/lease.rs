@@ -8,8 +8,8 @@
 
 use super::{Sessions, SyncOrigin};
 use crate::engine::consensus::Mode;
-use hashbrown::HashMap;
 use zk_protocol::ids::ServerId;
+use zk_tree::hash::HashMap;
 use zk_zab::{Zab, ZabState};
 
 /// The last contact to the ensemble, and how long it allows answers.
@@ -30,7 +30,7 @@ impl Lease {
             length_ms,
             last_contact_ms: 0,
             suspended_at_ms: None,
-            answered_pings_ms: HashMap::new(),
+            answered_pings_ms: HashMap::default(),
         }
     }
 

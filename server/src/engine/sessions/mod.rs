@@ -23,7 +23,6 @@ use super::clock::Clock;
 use super::consensus::Mode;
 use super::settings::keyed_passwords_delay_ms;
 use closes::CloseQueue;
-use hashbrown::HashMap;
 use lease::Lease;
 use local_sessions::LocalSessions;
 use passwords::PasswordMode;
@@ -36,6 +35,7 @@ use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ServerId, SessionId, Xid, Zxid};
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Request, SessionCheck, Txn, TxnEntry};
+use zk_tree::hash::HashMap;
 use zk_tree::sessions::{ObserverSessions, SessionTracker};
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
 use zk_zab::LearnerConn;
@@ -95,16 +95,16 @@ impl Sessions {
             tick_ms,
             tracker: SessionTracker::new(tick_ms),
             close_queue: CloseQueue::default(),
-            learners: HashMap::new(),
+            learners: HashMap::default(),
             lease: Lease::new(i64::from(tick_ms) * i64::from(config.quorum.sync_limit_ticks)),
             local: LocalSessions::new(config),
-            held_revalidations: HashMap::new(),
-            queued_answers: HashMap::new(),
+            held_revalidations: HashMap::default(),
+            queued_answers: HashMap::default(),
             newly_closed: Vec::new(),
-            forwarded_revalidations: HashMap::new(),
+            forwarded_revalidations: HashMap::default(),
             forwarded_syncs: VecDeque::new(),
             observer_sessions: ObserverSessions::default(),
-            session_observers: HashMap::new(),
+            session_observers: HashMap::default(),
             held_syncs: VecDeque::new(),
             password_mode: PasswordMode::new(keyed_passwords_delay_ms(config), clock.started),
             next_activity_report: clock.started,

@@ -2,7 +2,8 @@
 //! of a check must not grow with the length that a client chose.
 
 use super::acl::{Network, is_super, matches};
-use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
+use crate::hash::{HashMap, RandomState};
+use hashbrown::HashTable;
 use std::hash::BuildHasher as _;
 use std::ops::Deref;
 use zk_protocol::client::{Acl, Id, Perms};
@@ -85,7 +86,7 @@ struct Index {
     sasl_super: Perms,
     /// For each identity, the index of its first entry and its permissions.
     named: HashTable<(u32, Perms)>,
-    hasher: DefaultHashBuilder,
+    hasher: RandomState,
     networks: HashMap<Network, Perms>,
     /// One network for each prefix length: there are few, whatever a client sends.
     prefixes: Vec<Network>,
@@ -97,8 +98,8 @@ impl Index {
             everyone: Perms(0),
             sasl_super: Perms(0),
             named: HashTable::new(),
-            hasher: DefaultHashBuilder::default(),
-            networks: HashMap::new(),
+            hasher: RandomState::default(),
+            networks: HashMap::default(),
             prefixes: Vec::new(),
         };
         // 32 bits are enough: a list has fewer entries than a request has bytes.

@@ -1,7 +1,7 @@
 //! Matches identities and validates access lists. Source: `PrepRequestProcessor.java` fixupACL and
 //! the authentication providers.
 
-use hashbrown::HashSet;
+use crate::hash::HashSet;
 use std::borrow::Cow;
 use zk_auth::x509;
 use zk_protocol::client::{Acl, Id};
@@ -144,7 +144,7 @@ pub(crate) fn fix_up<'a>(
     if matches!(&*list, [only] if only.id.scheme != "auth") {
         return Some(list);
     }
-    let mut seen = HashSet::new();
+    let mut seen = HashSet::default();
     let mut fixed = Vec::with_capacity(list.len());
     for acl in list.iter() {
         if list.len() > 1 && !seen.insert(acl) {

@@ -4,7 +4,8 @@
 use super::access_list::AccessList;
 use super::index::spread;
 use super::shared::SharedVec;
-use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
+use crate::hash::{HashMap, RandomState};
+use hashbrown::HashTable;
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 use zk_protocol::client::{Acl, Id, OPEN_ACL, Perms};
@@ -77,7 +78,7 @@ pub(super) struct AclTable {
     /// Indexes by the list's hash.
     by_list: HashTable<u32>,
     by_id: HashMap<i64, u32>,
-    hasher: DefaultHashBuilder,
+    hasher: RandomState,
     free: Vec<u32>,
     last_id: i64,
 }
@@ -93,8 +94,8 @@ impl AclTable {
             // The open list is never released.
             usage: vec![Usage { nodes: 1, hash: 0 }],
             by_list: HashTable::new(),
-            by_id: HashMap::from([(OPEN_UNSAFE_ID, OPEN_UNSAFE_INDEX)]),
-            hasher: DefaultHashBuilder::default(),
+            by_id: HashMap::from_iter([(OPEN_UNSAFE_ID, OPEN_UNSAFE_INDEX)]),
+            hasher: RandomState::default(),
             free: Vec::new(),
             last_id: 0,
         }

@@ -3,7 +3,7 @@
 use super::node::Slot;
 use super::sharded::ShardedTable;
 use super::slab::Slab;
-use hashbrown::DefaultHashBuilder;
+use crate::hash::RandomState;
 use std::hash::BuildHasher as _;
 
 /// Slots by the hash of their node's full path. The root is not in it.
@@ -11,7 +11,7 @@ use std::hash::BuildHasher as _;
 pub(super) struct Index {
     slots: ShardedTable<Slot>,
     /// Randomly seeded, so that clients cannot choose names that collide.
-    hasher: DefaultHashBuilder,
+    hasher: RandomState,
 }
 
 /// Spreads a 32-bit hash over the 64 bits that a hash table uses.

@@ -1,6 +1,7 @@
 //! A set of paths that finds the prefixes of a path, for quotas and recursive watches.
 
-use hashbrown::{DefaultHashBuilder, HashTable};
+use crate::hash::RandomState;
+use hashbrown::HashTable;
 use std::hash::BuildHasher as _;
 use zk_protocol::paths::canonical;
 
@@ -9,7 +10,7 @@ use zk_protocol::paths::canonical;
 #[derive(Debug, Default)]
 pub(super) struct PathSet {
     table: HashTable<Entry>,
-    hasher: DefaultHashBuilder,
+    hasher: RandomState,
 }
 
 #[derive(Debug)]
@@ -22,7 +23,7 @@ struct Entry {
 /// All ancestors of a path, from the root, and the path itself. Each has a hash, made of its
 /// parent's hash and its name.
 fn hashed_prefixes<'p>(
-    hasher: &DefaultHashBuilder,
+    hasher: &RandomState,
     path: &'p str,
 ) -> impl Iterator<Item = (u64, &'p str)> {
     let path = canonical(path);

@@ -1,8 +1,8 @@
 //! Copy-on-write collections that are cloned in constant time. The tree and its frozen views share
 //! them; a change copies only the part that it touches.
 
+use crate::hash::HashMap;
 use crate::sparse_tables::ShrinkIfSparse as _;
-use hashbrown::HashMap;
 use std::array;
 use std::fmt;
 use triomphe::Arc;
@@ -113,7 +113,7 @@ pub struct SessionMap<V> {
 
 impl<V: Clone> Default for SessionMap<V> {
     fn default() -> Self {
-        let empty = Arc::new(HashMap::new());
+        let empty = Arc::new(HashMap::default());
         SessionMap { tables: Arc::new(array::from_fn(|_| Arc::clone(&empty))), len: 0 }
     }
 }

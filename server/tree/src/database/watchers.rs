@@ -1,7 +1,7 @@
 //! Sets of connections: those that watch a path, and those that get an event. Usually there is one,
 //! but lookups have to be fast among a hundred thousand too.
 
-use hashbrown::{HashMap, HashSet};
+use crate::hash::{HashMap, HashSet};
 use zk_protocol::ids::ConnId;
 
 /// The most connections in a list; larger sets use a hash table.

@@ -10,8 +10,8 @@ use super::sharded::ShardedTable;
 use super::store::Tree;
 use super::watch_memory::{PATH_BYTES, WATCHER_BYTES, WatchLimits, WatchesFull, session_cost};
 use super::watchers::{Recipients, Watchers};
+use crate::hash::{HashMap, HashSet, RandomState};
 use crate::sparse_tables::ShrinkIfSparse as _;
-use hashbrown::{DefaultHashBuilder, HashMap, HashSet};
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 use zk_protocol::ids::{ConnId, Zxid};
@@ -137,7 +137,7 @@ impl WatcherType {
 #[derive(Debug, Default)]
 struct Table {
     by_path: ShardedTable<PathWatches>,
-    hasher: DefaultHashBuilder,
+    hasher: RandomState,
     by_conn: HashMap<ConnId, ConnWatches>,
     /// Paths with recursive watches.
     recursive: PathSet,
@@ -359,7 +359,9 @@ impl Watches {
     /// Enables [`Watches::len_in_subtree`] for `root`. Call it before any watch is added.
     pub fn count_subtree(&mut self, root: &str) {
         for table in [&mut self.data, &mut self.child] {
-            table.subtrees.push(SubtreeCounts { root: root.to_owned(), by_conn: HashMap::new() });
+            table
+                .subtrees
+                .push(SubtreeCounts { root: root.to_owned(), by_conn: HashMap::default() });
         }
     }
 

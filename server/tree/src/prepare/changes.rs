@@ -5,8 +5,9 @@ use crate::database::{
     AccessList, StatPersisted, Tree, digest_with_stat, is_outside_digest, node_digest,
     replace_in_sum,
 };
+use crate::hash::{HashMap, RandomState};
 use crate::sparse_tables::ShrinkIfSparse as _;
-use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
+use hashbrown::HashTable;
 use std::collections::VecDeque;
 use std::hash::BuildHasher as _;
 use std::mem;
@@ -98,7 +99,7 @@ pub(super) struct Changes {
     paths: Paths,
     /// The number of each node's last change, by the hash of its path.
     latest: HashTable<u64>,
-    hasher: DefaultHashBuilder,
+    hasher: RandomState,
     /// By owner, the changes after which a node has that owner, oldest first. The end of a session
     /// must not search all changes.
     owned: HashMap<SessionId, VecDeque<u64>>,

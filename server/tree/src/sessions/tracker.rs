@@ -35,8 +35,8 @@
 //! Java rounds up to whole ticks instead, and does not wait for reports. Source:
 //! `SessionTrackerImpl.java`, `ExpiryQueue.java`.
 
+use crate::hash::HashMap;
 use crate::sparse_tables::ShrinkIfSparse as _;
-use hashbrown::HashMap;
 use std::collections::BTreeMap;
 use zk_protocol::ids::{ServerId, SessionId};
 use zk_protocol::txn::SessionCheck;
@@ -94,9 +94,9 @@ impl SessionTracker {
     pub fn new(tick_ms: i32) -> Self {
         SessionTracker {
             bucket_ms: (i64::from(tick_ms) / BUCKETS_PER_TICK).max(1),
-            sessions: HashMap::new(),
+            sessions: HashMap::default(),
             buckets: BTreeMap::new(),
-            reported_until: HashMap::new(),
+            reported_until: HashMap::default(),
         }
     }
 

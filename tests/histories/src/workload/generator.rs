@@ -67,9 +67,7 @@ impl Generator {
             14..18 => return Action::AbandonSession,
             18..20 => return Action::Oversleep,
             20..90 => {
-                self.last_number += 1;
-                let name = format!("{}-{:08}", self.client, self.last_number);
-                let create = Request::CreatePermanent { name };
+                let create = self.create_permanent();
                 return if roll < 50 {
                     Action::InvokeAndReconnect(create)
                 } else {
@@ -80,13 +78,14 @@ impl Generator {
                 let ephemeral = random.chance(30);
                 return Action::Invoke(vec![Request::CreateSequential { ephemeral }]);
             }
+            150..190 => return Action::Invoke(self.pipeline(random, shared)),
             _ => {}
         }
         let group = shared.pick_group(random);
         let request = |ops, watch, fence| Request::Registers { group, ops, watch, fence };
         let node = random.pick(&NODES);
         Action::Invoke(match roll {
-            150..500 => {
+            190..500 => {
                 let change = self.change(random, Register { group, node });
                 vec![request(vec![change], false, None)]
             }
@@ -104,6 +103,33 @@ impl Generator {
             850..950 => vec![request(vec![MicroOp::Get { node }], true, None)],
             _ => vec![Request::Sync, request(reads(random, node), false, None)],
         })
+    }
+
+    fn create_permanent(&mut self) -> Request {
+        self.last_number += 1;
+        Request::CreatePermanent { name: format!("{}-{:08}", self.client, self.last_number) }
+    }
+
+    /// Many writes and reads that do not wait for each other's replies. Few of them change registers,
+    /// because each indeterminate change doubles the time to check linearizability.
+    fn pipeline(&mut self, random: &mut Rng, shared: &Shared) -> Vec<Request> {
+        let group = shared.pick_group(random);
+        let request = |ops| Request::Registers { group, ops, watch: false, fence: None };
+        let mut requests = Vec::new();
+        for _ in 0..random.usize(4..=48) {
+            let node = random.pick(&NODES);
+            requests.push(match random.u8(..10) {
+                0..2 => self.create_permanent(),
+                2..6 => Request::Fence,
+                6 => Request::Sync,
+                _ => request(reads(random, node)),
+            });
+        }
+        for node in NODES {
+            let change = self.change(random, Register { group, node });
+            requests.insert(random.usize(..requests.len()), request(vec![change]));
+        }
+        requests
     }
 
     fn change(&mut self, random: &mut Rng, register: Register) -> MicroOp {

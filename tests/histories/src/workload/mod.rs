@@ -3,6 +3,7 @@
 mod generator;
 mod worker;
 
+use crate::ensemble::TICK;
 use crate::history::{ClientHistory, History, Nanos, nanos, unix_ms};
 use harness::random::Rng;
 use harness::{Outcome, PATIENCE, wait_for};
@@ -11,7 +12,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// Groups of registers in use at a time.
 const GROUPS: usize = 4;
@@ -25,9 +26,43 @@ const RUNNING: usize = 0;
 const IDLE: usize = 1;
 const ENDED: usize = 2;
 
+/// The number and the pace of the clients.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    /// The number of clients.
+    pub clients: usize,
+    /// Determines their requests.
+    pub seed: u64,
+    /// The members' tickTime. The clients' timeouts are multiples of it.
+    pub tick: Duration,
+    /// If set, all clients send a few requests at each multiple of this time on the wall clock, and
+    /// none in between. So few requests suffice to have concurrent ones.
+    pub burst_interval: Option<Duration>,
+}
+
+impl Settings {
+    /// Clients without pauses for members with the tickTime [`TICK`].
+    pub fn new(clients: usize, seed: u64) -> Self {
+        Settings { clients, seed, tick: TICK, burst_interval: None }
+    }
+
+    /// The timeout of the sessions.
+    pub fn session_timeout(&self) -> Duration {
+        self.tick * 15
+    }
+
+    /// The time until the next burst.
+    pub fn until_burst(&self) -> Duration {
+        let now = nanos(UNIX_EPOCH.elapsed().unwrap_or_default());
+        let left = |interval| Duration::from_nanos(nanos(interval) - now % nanos(interval));
+        self.burst_interval.map_or(Duration::ZERO, left)
+    }
+}
+
 /// What the clients share.
 #[derive(Debug)]
 struct Shared {
+    settings: Settings,
     started: Instant,
     started_ms: u64,
     members: RwLock<Vec<SocketAddr>>,
@@ -55,6 +90,11 @@ impl Shared {
         (index, members[index])
     }
 
+    /// A random time between two multiples of a tenth of a tick.
+    fn tenths(&self, random: &mut Rng, min: u32, max: u32) -> Duration {
+        self.settings.tick * random.u32(100 * min..=100 * max) / 1_000
+    }
+
     /// Picks a group of registers.
     fn pick_group(&self, random: &mut Rng) -> u64 {
         let slot = random.usize(..GROUPS);
@@ -76,11 +116,11 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Creates the parents of all nodes, and starts `clients` clients whose requests `seed`
-    /// determines.
-    pub fn start(members: Vec<SocketAddr>, clients: usize, seed: u64) -> Outcome<Self> {
-        worker::create_parents(&members, clients)?;
+    /// Creates the parents of all nodes, and starts the clients.
+    pub fn start(members: Vec<SocketAddr>, settings: Settings) -> Outcome<Self> {
+        worker::create_parents(&members, settings.clients)?;
         let shared = Arc::new(Shared {
+            settings,
             // Read first, so that no session seems to expire earlier than it did.
             started_ms: unix_ms(),
             started: Instant::now(),
@@ -90,9 +130,9 @@ impl Workload {
             acknowledged_writes: AtomicU64::new(0),
             group_uses: Default::default(),
         });
-        let workers = (0..clients)
+        let workers = (0..settings.clients)
             .map(|client| {
-                let worker = worker::Worker::new(Arc::clone(&shared), client, seed);
+                let worker = worker::Worker::new(Arc::clone(&shared), client);
                 std::thread::spawn(move || worker.run())
             })
             .collect();

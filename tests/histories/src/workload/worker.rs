@@ -3,12 +3,11 @@
 use super::generator::{Action, Generator};
 use super::{ENDED, RUNNING, Shared};
 use crate::codec::{Context, decode, encode, fence_path};
-use crate::ensemble::SESSION_TIMEOUT;
 use crate::history::{
     ClientHistory, Completion, Event, MicroOp, Nanos, OpResult, Operation, Register, Request,
     Response, SessionState,
 };
-use harness::random::{self, Rng};
+use harness::random::{self, Rng, RngExt as _};
 use harness::wire::{Decoder, code, create_mode, op, xid};
 use harness::{Client, Connect, Outcome, PATIENCE, Reply, Session, request, wait_for};
 use std::collections::BTreeSet;
@@ -20,7 +19,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// Longer than the session timeout and the leader's delay in noticing it.
-const OVERSLEEP: Duration = Duration::from_millis(4_200);
+const OVERSLEEP_TICKS: u32 = 21;
 
 /// A client.
 pub(super) struct Worker {
@@ -44,11 +43,11 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) fn new(shared: Arc<Shared>, client: usize, seed: u64) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, client: usize) -> Self {
         Worker {
+            random: random::for_part(shared.settings.seed, 1_000 + client as u64),
             shared,
             client,
-            random: random::for_part(seed, 1_000 + client as u64),
             generator: Generator::new(client),
             history: ClientHistory::default(),
             session: None,
@@ -81,6 +80,9 @@ impl Worker {
                 Action::AbandonSession => self.end_session(SessionState::Abandoned),
                 Action::Oversleep => self.oversleep(),
             }
+            if self.random.chance(30) {
+                sleep(self.shared.settings.until_burst());
+            }
             sleep(Duration::from_micros(self.random.u64(0..=5_000)));
         }
         self.stay_idle();
@@ -93,10 +95,10 @@ impl Worker {
         while self.shared.phase() != ENDED {
             let has_expired = is_idle && self.session.is_none();
             if has_expired || !self.ensure_connected() {
-                sleep(Duration::from_millis(10));
+                sleep(self.shared.settings.tick / 20);
             } else if is_idle {
                 self.ping();
-                sleep(Duration::from_millis(200));
+                sleep(self.shared.settings.tick);
             } else {
                 self.invoke(vec![Request::Fence]);
                 if self.connection.is_some()
@@ -120,12 +122,12 @@ impl Worker {
         }
         let (member, address) = self.shared.pick_member(&mut self.random);
         self.member = member;
-        let limit = Duration::from_millis(self.random.u64(300..=1_500));
+        let limit = self.shared.tenths(&mut self.random, 15, 75);
         let request = Connect {
             last_zxid: self.last_zxid,
             ..match &self.session {
                 Some(session) => Connect::resume(session),
-                None => Connect::new_session(SESSION_TIMEOUT),
+                None => Connect::new_session(self.shared.settings.session_timeout()),
             }
         };
         let sent_at = self.shared.now();
@@ -144,7 +146,7 @@ impl Worker {
                 self.record_renewal(sent_at);
                 self.invoke_first_requests(is_new);
             }
-            Err(_) => sleep(Duration::from_millis(self.random.u64(10..=80))),
+            Err(_) => sleep(self.shared.tenths(&mut self.random, 1, 4)),
         }
         self.connection.is_some()
     }
@@ -181,9 +183,9 @@ impl Worker {
     /// Disconnects until the session has expired, unless a new leader has extended it.
     fn oversleep(&mut self) {
         self.connection = None;
-        let end = Instant::now() + OVERSLEEP;
+        let end = Instant::now() + self.shared.settings.tick * OVERSLEEP_TICKS;
         while self.shared.phase() == RUNNING && Instant::now() < end {
-            sleep(Duration::from_millis(50));
+            sleep(self.shared.settings.tick / 4);
         }
     }
 
@@ -287,7 +289,7 @@ impl Worker {
         frames: &[u8],
         pending: &[(i32, usize)],
     ) -> io::Result<()> {
-        let limit = Duration::from_millis(self.random.u64(400..=2_500));
+        let limit = self.shared.tenths(&mut self.random, 20, 125);
         connection.stream.set_read_timeout(Some(limit))?;
         connection.stream.write_all(frames)?;
         for (xid, index) in pending {
@@ -325,8 +327,8 @@ impl Worker {
     }
 
     fn record_completion(&mut self, index: usize, reply: Reply) -> io::Result<()> {
-        if matches!(reply.error, code::SESSION_EXPIRED | code::SESSION_MOVED) {
-            return Err(io::Error::other("this member does not serve the session"));
+        if is_refusal(&reply) {
+            return Err(io::Error::other("the session has ended or moved, or the disks are full"));
         }
         let request = self.history.operations[index].request.clone();
         let response = decode(&request, reply.error, &reply.body)
@@ -392,6 +394,11 @@ impl Worker {
             }
         }
     }
+}
+
+/// The request counts as indeterminate then.
+fn is_refusal(reply: &Reply) -> bool {
+    matches!(reply.error, code::SESSION_EXPIRED | code::SESSION_MOVED | code::NOT_READ_ONLY)
 }
 
 /// Creates the parents of all nodes.

@@ -6,7 +6,7 @@ use histories::ensemble::Ensemble;
 use histories::environment::Environment;
 use histories::history::{History, Operation, Request, SessionState, unix_ms};
 use histories::nemesis::{Nemesis, Summary};
-use histories::workload::Workload;
+use histories::workload::{Settings, Workload};
 
 const CLIENTS: usize = 8;
 
@@ -31,7 +31,7 @@ fn run_workload(
     seed: u64,
     reconfigs: bool,
 ) -> Outcome<String> {
-    let workload = Workload::start(ensemble.client_addresses(), CLIENTS, seed)?;
+    let workload = Workload::start(ensemble.client_addresses(), Settings::new(CLIENTS, seed))?;
     let nemesis = Nemesis::new(seed, reconfigs);
     let summary = nemesis.run(ensemble, &workload, environment.length)?;
     let (history, report) = finish(environment, ensemble, workload)?;

@@ -5,7 +5,7 @@ use histories::checks::{self, expiry, final_tree, linearizability};
 use histories::ensemble::{Ensemble, SESSION_TIMEOUT};
 use histories::environment::Environment;
 use histories::history::History;
-use histories::workload::Workload;
+use histories::workload::{Settings, Workload};
 
 const CLIENTS: usize = 6;
 /// The seed of the requests.
@@ -20,7 +20,7 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn start(environment: &Environment) -> Outcome<Self> {
         let ensemble = Ensemble::start(environment, "SSS")?;
-        let workload = Workload::start(ensemble.client_addresses(), CLIENTS, SEED)?;
+        let workload = Workload::start(ensemble.client_addresses(), Settings::new(CLIENTS, SEED))?;
         workload.wait_for_write()?;
         Ok(Run { ensemble, workload })
     }

@@ -1,0 +1,139 @@
+//! The checks that need a true clock, and so go beyond those of `histories`.
+
+use super::clients::{Lock, Records, Write};
+use super::nemesis::{Fault, Injection, MinorityRound, Nemesis};
+use super::plan::Plan;
+use histories::checks::expiry::Expiries;
+use simulated_linux::START_SECONDS;
+use std::time::Duration;
+
+/// A time in which one leader acknowledged writes without a long pause.
+#[derive(Clone, Copy, Debug)]
+struct Term {
+    epoch: i64,
+    start: Duration,
+    end: Duration,
+}
+
+fn terms(plan: &Plan, writes: &[Write]) -> Vec<Term> {
+    let mut terms: Vec<Term> = Vec::new();
+    for write in writes {
+        let Some(epoch) = write.zxid.map(|zxid| zxid >> 32) else { continue };
+        match terms.last_mut() {
+            Some(term) if term.epoch == epoch && write.ended_at <= term.end + plan.tick => {
+                term.end = term.end.max(write.sent_at);
+            }
+            _ => terms.push(Term { epoch, start: write.ended_at, end: write.ended_at }),
+        }
+    }
+    terms
+}
+
+/// No session with a lock ends before its timeout has passed since its last answered packet. None
+/// lasts longer than its timeout, a lease and a tick after its last packet or the last election.
+pub(super) fn check_locks(plan: &Plan, records: &Records, expiries: &Expiries) -> Vec<String> {
+    let terms = terms(plan, &records.writes);
+    let mut violations = Vec::new();
+    for Lock { session, process, renewed_at, refused_at } in &records.locks {
+        let (id, timeout) = (session.id, Duration::from_millis(session.timeout_ms as u64));
+        let since_start = |ms| Duration::from_millis(ms) - Duration::from_secs(START_SECONDS);
+        // Rounded up.
+        let expired_at = expiries.get(&id).map(|ms| since_start(ms + 1));
+        if let Some(ended_at) = expired_at.iter().chain(refused_at).min()
+            && *ended_at < *renewed_at + timeout
+        {
+            violations.push(format!(
+                "session {id:#x} ended at {ended_at:?}, but a member answered its packet of \
+                 {renewed_at:?}, and its timeout is {timeout:?}"
+            ));
+        }
+        let bound = timeout + plan.lease() + plan.tick;
+        // The leader allows for clocks that drift, and its own may be slow.
+        let due = |term: &Term| term.start.max(process.last_read_at()) + bound + bound / 50;
+        if let Some(term) = terms.iter().find(|term| due(term) < term.end)
+            && expired_at.is_none_or(|at| at > due(term))
+        {
+            violations.push(format!(
+                "session {id:#x} expired at {expired_at:?}, but its last packet was read at {:?}, \
+                 its timeout is {timeout:?}, and there was a leader in {term:?}",
+                process.last_read_at()
+            ));
+        }
+    }
+    violations
+}
+
+/// How long a write takes at most if no member that it needs has a fault.
+const WRITE_MAX: Duration = Duration::from_millis(400);
+
+/// Clients of a healthy majority are served while the minority stays faulty.
+pub(super) fn check_service(plan: &Plan, nemesis: &Nemesis, writes: &[Write]) -> Vec<String> {
+    let mut violations = Vec::new();
+    for round in &nemesis.minority_rounds {
+        let is_in_round = |at: Duration| (round.start..round.end).contains(&at);
+        let faults: Vec<_> = nemesis.injections.iter().filter(|it| is_in_round(it.at)).collect();
+        // An observer may learn from a faulty follower.
+        let checked = if plan.has_observer_masters { plan.voters } else { plan.machines.len() };
+        for member in 0..checked {
+            let own = writes.iter().filter(|it| it.member == member && it.ended_at > round.start);
+            let own: Vec<_> = own.copied().collect();
+            let is_healthy = !round.minority.contains(&member);
+            let mut found = None;
+            if !round.minority.contains(&round.leader) {
+                let mut own_faults = faults.iter().filter(|it| it.member == member);
+                if own_faults.all(|it| matches!(it.fault, Fault::SlowDisk | Fault::HangDisk)) {
+                    found = find_disturbed_write(round, &own, is_healthy);
+                }
+            }
+            if is_healthy {
+                found = found.or_else(|| find_outage(plan, round, &faults, &own));
+            }
+            violations.extend(found.map(|found| format!("at member{}, {found}", member + 1)));
+        }
+    }
+    violations
+}
+
+/// While the leader is healthy, no write waits for the minority, not even at a member whose own disk
+/// hangs. But such a member may close its connections.
+fn find_disturbed_write(
+    round: &MinorityRound,
+    writes: &[Write],
+    is_healthy: bool,
+) -> Option<String> {
+    let mut writes = writes.iter().filter(|it| (round.start..round.end).contains(&it.sent_at));
+    let disturbed = writes.find(|write| {
+        let has_failed = write.zxid.is_none() && write.ended_at < round.end;
+        write.ended_at.min(round.end) - write.sent_at > WRITE_MAX || (is_healthy && has_failed)
+    })?;
+    Some(format!(
+        "a write was disturbed although the leader and a quorum were healthy: {disturbed:?}"
+    ))
+}
+
+/// After a fault of the leader, writes succeed again once the members have waited for syncLimit and
+/// elected another one.
+fn find_outage(
+    plan: &Plan,
+    round: &MinorityRound,
+    faults: &[&Injection],
+    writes: &[Write],
+) -> Option<String> {
+    // Without a bound on the delay of a packet, there is none on the outage.
+    if round.minority.contains(&round.leader)
+        && faults.iter().any(|it| it.fault == Fault::LosePackets)
+    {
+        return None;
+    }
+    let bound = plan.lease() + plan.tick * 4 + Duration::from_secs(1);
+    let successes = writes.iter().filter(|it| it.zxid.is_some()).map(|it| it.ended_at);
+    let hits = faults.iter().filter(|it| !it.spared_leader).map(|it| it.at);
+    let mut times: Vec<_> = successes.chain(hits).filter(|at| *at < round.end).collect();
+    times.extend([round.start, round.end]);
+    times.sort();
+    let gap = times.windows(2).find(|pair| pair[1] - pair[0] > bound)?;
+    Some(format!(
+        "no write succeeded from {:?} to {:?}, although a quorum was healthy",
+        gap[0], gap[1]
+    ))
+}

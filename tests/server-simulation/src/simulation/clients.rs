@@ -1,0 +1,196 @@
+//! The clients that run beside the workload of `histories`: one that writes at each member, to
+//! measure how long that takes, and holders of locks, which only keep their sessions until they die.
+
+use super::ensemble::Ensemble;
+use super::plan::Plan;
+use super::timeline;
+use harness::random::{self, Rng, RngExt as _};
+use harness::wire::{Encoder, code, create_mode, op, xid};
+use harness::{Client, Connect, Session};
+use histories::reconfigurer::Members as _;
+use parking_lot::Mutex;
+use simulated_linux::{Process, now};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::Duration;
+
+/// A write on an established connection.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Write {
+    pub(super) member: usize,
+    pub(super) sent_at: Duration,
+    /// When the reply arrived or the connection ended.
+    pub(super) ended_at: Duration,
+    /// `None` unless it succeeded.
+    pub(super) zxid: Option<i64>,
+}
+
+/// A session with an ephemeral node.
+#[derive(Clone)]
+pub(super) struct Lock {
+    pub(super) session: Session,
+    pub(super) process: Process,
+    /// When its client sent the last packet that a member answered.
+    pub(super) renewed_at: Duration,
+    /// When a member answered that the session has expired.
+    pub(super) refused_at: Option<Duration>,
+}
+
+/// What the clients have seen so far.
+#[derive(Default)]
+pub(super) struct Records {
+    /// In the order of their ends.
+    pub(super) writes: Vec<Write>,
+    pub(super) locks: Vec<Lock>,
+    processes: Vec<Process>,
+}
+
+#[derive(Clone)]
+pub(super) struct Clients {
+    plan: Plan,
+    members: Vec<SocketAddr>,
+    pub(super) records: Arc<Mutex<Records>>,
+}
+
+impl Clients {
+    pub(super) fn start(plan: &Plan, ensemble: &Ensemble) -> Self {
+        let (members, host) = (ensemble.client_addresses(), ensemble.clients);
+        let clients = Clients { plan: plan.clone(), members, records: Arc::default() };
+        for member in 0..clients.members.len() {
+            let writer = clients.clone();
+            let process = host.spawn(move || writer.keep_writing(member));
+            clients.records.lock().processes.push(process);
+        }
+        let holders = clients.clone();
+        let starter = host.spawn(move || {
+            let mut random = random::for_part(holders.plan.seed, 10);
+            loop {
+                let (holder, own) = (holders.clone(), random.fork());
+                let process = host.spawn(move || holder.hold_lock(own));
+                holders.records.lock().processes.push(process);
+                // A holder lives for about 20 ticks.
+                sleep(
+                    holders.plan.tick * random.u32(..400) / 10 / holders.plan.lock_holders as u32,
+                );
+            }
+        });
+        clients.records.lock().processes.push(starter);
+        clients
+    }
+
+    /// Their sessions expire afterwards.
+    pub(super) fn kill(&self) {
+        self.records.lock().processes.drain(..).for_each(Process::kill);
+    }
+
+    /// The longest time from the end of a write to the next one.
+    pub(super) fn write_interval(&self) -> Duration {
+        self.plan.tick
+    }
+
+    fn keep_writing(&self, member: usize) {
+        let mut random = random::for_part(self.plan.seed, 20 + member as u64);
+        let mut request = Connect::new_session(self.plan.tick * 20);
+        loop {
+            match Client::connect_timeout(self.members[member], &request, self.plan.tick) {
+                Ok(client) if client.session.id == 0 => {
+                    request = Connect::new_session(self.plan.tick * 20)
+                }
+                Ok(client) => {
+                    request = Connect::resume(&client.session);
+                    let _connection_ended = self.write_on(client, member, &mut random);
+                }
+                Err(_) => {}
+            }
+            sleep(self.plan.tick / 4);
+        }
+    }
+
+    fn write_on(&self, mut client: Client, member: usize, random: &mut Rng) -> io::Result<()> {
+        client.stream.set_read_timeout(Some(self.plan.lease() + self.plan.tick))?;
+        loop {
+            let bytes = if random.chance(10) { self.plan.write_bytes_max } else { 10 };
+            let mut data = vec![0; random.usize(..=bytes)];
+            random.fill(&mut data);
+            let mut body = Encoder::default();
+            body.string("/").buffer(&data).int(-1);
+            let sent_at = now();
+            let reply = client.ask(op::SET_DATA, &body.0);
+            let zxid = reply.as_ref().ok().filter(|it| it.error == code::OK).map(|it| it.zxid);
+            self.records.lock().writes.push(Write { member, sent_at, ended_at: now(), zxid });
+            reply?;
+            sleep(self.write_interval() * random.u32(..=100) / 100);
+        }
+    }
+
+    /// Behaves as ZooKeeper's client libraries do, but also moves without a reason, and sometimes
+    /// pings late.
+    fn hold_lock(&self, mut random: Rng) {
+        let timeout = self.plan.tick * random.pick(&[2, 2, 3, 5, 10, 20]);
+        let (end, moves_percent) =
+            (now() + self.plan.tick * random.u32(..40), random.pick(&[0, 20]));
+        let Ok((lock, mut connection, zxid)) = self.acquire(timeout, &mut random) else {
+            return;
+        };
+        let session = connection.session.clone();
+        let resume = Connect { last_zxid: zxid, ..Connect::resume(&session) };
+        let renew = |sent_at| self.records.lock().locks[lock].renewed_at = sent_at;
+        while now() < end {
+            sleep(timeout * random.pick(&[5, 33, 33, 33, 90]) / 100);
+            let sent_at = now();
+            let stays = !random.chance(moves_percent);
+            if stays
+                && connection.send_as(xid::PING, op::PING, &[]).is_ok()
+                && connection.receive().is_ok_and(|it| it.error == code::OK)
+            {
+                renew(sent_at);
+                continue;
+            }
+            // The old connection stays open until there is a new one.
+            while now() < end {
+                let (member, sent_at) = (random.pick(&self.members), now());
+                match Client::connect_timeout(member, &resume, timeout / 3) {
+                    Ok(refused) if refused.session.id == 0 => {
+                        return self.records.lock().locks[lock].refused_at = Some(now());
+                    }
+                    Ok(resumed) => {
+                        timeline::record(format_args!(
+                            "session {:#x} moved to {member}",
+                            session.id
+                        ));
+                        connection = resumed;
+                        renew(sent_at);
+                        break;
+                    }
+                    Err(_) => sleep(self.plan.tick / 4),
+                }
+            }
+        }
+        timeline::record(format_args!("the client of session {:#x} dies", session.id));
+        if random.bool() {
+            // Its machine fails, so the connection stays open.
+            sleep(Duration::from_hours(24));
+        }
+    }
+
+    /// Returns the index of the lock, the connection and the zxid of the node.
+    fn acquire(&self, timeout: Duration, random: &mut Rng) -> io::Result<(usize, Client, i64)> {
+        let member = random.pick(&self.members);
+        let mut client =
+            Client::connect_timeout(member, &Connect::new_session(timeout), timeout / 3)?;
+        let (session, renewed_at) = (client.session.clone(), now());
+        let mut body = Encoder::default();
+        body.string(&format!("/lock-{:x}", session.id)).buffer(b"").open_acl();
+        let reply = client.ask(op::CREATE, &body.int(create_mode::EPHEMERAL).0)?;
+        if reply.error != code::OK {
+            return Err(io::Error::other("the lock was refused"));
+        }
+        let id = session.id;
+        timeline::record(format_args!("session {id:#x} has a lock at {member} for {timeout:?}"));
+        let locks = &mut self.records.lock().locks;
+        locks.push(Lock { session, process: Process::current(), renewed_at, refused_at: None });
+        Ok((locks.len() - 1, client, reply.zxid))
+    }
+}

@@ -1,0 +1,164 @@
+//! The members: the server's own `engine::run` as a process on a simulated host.
+
+use super::plan::{DATA_DIR, Plan};
+use super::timeline;
+use harness::{Context as _, Outcome};
+use histories::reconfigurer::Members;
+use parking_lot::Mutex;
+use simulated_linux::{Hardware, Host, Process};
+use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::Duration;
+use tokio::runtime::Builder;
+use zk_config::{IdNeed, read_config};
+use zookeeper_server::engine::{self, StopHandle};
+
+const ZOO_CFG: &str = "/zoo.cfg";
+/// How long a member that is not paused takes to answer a four-letter word.
+const RESPONSE_LIMIT: Duration = Duration::from_millis(50);
+
+pub(super) struct Member {
+    pub(super) host: Host,
+    pub(super) process: Process,
+    pub(super) is_paused: bool,
+    stop: StopHandle,
+    /// The error with which the server ended.
+    pub(super) error: Arc<Mutex<Option<String>>>,
+}
+
+impl Member {
+    fn start(host: Host) -> Self {
+        let (stop, error) = (StopHandle::default(), Arc::new(Mutex::new(None)));
+        let (handle, result) = (stop.clone(), Arc::clone(&error));
+        let process = host.spawn(move || {
+            let error = serve(handle).err();
+            timeline::record(error.as_deref().unwrap_or("the server has ended"));
+            *result.lock() = error;
+        });
+        Member { host, process, is_paused: false, stop, error }
+    }
+
+    pub(super) fn address(&self) -> SocketAddr {
+        (self.host.ip(), 2181).into()
+    }
+
+    /// Starts the server if it has ended, and resumes it if it is paused.
+    pub(super) fn ensure_running(&mut self) {
+        self.process.resume();
+        self.is_paused = false;
+        if !self.process.is_running() {
+            *self = Member::start(self.host);
+        }
+    }
+
+    /// As by SIGTERM.
+    pub(super) fn terminate(&self) {
+        if !self.stop.request() {
+            self.process.kill();
+        }
+    }
+
+    /// `None` if the member does not serve.
+    fn mode(&self) -> Option<String> {
+        let runs = self.process.is_running() && !self.is_paused;
+        runs.then(|| harness::mode(self.address(), RESPONSE_LIMIT))?
+    }
+}
+
+/// What `zookeeper-server run` does.
+fn serve(stop: StopHandle) -> Outcome {
+    let config = read_config(Path::new(ZOO_CFG), &[], IdNeed::Required).context("read zoo.cfg")?;
+    // The end of a process drops nothing.
+    let runtime = |threads| {
+        let built = Builder::new_multi_thread().enable_all().worker_threads(threads).build();
+        built.map(std::mem::ManuallyDrop::new).context("start tokio")
+    };
+    let (clients, peers) = (runtime(2)?, runtime(1)?);
+    clients.block_on(engine::run(config, peers.handle(), stop)).context("the server has failed")
+}
+
+pub(super) struct Ensemble {
+    /// The first one has the id 1.
+    pub(super) members: Vec<Member>,
+    /// Faults can separate the members from this host, but not from the one that checks them.
+    pub(super) clients: Host,
+    /// How long the members may take to serve once all faults have ended. That includes TCP's wait
+    /// before it repeats a packet.
+    patience: Duration,
+}
+
+impl Ensemble {
+    pub(super) fn start(plan: &Plan) -> Outcome<Self> {
+        let mut members = Vec::new();
+        for (id, hardware) in (1..).zip(&plan.machines) {
+            let host = Host::new(&format!("member{id}"), *hardware);
+            let zoo_cfg = plan.zoo_cfg();
+            let prepared = host.call(move || {
+                let data = Path::new(DATA_DIR);
+                fs::create_dir(data)?;
+                fs::write(data.join("myid"), id.to_string())?;
+                fs::write(data.join("initialize"), "")?;
+                fs::write(ZOO_CFG, zoo_cfg)
+            });
+            prepared.transpose().context("prepare a disk")?;
+            host.sync();
+            members.push(Member::start(host));
+        }
+        let clients = Host::new("clients", Hardware::default());
+        let patience = plan.tick * plan.init_limit * 3 + Duration::from_secs(30);
+        Ok(Ensemble { members, clients, patience })
+    }
+
+    /// Calls `ask` until it returns `Ok`, or returns its last error.
+    pub(super) fn wait_for<T>(&self, mut ask: impl FnMut() -> Outcome<T>) -> Outcome<T> {
+        let started = simulated_linux::now();
+        loop {
+            let answer = ask();
+            let waited = simulated_linux::now() - started;
+            if answer.is_ok() || waited > self.patience {
+                return answer.context(format_args!("after {waited:.0?} without faults"));
+            }
+            sleep(waited / 2 + Duration::from_millis(100));
+        }
+    }
+
+    /// Waits until all members serve, and exactly one of them orders the writes. Returns that one.
+    pub(super) fn wait_until_all_serve(&self) -> Outcome<usize> {
+        self.wait_for(|| {
+            let modes: Vec<_> = self.members.iter().map(Member::mode).collect();
+            let mut leaders = (0..modes.len()).filter(|member| leads(&modes[*member]));
+            match (leaders.next(), leaders.next()) {
+                (Some(leader), None) if !modes.contains(&None) && !is_read_only(&modes) => {
+                    Ok(leader)
+                }
+                _ => Err(format!("the members' modes are {modes:?}")),
+            }
+        })
+    }
+}
+
+fn leads(mode: &Option<String>) -> bool {
+    matches!(mode.as_deref(), Some("leader" | "standalone"))
+}
+
+fn is_read_only(modes: &[Option<String>]) -> bool {
+    modes.iter().flatten().any(|mode| mode == "read-only")
+}
+
+impl Members for Ensemble {
+    fn client_addresses(&self) -> Vec<SocketAddr> {
+        self.members.iter().map(Member::address).collect()
+    }
+
+    fn running(&self) -> Vec<usize> {
+        let runs = |member: &Member| member.process.is_running() && !member.is_paused;
+        (0..self.members.len()).filter(|member| runs(&self.members[*member])).collect()
+    }
+
+    fn current_leader(&self) -> Option<usize> {
+        self.members.iter().position(|member| leads(&member.mode()))
+    }
+}

@@ -1,0 +1,356 @@
+//! Injects faults in rounds. A round begins with a healthy ensemble, and either any members suffer
+//! faults, or only a minority does.
+
+use super::damage::damage;
+use super::ensemble::Ensemble;
+use super::plan::Plan;
+use super::timeline;
+use harness::random::{self, Rng, RngExt as _};
+use harness::{Context as _, Outcome};
+use histories::reconfigurer::{Members as _, Reconfigurer};
+use simulated_linux::{Access, Crash, DiskFaults, Host, Link, now};
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread::sleep;
+use std::time::Duration;
+
+/// A fault of one member. It lasts until the round ends, ends earlier, or keeps recurring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Fault {
+    Kill,
+    Terminate,
+    Pause,
+    CutPower,
+    /// The process ends or the power fails between two of the next file operations.
+    CrashWhileWriting,
+    SlowDisk,
+    HangDisk,
+    FullDisk,
+    FailSync,
+    /// Kills the member and damages its files.
+    Damage,
+    /// Drops the packets to and from the other members.
+    Isolate,
+    BlockFrom,
+    BlockTo,
+    /// Drops the packets to and from one other member.
+    CutLink,
+    DelayPackets,
+    LosePackets,
+    /// Resets only one side of its connections to one other member, or to all.
+    ResetConnections,
+    IsolateFromClients,
+}
+
+impl Fault {
+    pub(super) const ALL: [Fault; 18] = [
+        Fault::Kill,
+        Fault::Terminate,
+        Fault::Pause,
+        Fault::CutPower,
+        Fault::CrashWhileWriting,
+        Fault::SlowDisk,
+        Fault::HangDisk,
+        Fault::FullDisk,
+        Fault::FailSync,
+        Fault::Damage,
+        Fault::Isolate,
+        Fault::BlockFrom,
+        Fault::BlockTo,
+        Fault::CutLink,
+        Fault::DelayPackets,
+        Fault::LosePackets,
+        Fault::ResetConnections,
+        Fault::IsolateFromClients,
+    ];
+}
+
+#[derive(Clone, Copy)]
+enum Step {
+    Inject(Fault),
+    /// Ends all faults of the member, and starts it if it has ended.
+    Repair,
+}
+
+/// A fault that was injected.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Injection {
+    pub(super) at: Duration,
+    pub(super) member: usize,
+    pub(super) fault: Fault,
+    /// Whether another member was leading.
+    pub(super) spared_leader: bool,
+}
+
+/// A round in which most voters had no fault.
+pub(super) struct MinorityRound {
+    pub(super) start: Duration,
+    pub(super) end: Duration,
+    pub(super) minority: Vec<usize>,
+    /// At the start.
+    pub(super) leader: usize,
+}
+
+pub(super) struct Nemesis {
+    plan: Plan,
+    random: Rng,
+    /// Steps by their time and member.
+    agenda: BTreeMap<(Duration, usize), Step>,
+    /// The only member whose files are ever damaged, so that no acknowledged write may be lost.
+    fragile: Option<usize>,
+    /// The members that may end with an error.
+    failing: BTreeSet<usize>,
+    pub(super) injections: Vec<Injection>,
+    pub(super) minority_rounds: Vec<MinorityRound>,
+    pub(super) reconfigs: u32,
+}
+
+impl Nemesis {
+    pub(super) fn new(plan: &Plan) -> Self {
+        let mut random = random::for_part(plan.seed, 1);
+        Nemesis {
+            plan: plan.clone(),
+            fragile: plan.may_damage().then(|| random.usize(..plan.machines.len())),
+            random,
+            agenda: BTreeMap::new(),
+            failing: BTreeSet::new(),
+            injections: Vec::new(),
+            minority_rounds: Vec::new(),
+            reconfigs: 0,
+        }
+    }
+
+    /// Runs all rounds. Fails if the ensemble does not recover, or a member ends by itself.
+    pub(super) fn run(&mut self, ensemble: &mut Ensemble) -> Outcome {
+        for _ in 0..self.plan.rounds {
+            // The clients reconnect, and TCP repeats its last lost packets.
+            sleep(self.plan.lease() + self.ticks(2, 4));
+            let leader = ensemble.wait_until_all_serve()?;
+            if self.plan.voters >= 3 && self.random.bool() {
+                self.run_minority_round(ensemble, leader)?;
+            } else {
+                self.run_free_round(ensemble, leader)?;
+            }
+            ensemble.wait_until_all_serve()?;
+        }
+        Ok(())
+    }
+
+    fn ticks(&mut self, min: u32, max: u32) -> Duration {
+        self.plan.tick * self.random.u32(1_000 * min..=1_000 * max) / 1_000
+    }
+
+    fn run_minority_round(&mut self, ensemble: &mut Ensemble, leader: usize) -> Outcome {
+        let mut minority: Vec<_> = (0..self.plan.voters).collect();
+        self.random.shuffle(&mut minority);
+        if self.random.chance(30) {
+            minority.sort_by_key(|member| *member != leader);
+        }
+        minority.truncate((self.plan.voters - 1) / 2);
+        minority
+            .extend((self.plan.voters..ensemble.members.len()).filter(|_| self.random.chance(30)));
+        let names: Vec<_> = minority.iter().map(|it| ensemble.members[*it].host.name()).collect();
+        timeline::record(format_args!(
+            "ROUND with faults of {names:?}; member{} leads",
+            leader + 1
+        ));
+
+        let (start, end) = (now(), now() + self.ticks(15, 30));
+        for _ in 0..minority.len() + self.random.usize(..2) {
+            let (member, at) = (self.random.pick(&minority), start + self.ticks(0, 4));
+            self.plan_fault(member, at, end);
+        }
+        self.follow_agenda(ensemble, end)?;
+        self.minority_rounds.push(MinorityRound { start, end: now(), minority, leader });
+        self.repair_all(ensemble)
+    }
+
+    fn run_free_round(&mut self, ensemble: &mut Ensemble, leader: usize) -> Outcome {
+        timeline::record(format_args!(
+            "ROUND with faults of any member; member{} leads",
+            leader + 1
+        ));
+        let (count, end) = (ensemble.members.len(), now() + self.ticks(3, 25));
+        let mut reconfigurer =
+            self.plan.has_reconfigs.then(|| Reconfigurer::new(self.random.u64(..)));
+        while now() < end {
+            if let Some(reconfigurer) = reconfigurer.as_mut().filter(|_| self.random.chance(70)) {
+                timeline::record("a reconfig is sent");
+                reconfigurer.send(ensemble);
+            } else if self.random.chance(70) {
+                sleep(self.plan.workload.until_burst());
+            }
+            let at = now()
+                + Duration::from_micros(self.random.pick(&[500, 5_000, 50_000]))
+                    * self.random.u32(..100)
+                    / 100;
+            let leader = self.random.chance(40).then(|| ensemble.current_leader()).flatten();
+            let member = leader.unwrap_or_else(|| self.random.usize(..count));
+            if self.random.chance(10) {
+                let step = Step::Inject(self.random.pick(&self.plan.faults));
+                self.agenda.extend((0..count).map(|member| ((at, member), step)));
+            } else {
+                self.plan_fault(member, at, end);
+            }
+            let next = at + self.ticks(0, 6);
+            self.follow_agenda(ensemble, next)?;
+        }
+        self.repair_all(ensemble)?;
+        if let Some(reconfigurer) = reconfigurer {
+            ensemble.wait_for(|| ensemble.current_leader().ok_or("no member leads".to_owned()))?;
+            self.reconfigs += reconfigurer.restore(ensemble)?.succeeded;
+        }
+        Ok(())
+    }
+
+    /// Adds a fault to the agenda: once or repeatedly before `end`, with or without a repair.
+    fn plan_fault(&mut self, member: usize, mut at: Duration, end: Duration) {
+        let step = Step::Inject(self.random.pick(&self.plan.faults));
+        let length = if self.random.bool() { self.ticks(0, 1) / 4 } else { self.ticks(0, 8) };
+        let (is_repaired, recurs) = (self.random.chance(60), self.random.chance(40));
+        let period = length + self.ticks(1, 6);
+        loop {
+            self.agenda.insert((at, member), step);
+            self.agenda.extend(is_repaired.then_some(((at + length, member), Step::Repair)));
+            at += period;
+            if !is_repaired || !recurs || at >= end {
+                return;
+            }
+        }
+    }
+
+    fn follow_agenda(&mut self, ensemble: &mut Ensemble, until: Duration) -> Outcome {
+        while let Some(first) = self.agenda.first_entry().filter(|first| first.key().0 <= until) {
+            let ((at, member), step) = first.remove_entry();
+            sleep(at.saturating_sub(now()));
+            match step {
+                Step::Inject(fault) => self.inject(ensemble, member, fault)?,
+                Step::Repair => self.repair(ensemble, member)?,
+            }
+        }
+        sleep(until.saturating_sub(now()));
+        Ok(())
+    }
+
+    fn repair_all(&mut self, ensemble: &mut Ensemble) -> Outcome {
+        self.agenda.clear();
+        (0..ensemble.members.len()).try_for_each(|member| self.repair(ensemble, member))?;
+        // A member that was told to stop, or whose disk has failed, may end only now.
+        sleep(Duration::from_secs(3));
+        let ended = |member: &usize| !ensemble.members[*member].process.is_running();
+        for member in (0..ensemble.members.len()).filter(ended).collect::<Vec<_>>() {
+            self.repair(ensemble, member)?;
+        }
+        self.failing.clear();
+        Ok(())
+    }
+
+    fn repair(&mut self, ensemble: &mut Ensemble, index: usize) -> Outcome {
+        let host = ensemble.members[index].host;
+        for other in ensemble.members.iter().map(|it| it.host).chain([ensemble.clients]) {
+            set_links(host, other, Link::default());
+        }
+        host.change_disk(|faults| *faults = DiskFaults::default());
+        let member = &mut ensemble.members[index];
+        if let Some(error) = member.error.lock().take().filter(|_| !self.failing.contains(&index)) {
+            return Err(format!("{}: {error}", host.name()));
+        }
+        timeline::record(format_args!("REPAIR {}", host.name()));
+        member.ensure_running();
+        Ok(())
+    }
+
+    fn inject(&mut self, ensemble: &mut Ensemble, index: usize, mut fault: Fault) -> Outcome {
+        if fault == Fault::Damage && self.fragile != Some(index) {
+            fault = Fault::Kill;
+        }
+        let spared_leader = ensemble.current_leader().is_some_and(|leader| leader != index);
+        self.injections.push(Injection { at: now(), member: index, fault, spared_leader });
+        let (delay, random) = (self.ticks(0, 1), &mut self.random);
+        let mut others: Vec<_> = ensemble.members.iter().map(|member| member.host).collect();
+        let host = others.remove(index);
+        if fault == Fault::CutLink || (fault == Fault::ResetConnections && random.bool()) {
+            random.shuffle(&mut others);
+            others.truncate(1);
+        }
+        let member = &mut ensemble.members[index];
+        let (blocked, mut disk) = (Link { loss_percent: 100, ..Link::default() }, None);
+        let each = |change: &dyn Fn(Host)| others.iter().copied().for_each(change);
+        let mut change_disk = |change: &dyn Fn(&mut DiskFaults)| {
+            host.change_disk(|faults| {
+                change(faults);
+                disk = Some(*faults);
+            });
+        };
+        let number = random.u32(..);
+        let one_of = |values: &[u32]| values[number as usize % values.len()];
+        match fault {
+            Fault::Kill | Fault::Damage => member.process.kill(),
+            Fault::Terminate => member.terminate(),
+            Fault::Pause => {
+                member.process.pause();
+                member.is_paused = true;
+            }
+            Fault::CutPower => host.cut_power(),
+            Fault::CrashWhileWriting => {
+                let crash = (
+                    random.u32(..one_of(&[4, 20, 100])),
+                    random.pick(&[Crash::Process, Crash::Power]),
+                );
+                change_disk(&|faults| faults.crash_after = Some(crash));
+                // Most operations other than appends are part of a start.
+                if random.bool() {
+                    member.process.kill();
+                    member.ensure_running();
+                }
+            }
+            Fault::SlowDisk => change_disk(&|faults| faults.delay = delay),
+            Fault::HangDisk => {
+                let access = random.pick(&[Access::Sync, Access::Write, Access::Read]);
+                change_disk(&|faults| faults.hang = Some(access));
+            }
+            Fault::FullDisk => {
+                change_disk(&|it| it.free_bytes = Some(one_of(&[0, 8 << 10, 256 << 10]).into()))
+            }
+            Fault::FailSync => {
+                self.failing.insert(index);
+                change_disk(&|faults| faults.fails_sync = true);
+            }
+            Fault::Isolate | Fault::CutLink => each(&|other| set_links(host, other, blocked)),
+            Fault::BlockFrom => each(&|other| host.set_link(other, blocked)),
+            Fault::BlockTo => each(&|other| other.set_link(host, blocked)),
+            Fault::DelayPackets => {
+                each(&|it| set_links(host, it, Link { delay: delay / 2, loss_percent: 0 }))
+            }
+            Fault::LosePackets => {
+                let lossy = Link { loss_percent: one_of(&[5, 20, 40]) as u8, ..Link::default() };
+                each(&|other| set_links(host, other, lossy));
+            }
+            Fault::ResetConnections if random.bool() => {
+                each(&|other| host.reset_connections_to(other))
+            }
+            Fault::ResetConnections => each(&|other| other.reset_connections_to(host)),
+            Fault::IsolateFromClients => set_links(host, ensemble.clients, blocked),
+        }
+        let detail = match (disk, others.as_slice()) {
+            (Some(disk), _) => format!(": {disk:?}"),
+            (None, [other]) => format!(" and {}", other.name()),
+            (None, _) => String::new(),
+        };
+        timeline::record(format_args!("FAULT {fault:?} of {}{detail}", host.name()));
+        if fault == Fault::Damage { self.damage(host) } else { Ok(()) }
+    }
+
+    fn damage(&mut self, host: Host) -> Outcome {
+        host.change_disk(|faults| *faults = DiskFaults::default());
+        let (log_dir, mut random) = (self.plan.log_dir(), self.random.fork());
+        host.sync();
+        host.call(move || damage(log_dir, &mut random)).transpose().context("damage a file")?;
+        host.sync();
+        Ok(())
+    }
+}
+
+fn set_links(one: Host, other: Host, link: Link) {
+    one.set_link(other, link);
+    other.set_link(one, link);
+}

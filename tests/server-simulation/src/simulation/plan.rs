@@ -1,0 +1,157 @@
+//! What a seed decides before its run starts. Each seed has only some kinds of faults, and its own
+//! small limits, so that rare combinations are frequent in some runs.
+
+use super::nemesis::Fault;
+use harness::random::{self, Rng, RngExt as _};
+use histories::ensemble::server_line;
+use histories::workload;
+use simulated_linux::Hardware;
+use std::fmt;
+use std::time::Duration;
+
+/// Settings of zoo.cfg. A seed sets each with the given percentage, to one of the values.
+const SETTINGS: &[(&str, u8, &[&str])] = &[
+    ("preAllocSize", 100, &["4", "16", "64"]),
+    ("snapCount", 70, &["20", "100", "500"]),
+    ("txnLogSizeLimitInKb", 30, &["8", "64"]),
+    ("commitLogCount", 60, &["1", "10", "50"]),
+    ("snapshotSizeFactor", 50, &["-1", "0", "5"]),
+    ("forceSnapshotSync", 10, &["true"]),
+    ("leader.maxConcurrentSnapSyncs", 20, &["1"]),
+    ("leader.maxConcurrentDiffSyncs", 20, &["1"]),
+    ("digest.enabled", 35, &["false"]),
+    ("snapshot.compression.method", 20, &["gz", "snappy"]),
+    ("dataLogDir", 30, &[LOG_DIR]),
+    ("autopurge.purgeInterval", 60, &["1"]),
+    ("autopurge.retainHours", 70, &["0"]),
+    ("diskCheckIntervalSeconds", 30, &["10", "60"]),
+    ("diskReserveMaxBytes", 50, &["0", "65536"]),
+    ("largeRequestThreshold", 20, &["1000"]),
+    ("keyedPasswordsDelayMs", 30, &["-1", "0"]),
+    ("readonlymode.enabled", 20, &["true"]),
+    ("znode.container.checkIntervalMs", 50, &["5000"]),
+];
+
+pub(super) const DATA_DIR: &str = "/data";
+const LOG_DIR: &str = "/log";
+
+/// The largest error of a clock's rate, in millionths.
+const DRIFT_PPM_MAX: i64 = 5_000;
+
+#[derive(Clone)]
+pub(super) struct Plan {
+    pub(super) seed: u64,
+    /// The voters come first.
+    pub(super) machines: Vec<Hardware>,
+    /// One voter is a standalone server.
+    pub(super) voters: usize,
+    pub(super) tick: Duration,
+    pub(super) sync_limit: u32,
+    pub(super) init_limit: u32,
+    pub(super) has_reconfigs: bool,
+    pub(super) has_observer_masters: bool,
+    settings: Vec<(&'static str, &'static str)>,
+    pub(super) workload: workload::Settings,
+    pub(super) lock_holders: usize,
+    /// The size of the largest write.
+    pub(super) write_bytes_max: usize,
+    pub(super) rounds: u32,
+    pub(super) faults: Vec<Fault>,
+}
+
+impl Plan {
+    pub(super) fn new(seed: u64) -> Self {
+        let random = &mut random::for_part(seed, 0);
+        let voters = random.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5, 5]);
+        let has_reconfigs = voters >= 3 && random.chance(20);
+        let observers = if voters == 1 || has_reconfigs { 0 } else { random.pick(&[0, 0, 1, 2]) };
+        let tick = Duration::from_millis(random.pick(&[200, 500, 2_000, 2_000]));
+        let drift_ppm = random.pick(&[0, DRIFT_PPM_MAX]);
+        let mut settings = Vec::new();
+        for (key, percent, values) in SETTINGS {
+            settings.extend(random.chance(*percent).then(|| (*key, random.pick(values))));
+        }
+        let mut faults = Fault::ALL.to_vec();
+        random.shuffle(&mut faults);
+        faults.truncate(random.pick(&[1, 2, 3, 5, 8, Fault::ALL.len()]));
+        Plan {
+            seed,
+            machines: (0..voters + observers).map(|_| hardware(random, drift_ppm)).collect(),
+            voters,
+            tick,
+            sync_limit: random.pick(&[3, 5, 5]),
+            init_limit: random.pick(&[10, 20]),
+            has_reconfigs,
+            has_observer_masters: observers > 0 && random.chance(50),
+            settings,
+            workload: workload::Settings {
+                clients: random.usize(1..=4),
+                seed,
+                tick,
+                burst_interval: Some(tick * random.pick(&[1, 2, 4, 8]) / 2),
+            },
+            lock_holders: random.usize(1..=6),
+            write_bytes_max: random.pick(&[10, 10, 1_000, 40_000]),
+            rounds: random.u32(2..=5),
+            faults,
+        }
+    }
+
+    /// For how long a member may answer clients without the leader.
+    pub(super) fn lease(&self) -> Duration {
+        self.tick * self.sync_limit
+    }
+
+    /// Whether one voter's files may be damaged. After a reconfig, the others may be no quorum.
+    pub(super) fn may_damage(&self) -> bool {
+        self.faults.contains(&Fault::Damage) && self.voters >= 3 && !self.has_reconfigs
+    }
+
+    pub(super) fn log_dir(&self) -> &'static str {
+        if self.settings.contains(&("dataLogDir", LOG_DIR)) { LOG_DIR } else { DATA_DIR }
+    }
+
+    pub(super) fn zoo_cfg(&self) -> String {
+        let Plan { sync_limit, init_limit, .. } = self;
+        // As in the operator's pods, an empty disk votes only at the first start.
+        let mut lines = vec![format!(
+            "dataDir={DATA_DIR}\ntickTime={}\nsyncLimit={sync_limit}\ninitLimit={init_limit}\n\
+             db.autocreate=false\nmaxClientCnxns=0\nadmin.enableServer=false",
+            self.tick.as_millis()
+        )];
+        lines.extend(self.settings.iter().map(|(key, value)| format!("{key}={value}")));
+        if self.has_reconfigs {
+            lines.push(format!(
+                "reconfigEnabled=true\nstandaloneEnabled=false\nskipACL=yes\n\
+                 dynamicConfigFile={DATA_DIR}/zoo.cfg.dynamic"
+            ));
+        }
+        lines.extend(self.has_observer_masters.then(|| "observerMasterPort=2191".to_owned()));
+        let role = |id| if id <= self.voters { "participant" } else { "observer" };
+        match self.machines.len() {
+            1 => lines.push("clientPort=2181".to_owned()),
+            count => lines.extend((1..=count).map(|id| server_line(id, role(id)))),
+        }
+        lines.join("\n") + "\n"
+    }
+}
+
+fn hardware(random: &mut Rng, drift_ppm: i64) -> Hardware {
+    Hardware {
+        drift_ppm: drift_ppm * random.pick(&[-1, 0, 1]),
+        wake_delay: Duration::from_micros(random.pick(&[5, 50, 500])),
+        packet_delay: Duration::from_micros(random.pick(&[50, 300, 2_000])),
+        socket_bytes: random.pick(&[8 << 10, 64 << 10, 1 << 20]),
+        sync_delay: Duration::from_micros(random.pick(&[200, 800, 8_000])),
+        has_direct_io: random.bool(),
+        ..Hardware::default()
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "seed {}, with the faults {:?}\n{}", self.seed, self.faults, self.zoo_cfg())?;
+        let mut machines = (1..).zip(&self.machines);
+        machines.try_for_each(|(id, machine)| writeln!(f, "member{id}: {machine:?}"))
+    }
+}

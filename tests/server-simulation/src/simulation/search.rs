@@ -1,0 +1,104 @@
+//! Runs many seeds, each in a process of its own.
+
+use super::run::Summary;
+use clap::Args;
+use harness::{Context as _, Outcome};
+use parking_lot::Mutex;
+use std::io::{self, IsTerminal};
+use std::num::NonZero;
+use std::path::Path;
+use std::process::Command;
+use std::thread;
+use std::time::{Duration, Instant};
+
+#[derive(Args)]
+pub(super) struct Search {
+    /// Start new seeds for this long.
+    #[arg(long, default_value_t = 120, conflicts_with = "seed")]
+    seconds: u64,
+    /// The first seed.
+    #[arg(long, default_value_t = 0, conflicts_with = "seed")]
+    first: u64,
+    /// Seeds that run at the same time [default: the number of processors].
+    #[arg(long, conflicts_with = "seed")]
+    jobs: Option<NonZero<usize>>,
+    /// Continue after a seed has failed.
+    #[arg(long, conflicts_with = "seed")]
+    keep_going: bool,
+}
+
+#[derive(Default)]
+struct Progress {
+    started: u64,
+    passed: u64,
+    failed: Vec<u64>,
+    total: Summary,
+}
+
+impl Search {
+    pub(super) fn run(&self, checker: Option<&Path>) -> Outcome {
+        let end = Instant::now() + Duration::from_secs(self.seconds);
+        let jobs = self.jobs.or(thread::available_parallelism().ok()).map_or(1, NonZero::get);
+        let progress = Mutex::default();
+        thread::scope(|scope| {
+            for _ in 0..jobs {
+                scope.spawn(|| self.run_seeds(end, checker, &progress));
+            }
+        });
+        let Progress { started, passed, failed, total } = progress.into_inner();
+        let Summary { seconds, operations, elections, expiries, faults, .. } = total;
+        println!(
+            "{passed} of {started} seeds from {} on passed, with {:.1} simulated hours, \
+             {operations} operations, {elections} elections, {expiries} expired sessions \
+             and {} faults: {faults:?}",
+            self.first,
+            seconds as f64 / 3_600.0,
+            faults.values().sum::<u64>(),
+        );
+        if failed.is_empty() { Ok(()) } else { Err(format!("these seeds failed: {failed:?}")) }
+    }
+
+    fn run_seeds(&self, end: Instant, checker: Option<&Path>, progress: &Mutex<Progress>) {
+        let mut known = progress.lock();
+        while Instant::now() < end && (self.keep_going || known.failed.is_empty()) {
+            let seed = self.first + known.started;
+            known.started += 1;
+            drop(known);
+            let outcome = run_process(seed, checker);
+            known = progress.lock();
+            match outcome {
+                Ok(summary) => {
+                    known.passed += 1;
+                    known.total.add(summary);
+                }
+                Err(error) => {
+                    println!("seed {seed} failed: {error}");
+                    println!("its timeline: cargo xtask simulate --seed {seed}\n");
+                    known.failed.push(seed);
+                }
+            }
+            if io::stderr().is_terminal() {
+                let left = end.saturating_duration_since(Instant::now()).as_secs();
+                eprint!("{} seeds passed, {left} s left\x1b[K\r", known.passed);
+            }
+        }
+    }
+}
+
+fn run_process(seed: u64, checker: Option<&Path>) -> Outcome<Summary> {
+    let mut command = Command::new(std::env::current_exe().context("find this program")?);
+    command.args(["--log-level=error", "--seed", &seed.to_string()]);
+    if let Some(checker) = checker {
+        command.arg("--checker").arg(checker);
+    }
+    let output = command.output().context("start this program")?;
+    if !output.status.success() {
+        return Err(format!(
+            "{}\n{}",
+            output.status,
+            String::from_utf8_lossy(&output.stderr).trim()
+        ));
+    }
+    let printed = String::from_utf8_lossy(&output.stdout);
+    serde_json::from_str(printed.lines().last().unwrap_or_default()).context("read the summary")
+}

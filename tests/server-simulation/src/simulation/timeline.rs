@@ -1,0 +1,63 @@
+//! What happened when: the faults, the clients' sessions, and the members' logs.
+
+use histories::checks::expiry::Expiries;
+use histories::history::unix_ms;
+use parking_lot::Mutex;
+use simulated_linux::Host;
+use std::fmt::{Debug, Display, Write as _};
+use tracing::field::Field;
+use tracing::level_filters::LevelFilter;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
+use tracing_subscriber::util::SubscriberInitExt as _;
+
+static LINES: Mutex<String> = Mutex::new(String::new());
+static EXPIRIES: Mutex<Expiries> = Mutex::new(Expiries::new());
+
+/// Adds the members' log lines up to `level` from now on.
+pub(super) fn start(level: Level) {
+    // The server evaluates the fields of all lines, so that `level` does not change a run.
+    tracing_subscriber::registry().with(LevelFilter::DEBUG).with(Logs(level)).init();
+}
+
+/// Adds a line of the calling thread's host.
+pub(super) fn record(text: impl Display) {
+    let (now, host) = (simulated_linux::now(), Host::current().map(Host::name));
+    let line = format!("{:11.6} {:8} {text}\n", now.as_secs_f64(), host.unwrap_or_default());
+    LINES.lock().push_str(&line);
+}
+
+pub(super) fn print() {
+    print!("{}", LINES.lock());
+}
+
+/// When a leader last proposed to close each session that has expired. If there were earlier
+/// proposals, they were not committed.
+pub(super) fn expiries() -> Expiries {
+    EXPIRIES.lock().clone()
+}
+
+struct Logs(Level);
+
+impl<S: Subscriber> Layer<S> for Logs {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let (level, target) = (*event.metadata().level(), event.metadata().target());
+        if level > self.0 && !target.contains("sessions") {
+            return;
+        }
+        let mut text = String::new();
+        event.record(&mut |field: &Field, value: &dyn Debug| {
+            let _never_fails = match field.name() {
+                "message" => write!(text, "{value:?}"),
+                name => write!(text, " {name}={value:?}"),
+            };
+        });
+        let expired = text.strip_prefix("session expired session=0x");
+        if let Some(session) = expired.and_then(|id| u64::from_str_radix(id, 16).ok()) {
+            EXPIRIES.lock().insert(session.cast_signed(), unix_ms());
+        }
+        if level <= self.0 || expired.is_some() {
+            record(format_args!("{level:5} {text}"));
+        }
+    }
+}
