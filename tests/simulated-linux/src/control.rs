@@ -4,17 +4,18 @@ use crate::disk::{Disk, DiskFaults};
 use crate::network::{Link, ip_of};
 use crate::scheduler::{
     self, Condition, FAILURE, Hardware, HostId, HostState, KERNEL, Kernel, ProcessId, ProcessState,
-    STARTER, kernel, wait_for,
+    STARTER, TURNS, kernel, wait_for,
 };
 use crate::seam;
 use std::hash::Hasher;
 use std::net::Ipv4Addr;
+use std::sync::atomic::Ordering;
 use std::sync::{Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The real time after which a run fails, because a thread loops or waits outside the simulation.
-const REAL_TIME_MAX: Duration = Duration::from_mins(10);
+/// The real time for which one thread may run. After that, it loops or waits outside the simulation.
+const TURN_MAX: Duration = Duration::from_secs(30);
 
 /// A run that has ended.
 #[derive(Debug)]
@@ -38,6 +39,7 @@ pub fn run<T: Send + 'static>(
     program: impl FnOnce() -> T + Send + 'static,
 ) -> Result<Run<T>, String> {
     assert!(KERNEL.set(Mutex::new(Kernel::new(seed))).is_ok(), "this process has had its run");
+    seam::use_one_arena();
     STARTER.get_or_init(thread::current);
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| match scheduler::CURRENT.get() {
@@ -55,17 +57,19 @@ pub fn run<T: Send + 'static>(
     let first = kernel().next_thread();
     scheduler::pass_turn(first);
 
-    let started = Instant::now();
-    while let Some(left) = REAL_TIME_MAX.checked_sub(started.elapsed()) {
-        thread::park_timeout(left);
+    loop {
+        let (turns, started) = (TURNS.load(Ordering::Relaxed), Instant::now());
+        thread::park_timeout(TURN_MAX);
         if let Some((reason, backtrace)) = FAILURE.get() {
             return Err(format!("{reason}\n{backtrace}"));
         }
         if let Ok(run) = results.try_recv() {
             return Ok(run);
         }
+        if started.elapsed() >= TURN_MAX && TURNS.load(Ordering::Relaxed) == turns {
+            return Err(format!("a thread has not waited for {TURN_MAX:?} of real time"));
+        }
     }
-    Err(format!("the run has not ended after {REAL_TIME_MAX:?} of real time"))
 }
 
 /// The true time since the start of the run. Reading it changes nothing.

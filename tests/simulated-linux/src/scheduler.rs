@@ -13,7 +13,7 @@ use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::hash::{DefaultHasher, Hash};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -276,6 +276,7 @@ impl Kernel {
     /// Processes events up to the first that resumes a thread.
     pub(crate) fn next_thread(&mut self) -> &'static AtomicU32 {
         self.clock_reads = 0;
+        TURNS.fetch_add(1, Ordering::Relaxed);
         loop {
             let Some(Reverse((at, _, event))) = self.events.pop() else {
                 fail("all threads wait for each other".to_owned());
@@ -380,6 +381,8 @@ pub(crate) fn wait_for_turn(may_run: &AtomicU32) {
     }
 }
 
+/// How often a thread has waited.
+pub(crate) static TURNS: AtomicU64 = AtomicU64::new(0);
 /// Why a run ended early.
 pub(crate) static FAILURE: OnceLock<(String, Backtrace)> = OnceLock::new();
 /// The thread that started the run.

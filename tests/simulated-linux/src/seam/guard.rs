@@ -25,6 +25,12 @@ const ALLOWED: &[c_long] = &[
     libc::SYS_write,
 ];
 
+/// Call this before the first thread starts. With several arenas, malloc reads files below `/proc`.
+pub(crate) fn use_one_arena() {
+    // SAFETY: it takes no pointer.
+    unsafe { libc::mallopt(libc::M_ARENA_MAX, 1) };
+}
+
 /// Applies to the calling thread, and to all threads that it starts.
 pub(crate) fn forbid_other_system_calls() {
     let instruction = |code: u32, skipped: usize, k: u32| sock_filter {
@@ -48,8 +54,6 @@ pub(crate) fn forbid_other_system_calls() {
     // SAFETY: the kernel copies the structures, which are valid.
     let is_installed = unsafe {
         use_one_processor();
-        // With several arenas, malloc reads files below /proc.
-        libc::mallopt(libc::M_ARENA_MAX, 1);
         let mut action: libc::sigaction = std::mem::zeroed();
         (action.sa_sigaction, action.sa_flags) = (report as *const () as usize, libc::SA_SIGINFO);
         libc::sigaction(libc::SIGSYS, &action, std::ptr::null_mut()) == 0

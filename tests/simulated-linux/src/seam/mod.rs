@@ -46,7 +46,7 @@ mod guard;
 mod sockets;
 mod threads;
 
-pub(crate) use guard::forbid_other_system_calls;
+pub(crate) use guard::{forbid_other_system_calls, use_one_arena};
 pub(crate) use threads::{real_futex, spawn_first_thread};
 
 /// What a function returns after an error.
