@@ -173,6 +173,26 @@ async fn swap(writer: char, reader: char, compression: Compression) {
     assert!(!log.contains("igests are not matching"), "{log}");
 }
 
+/// Apache's server must accept the links in our logs and the checksums in our epoch files.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Java: cargo xtask test"]
+async fn a_member_alternates_between_both_servers_on_one_disk() {
+    let programs = Programs {
+        server: env!("CARGO_BIN_EXE_zookeeper-server").into(),
+        classpath: std::env::var("ZOOKEEPER_CLASSPATH").ok(),
+    };
+    let mut ensemble = Ensemble::configure(&programs, "SS", CONFIG).unwrap();
+    let persistent = CreateMode::Persistent.with_acls(Acls::anyone_all());
+    for (round, letter) in "SSJS".chars().enumerate() {
+        ensemble.members[0].program = programs.by_letter(letter).unwrap();
+        ensemble.start_all().unwrap();
+        let client = connect(&ensemble.members[0]).await;
+        client.create(&format!("/{round}"), b"", &persistent).await.unwrap();
+        assert_eq!(client.list_children("/").await.unwrap().len(), round + 2);
+        ensemble.members.iter_mut().for_each(Server::kill);
+    }
+}
+
 macro_rules! disks {
     ($($name:ident: $writer:literal to $reader:literal, $compression:ident;)*) => {
         $(

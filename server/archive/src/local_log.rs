@@ -6,7 +6,7 @@ use std::iter;
 use std::path::Path;
 use zk_protocol::ids::Zxid;
 use zk_storage::timeline::Transaction;
-use zk_storage::{LogReader, StorageError, is_next, list_gaps, list_snapshots, read_log};
+use zk_storage::{LogReader, StorageError, list_gaps, list_snapshots, read_log};
 
 /// What a member's log has at and after the archive's last transaction.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(crate) fn find_overlap(
 ) -> Result<Overlap> {
     let gaps = list_gaps(snapshots)?;
     let snapshots: Vec<Zxid> = list_snapshots(snapshots)?.iter().map(|file| file.zxid).collect();
-    // Where a new epoch starts, only the leader's snapshot or its gap file shows a hole.
+    // Where Java's files start a new epoch, only the leader's snapshot or its gap file shows a hole.
     let known = [&snapshots[..], &gaps].concat();
     let read = |reader: &mut LogReader| match reader.next().transpose() {
         Err(error @ StorageError::Io { .. }) => Err(error),
@@ -43,11 +43,11 @@ pub(crate) fn find_overlap(
     match read(&mut reader)? {
         Some((zxid, record)) if zxid == head => overlap.record = Some(record),
         Some((zxid, _)) if head < committed => {
-            let passes = reader.last_skipped().is_some_and(|before| is_next(before, zxid, &known));
+            let passes = reader.last_skipped().is_some_and(|before| reader.is_next(before, &known));
             overlap.has_forked = passes && head.counter() > 0;
             // Otherwise, purged files may have had the rest of the epoch.
             let starts_here = zxid == head.next() || snapshots.contains(&head);
-            if !starts_here || !is_next(head, zxid, &known) {
+            if !starts_here || !reader.is_next(head, &known) {
                 return Ok(overlap);
             }
             last = zxid;
@@ -56,7 +56,7 @@ pub(crate) fn find_overlap(
     }
     while last < committed
         && let Some((zxid, _)) = read(&mut reader)?
-        && is_next(last, zxid, &known)
+        && reader.is_next(last, &known)
     {
         if zxid.epoch() != last.epoch() {
             overlap.epoch_ends.push(last);
@@ -73,7 +73,7 @@ pub(crate) struct Tail {
     pub(crate) last: Zxid,
     /// Never reads beyond the durable records: a reader that has reached the end stays there.
     reader: Option<LogReader>,
-    /// From [`find_overlap`]. They show if the rest of an epoch was purged since.
+    /// From [`find_overlap`]. In Java's files, they show if the rest of an epoch was purged since.
     epoch_ends: Vec<Zxid>,
 }
 
@@ -96,8 +96,9 @@ impl Tail {
     }
 
     fn read_next(&mut self) -> Result<Transaction> {
-        match self.reader.as_mut().and_then(Iterator::next).transpose()? {
-            Some((zxid, record)) if is_next(self.last, zxid, &self.epoch_ends) => {
+        let next = self.reader.as_mut().and_then(Iterator::next).transpose()?;
+        match next.zip(self.reader.as_ref()) {
+            Some(((zxid, record), reader)) if reader.is_next(self.last, &self.epoch_ends) => {
                 self.last = zxid;
                 Ok(Transaction::new(record)?)
             }

@@ -13,7 +13,7 @@ use zk_protocol::ids::Zxid;
 use zk_protocol::jute::Record;
 use zk_protocol::moment::format_time;
 use zk_protocol::txn::{Txn, TxnEntry};
-use zk_storage::{LogReader, StorageError, read_log, read_log_file};
+use zk_storage::{LogReader, StorageError, list_gaps, read_log, read_log_file};
 use zk_tools::arguments::{Output, Printing};
 
 #[derive(Subcommand)]
@@ -208,13 +208,16 @@ impl Verify {
         let mut reader = open_log(&self.path, Zxid(i64::MIN))?;
         let (mut first, mut last, mut count) = (None, None::<Zxid>, 0_u64);
         let mut problems = Vec::new();
-        for entry in &mut reader {
+        // A leader's snapshot replaces the transactions before it.
+        let gaps =
+            if self.path.is_dir() { list_gaps(&version_dir(&self.path))? } else { Vec::new() };
+        while let Some(entry) = reader.next() {
             match entry {
                 Err(error) => problems.push(error.to_string()),
                 Ok((zxid, payload)) => {
                     if let Some(last) = last
-                        && zxid.epoch() == last.epoch()
-                        && zxid != last.next()
+                        && reader.previous().is_some_and(|it| it > last && it.counter() > 0)
+                        && !gaps.iter().any(|gap| last < *gap && *gap < zxid)
                     {
                         problems
                             .push(format!("transactions between {last} and {zxid} are missing"));

@@ -146,8 +146,7 @@ impl Engine {
     /// The log from `after` up to what is committed and durable now.
     fn log_range(&self, after: Zxid, log_from: Zxid) -> LogRange {
         self.update_sendable_end();
-        let epoch_ends = self.mode.zab().map(|zab| zab.history().last_zxid_of_each_epoch());
-        LogRange { after, log_from, epoch_ends: epoch_ends.unwrap_or_default() }
+        LogRange { after, log_from }
     }
 
     pub(super) fn update_sendable_end(&self) {

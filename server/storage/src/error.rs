@@ -124,6 +124,12 @@ pub enum StorageError {
         /// The last transaction that was durable.
         durable: Zxid,
     },
+    /// The watermark is damaged, or records that an epoch file was.
+    #[error("durableZxid in {} or an epoch file was damaged, so the history can't be proved complete", path.display())]
+    Untrusted {
+        /// The directory of the logs.
+        path: PathBuf,
+    },
     /// The directory of the logs is new, or not the one that the server last used.
     #[error(
         "the snapshots in {1} belong to another transaction log than that in {0}, whose file logDirId \
@@ -162,7 +168,7 @@ pub enum StorageError {
         /// The position.
         to: Zxid,
     },
-    /// An epoch file is invalid or contradicts the other one.
+    /// An epoch file is invalid or missing, or contradicts the other one.
     #[error("{}: {problem}", path.display())]
     BadEpoch {
         /// The file.
@@ -221,6 +227,7 @@ impl StorageError {
             | StorageError::LogDamaged { .. }
             | StorageError::LogGap { .. }
             | StorageError::LogEndMissing { .. }
+            | StorageError::Untrusted { .. }
             | StorageError::LogDirChanged { .. }
             | StorageError::NoUsableSnapshot { .. }
             | StorageError::LogsWithoutSnapshot { .. }

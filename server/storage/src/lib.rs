@@ -56,8 +56,8 @@ pub use files::identity::{
 };
 pub use files::{VERSION_DIR, list_logs};
 pub use log::{
-    LogOptions, LogReader, TornTail, TxnLog, copy_log_start, follows, is_next, read_log,
-    read_log_file, truncate_log_file,
+    LogOptions, LogReader, TornTail, TxnLog, copy_log_start, follows, read_log, read_log_file,
+    truncate_log_file,
 };
 pub use recovery::{Damage, RecoverOptions, Recovered, inspect, recover_with};
 pub use retention::{Purged, purge};

@@ -1,9 +1,11 @@
-//! Logs with flipped bits, and logs that a power failure left half-written.
+//! Logs with flipped bits or zeroed sectors, and logs that a power failure left half-written.
 
 use crate::ensemble::clients::{connect, create_with_retries, has_node};
 use crate::ensemble::{configure, delete_data, start, wait_until_logged};
-use harness::{PATIENCE, Server, wait_for};
+use harness::wire::{code, create_mode};
+use harness::{Client, Connect, Ensemble, PATIENCE, Server, wait_for};
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 /// Small log files, which are read faster.
@@ -166,6 +168,77 @@ async fn a_member_that_votes_after_an_accepted_loss_does_not_outrank_one_with_mo
     ensemble.members[1].start().unwrap();
     ensemble.leader().unwrap();
     assert!(has_node(&ensemble.members[1], "/kept").await);
+}
+
+/// Zeroes the last used sector of a log file.
+fn zero_last_sector(log: &Path) {
+    let mut bytes = fs::read(log).unwrap();
+    let last = bytes.iter().rposition(|byte| *byte != 0).unwrap();
+    bytes[last / 512 * 512..=last].fill(0);
+    fs::write(log, bytes).unwrap();
+}
+
+/// Two of three members log `write` as the end of an epoch, and then a later epoch. One of them
+/// loses the last sector of the first epoch, and is started with the third member.
+async fn lose_the_end_of_an_epoch(config: &str, write: impl AsyncFnOnce(&Server)) -> Ensemble {
+    let mut ensemble = start("SSS", &format!("{SMALL_LOGS}{config}"));
+    let leader = ensemble.leader().unwrap();
+    let (damaged, lagging) = ((leader + 1) % 3, (leader + 2) % 3);
+    let client = connect(ensemble.members[leader].client).await;
+    create_with_retries(&client, "/first").await;
+    ensemble.members[lagging].kill();
+    write(&ensemble.members[leader]).await;
+    let log = ensemble.members[damaged].find_log_with(b"/first").unwrap();
+    ensemble.members.iter_mut().for_each(Server::kill);
+    ensemble.members[leader].start().unwrap();
+    ensemble.members[damaged].start().unwrap();
+    ensemble.leader().unwrap();
+    create_with_retries(&connect(ensemble.members[damaged].client).await, "/later").await;
+    ensemble.members.iter_mut().for_each(Server::kill);
+    zero_last_sector(&log);
+    ensemble.members[damaged].start().unwrap();
+    ensemble.members[lagging].start().unwrap();
+    let member = &ensemble.members[damaged];
+    let outcome = wait_for("a report of the damage, or a quorum", PATIENCE, || {
+        let report = member.admin_page("/ready").map(|response| response.text());
+        report.filter(|text| text.contains("accept-loss")).or_else(|| member.mode())
+    });
+    let outcome = outcome.unwrap();
+    assert!(outcome.contains("are missing before"), "the damaged member reports: {outcome}");
+    println!("{outcome}");
+    ensemble.start_all().unwrap();
+    ensemble
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn half_broken_a_member_that_lost_sessions_at_the_end_of_an_epoch_has_no_vote() {
+    let mut sessions = Vec::new();
+    let request = Connect { timeout_ms: 30_000, ..Connect::default() };
+    // More than a sector of transactions that leave the digest unchanged.
+    let open = async |leader: &Server| {
+        sessions.extend((0..12).map(|_| Client::connect(leader.client, &request).unwrap()));
+    };
+    let ensemble = lose_the_end_of_an_epoch("", open).await;
+    for member in &ensemble.members {
+        let resume = Connect::resume(&sessions.last().unwrap().session);
+        let mut client = Client::connect(member.client, &resume).unwrap();
+        let created = client.create(&format!("/{}", member.id), b"", create_mode::EPHEMERAL);
+        assert_eq!(created.unwrap(), code::OK, "{member} lost the session");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn half_broken_a_member_without_digests_that_lost_the_end_of_an_epoch_has_no_vote() {
+    let write = async |leader: &Server| {
+        // This client leaves its session open, so the create is the last transaction.
+        let request = Connect { timeout_ms: 30_000, ..Connect::default() };
+        let mut client = Client::connect(leader.client, &request).unwrap();
+        assert_eq!(client.create("/kept", &[7; 1_000], create_mode::PERSISTENT).unwrap(), code::OK);
+    };
+    let ensemble = lose_the_end_of_an_epoch("digest.enabled=false\n", write).await;
+    for member in &ensemble.members {
+        assert!(has_node(member, "/kept").await, "{member} lost the write");
+    }
 }
 
 /// A record with a high zxid. Source of the format: `FileTxnLog.java`.

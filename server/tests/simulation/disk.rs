@@ -343,8 +343,6 @@ impl Disk {
             current_epoch: self.current_epoch,
             last_logged: self.is_initialized().then_some(end),
             log_from: self.newest_snapshot().0,
-            // A simulated log loses nothing while its member runs.
-            epoch_ends: Vec::new(),
             recent,
         };
         (durable, self.tree(), std::mem::take(&mut self.is_torn))

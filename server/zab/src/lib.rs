@@ -37,7 +37,7 @@
 //! # };
 //! # let disk = DurableState {
 //! #     accepted_epoch: Epoch(0), current_epoch: Epoch(0), last_logged: Some(Zxid::ZERO),
-//! #     recent: Vec::new(), log_from: Zxid::ZERO, epoch_ends: Vec::new(),
+//! #     recent: Vec::new(), log_from: Zxid::ZERO,
 //! # };
 //! let mut out = Vec::new();
 //! let mut zab = Zab::new(settings, disk, NowMs(0), &mut out);

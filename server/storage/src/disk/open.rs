@@ -4,8 +4,9 @@ use super::log_thread::LogThread;
 use super::snapshots::Snapshots;
 use super::{Disk, DiskSink};
 use crate::files::identity::has_initialize_marker;
+use crate::files::sync_dir;
 use crate::log::sync_and_evict_log;
-use crate::recovery::recover_epochs;
+use crate::recovery::{recover_epochs, reset_watermark_after_java};
 use crate::retention::log_step_bytes;
 use crate::{
     Damage, Directories, LogOptions, RecoverOptions, Recovered, StorageError, TxnLog, recover_with,
@@ -103,6 +104,10 @@ fn read(
     if options.force_sync {
         // The member will vote with and acknowledge everything that it reads here.
         sync_and_evict_log(&directories.logs())?;
+        sync_dir(&directories.snapshots())?;
+    }
+    if config.is_distributed() {
+        reset_watermark_after_java(directories)?;
     }
     let mut recovered = recover(directories, config)?;
     let mut epochs = None;
@@ -117,7 +122,6 @@ fn read(
         current_epoch: epochs.current,
         last_logged: initialized.then_some(last_logged),
         log_from: recovered.log_from,
-        epoch_ends: recovered.epoch_ends,
         recent: recent.into_iter().map(|(zxid, payload)| Entry { zxid, payload }).collect(),
     });
     Ok((DiskContent { database, last_logged, initialized, durable }, log, damage))

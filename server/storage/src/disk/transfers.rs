@@ -24,8 +24,6 @@ pub struct LogRange {
     pub after: Zxid,
     /// When the server started, the log had every transaction after this one.
     pub log_from: Zxid,
-    /// The last transaction of each epoch since.
-    pub epoch_ends: Vec<Zxid>,
 }
 
 impl Disk {
@@ -43,7 +41,7 @@ impl Disk {
         let (dir, sink) = (self.directories.logs(), Arc::clone(&self.sink));
         let search = move || {
             let found = bytes_max.map_or(Ok(None), |bytes_max| {
-                search_log(&dir, range.after, range.log_from, &range.epoch_ends, until, bytes_max)
+                search_log(&dir, range.after, range.log_from, until, bytes_max)
             });
             let found = found.unwrap_or_else(|error| {
                 warn!(%error, "can't read the log for a learner; sending a snapshot instead");
@@ -85,8 +83,7 @@ fn write_log(
     mut sendable_end: impl FnMut() -> Zxid,
 ) -> io::Result<Zxid> {
     let after = range.after;
-    let cursor =
-        LogCursor::open(dir, after, range.log_from, &range.epoch_ends).map_err(io::Error::other)?;
+    let cursor = LogCursor::open(dir, after, range.log_from).map_err(io::Error::other)?;
     let mut cursor = cursor.ok_or_else(|| {
         io::Error::other(format!("the log no longer has the transactions after {after}"))
     })?;
@@ -129,7 +126,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path());
         append(&mut log, 1..=2);
-        let range = LogRange { after: Zxid(1), log_from: Zxid::ZERO, epoch_ends: Vec::new() };
+        let range = LogRange { after: Zxid(1), log_from: Zxid::ZERO };
         let mut later = 3..=5;
         let sendable_end = || {
             append(&mut log, later.next());

@@ -1,5 +1,8 @@
 //! `acceptedEpoch` and `currentEpoch`, as decimal text beside the snapshots.
 //! Source: `QuorumPeer.java` loadDataBase, readLongFromFile, writeLongToFile.
+//!
+//! Java writes only the digits, so damage can turn one epoch into another. This server writes a `+`
+//! before them and a checksum in a second line. Java accepts the sign and reads only one line.
 
 use crate::error::StorageError;
 use crate::files;
@@ -14,27 +17,33 @@ pub(crate) struct Epochs {
     pub(crate) current: Epoch,
 }
 
+/// The content of one file.
+#[derive(Clone, Copy)]
+struct Stored {
+    epoch: Epoch,
+    has_checksum: bool,
+}
+
 const ACCEPTED: &str = "acceptedEpoch";
 const CURRENT: &str = "currentEpoch";
 
 impl Epochs {
-    /// Reads both files from the snapshot directory. Like Java, creates a missing file with the
-    /// epoch of the last transaction.
+    /// Reads both files from the snapshot directory. Like Java, creates missing files with the
+    /// epoch of the last transaction. Adds checksums to Java's files.
     ///
     /// # Errors
     /// [`StorageError::EpochBehindLog`] if the last transaction is newer than both epochs,
-    /// [`StorageError::BadEpoch`] if a file is invalid, [`StorageError::Io`].
+    /// [`StorageError::BadEpoch`] if a file is invalid or lost, [`StorageError::Io`].
     pub(crate) fn open(dir: &Path, last_logged: Zxid) -> Result<Self, StorageError> {
         // A disk without a history is at zxid -1, but its epoch is 0.
         let of_log = last_logged.max(Zxid::ZERO).epoch();
-        let mut current = read_or_create(dir, CURRENT, of_log)?;
-        let accepted = read_or_create(dir, ACCEPTED, of_log.max(current))?;
+        let Epochs { accepted, mut current } = Self::read_or_create(dir, of_log)?;
         if of_log > current {
             // If the process ended while it wrote the new epoch, `currentEpoch.tmp` has it. Java
             // completes the update in the same way.
             let temp = dir.join(format!("{CURRENT}.tmp"));
             match read(&temp) {
-                Ok(Some(epoch)) if epoch >= of_log => {
+                Ok(Some(Stored { epoch, .. })) if epoch >= of_log => {
                     write(dir, CURRENT, epoch)?;
                     current = epoch;
                 }
@@ -63,6 +72,27 @@ impl Epochs {
         Ok(Epochs { accepted, current })
     }
 
+    fn read_or_create(dir: &Path, default: Epoch) -> Result<Self, StorageError> {
+        let found = [read(&dir.join(CURRENT))?, read(&dir.join(ACCEPTED))?];
+        let current = found[0].map_or(default, |stored| stored.epoch);
+        let accepted = found[1].map_or(default.max(current), |stored| stored.epoch);
+        let both = [(CURRENT, found[0], current), (ACCEPTED, found[1], accepted)];
+        // Both files exist before either gets a checksum. So each proves that the other existed.
+        for (name, _, epoch) in both.iter().filter(|(_, stored, _)| stored.is_none()) {
+            let path = dir.join(name);
+            if found.iter().flatten().any(|other| other.has_checksum) {
+                return Err(StorageError::BadEpoch { path, problem: "it is missing".to_owned() });
+            }
+            files::replace(&path, epoch.to_string().as_bytes())?;
+        }
+        for (name, stored, epoch) in both {
+            if !stored.is_some_and(|stored| stored.has_checksum) {
+                write(dir, name, epoch)?;
+            }
+        }
+        Ok(Epochs { accepted, current })
+    }
+
     /// Replaces damaged files with the newest known epochs. The member may have accepted a later
     /// epoch, so it must not vote until a leader has synced it.
     ///
@@ -71,7 +101,7 @@ impl Epochs {
     pub(crate) fn rebuild(dir: &Path, last_logged: Zxid) -> Result<Self, StorageError> {
         let of_log = last_logged.max(Zxid::ZERO).epoch();
         let known = |name| match read(&dir.join(name)) {
-            Ok(epoch) => Ok(epoch.unwrap_or(of_log)),
+            Ok(stored) => Ok(stored.map_or(of_log, |stored| stored.epoch)),
             Err(problem) if problem.is_damage() => Ok(of_log),
             Err(other) => Err(other),
         };
@@ -96,14 +126,20 @@ pub(crate) fn write_current(dir: &Path, epoch: Epoch) -> Result<(), StorageError
 /// first, so the member would otherwise win against one that has the lost transactions.
 pub(crate) fn lower_current(dir: &Path, end: Zxid) -> Result<(), StorageError> {
     match read(&dir.join(CURRENT)) {
-        Ok(Some(current)) if current > end.epoch() => write(dir, CURRENT, end.epoch()),
+        Ok(Some(current)) if current.epoch > end.epoch() => write(dir, CURRENT, end.epoch()),
         Err(problem) if !problem.is_damage() => Err(problem),
         // `Epochs::open` reports a damaged file.
         _ => Ok(()),
     }
 }
 
-fn read(path: &Path) -> Result<Option<Epoch>, StorageError> {
+/// Whether Java has written one of the files since the last [`Epochs::open`].
+pub(crate) fn has_file_of_java(dir: &Path) -> bool {
+    let is_plain = |name| matches!(read(&dir.join(name)), Ok(Some(stored)) if !stored.has_checksum);
+    is_plain(ACCEPTED) || is_plain(CURRENT)
+}
+
+fn read(path: &Path) -> Result<Option<Stored>, StorageError> {
     let text = match files::read_text(path) {
         Ok(Some(text)) => text,
         Ok(None) => return Ok(None),
@@ -115,26 +151,25 @@ fn read(path: &Path) -> Result<Option<Epoch>, StorageError> {
         }
         Err(other) => return Err(other),
     };
-    let first = text.lines().next().unwrap_or_default().trim();
-    match first.parse::<i64>() {
-        Ok(epoch) if epoch >= 0 => Ok(Some(Epoch(epoch))),
+    let first = text.lines().next().unwrap_or_default();
+    let has_checksum = !text.bytes().all(|byte| byte.is_ascii_digit());
+    match first.parse().map(Epoch) {
+        Ok(epoch) if !has_checksum || text == with_checksum(epoch).trim_end() => {
+            Ok(Some(Stored { epoch, has_checksum }))
+        }
         _ => Err(StorageError::BadEpoch {
             path: path.to_owned(),
-            problem: format!("`{first}` is not an epoch"),
+            problem: format!("{first:?} is not an epoch, or its checksum does not match"),
         }),
     }
 }
 
-fn read_or_create(dir: &Path, name: &str, default: Epoch) -> Result<Epoch, StorageError> {
-    if let Some(epoch) = read(&dir.join(name))? {
-        return Ok(epoch);
-    }
-    write(dir, name, default)?;
-    Ok(default)
+fn with_checksum(epoch: Epoch) -> String {
+    format!("+{epoch}\n{:08x}\n", simd_adler32::adler32(&epoch.to_string().as_bytes()))
 }
 
 fn write(dir: &Path, name: &str, epoch: Epoch) -> Result<(), StorageError> {
-    files::replace(&dir.join(name), epoch.to_string().as_bytes())
+    files::replace(&dir.join(name), with_checksum(epoch).as_bytes())
 }
 
 #[cfg(test)]
@@ -146,7 +181,32 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let epochs = Epochs::open(dir.path(), Zxid::new(Epoch(4), 7)).unwrap();
         assert_eq!((epochs.accepted, epochs.current), (Epoch(4), Epoch(4)));
-        assert_eq!(std::fs::read(dir.path().join("currentEpoch")).unwrap(), b"4");
+        assert_eq!(std::fs::read(dir.path().join("currentEpoch")).unwrap(), b"+4\n00350035\n");
+    }
+
+    #[test]
+    fn no_damage_turns_an_epoch_into_another() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || Epochs::open(dir.path(), Zxid::ZERO).map(|it| (it.accepted.0, it.current.0));
+        std::fs::write(dir.path().join(ACCEPTED), "131").unwrap();
+        std::fs::write(dir.path().join(CURRENT), "12").unwrap();
+        assert!(has_file_of_java(dir.path()));
+        assert_eq!(open().unwrap(), (131, 12));
+        for path in [ACCEPTED, CURRENT].map(|name| dir.path().join(name)) {
+            let intact = std::fs::read(&path).unwrap();
+            for bit in 0..intact.len() * 8 {
+                let mut flipped = intact.clone();
+                flipped[bit / 8] ^= 1 << (bit % 8);
+                for damaged in [&flipped, &intact[..bit / 8]] {
+                    std::fs::write(&path, damaged).unwrap();
+                    assert!(!has_file_of_java(dir.path()));
+                    assert!(open().map_or_else(|it| it.is_damage(), |it| it == (131, 12)));
+                }
+            }
+            std::fs::remove_file(&path).unwrap();
+            assert!(open().unwrap_err().is_damage());
+            std::fs::write(&path, intact).unwrap();
+        }
     }
 
     #[test]

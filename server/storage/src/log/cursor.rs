@@ -8,24 +8,11 @@ use bytes::Bytes;
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::Zxid;
 
-/// Whether `next` can directly follow `last`: the next of its epoch, or the first of a later one.
-pub fn follows(last: Zxid, next: Zxid) -> bool {
-    next == last.next() || (next.epoch() > last.epoch() && next.counter() == 1)
-}
-
-/// Like [`follows`], and none of the `known` positions of the history lies in between. The zxids
-/// alone do not show that the end of an epoch, or a whole epoch, is missing.
-pub fn is_next(last: Zxid, next: Zxid, known: &[Zxid]) -> bool {
-    let is_skipped = |at: &Zxid| last < *at && *at < next;
-    next == last.next() || (follows(last, next) && !known.iter().any(is_skipped))
-}
-
-/// Reads the transactions after a position.
+/// Reads the transactions after a position, as far as the files prove that none is missing.
 #[derive(Debug)]
 pub(crate) struct LogCursor {
     dir: PathBuf,
     reader: LogReader,
-    epoch_ends: Vec<Zxid>,
     start_after: Zxid,
     /// Read ahead and not returned yet.
     next: Option<(Zxid, Bytes)>,
@@ -35,7 +22,7 @@ pub(crate) struct LogCursor {
 impl LogCursor {
     /// Opens the logs of a `version-2` directory to read after `position`. A durable transaction
     /// must follow it. `log_from` is a position of this history: when the server started, the log
-    /// had every transaction after it. `epoch_ends` has the last transaction of each epoch since.
+    /// had every transaction after it.
     /// `None` if the transactions right after `position` have been purged or lost.
     ///
     /// # Errors
@@ -44,34 +31,22 @@ impl LogCursor {
         dir: &Path,
         position: Zxid,
         log_from: Zxid,
-        epoch_ends: &[Zxid],
     ) -> Result<Option<Self>, StorageError> {
         let mut reader = read_log(dir, position)?;
         let mut next = reader.next().transpose()?;
-        let mut before = reader.last_skipped();
-        if let Some((zxid, _)) = next
-            && zxid == position
-        {
-            before = Some(zxid);
+        if next.as_ref().is_some_and(|(zxid, _)| *zxid == position) {
             next = reader.next().transpose()?;
         }
         let Some((first, _)) = next else {
             return Ok(None);
         };
-        let start_after = match before.filter(|before| *before >= log_from) {
-            Some(before) if is_next(before, first, epoch_ends) => before,
-            // Not `follows`: another epoch may have been purged in between.
-            None if first == log_from.next() => log_from,
-            _ => return Ok(None),
+        let previous = reader.previous().or((first == log_from.next()).then_some(log_from));
+        // A snapshot at `log_from` can be ahead of the record before `first`.
+        let previous = previous.map(|previous| previous.max(log_from));
+        let Some(start_after) = previous.filter(|previous| *previous <= position) else {
+            return Ok(None);
         };
-        Ok(Some(LogCursor {
-            dir: dir.to_owned(),
-            reader,
-            epoch_ends: epoch_ends.to_vec(),
-            start_after,
-            next,
-            last: start_after,
-        }))
+        Ok(Some(LogCursor { dir: dir.to_owned(), reader, start_after, next, last: start_after }))
     }
 
     /// The last transaction of this history at or before the requested position.
@@ -83,7 +58,7 @@ impl LogCursor {
     /// The next transaction up to `until`, which must be durable; `None` after that.
     ///
     /// # Errors
-    /// [`StorageError`], also if transactions are missing.
+    /// [`StorageError`], also if transactions are missing, or if a file of Java begins an epoch.
     pub(crate) fn next_until(
         &mut self,
         until: Zxid,
@@ -92,20 +67,21 @@ impl LogCursor {
             return Ok(None);
         }
         let next = match self.next.take() {
-            Some(next) => Some(next),
-            None => self.reader.next().transpose()?,
+            Some(first) => first,
+            None => match self.reader.next().transpose()? {
+                Some(next) if self.reader.previous() == Some(self.last) => next,
+                next => {
+                    let to = next.map_or(until, |(zxid, _)| zxid);
+                    return Err(StorageError::LogGap {
+                        from: self.last,
+                        to,
+                        path: self.dir.clone(),
+                    });
+                }
+            },
         };
-        match next {
-            Some((zxid, payload)) if is_next(self.last, zxid, &self.epoch_ends) => {
-                self.last = zxid;
-                Ok(Some((zxid, payload)))
-            }
-            next => Err(StorageError::LogGap {
-                from: self.last,
-                to: next.map_or(until, |(zxid, _)| zxid),
-                path: self.dir.clone(),
-            }),
-        }
+        self.last = next.0;
+        Ok(Some(next))
     }
 
     /// Finds the transactions that were appended since the files were read.
@@ -141,14 +117,13 @@ pub(crate) fn search_log(
     dir: &Path,
     position: Zxid,
     log_from: Zxid,
-    epoch_ends: &[Zxid],
     until: Zxid,
     bytes_max: u64,
 ) -> Result<Option<Zxid>, StorageError> {
     if file_bytes_after(dir, position)? > SEARCHED_BYTES_MAX {
         return Ok(None);
     }
-    let Some(mut behind) = LogCursor::open(dir, position, log_from, epoch_ends)? else {
+    let Some(mut behind) = LogCursor::open(dir, position, log_from)? else {
         return Ok(None);
     };
     let mut bytes = 0;
@@ -182,7 +157,7 @@ mod tests {
         append(&mut log, 1..=50);
         log.roll().unwrap();
         append(&mut log, 51..=60);
-        let mut behind = LogCursor::open(dir.path(), Zxid(20), Zxid::ZERO, &[]).unwrap().unwrap();
+        let mut behind = LogCursor::open(dir.path(), Zxid(20), Zxid::ZERO).unwrap().unwrap();
         assert_eq!(behind.start_after(), Zxid(20));
         assert_eq!(read(&mut behind, 60), (21..=60).collect::<Vec<_>>());
         append(&mut log, 61..=70);
@@ -204,7 +179,7 @@ mod tests {
         let search = |position: i64, log_from: i64, bytes_max| {
             let (position, log_from) = (Zxid(position), Zxid(log_from));
             let until = Zxid(SECOND + 9);
-            search_log(dir.path(), position, log_from, &[], until, bytes_max).unwrap()
+            search_log(dir.path(), position, log_from, until, bytes_max).unwrap()
         };
         let any = u64::MAX;
         assert_eq!(search(first + 7, first + 3, any), Some(Zxid(first + 7)));

@@ -3,19 +3,29 @@
 //! A record is `long checksum`, `int length`, payload, `B`. The checksum is the Adler-32 of the
 //! payload alone, contrary to the Javadoc. Source: `FileTxnLog.java` append, `Util.java`
 //! writeTxnBytes. A length of 0 is the end, because files are filled with zeros in advance.
+//!
+//! The zxid of an epoch's first transaction does not tell where the history ended before. So a file
+//! that begins an epoch has a *link* to that position in its header. The link takes the place of
+//! the dbid, which Java sets to 0 and ignores.
 
 // No I/O, clock or randomness: see `clippy.toml`.
 #![warn(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use simd_adler32::Adler32;
 use std::sync::LazyLock;
-use zk_protocol::ids::Zxid;
+use zk_protocol::ids::{Epoch, Zxid};
 
 /// `ZKLG`. Source: `FileTxnLog.java` TXNLOG_MAGIC.
 const MAGIC: [u8; 4] = *b"ZKLG";
 const VERSION: i32 = 2;
 /// Bytes of a log file's header.
 pub const FILE_HEADER_LEN: usize = 16;
+/// Where a file's header has its link.
+const LINK_OFFSET: usize = 8;
+/// A link has no checksum. It is multiplied by this number instead, so that a flipped bit gives an
+/// impossible position and not a neighbouring one.
+const LINK_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+const LINK_FACTOR_INVERSE: u64 = 0xf1de_83e1_9937_733d;
 /// Bytes before the payload.
 pub(super) const RECORD_HEADER_LEN: usize = 12;
 /// Source: `Util.java` writeTxnBytes.
@@ -25,12 +35,40 @@ const END_OF_RECORD: u8 = b'B';
 const TXN_HEADER_LEN: usize = 32;
 const ZXID_OFFSET: usize = 12;
 
-/// The header of a new file; its dbid is always 0 in Java.
+/// The header of a file without a link, as Java writes it.
 pub fn file_header() -> [u8; FILE_HEADER_LEN] {
     let mut header = [0; FILE_HEADER_LEN];
     header[..4].copy_from_slice(&MAGIC);
     header[4..8].copy_from_slice(&VERSION.to_be_bytes());
     header
+}
+
+/// Whether this is the first transaction of a leader.
+pub(super) fn begins_epoch(zxid: Zxid) -> bool {
+    zxid.counter() == 1 && zxid.epoch() > Epoch(0)
+}
+
+/// The header of a file that continues the history after `previous` with `first`.
+pub(super) fn linked_file_header(previous: Zxid, first: Zxid) -> [u8; FILE_HEADER_LEN] {
+    let mut header = file_header();
+    if begins_epoch(first) {
+        // The complement, because 0 means that there is no link.
+        let link = (!previous.0).cast_unsigned().wrapping_mul(LINK_FACTOR);
+        header[LINK_OFFSET..].copy_from_slice(&link.to_be_bytes());
+    }
+    header
+}
+
+/// The link in a file's header, if it has one.
+pub(super) fn link_of(header: &[u8]) -> Option<Zxid> {
+    let link = u64::from_be_bytes(*header.get(LINK_OFFSET..)?.first_chunk()?);
+    (link != 0).then(|| Zxid(!link.wrapping_mul(LINK_FACTOR_INVERSE).cast_signed()))
+}
+
+/// Whether these bytes are a header without its end.
+pub(super) fn is_partial_header(bytes: &[u8]) -> bool {
+    let fixed = &bytes[..bytes.len().min(LINK_OFFSET)];
+    bytes.len() < FILE_HEADER_LEN && file_header().starts_with(fixed)
 }
 
 /// Why a file does not start like a log.
@@ -47,7 +85,7 @@ pub enum HeaderError {
     Version(i32),
 }
 
-/// Checks a file's header, except its dbid.
+/// Checks a file's header, except its link.
 pub fn check_file_header(header: &[u8]) -> Result<(), HeaderError> {
     let header = header.first_chunk::<FILE_HEADER_LEN>().ok_or(HeaderError::Incomplete)?;
     let field = |at: usize| [header[at], header[at + 1], header[at + 2], header[at + 3]];

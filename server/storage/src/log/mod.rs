@@ -1,4 +1,4 @@
-//! The transaction log: files of records in Java's format, byte for byte.
+//! The transaction log: files of records in Java's format.
 //! Source: `FileTxnLog.java`, `FilePadding.java`, `Util.java`.
 
 mod cursor;
@@ -20,8 +20,8 @@ pub(crate) mod testing;
 mod tests;
 
 pub(crate) use cursor::{LogCursor, search_log};
-pub use cursor::{follows, is_next};
-pub use read::{LogReader, TornTail, read_log, read_log_file};
+pub(crate) use read::position_before;
+pub use read::{LogReader, TornTail, follows, read_log, read_log_file};
 pub use truncate::{copy_log_start, truncate_log_file};
 pub(crate) use write::sync_and_evict_log;
 pub use write::{LogOptions, TxnLog};

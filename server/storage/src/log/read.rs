@@ -33,6 +33,8 @@ pub struct LogReader {
     remaining_files: VecDeque<(Zxid, PathBuf)>,
     file: Option<OpenFile>,
     last: Option<Zxid>,
+    /// See [`LogReader::previous`].
+    previous: Option<Zxid>,
     /// The last transaction before `from` in the files that were read.
     last_skipped: Option<Zxid>,
     /// Checksums of the last records, to tell a repeated record from a different history.
@@ -45,6 +47,8 @@ pub struct LogReader {
 struct OpenFile {
     path: PathBuf,
     window: Window,
+    /// The position before the next record: the file's link, and then its last record.
+    previous: Option<Zxid>,
 }
 
 /// Far more than a follower ever logs twice.
@@ -69,6 +73,19 @@ pub fn read_log_file(path: &Path) -> LogReader {
     LogReader::new(Zxid(i64::MIN), VecDeque::from([(Zxid::ZERO, path.to_owned())]))
 }
 
+/// [`LogReader::previous`] of a file's first transaction; `None` if that can't be read.
+pub(crate) fn position_before(path: &Path) -> Option<Zxid> {
+    let mut reader = read_log_file(path);
+    reader.next()?.ok()?;
+    reader.previous()
+}
+
+/// Whether `next` can directly follow `last`: the next of its epoch, or the first of a later one.
+/// The zxids alone do not show that the end of an epoch is missing: see [`LogReader::is_next`].
+pub fn follows(last: Zxid, next: Zxid) -> bool {
+    next == last.next() || (next.epoch() > last.epoch() && next.counter() == 1)
+}
+
 impl LogReader {
     fn new(from: Zxid, remaining_files: VecDeque<(Zxid, PathBuf)>) -> Self {
         LogReader {
@@ -76,6 +93,7 @@ impl LogReader {
             remaining_files,
             file: None,
             last: None,
+            previous: None,
             last_skipped: None,
             recent: VecDeque::new(),
             torn: Vec::new(),
@@ -98,6 +116,22 @@ impl LogReader {
     /// The last transaction before the requested ones, in the files that were read.
     pub fn last_skipped(&self) -> Option<Zxid> {
         self.last_skipped
+    }
+
+    /// Where the history ended before the transaction that was just read. `None` only if that
+    /// transaction begins both an epoch and a file that Java wrote.
+    pub fn previous(&self) -> Option<Zxid> {
+        self.previous
+    }
+
+    /// Whether nothing is missing between `position` and the transaction that was just read. Java's
+    /// files can't show that, so none of the `known` positions of the history may lie in between.
+    pub fn is_next(&self, position: Zxid, known: &[Zxid]) -> bool {
+        self.last.is_some_and(|next| {
+            let is_skipped = |at: &Zxid| position < *at && *at < next;
+            let mut known = known.iter().chain(&self.previous);
+            next == position.next() || (follows(position, next) && !known.any(is_skipped))
+        })
     }
 
     /// Continues in a log that is being written: rereads what was read ahead, and finds new files.
@@ -141,9 +175,7 @@ impl LogReader {
                 return Ok(true);
             }
         }
-        if is_zero(&header)
-            || (header.len() < FILE_HEADER_LEN && format::file_header().starts_with(&header))
-        {
+        if is_zero(&header) || format::is_partial_header(&header) {
             self.torn.push(TornTail { path, offset: 0, reason: no_header, later_intact: None });
             return Ok(true);
         }
@@ -153,7 +185,7 @@ impl LogReader {
             problem: problem.to_string(),
         })?;
         window.skip(FILE_HEADER_LEN);
-        self.file = Some(OpenFile { path, window });
+        self.file = Some(OpenFile { path, window, previous: format::link_of(&header) });
         Ok(true)
     }
 
@@ -207,9 +239,13 @@ impl LogReader {
         let last = self.last.unwrap_or(Zxid::ZERO);
         let found = read_rest(&path, offset, TORN_BYTES_MAX)?
             .map(|rest| tail::classify(&rest, offset, last));
-        let behind = found.and_then(|tail| tail.later_intact);
+        let next = self.peek_next_file()?;
+        // Java leaves a torn batch in place, and logs its transactions again in a new file.
+        let is_replaced = self.last.is_some() && next == Some(last.next());
+        let behind = found.and_then(|tail| tail.later_intact).filter(|_| !is_replaced);
         let is_torn = found.is_some_and(|tail| tail.is_torn);
-        let damage = match (behind, self.peek_next_file()?) {
+        let damage = match (behind, next) {
+            _ if is_replaced => None,
             (_, None) if is_torn => None,
             (Some((at, zxid)), _) => Some(format!(
                 "{reason}, but the later transaction {zxid} is intact at byte {}",
@@ -219,14 +255,13 @@ impl LogReader {
                 Some(format!("{reason}, and more data follows than a batch can have"))
             }
             (None, None) => Some(format!("{reason}, though no part of it is missing")),
-            // Java leaves a torn record in place and continues in a new file. Nothing is lost if
-            // the next transaction follows directly, or if a new epoch begins and the record was
-            // torn: had it been committed, the new leader would have sent it again.
+            // An epoch can end in a torn record. If the record was part of the history, the next
+            // file's link names it, and `is_next` fails.
+            (None, Some(next)) if is_torn && next.epoch() > last.epoch() && next.counter() == 1 => {
+                None
+            }
             (None, Some(next)) => {
-                let follows = self.last.is_some() && next == last.next();
-                let begins_epoch = next.epoch() > last.epoch() && next.counter() == 1;
-                let is_all = follows || (begins_epoch && is_torn);
-                (!is_all).then(|| format!("{reason}, and the next file has {next} after {last}"))
+                Some(format!("{reason}, and the next file has {next} after {last}"))
             }
         };
         if let Some(problem) = damage {
@@ -252,6 +287,7 @@ impl LogReader {
             let offset = file.window.position();
             match file.window.peek_record()? {
                 Parsed::Record { zxid, checksum, payload, len } => {
+                    let previous = file.previous.replace(zxid);
                     if self.last.is_some_and(|last| zxid <= last) {
                         // A Java follower can log a transaction twice when it changes leaders.
                         if !self.recent.contains(&(zxid, checksum)) {
@@ -267,6 +303,17 @@ impl LogReader {
                         file.window.skip(len);
                         continue;
                     }
+                    self.previous = match previous {
+                        _ if !format::begins_epoch(zxid) => Some(Zxid(zxid.0.saturating_sub(1))),
+                        Some(link) if link < Zxid::ZERO || link >= zxid => {
+                            return Err(StorageError::LogDamaged {
+                                path: file.path.clone(),
+                                offset: 0,
+                                problem: "its link to the previous transaction is invalid".into(),
+                            });
+                        }
+                        previous => previous,
+                    };
                     let wanted = zxid >= self.from;
                     let payload = wanted.then(|| Bytes::copy_from_slice(payload));
                     file.window.skip(len);

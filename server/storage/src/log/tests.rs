@@ -305,9 +305,27 @@ fn an_empty_or_headerless_last_file_is_deleted() {
 }
 
 #[test]
+fn a_flipped_bit_never_turns_a_link_into_another() {
+    let dir = tempfile::tempdir().unwrap();
+    let first = Zxid::new(Epoch(2), 1);
+    let path = dir.path().join(crate::files::log_name(first));
+    for previous in [Zxid::ZERO, Zxid::new(Epoch(1), 7)] {
+        append(&mut TxnLog::open(dir.path(), OPTIONS, previous, &[]).unwrap(), [first.0]);
+        assert_eq!(position_before(&path), Some(previous));
+        let intact = fs::read(&path).unwrap();
+        for bit in 0..FILE_HEADER_LEN * 8 {
+            let mut damaged = intact.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            fs::write(&path, damaged).unwrap();
+            assert_eq!(read_errors(dir.path()).len(), 1, "bit {bit}");
+        }
+    }
+}
+
+#[test]
 fn a_file_that_is_not_a_log_is_an_error() {
     // The second one ends within its header, and does not start like a valid one.
-    for content in [&[7; 100][..], b"ZKLG\0\0\0\x02\0\x01"] {
+    for content in [&[7; 100][..], b"ZKLG\0\0\0\x03\0"] {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("log.1"), content).unwrap();
         let found = read_errors(dir.path());

@@ -1,7 +1,7 @@
 //! Truncates the log. Source: `FileTxnLog.java` truncate, which does it in another order.
 
 use super::format::FILE_HEADER_LEN;
-use super::read::read_log_file;
+use super::read::{position_before, read_log_file};
 use crate::error::StorageError;
 use crate::files;
 use std::fs::{File, OpenOptions};
@@ -52,14 +52,16 @@ pub fn copy_log_start(path: &Path, len: u64, target: &Path) -> Result<(), Storag
 pub(super) struct Truncation {
     /// Files and how many bytes of them to keep, newest first.
     files: Vec<(PathBuf, u64)>,
-    /// The log's last transaction afterwards; `ZERO` for none.
-    pub(super) last: Zxid,
+    /// Where the history ends afterwards, unless it ends earlier already.
+    pub(super) end: Zxid,
 }
 
 impl Truncation {
     /// Finds what to truncate, without changing anything.
     pub(super) fn plan(dir: &Path, to: Zxid) -> Result<Self, StorageError> {
-        let mut plan = Truncation { files: Vec::new(), last: Zxid::ZERO };
+        let (mut files, mut last_kept) = (Vec::new(), Zxid::ZERO);
+        // The position before the oldest removed transaction, if it is not `last_kept`.
+        let mut before_removed = Some(to);
         for (first, path) in files::list_logs(dir)?.into_iter().rev() {
             let (mut kept, mut is_whole) = (0, false);
             if first <= to {
@@ -68,20 +70,26 @@ impl Truncation {
                 while let Some((zxid, _)) = next
                     && zxid <= to
                 {
-                    plan.last = zxid;
+                    last_kept = zxid;
                     kept = reader.position().map_or(kept, |(_, position)| position);
                     next = reader.next().transpose()?;
                 }
                 is_whole = next.is_none() && reader.torn().is_empty();
+                before_removed = before_removed.filter(|_| next.is_none());
+            } else {
+                before_removed = position_before(&path);
             }
             if kept == 0 || !is_whole {
-                plan.files.push((path, kept));
+                files.push((path, kept));
             }
             if kept > 0 {
                 break;
             }
         }
-        Ok(plan)
+        // The start of an epoch is no transaction. Any other position is in the history, but
+        // perhaps only in a snapshot. A link is preferred to what a damaged file still has.
+        let end = if to.counter() == 0 { before_removed.unwrap_or(last_kept).min(to) } else { to };
+        Ok(Truncation { files, end })
     }
 
     /// Calls `may_go_on` before every change of the disk, so that a test can stop there.

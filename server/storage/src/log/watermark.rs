@@ -18,7 +18,8 @@ use std::time::{Duration, Instant};
 use zk_protocol::ids::Zxid;
 
 pub(crate) const WATERMARK_FILE: &str = "durableZxid";
-/// Recorded instead of a zxid: no history on this disk counts until a leader has synced the member.
+/// Recorded instead of a zxid, and read from a damaged file: no history on this disk counts until a
+/// leader has synced the member.
 pub(crate) const UNTRUSTED: Zxid = Zxid(i64::MAX);
 /// The shortest time between two syncs of the file.
 const SYNC_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -45,7 +46,7 @@ pub(super) struct Watermark {
     synced: Instant,
 }
 
-/// The last durable transaction of a log directory; `None` if the file is missing or damaged.
+/// The last durable transaction of a log directory; `None` if there is no file.
 pub(crate) fn read(dir: &Path) -> Option<Zxid> {
     Content::read(dir).map(|content| content.zxid)
 }
@@ -69,7 +70,13 @@ impl Content {
         const MARK_BYTES_MAX: u64 = 64;
         let mut text = String::new();
         let file = File::open(dir.join(WATERMARK_FILE)).ok()?;
-        file.take(MARK_BYTES_MAX).read_to_string(&mut text).ok()?;
+        let read = file.take(MARK_BYTES_MAX).read_to_string(&mut text);
+        // No crash damages the line, because it lies in one sector.
+        let damaged = Content { zxid: UNTRUSTED, newest_log: Zxid::ZERO };
+        Some(read.ok().and_then(|_| Self::parse(&text)).unwrap_or(damaged))
+    }
+
+    fn parse(text: &str) -> Option<Self> {
         let (fields, _) = text.rsplit_once(' ')?;
         if text != with_checksum(fields) {
             return None;
@@ -84,7 +91,6 @@ impl Content {
     }
 }
 
-/// The checksum detects a line that was written in part.
 fn with_checksum(fields: &str) -> String {
     let sum = simd_adler32::adler32(&fields.as_bytes());
     format!("{fields} {sum:08x}\n")
@@ -97,7 +103,8 @@ impl Watermark {
         let path = dir.join(WATERMARK_FILE);
         let found = Content::read(dir);
         let content = found.unwrap_or(Content { zxid, newest_log: Zxid::ZERO });
-        if found.is_none() {
+        // A damaged file may have another length than the line that overwrites it.
+        if found.is_none_or(|found| found.zxid == UNTRUSTED) {
             files::replace(&path, content.to_line().as_bytes())?;
         }
         let file = OpenOptions::new().write(true).open(&path);
@@ -105,7 +112,8 @@ impl Watermark {
             file: file.map_err(StorageError::io("write", &path))?,
             path,
             content,
-            is_unsynced: false,
+            // The previous process may have ended before its last sync.
+            is_unsynced: found.is_some(),
             synced: Instant::now(),
         };
         // In place, so that a member can start on a full disk after a power cut.
@@ -235,9 +243,9 @@ mod tests {
             let mut damaged = text.clone();
             damaged[at] ^= 1;
             std::fs::write(&path, damaged).unwrap();
-            assert_eq!(read(dir.path()), None, "byte {at}");
+            assert_eq!(read(dir.path()), Some(UNTRUSTED), "byte {at}");
             std::fs::write(&path, &text[..at]).unwrap();
-            assert_eq!(read(dir.path()), None, "cut at {at}");
+            assert_eq!(read(dir.path()), Some(UNTRUSTED), "cut at {at}");
         }
     }
 }

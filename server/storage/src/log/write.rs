@@ -232,7 +232,8 @@ impl TxnLog {
             self.pending_count = 0;
             self.sample = sample(Site::LogBatch);
             if self.current.is_none() {
-                self.pending.extend_from_slice(&format::file_header());
+                let header = format::linked_file_header(self.last_appended, zxid);
+                self.pending.extend_from_slice(&header);
             }
         }
         format::write_record(&mut self.pending, payload, len);
@@ -329,10 +330,7 @@ impl TxnLog {
         self.pending.clear();
         self.current = None;
         let cut = Truncation::plan(&self.dir, to).and_then(|cut| {
-            // The start of an epoch is no transaction. Any other position is in the history, but
-            // perhaps only in a snapshot.
-            let end = if to.counter() == 0 { cut.last } else { to };
-            let end = end.min(self.last_durable);
+            let end = cut.end.min(self.last_durable);
             // Before truncating: after a crash in between, the next start would otherwise report
             // the truncated transactions as missing.
             self.lower_watermark(end)?;
@@ -371,7 +369,9 @@ impl TxnLog {
         }
         self.last_appended = zxid;
         self.last_durable = zxid;
+        // Until a log file follows, only the watermark shows if the snapshot is lost.
         self.advance_watermark();
+        self.sync_watermark();
         Ok(())
     }
 
@@ -533,17 +533,15 @@ impl TxnLog {
 /// # Errors
 /// [`StorageError::Io`].
 pub(crate) fn sync_and_evict_log(dir: &Path) -> Result<(), StorageError> {
-    let logs = files::list_logs(dir)?;
-    let Some((_, newest)) = logs.last() else {
-        return Ok(());
-    };
-    let forget = || -> io::Result<()> {
-        let file = std::fs::File::open(newest)?;
-        file.sync_all()?;
-        zk_os::evict(&file);
-        Ok(())
-    };
-    forget().map_err(StorageError::io("sync", newest))?;
+    if let Some((_, newest)) = files::list_logs(dir)?.last() {
+        let forget = || -> io::Result<()> {
+            let file = std::fs::File::open(newest)?;
+            file.sync_all()?;
+            zk_os::evict(&file);
+            Ok(())
+        };
+        forget().map_err(StorageError::io("sync", newest))?;
+    }
     files::sync_dir(dir)
 }
 

@@ -3,8 +3,8 @@
 //! vote.
 
 use super::quarantine::*;
-use super::recover_epochs;
 use super::tests::{LOG, RECOVER, TestDisk, names};
+use super::{recover_epochs, reset_watermark_after_java};
 use crate::files::epochs::Epochs;
 use crate::log::watermark;
 use crate::log::watermark::WATERMARK_FILE;
@@ -110,6 +110,8 @@ struct WrittenHistory {
 
 fn write_history(steps: &[Step]) -> WrittenHistory {
     let mut member = TestDisk::new();
+    // Recovery must not depend on them.
+    member.logs_digests = false;
     let mut digests = vec![(Zxid::ZERO, member.database.digest())];
     let mut write = |member: &mut TestDisk, zxid: Zxid| {
         member.write([zxid.0]);
@@ -398,6 +400,21 @@ fn the_watermark_does_not_cover_a_log_file_that_java_wrote_later() {
     inflict(&Damage::Zero(512), &member.path("log.6"), 1024);
     let problem = start(&member).unwrap().damage.unwrap().problem.to_string();
     assert!(problem.contains("is intact"), "{problem}");
+}
+
+#[test]
+fn a_log_that_java_truncated_below_the_watermark_is_complete() {
+    let mut member = TestDisk::new();
+    Epochs::open(&member.directories.snapshots(), Zxid::ZERO).unwrap();
+    member.write(1..=5);
+    let end = member.log.file_bytes();
+    member.write([6]);
+    truncate_log_file(&member.path("log.1"), end).unwrap();
+    reset_watermark_after_java(&member.directories).unwrap();
+    assert!(start(&member).unwrap().damage.is_some());
+    fs::write(member.path("acceptedEpoch"), "1").unwrap();
+    reset_watermark_after_java(&member.directories).unwrap();
+    assert_eq!(state(&start(&member).unwrap()).0, Zxid(5));
 }
 
 #[test]

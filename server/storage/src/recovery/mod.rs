@@ -14,7 +14,7 @@ use crate::files::epochs;
 use crate::files::epochs::Epochs;
 use crate::files::gaps::list_gaps;
 use crate::files::identity;
-use crate::log::{LogOptions, TornTail, TxnLog, is_next, read_log, watermark};
+use crate::log::{LogOptions, TornTail, TxnLog, read_log, watermark};
 use crate::snapshot;
 use crate::snapshot::{LoadedSnapshot, SnapshotOptions, list_snapshots, save_snapshot};
 use bytes::Bytes;
@@ -71,8 +71,6 @@ pub struct Recovered {
     pub last_logged: Zxid,
     /// The log has every transaction after this position.
     pub log_from: Zxid,
-    /// Where the history ended before each change of epochs since `log_from`.
-    pub epoch_ends: Vec<Zxid>,
     /// The last transactions, oldest first, for learners that lag a little.
     pub recent: Vec<(Zxid, Bytes)>,
     /// Whether the disk had data or was allowed to start empty. If not, this member must not vote
@@ -93,7 +91,6 @@ impl Recovered {
         Recovered {
             last_logged: database.last_processed(),
             log_from: database.last_processed(),
-            epoch_ends: Vec::new(),
             database,
             recent: Vec::new(),
             initialized: false,
@@ -213,6 +210,20 @@ pub fn inspect(data_dir: &Path, log_dir: &Path) -> Result<Option<Database>, Stor
     Ok(recovered.map(|recovered| recovered.database))
 }
 
+/// Discards the watermark's zxid if Apache's server has been the member since this one: a leader
+/// may have truncated its log. Call it before [`recover_epochs`], which removes the evidence.
+///
+/// # Errors
+/// [`StorageError::Io`].
+pub(crate) fn reset_watermark_after_java(directories: &Directories) -> Result<(), StorageError> {
+    let logs = directories.logs();
+    let has_zxid = watermark::read(&logs).is_some_and(|zxid| zxid != watermark::UNTRUSTED);
+    if has_zxid && epochs::has_file_of_java(&directories.snapshots()) {
+        watermark::write(&logs, Zxid::ZERO)?;
+    }
+    Ok(())
+}
+
 /// Reads a member's epoch files. If they are damaged, the member may have accepted a later epoch:
 /// it has no history, and so no vote, until a leader has synced it.
 ///
@@ -307,7 +318,6 @@ fn keep_intact_part(
     Ok(Recovered {
         last_logged: end,
         log_from: end,
-        epoch_ends: Vec::new(),
         database,
         recent: Vec::new(),
         initialized: true,
@@ -443,13 +453,12 @@ fn replay(
     let start = snapshot.unwrap_or(Zxid::ZERO);
     let mut last = start;
     let mut log_from = start;
-    let mut epoch_ends = Vec::new();
     *whole_to = start;
     let (started, mut replayed) = (Instant::now(), 0_u64);
     let mut recent = CommitLog::default();
     let (mut fired, mut watches) = (Vec::new(), Watches::new());
-    // The last change of epochs since the tree's digest last matched. Transactions missing at the
-    // end of an epoch leave no gap between zxids, but the next digest reveals them.
+    // The last change of epochs since the tree's digest last matched. Java's files have no links,
+    // so only the next digest reveals that they lack the end of an epoch.
     let mut changed_epoch: Option<(Zxid, Zxid, PathBuf)> = None;
     // Positions that damaged snapshots had. If a leader sent one, the log skips it. The start of an
     // epoch is in no log, so it counts only if it is marked as a gap.
@@ -464,7 +473,7 @@ fn replay(
         let (path, offset) =
             reader.position().map(|(path, end)| (path.to_owned(), end)).unwrap_or_default();
         let nothing_before = replayed == 0 && snapshot.is_none();
-        let is_next = is_next(last, zxid, &required);
+        let is_next = reader.is_next(last, &required);
         if nothing_before || !is_next {
             log_from = zxid;
         }
@@ -476,7 +485,6 @@ fn replay(
         }
         if zxid.epoch() > last.epoch() && !nothing_before {
             changed_epoch = Some((last, zxid, path.clone()));
-            epoch_ends.push(last);
         }
         let entry = TxnEntry::read_borrowed(&mut Reader::new(&payload)).map_err(|error| {
             StorageError::LogDamaged {
@@ -526,7 +534,6 @@ fn replay(
         database,
         last_logged: last,
         log_from,
-        epoch_ends,
         recent: recent.transactions.into(),
         initialized: true,
         damage: None,
@@ -544,10 +551,7 @@ fn check_end(
     let path = directories.logs();
     let mut uncovered = torn.iter().filter(|tail| !watermark::covers(&path, &tail.path));
     match watermark::read(&path) {
-        Some(watermark::UNTRUSTED) => Err(StorageError::BadEpoch {
-            path: directories.snapshots(),
-            problem: "epoch files were damaged, and no leader has synced this member since".into(),
-        }),
+        Some(watermark::UNTRUSTED) => Err(StorageError::Untrusted { path }),
         Some(durable) if last < durable && options.trust_empty_snapshot => {
             tracing::warn!(%last, %durable, "transactions are missing at the end of the log; continuing, because snapshot.trust.empty is set");
             epochs::lower_current(&directories.snapshots(), last)?;

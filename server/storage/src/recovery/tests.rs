@@ -5,6 +5,7 @@ use crate::retention::inventory::take_inventory;
 use crate::retention::scrub;
 use crate::*;
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Duration;
 use zk_config::Compression;
@@ -61,6 +62,7 @@ pub(crate) struct TestDisk {
     pub(crate) snapshots: SnapshotDir,
     pub(crate) log: TxnLog,
     pub(crate) database: Database,
+    pub(crate) logs_digests: bool,
 }
 
 impl TestDisk {
@@ -81,6 +83,7 @@ impl TestDisk {
             directories,
             _temp: temp,
             database: recovered.database,
+            logs_digests: true,
         }
     }
 
@@ -88,8 +91,8 @@ impl TestDisk {
         for zxid in zxids {
             let mut entry = create(Zxid(zxid));
             self.database.apply(&entry, &mut Vec::new(), &mut Watches::new());
-            entry.digest =
-                Some(TxnDigest { version: DIGEST_VERSION, tree_digest: self.database.digest() });
+            let digest = TxnDigest { version: DIGEST_VERSION, tree_digest: self.database.digest() };
+            entry.digest = self.logs_digests.then_some(digest);
             self.log.append(Zxid(zxid), &entry.to_vec()).unwrap();
         }
         self.log.commit().unwrap();
@@ -119,6 +122,12 @@ fn damage(path: &Path) {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(path, bytes).unwrap();
+}
+
+/// Makes a log file one that Java wrote.
+fn remove_link(path: &Path) {
+    let file = fs::File::options().write(true).open(path).unwrap();
+    file.write_all_at(&log::format::file_header(), 0).unwrap();
 }
 
 /// The names of snapshots and logs.
@@ -351,17 +360,61 @@ fn a_new_epoch_is_no_gap() {
 
 /// The epoch that lost them is over, so no zxid is missing: only the digests show it.
 #[test]
-fn transactions_missing_at_an_epochs_end_are_noticed_by_the_next_epochs_digest() {
+fn transactions_missing_before_a_file_of_java_are_noticed_by_the_next_epochs_digest() {
     let mut member = TestDisk::new();
     member.write(1..=3);
     let end = member.log.file_bytes();
     member.write(4..=5);
     member.log.roll().unwrap();
     member.write((1..=3).map(|counter| Zxid::new(Epoch(2), counter).0));
+    remove_link(&member.path("log.200000001"));
     let log = member.path("log.1");
     fs::OpenOptions::new().write(true).open(&log).unwrap().set_len(end).unwrap();
     let refused = member.recover().unwrap_err();
     assert!(matches!(refused, StorageError::LogGap { from: Zxid(3), .. }), "{refused}");
+}
+
+#[test]
+fn every_reader_notices_that_the_end_of_an_epoch_is_missing() {
+    use crate::timeline::{DataDir, Source};
+    let at = |epoch, counter| Zxid::new(Epoch(epoch), counter);
+    for kept_bytes in [None, Some(0), Some(512)] {
+        let mut member = TestDisk::new();
+        member.logs_digests = false;
+        for epoch in 1..=3 {
+            member.write(at(epoch, 1).0..=at(epoch, 8).0);
+            member.log.roll().unwrap();
+        }
+        let (dir, path) = (member.directories.logs(), member.path("log.200000001"));
+        match kept_bytes {
+            None => fs::remove_file(path).unwrap(),
+            Some(len) => fs::write(&path, &fs::read(&path).unwrap()[..len]).unwrap(),
+        }
+        assert!(matches!(member.recover(), Err(StorageError::LogGap { .. })));
+        let source = DataDir::new(dir.clone(), dir, None);
+        assert!(source.transactions(Zxid::ZERO).unwrap().any(|it| it.is_err()));
+        let logs = take_inventory(&member.directories, 0).unwrap().logs;
+        let finding = scrub::check_file(&logs[logs.len() - 2], Some(at(3, 1)), &mut |_| {});
+        assert_eq!(finding.unwrap().unwrap().obsolete_at, at(2, 8));
+        member.snapshot();
+        assert!(member.snapshots.prepare_truncation(at(3, 0)).is_err());
+        // The evidence outlives the file that has the link.
+        assert_eq!(member.log.truncate(at(3, 0)).unwrap(), at(2, 8));
+    }
+}
+
+#[test]
+fn a_leaders_snapshot_at_the_end_of_an_epoch_is_no_damage() {
+    let mut member = TestDisk::new();
+    member.write(1..=3);
+    member.snapshots.save(Zxid(9), &member.database.freeze()).unwrap();
+    member.log.continue_after_snapshot(Zxid(9)).unwrap();
+    let first = Zxid::new(Epoch(2), 1);
+    member.write([first.0]);
+    assert_eq!(member.recover().unwrap().last_logged, first);
+    let files = take_inventory(&member.directories, 0).unwrap();
+    let finding = scrub::check_file(&files.logs[0], Some(first), &mut |_| {});
+    assert!(finding.unwrap().unwrap().is_expected_gap(&files, false));
 }
 
 #[test]
@@ -398,6 +451,8 @@ fn the_log_does_not_replace_a_damaged_snapshot_that_a_leader_sent() {
         damage(&member.snapshots.save(zxid, &member.database.freeze()).unwrap());
         member.log.continue_after_snapshot(zxid).unwrap();
         member.write([epoch_start.next().0]);
+        assert_eq!(member.recover().is_ok(), zxid == Zxid(3), "{zxid}");
+        remove_link(&member.path("log.200000001"));
         assert_eq!(member.recover().is_ok(), is_complete, "{zxid}");
     }
 }
@@ -569,9 +624,8 @@ fn a_log_that_lost_the_end_of_an_epoch_is_not_sent_to_a_learner() {
         member.write(at(epoch, 1).0..=at(epoch, 5).0);
         member.log.roll().unwrap();
     }
-    let ends = member.recover().unwrap().epoch_ends;
     let dir = member.directories.logs();
-    let search = |from| search_log(&dir, from, Zxid::ZERO, &ends, at(3, 5), u64::MAX);
+    let search = |from| search_log(&dir, from, Zxid::ZERO, at(3, 5), u64::MAX);
     let finds_gap = |from| matches!(search(from), Err(StorageError::LogGap { .. }));
     assert_eq!(search(at(1, 2)).unwrap(), Some(at(1, 2)));
     assert_eq!(search(at(2, 7)).unwrap(), Some(at(2, 5)));
@@ -590,6 +644,11 @@ fn a_log_that_lost_the_end_of_an_epoch_is_not_sent_to_a_learner() {
     assert!(finds_gap(at(1, 2)));
     assert_eq!(search(at(1, 5)).unwrap(), None);
     assert_eq!(search(at(3, 1)).unwrap(), Some(at(3, 1)));
+
+    // Without a link, nothing proves where the epoch ended.
+    remove_link(&dir.join("log.300000001"));
+    assert!(finds_gap(at(1, 2)));
+    assert_eq!(search(at(1, 5)).unwrap(), None);
 }
 
 #[test]

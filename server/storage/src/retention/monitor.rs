@@ -284,7 +284,7 @@ impl DiskMonitor {
             return Ok(());
         }
         if finding.is_expected_gap(files, self.status.last_check.is_none()) {
-            let end = finding.obsolete_at();
+            let end = finding.obsolete_at;
             if !files.gaps.contains(&end) {
                 warn!(gap = %finding.problem, "undo can't reach before a gap in the logs, which is normal after a leader's snapshot");
             }
@@ -339,7 +339,7 @@ impl DiskMonitor {
         since: Instant,
     ) -> Result<bool, StorageError> {
         let newest = files.snapshots.last();
-        let is_obsolete = |it: &&Finding| newest.is_some_and(|file| file.zxid >= it.obsolete_at());
+        let is_obsolete = |it: &&Finding| newest.is_some_and(|file| file.zxid >= it.obsolete_at);
         if let Some(finding) = self.damaged.iter().find(is_obsolete) {
             let paths = finding.unusable_files(files);
             if self.can_rely_on(newest, since)? {

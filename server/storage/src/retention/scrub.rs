@@ -2,8 +2,8 @@
 
 use super::plan::{Inventory, StoredFile};
 use crate::error::StorageError;
-use crate::log::follows;
-use crate::log::read_log_file;
+use crate::files::log_name;
+use crate::log::{follows, position_before, read_log_file};
 use crate::snapshot::scan;
 use std::fs::File;
 use std::io::{self, Read};
@@ -17,6 +17,8 @@ pub(crate) struct Finding {
     pub file: StoredFile,
     /// The log after this one; `None` for a snapshot.
     pub next_log: Option<Zxid>,
+    /// With an intact snapshot at this position or a later one, recovery does not need the file.
+    pub obsolete_at: Zxid,
     pub problem: StorageError,
 }
 
@@ -39,26 +41,21 @@ impl Finding {
         };
         let snapshots = || files.snapshots.iter().map(|file| &file.zxid);
         let is_inside = |zxid: &Zxid| from < *zxid && *zxid < to;
-        snapshots().any(|zxid| *zxid >= self.obsolete_at())
+        snapshots().any(|zxid| *zxid >= self.obsolete_at)
             && (is_first_check || snapshots().chain(&files.gaps).any(is_inside))
     }
 
-    /// The file itself, and for a log all earlier files, in the order of a purge. A log that is
-    /// missing at the end of an epoch would leave no gap between zxids, so the archiver could read
-    /// the logs around it as a complete history.
+    /// The file itself, and for a log all earlier files, in the order of a purge. Java's files
+    /// do not show that a log is missing at the end of an epoch, so the archiver could read the
+    /// logs around it as a complete history.
     pub(crate) fn unusable_files(&self, files: &Inventory) -> Vec<PathBuf> {
         if self.next_log.is_none() {
             return vec![self.file.path.clone()];
         }
-        let end = self.obsolete_at();
+        let end = self.obsolete_at;
         let snapshots = files.snapshots.iter().filter(|file| file.zxid < end);
         let logs = files.logs.iter().filter(|file| file.zxid <= end);
         snapshots.chain(logs).map(|file| file.path.clone()).collect()
-    }
-
-    /// With an intact snapshot at this position or a later one, recovery does not need the file.
-    pub(crate) fn obsolete_at(&self) -> Zxid {
-        self.next_log.map_or(self.file.zxid, |next| Zxid(next.0 - 1))
     }
 }
 
@@ -125,13 +122,19 @@ pub(crate) fn check_file(
         }
         Ok(())
     };
-    let checked = match next_log {
-        None => check_snapshot(file, throttle),
-        Some(next) => check_log(file, next, throttle),
+    let (checked, obsolete_at) = match next_log {
+        None => (check_snapshot(file, throttle), file.zxid),
+        Some(next) => {
+            // The logs may or may not lead to a snapshot at the start of an epoch.
+            let end = position_before(&file.path.with_file_name(log_name(next)));
+            let end = end.filter(|end| end.counter() > 0);
+            let obsolete_at = end.unwrap_or(Zxid(next.0 - 1)).max(file.zxid);
+            (check_log(file, next, end, throttle), obsolete_at)
+        }
     };
     match checked {
         Err(problem) if problem.is_damage() => {
-            Ok(Some(Finding { file: file.clone(), next_log, problem }))
+            Ok(Some(Finding { file: file.clone(), next_log, obsolete_at, problem }))
         }
         other => other.map(|()| None),
     }
@@ -143,7 +146,13 @@ fn check_snapshot(file: &StoredFile, throttle: Throttle<'_>) -> Result<(), Stora
     scanned.map(drop).map_err(|problem| problem.in_file(&file.path))
 }
 
-fn check_log(file: &StoredFile, next: Zxid, throttle: Throttle<'_>) -> Result<(), StorageError> {
+/// `end` is the transaction that the file must reach, if the log `next` tells it.
+fn check_log(
+    file: &StoredFile,
+    next: Zxid,
+    end: Option<Zxid>,
+    throttle: Throttle<'_>,
+) -> Result<(), StorageError> {
     let mut reader = read_log_file(&file.path);
     let mut last = Zxid(file.zxid.0 - 1);
     for entry in reader.by_ref() {
@@ -151,7 +160,7 @@ fn check_log(file: &StoredFile, next: Zxid, throttle: Throttle<'_>) -> Result<()
         throttle(payload.len()).map_err(StorageError::io("read", &file.path))?;
         last = zxid;
         // Java can leave a torn record here, or repeat transactions in the next file.
-        if last >= Zxid(next.0 - 1) {
+        if last >= end.unwrap_or(Zxid(next.0 - 1)) {
             return Ok(());
         }
     }
@@ -162,7 +171,7 @@ fn check_log(file: &StoredFile, next: Zxid, throttle: Throttle<'_>) -> Result<()
             offset: tail.offset,
             problem: format!("{}, but a later transaction is intact", tail.reason),
         }),
-        _ if follows(last, next) => Ok(()),
+        _ if follows(last, next) && end <= Some(last) => Ok(()),
         _ => Err(StorageError::LogGap { from: last, to: next, path }),
     }
 }

@@ -4,7 +4,7 @@
 use super::{SnapshotDir, check, list_snapshots};
 use crate::error::StorageError;
 use crate::files;
-use crate::log::{follows, read_log};
+use crate::log::read_log;
 use zk_protocol::ids::Zxid;
 
 impl SnapshotDir {
@@ -63,13 +63,15 @@ impl SnapshotDir {
     /// Whether the log has every transaction between a snapshot and a position.
     fn log_connects(&self, base: Zxid, to: Zxid) -> Result<bool, StorageError> {
         let mut last = base;
-        for entry in read_log(&self.logs, base.next())? {
-            let (zxid, _) = entry?;
+        let mut reader = read_log(&self.logs, base.next())?;
+        while last < to
+            && let Some((zxid, _)) = reader.next().transpose()?
+        {
+            if !reader.is_next(last, &[]) {
+                return Ok(false);
+            }
             if zxid > to {
                 break;
-            }
-            if !follows(last, zxid) {
-                return Ok(false);
             }
             last = zxid;
         }

@@ -181,7 +181,9 @@ impl Source for DataDir {
                 }
                 gap_after = self.end_before_gap(zxid, &files)?;
             }
-            if !follows(last, zxid) || gap_after.is_some_and(|end| zxid > end) {
+            // `end_before_gap` judges a link to a snapshot at the start of an epoch.
+            let lacks_end = reader.previous().is_some_and(|it| it > last && it.counter() > 0);
+            if lacks_end || !follows(last, zxid) || gap_after.is_some_and(|end| zxid > end) {
                 return gap;
             }
             last = zxid;

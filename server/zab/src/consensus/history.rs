@@ -41,8 +41,6 @@ pub struct History {
     /// The log on disk is known to be complete after this position. It can't be read from, or
     /// truncated to, an earlier one.
     log_from: Zxid,
-    /// Where the history ended before each change of epochs since `log_from`.
-    epoch_ends: Vec<Zxid>,
 }
 
 impl History {
@@ -50,7 +48,6 @@ impl History {
         let end = durable.last_logged.unwrap_or(Zxid::ZERO);
         let mut history = History {
             log_from: durable.log_from,
-            epoch_ends: durable.epoch_ends,
             recent_from: durable.recent.first().map_or(end, |entry| entry.zxid),
             recent_bytes: durable.recent.iter().map(|it| it.payload.len()).sum(),
             recent_count: durable.recent.len(),
@@ -146,9 +143,6 @@ impl History {
     }
 
     pub(super) fn append(&mut self, batch: Batch) {
-        if batch.first().epoch() > self.end().epoch() {
-            self.epoch_ends.push(self.end());
-        }
         self.last_logged = Some(batch.last());
         self.pending_bytes += batch.payload_bytes();
         self.pending.push_back(batch);
@@ -182,14 +176,6 @@ impl History {
         self.log_from
     }
 
-    /// The last transaction of each epoch since `log_from`. Includes the newest epoch, because the
-    /// next one can begin while the log is read.
-    pub fn last_zxid_of_each_epoch(&self) -> Vec<Zxid> {
-        let ends = self.epoch_ends.iter().copied().chain(self.last_logged);
-        // The start of an epoch is no transaction.
-        ends.filter(|end| end.counter() > 0).collect()
-    }
-
     /// Commits and returns the transactions of the oldest pending batch, up to `end`.
     pub(super) fn commit_next(&mut self, end: Zxid) -> Option<Batch> {
         let batch = Batch::pop_up_to(&mut self.pending, end)?;
@@ -217,7 +203,6 @@ impl History {
         self.last_logged = Some(to.min(self.end()));
         self.committed = self.committed.min(to);
         self.recent_from = self.recent_from.min(to);
-        self.epoch_ends.retain(|end| *end < to);
         // `Output::Truncate` makes the rest durable; earlier appends are not reported any more.
         self.persisted = self.end();
         undelivers
@@ -240,7 +225,6 @@ impl History {
         self.persisted = zxid;
         self.recent_from = zxid;
         self.log_from = zxid;
-        self.epoch_ends.clear();
     }
 
     fn trim_recent(&mut self) {
@@ -288,7 +272,6 @@ mod tests {
             last_logged: Some(Zxid::ZERO),
             recent: Vec::new(),
             log_from: Zxid::ZERO,
-            epoch_ends: Vec::new(),
         };
         let mut history = History::new(durable, 500, 2_500);
         for first in [1, 6].map(Zxid) {
@@ -314,7 +297,6 @@ mod tests {
             last_logged: Some(Zxid::ZERO),
             recent: Vec::new(),
             log_from: Zxid::ZERO,
-            epoch_ends: Vec::new(),
         };
         let mut history = History::new(durable, recent_max, UNDURABLE_BYTES_MIN);
         for zxid in (1..=100_000).map(Zxid) {
@@ -341,32 +323,5 @@ mod tests {
         history.persisted(history.end());
         assert_eq!(history.recent().len(), 500);
         assert!(history.recent().capacity() < 4_000);
-    }
-
-    #[test]
-    fn epoch_ends_follow_appends_truncations_and_snapshots() {
-        let at = |epoch, counter| Zxid::new(Epoch(epoch), counter);
-        let entry = |zxid| {
-            let payload = Bytes::new();
-            Batch::from(Entry { zxid, payload })
-        };
-        let durable = DurableState {
-            accepted_epoch: Epoch(2),
-            current_epoch: Epoch(2),
-            last_logged: Some(at(2, 5)),
-            recent: Vec::new(),
-            log_from: Zxid::ZERO,
-            epoch_ends: vec![Zxid::ZERO, at(1, 9)],
-        };
-        let mut history = History::new(durable, 500, 2_500);
-        history.append(entry(at(2, 6)));
-        history.append(entry(at(3, 1)));
-        assert_eq!(history.last_zxid_of_each_epoch(), [at(1, 9), at(2, 6), at(3, 1)]);
-        history.truncate(at(2, 4));
-        history.append(entry(at(4, 1)));
-        assert_eq!(history.last_zxid_of_each_epoch(), [at(1, 9), at(2, 4), at(4, 1)]);
-        history.reset(at(5, 0));
-        history.append(entry(at(6, 1)));
-        assert_eq!(history.last_zxid_of_each_epoch(), [at(6, 1)]);
     }
 }

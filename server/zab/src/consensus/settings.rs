@@ -78,6 +78,4 @@ pub struct DurableState {
     pub recent: Vec<Entry>,
     /// The log is known to be complete after this position.
     pub log_from: Zxid,
-    /// Where the history ended before each change of epochs since `log_from`.
-    pub epoch_ends: Vec<Zxid>,
 }

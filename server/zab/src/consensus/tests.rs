@@ -84,7 +84,6 @@ fn durable(current_epoch: i64, log: Vec<Entry>) -> DurableState {
         current_epoch: Epoch(current_epoch),
         last_logged: Some(log.last().map_or(Zxid::ZERO, |entry| entry.zxid)),
         log_from: Zxid::ZERO,
-        epoch_ends: Vec::new(),
         recent: log,
     }
 }
