@@ -31,6 +31,8 @@ pub struct Ensemble {
     pub members: Vec<Server>,
     /// The network that joins them.
     pub network: Network,
+    /// Members with a zeroed sector. If it is in a log that their start does not need, it remains.
+    pub(crate) zeroed: BTreeSet<usize>,
     /// Members that SIGSTOP has stopped.
     paused: BTreeSet<usize>,
     dir: TempDir,
@@ -81,6 +83,7 @@ impl Ensemble {
         let mut ensemble = Ensemble {
             members,
             network,
+            zeroed: BTreeSet::new(),
             paused: BTreeSet::new(),
             dir,
             keep: environment.keep.clone(),

@@ -8,7 +8,7 @@ use crate::workload::Workload;
 use harness::random::{self, Rng, RngExt as _};
 use harness::{Outcome, Server};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
@@ -30,6 +30,8 @@ pub enum Fault {
     SlowDisk,
     /// Kills a member and flips a bit in its newest log file.
     DamageLog,
+    /// Kills a member and zeroes a sector of any of its log files.
+    ZeroSector,
     /// Sends SIGTERM.
     TerminateLeader,
     PauseLeader,
@@ -55,13 +57,14 @@ pub enum Fault {
     LosePackets,
 }
 
-const ALL: [Fault; 20] = [
+const ALL: [Fault; 21] = [
     Fault::KillLeader,
     Fault::KillMember,
     Fault::KillMajority,
     Fault::KillAll,
     Fault::SlowDisk,
     Fault::DamageLog,
+    Fault::ZeroSector,
     Fault::TerminateLeader,
     Fault::PauseLeader,
     Fault::PauseMember,
@@ -107,7 +110,7 @@ impl Nemesis {
         Nemesis {
             random: random::for_part(seed, 1),
             // Every run, however short, has a damaged log and a slow disk.
-            queue: vec![Fault::SlowDisk, Fault::DamageLog],
+            queue: vec![Fault::SlowDisk, Fault::ZeroSector, Fault::DamageLog],
             partition: Partition::new(),
             loss_percent: 0,
             summary: Summary::default(),
@@ -185,7 +188,13 @@ impl Nemesis {
                     !ensemble.members[member].is_java() && ensemble.mode(member).is_some()
                 })
         };
-        if fault == Fault::DamageLog && !may_damage() { Fault::KillMember } else { fault }
+        let damages = |fault| matches!(fault, Fault::DamageLog | Fault::ZeroSector);
+        if !damages(fault) || may_damage() {
+            return fault;
+        }
+        // Otherwise it changes places with a later fault.
+        let later = self.queue.iter_mut().rfind(|later| !damages(**later));
+        later.map_or(Fault::KillMember, |later| std::mem::replace(later, fault))
     }
 
     fn sleep(&mut self, min_ms: u64, max_ms: u64) {
@@ -219,10 +228,12 @@ impl Nemesis {
                 ensemble.members[member].kill();
                 ensemble.set_disk_delay(member, SLOW_FSYNC)?;
             }
-            Fault::DamageLog => {
+            Fault::DamageLog | Fault::ZeroSector => {
+                ensemble.zeroed.extend((fault == Fault::ZeroSector).then_some(member));
                 let member = &mut ensemble.members[member];
                 member.kill();
-                flip_bit(&member.dir, self.random.usize(..))
+                let damage = if fault == Fault::DamageLog { flip_bit } else { zero_sector };
+                damage(&member.dir, &mut self.random)
                     .map_err(|error| format!("can't damage the log of {member}: {error}"))?;
             }
             // Without a leader, the member may be starting, and have no signal handler yet.
@@ -290,21 +301,49 @@ fn speed_up_disks(ensemble: &Ensemble) -> Outcome {
         .try_for_each(|member| ensemble.set_disk_delay(member, Duration::ZERO))
 }
 
-/// Flips a bit in the used part of a stopped member's newest log file.
-fn flip_bit(member: &Path, position: usize) -> io::Result<()> {
+/// A member's log files, oldest first.
+pub(crate) fn list_logs(member: &Path) -> io::Result<Vec<PathBuf>> {
     let mut logs = fs::read_dir(member.join("data/version-2"))?
         .filter_map(|file| Some(file.ok()?.path()))
         .filter(|path| path.file_stem().is_some_and(|stem| stem == "log"))
         .collect::<Vec<_>>();
     // Their extensions are hexadecimal numbers without leading zeros.
     logs.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
-    let Some(newest) = logs.pop() else {
+    Ok(logs)
+}
+
+/// Changes the part of a log file before the zeros at its end, if there is any.
+fn edit_used_part(log: &Path, edit: impl FnOnce(&mut [u8])) -> io::Result<()> {
+    let mut bytes = fs::read(log)?;
+    if let Some(last) = bytes.iter().rposition(|byte| *byte != 0) {
+        edit(&mut bytes[..=last]);
+    }
+    fs::write(log, bytes)
+}
+
+/// Flips a bit in a stopped member's newest log file.
+fn flip_bit(member: &Path, random: &mut Rng) -> io::Result<()> {
+    let position = random.usize(..);
+    let Some(newest) = list_logs(member)?.pop() else {
         return Ok(());
     };
-    let mut bytes = fs::read(&newest)?;
-    let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0) + 1;
-    if let Some(byte) = bytes.get_mut(position % used) {
-        *byte ^= 1 << (position % 8);
-    }
-    fs::write(newest, bytes)
+    edit_used_part(&newest, |used| used[position % used.len()] ^= 1 << (position % 8))
+}
+
+/// Zeroes a sector in one of a stopped member's log files. Half of the time it is the file's last
+/// sector, whose loss looks like a torn write.
+fn zero_sector(member: &Path, random: &mut Rng) -> io::Result<()> {
+    const SECTOR_BYTES: usize = 512;
+    let (file, position, is_last) = (random.usize(..), random.usize(..), random.chance(50));
+    let logs = list_logs(member)?;
+    let Some(log) = logs.get(file % logs.len().max(1)) else {
+        return Ok(());
+    };
+    edit_used_part(log, |used| {
+        let mut sectors = used.chunks_mut(SECTOR_BYTES);
+        let from_end = if is_last { 0 } else { position % sectors.len() };
+        if let Some(sector) = sectors.nth_back(from_end) {
+            sector.fill(0);
+        }
+    })
 }

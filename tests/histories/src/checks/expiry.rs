@@ -6,6 +6,7 @@
 
 use crate::ensemble::Ensemble;
 use crate::history::History;
+use crate::nemesis::list_logs;
 use harness::Outcome;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -20,19 +21,25 @@ pub type Expiries = BTreeMap<i64, u64>;
 /// transactions that a majority of the members has; others may never have been committed.
 pub fn read_expiries(server: &Path, ensemble: &Ensemble) -> Outcome<Expiries> {
     let mut copies = BTreeMap::<_, usize>::new();
-    for member in &ensemble.members {
-        let output = Command::new(server)
-            .args(["txnlog", "dump", "--output", "json"])
-            .arg(member.dir.join("data"))
-            .output()
-            .map_err(|error| format!("{}: {error}", server.display()))?;
-        if !output.status.success() {
-            let stderr = String::from_utf8_lossy(&output.stderr);
-            return Err(format!("can't read the log of {member}: {stderr}"));
-        }
-        let lines = String::from_utf8_lossy(&output.stdout);
-        for expiry in lines.lines().filter_map(parse_expiry) {
-            *copies.entry(expiry).or_default() += 1;
+    for (index, member) in ensemble.members.iter().enumerate() {
+        // A dump ends at the first damage, so such a member's files are read one by one.
+        let is_zeroed = ensemble.zeroed.contains(&index);
+        let paths =
+            if is_zeroed { list_logs(&member.dir) } else { Ok(vec![member.dir.join("data")]) };
+        for path in paths.map_err(|error| format!("can't list the logs of {member}: {error}"))? {
+            let output = Command::new(server)
+                .args(["txnlog", "dump", "--output", "json"])
+                .arg(path)
+                .output()
+                .map_err(|error| format!("{}: {error}", server.display()))?;
+            if !output.status.success() && !is_zeroed {
+                let stderr = String::from_utf8_lossy(&output.stderr);
+                return Err(format!("can't read the log of {member}: {stderr}"));
+            }
+            let lines = String::from_utf8_lossy(&output.stdout);
+            for expiry in lines.lines().filter_map(parse_expiry) {
+                *copies.entry(expiry).or_default() += 1;
+            }
         }
     }
     let majority = ensemble.members.len() / 2 + 1;
