@@ -19,6 +19,10 @@ pub struct DynamicConfig {
 }
 
 impl DynamicConfig {
+    /// `<stem>.next` has the newest proposed configuration. Earlier ones precede it, each with an
+    /// empty line after it. Their lines begin with this, so they are comments to Apache's server.
+    pub const EARLIER_PREFIX: &str = "#earlier ";
+
     /// The file of the configuration with this version.
     #[must_use]
     pub fn versioned(&self, version: i64) -> Option<PathBuf> {
@@ -62,8 +66,8 @@ type Result<T> = std::result::Result<T, ConfigError>;
 pub(crate) struct Listed {
     /// The newest ensemble.
     pub(crate) ensemble: Ensemble,
-    /// A newer one that was proposed.
-    pub(crate) next: Option<Ensemble>,
+    /// Newer ones that were proposed, oldest first.
+    pub(crate) proposed: Vec<Ensemble>,
     /// What zoo.cfg itself lists. It is the ensemble before the first reconfiguration.
     pub(crate) seed: Ensemble,
     pub(crate) dynamic: DynamicConfig,
@@ -100,7 +104,10 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
         let stem = file.map(|file| with_suffix(file, "dynamic"));
         let ignored = stem.as_deref().and_then(|stem| newest(stem).ok()?);
         let dynamic = DynamicConfig { stem };
-        return Ok(Listed { ignored, ensemble: seed.clone(), next: None, seed, dynamic });
+        // A reconfiguration can be proposed before any configuration was activated and named.
+        let proposed =
+            if ignored.is_none() { read_proposed(&dynamic, &seed, multi)? } else { Vec::new() };
+        return Ok(Listed { ignored, ensemble: seed.clone(), proposed, seed, dynamic });
     };
     let exact = DynamicConfig::version_of(&named).is_some();
     let dynamic =
@@ -119,15 +126,8 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
         // Fails with the reason why the file cannot be read.
         (None, None) => read(dynamic.stem.as_deref().unwrap_or(Path::new("")), multi)?,
     };
-    let next = dynamic.next().filter(|next| next.exists());
-    let next = next.map(|next| read_next(&next, multi)).transpose()?;
-    Ok(Listed {
-        ignored: None,
-        next: next.filter(|next| next.version > ensemble.version),
-        ensemble,
-        seed,
-        dynamic,
-    })
+    let proposed = read_proposed(&dynamic, &ensemble, multi)?;
+    Ok(Listed { ignored: None, proposed, ensemble, seed, dynamic })
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
@@ -187,17 +187,29 @@ fn read(path: &Path, multi: bool) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-/// Reads `<stem>.next`, which has its version in the line `version=…`.
-fn read_next(path: &Path, multi: bool) -> Result<Ensemble> {
-    let bytes = read_file(path)?;
-    let mut ensemble = Ensemble::default();
-    for property in properties::parse(&bytes) {
-        ensemble
-            .add_property(&property.key, &property.value, multi)
-            .map_err(|problem| whole(path, problem))?;
+/// Reads the configurations in `<stem>.next` that are newer than `active`. Each has its version in
+/// the line `version=…`.
+fn read_proposed(files: &DynamicConfig, active: &Ensemble, multi: bool) -> Result<Vec<Ensemble>> {
+    let Some(path) = files.next().filter(|next| next.exists()) else {
+        return Ok(Vec::new());
+    };
+    let parse = |bytes: &[u8]| {
+        let mut ensemble = Ensemble::default();
+        for property in properties::parse(bytes) {
+            ensemble.add_property(&property.key, &property.value, multi)?;
+        }
+        ensemble.check_groups().map(|()| ensemble)
+    };
+    let bytes = read_file(&path)?;
+    let text = String::from_utf8_lossy(&bytes);
+    let earlier = text.split("\n\n").filter(|it| it.starts_with(DynamicConfig::EARLIER_PREFIX));
+    let earlier = earlier.map(|it| parse(it.replace(DynamicConfig::EARLIER_PREFIX, "").as_bytes()));
+    let mut proposed = Vec::new();
+    for ensemble in earlier.chain([parse(&bytes)]) {
+        proposed.push(ensemble.map_err(|problem| whole(&path, problem))?);
     }
-    ensemble.check_groups().map_err(|problem| whole(path, problem))?;
-    Ok(ensemble)
+    proposed.retain(|ensemble| ensemble.version > active.version);
+    Ok(proposed)
 }
 
 fn whole(path: &Path, error: ServerListError) -> ConfigError {

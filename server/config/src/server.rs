@@ -33,8 +33,8 @@ section! {
         tick_time_ms: i32 = number("tickTime", 1, 3_600_000, 3000);
         /// The ensemble; empty for a standalone server.
         ensemble: Ensemble = computed(Ensemble::default());
-        /// A newer ensemble that was proposed, and not active yet when the server stopped.
-        ensemble_next: Option<Ensemble> = computed(None);
+        /// Newer ensembles that were proposed and not active yet when the server stopped, oldest first.
+        proposed_ensembles: Vec<Ensemble> = computed(Vec::new());
         /// This server in the first list that names it. It says where the server listens while the
         /// ensemble does not contain it.
         own: Option<Member> = computed(None);
@@ -159,7 +159,9 @@ fn build(mut settings: RawSettings, need: IdNeed, file: Option<&Path>) -> Result
     (config.auth, config.peer_auth) = auth::read(s, has_tls)?;
     let listed = dynamic::ensemble(s, file, config.quorum.multi_address_enabled)?;
     config.ensemble = listed.ensemble;
-    config.ensemble_next = listed.next.filter(|_| config.reconfig_enabled);
+    if config.reconfig_enabled {
+        config.proposed_ensembles = listed.proposed;
+    }
     config.dynamic = listed.dynamic;
     if let Some(ignored) = listed.ignored.filter(|_| config.reconfig_enabled) {
         let problem = format!(
@@ -271,8 +273,7 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
     };
     let distributed = config.is_distributed();
     let own = config.ensemble.members.get(&id);
-    let next = config.ensemble_next.as_ref();
-    let next = next.and_then(|next| next.members.get(&id));
+    let next = config.proposed_ensembles.iter().rev().find_map(|next| next.members.get(&id));
     config.own = own.or(next).or_else(|| seed.members.get(&id)).cloned();
     if own.is_none() && distributed && config.reconfig_enabled && config.own.is_some() {
         // Either the member was removed, or a reconfiguration that adds it is in progress and may

@@ -481,7 +481,7 @@ fn a_member_that_is_being_added_takes_its_addresses_from_the_proposed_configurat
     let config = dir.read(lines).unwrap();
     assert_eq!(config.own.unwrap().address().host, "c");
     assert_eq!(config.client.address, Some(HostPort::new("0.0.0.0", 2183)));
-    assert!(config.ensemble_next.is_some());
+    assert_eq!(config.proposed_ensembles.len(), 1);
 }
 
 #[test]

@@ -92,9 +92,9 @@ impl Engine {
             }
             Output::Truncate { to, reload } => self.truncate(to, reload)?,
             Output::InstallSnapshot { zxid } => self.install_snapshot(zxid)?,
-            Output::ConfigProposed(config) => {
+            Output::ConfigsProposed(configs) => {
                 if let Some(peers) = self.mode.peers_mut() {
-                    peers.store_proposed_config(config.as_deref(), &self.disk)?;
+                    peers.store_proposed_configs(configs, &self.disk)?;
                 }
             }
             Output::ConfigReported(config) => {
@@ -257,6 +257,7 @@ impl Engine {
         if let Some(member) = self.mode.member_mut() {
             member.peers.learners.set_leading(false);
             member.link = None;
+            member.received_snapshot = None;
         }
     }
 

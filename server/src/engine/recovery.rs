@@ -144,7 +144,6 @@ impl Engine {
         self.disconnect_all();
         if let Some(member) = self.mode.member_mut() {
             member.peers.election.discard_notifications();
-            member.received_snapshot = None;
             member.read_ahead.clear();
             member.read_only.cancel_timer();
         }
@@ -195,11 +194,7 @@ impl Engine {
             Mode::Member(member) => {
                 let durable = content.durable.ok_or(EngineError::EngineStopped)?;
                 let mut settings = member.zab.settings();
-                // The consensus may have dropped a configuration for a snapshot that then failed.
-                let proposed = member.peers.proposed().into_iter();
-                let proposed = proposed.chain(settings.proposed_config);
-                settings.proposed_config = proposed.max_by_key(|config| config.version);
-                self.outputs.extend(member.peers.missed_outputs(&settings));
+                self.outputs.extend(member.peers.store.restore(&mut settings));
                 member.zab = Zab::new(settings, durable, now, &mut self.outputs);
             }
         }

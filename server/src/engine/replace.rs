@@ -37,7 +37,7 @@ impl Engine {
             }
             self.set_tree(database);
         }
-        self.step(Input::Truncated { to })
+        self.step(Input::Truncated)
     }
 
     /// Frees this member's tree while the leader's snapshot arrives, so that memory holds only one

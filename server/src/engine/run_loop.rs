@@ -278,12 +278,7 @@ impl Engine {
                 if let Some(member) = self.mode.member_mut() {
                     member.received_snapshot = Some(snapshot);
                 }
-                let stepped = self.step(Input::Snapshot { zxid, config });
-                // Free a snapshot that the consensus did not install.
-                if let Some(member) = self.mode.member_mut() {
-                    member.received_snapshot = None;
-                }
-                stepped
+                self.step(Input::Snapshot { zxid, config })
             }
             PeerEvent::SnapshotWriteFailed { error, .. } => Err(error.into()),
             PeerEvent::LeaderDisconnected { reason, .. } => {

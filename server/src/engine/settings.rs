@@ -1,6 +1,7 @@
 //! Converts zoo.cfg's settings to those of the other modules.
 
 use super::membership;
+use std::sync::Arc;
 use zk_config::ServerConfig;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_tree::acl::Schemes;
@@ -8,10 +9,11 @@ use zk_tree::prepare::PrepareSettings;
 use zk_zab::{SyncSettings, ZabSettings};
 
 pub(super) fn zab_settings(config: &ServerConfig, me: ServerId) -> ZabSettings {
+    let proposed = config.proposed_ensembles.iter().map(membership::to_zab_config);
     ZabSettings {
         me,
         config: membership::to_zab_config(&config.ensemble),
-        proposed_config: config.ensemble_next.as_ref().map(membership::to_zab_config),
+        proposed_configs: proposed.map(Arc::new).collect(),
         reconfig_enabled: config.reconfig_enabled,
         codec: membership::CODEC,
         tick_ms: u64::try_from(config.tick_time_ms).unwrap_or(1).max(1),

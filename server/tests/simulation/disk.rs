@@ -30,6 +30,9 @@ impl Txn {
 /// The state of a data tree: all transactions applied to it, in order.
 pub(crate) type Tree = Vec<Txn>;
 
+/// The active and the proposed configurations.
+type StoredConfigs = (Option<Arc<Config>>, Vec<Arc<Config>>);
+
 /// The disk of a member. Epoch files and snapshots are durable at once, the log after an fsync.
 #[derive(Default)]
 pub(crate) struct Disk {
@@ -50,10 +53,10 @@ pub(crate) struct Disk {
     /// `durableZxid`: a transaction known to be durable, written now and then.
     watermark: Zxid,
     pub(crate) active_config: Option<Arc<Config>>,
-    pub(crate) proposed_config: Option<Arc<Config>>,
-    /// Both configurations before changes that a crash can undo, and the end of the log at that
+    pub(crate) proposed_configs: Vec<Arc<Config>>,
+    /// The configurations before changes that a crash can undo, and the end of the log at that
     /// time. As on the log thread, the changes are durable before any later file is.
-    durable_configs: Option<([Option<Arc<Config>>; 2], Zxid)>,
+    durable_configs: Option<(StoredConfigs, Zxid)>,
     /// Incremented whenever the log is truncated: reports of earlier fsyncs are then obsolete.
     pub(crate) generation: u64,
 }
@@ -161,19 +164,19 @@ impl Disk {
         self.durable_configs = None;
     }
 
-    pub(crate) fn write_proposed_config(&mut self, config: Option<Arc<Config>>) {
+    pub(crate) fn write_proposed_configs(&mut self, configs: Vec<Arc<Config>>) {
         self.keep_durable_configs();
-        self.proposed_config = config;
+        self.proposed_configs = configs;
     }
 
     pub(crate) fn write_active_config(&mut self, config: Arc<Config>) {
         self.keep_durable_configs();
-        self.proposed_config.take_if(|proposed| proposed.version <= config.version);
+        self.proposed_configs.retain(|proposed| proposed.version > config.version);
         self.active_config = Some(config);
     }
 
     fn keep_durable_configs(&mut self) {
-        let configs = [self.active_config.clone(), self.proposed_config.clone()];
+        let configs = (self.active_config.clone(), self.proposed_configs.clone());
         let end = self.end();
         self.durable_configs.get_or_insert((configs, end));
     }
@@ -271,7 +274,7 @@ impl Disk {
         if let Some((durable_configs, end)) = self.durable_configs.take()
             && random.chance(50)
         {
-            [self.active_config, self.proposed_config] = durable_configs;
+            (self.active_config, self.proposed_configs) = durable_configs;
             // The log thread syncs these files before it writes later transactions.
             let earlier = self.log.partition_point(|entry| entry.zxid <= end);
             self.log.truncate(earlier.max(self.synced));

@@ -6,7 +6,6 @@ use super::member::Clock;
 use super::network::{End, Packet};
 use super::simulation::{Simulation, member_of, server_id, trace};
 use std::rc::Rc;
-use std::sync::Arc;
 use zk_protocol::ids::{Epoch, Zxid};
 use zk_protocol::server_list::Role;
 use zk_zab::{Entry, Input, LeaderMessage, LearnerConn, Output, SyncSettings, Zab, ZabSettings};
@@ -53,7 +52,7 @@ impl Simulation {
         ZabSettings {
             me: server_id(id),
             config: self.config_on_disk(id),
-            proposed_config: self.members[id].disk.proposed_config.as_deref().cloned(),
+            proposed_configs: self.members[id].disk.proposed_configs.clone(),
             reconfig_enabled: self.params.spares.is_some(),
             codec: self.codec(),
             tick_ms: self.params.tick_ms,
@@ -173,7 +172,12 @@ impl Simulation {
         self.counters.steps += 1;
         trace!(self, "{id} <- {input:?}");
         let mut outputs = Vec::new();
+        let is_newleader =
+            matches!(input, Input::FromLeader { message: LeaderMessage::NewLeader { .. } });
         zab.step(member.clock.at(self.now), input, &mut outputs);
+        if is_newleader {
+            member.newleader_end = zab.history().end();
+        }
         self.execute(id, outputs);
     }
 
@@ -210,7 +214,9 @@ impl Simulation {
                 self.counters.interrupted_truncations += 1;
             }
             Output::InstallSnapshot { zxid } => {
-                if let Some(tree) = member.received_tree.take() {
+                if let Some(tree) = member.received_tree.take()
+                    && self.random.chance(50)
+                {
                     member.disk.install_snapshot_partially(*zxid, tree);
                 }
             }
@@ -255,11 +261,10 @@ impl Simulation {
             Output::SnapshotToLearner { conn, zxid } => {
                 assert_eq!(member.last_applied, zxid, "member {id}: snapshot's zxid");
                 let tree = Rc::new(member.tree.clone());
-                let proposed = member.disk.proposed_config.clone().filter(|_| !member.serving);
                 self.counters.snapshots += 1;
                 let end = self.now + self.transfer_ms(&tree);
-                let config = proposed.map_or_else(|| self.config_on_disk(id), Arc::unwrap_or_clone);
-                self.send(conn, End::Learner, Packet::Snapshot(zxid, tree, config.into()));
+                let config = self.config_in_snapshot(id, conn, zxid).map(Box::new);
+                self.send(conn, End::Learner, Packet::Snapshot(zxid, tree, config));
                 self.start_transfer(id, conn, end, zxid);
             }
             Output::SearchLog { conn, end, log_from } => {
@@ -295,7 +300,7 @@ impl Simulation {
                 member.disk.install_snapshot(zxid, tree);
             }
             Output::Deliver(batch) => batch.entries().for_each(|it| self.deliver(id, &it)),
-            Output::ConfigProposed(config) => member.disk.write_proposed_config(config),
+            Output::ConfigsProposed(configs) => member.disk.write_proposed_configs(configs),
             // Members need no configuration to reach each other here.
             Output::ConfigReported(_) => {}
             Output::ConfigActivated(config) => self.activate_config(id, config),
@@ -384,7 +389,7 @@ impl Simulation {
             member.tree = member.disk.tree();
             member.last_applied = member.disk.end();
         }
-        self.input(id, Input::Truncated { to });
+        self.input(id, Input::Truncated);
     }
 
     fn deliver(&mut self, id: usize, entry: &Entry) {
@@ -408,7 +413,6 @@ impl Simulation {
     fn serve(&mut self, id: usize) {
         let member = &mut self.members[id];
         member.serving = true;
-        member.has_ignored_config = false;
         let zab = member.zab.as_ref().expect("the member is running");
         let epoch = zab.current_epoch();
         let leader = member.leader.filter(|_| !member.accepts_learners);

@@ -52,8 +52,6 @@ pub(crate) struct Member {
     pub(crate) last_applied: Zxid,
     /// The tree that arrived with the last SNAP.
     pub(crate) received_tree: Option<Rc<Tree>>,
-    /// It has received a snapshot whose configuration it can't trust, and has not served since.
-    pub(crate) has_ignored_config: bool,
     /// Set once it is elected, before a quorum has synchronised.
     pub(crate) accepts_learners: bool,
     pub(crate) serving: bool,

@@ -13,7 +13,7 @@ pub(crate) enum Packet {
     FromLearner(LearnerMessage),
     FromLeader(LeaderMessage),
     /// SNAP, the tree, and the configuration in it.
-    Snapshot(Zxid, Rc<Tree>, Box<Config>),
+    Snapshot(Zxid, Rc<Tree>, Option<Box<Config>>),
     PingAnswer,
     /// The other end has closed the connection.
     Fin,

@@ -5,10 +5,10 @@ use super::network::{End, Network, Packet};
 use super::simulation::{Simulation, server_id};
 use zk_protocol::ids::Zxid;
 use zk_protocol::server_list::Role;
-use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Notification, Zab, ZabState};
+use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Notification, ZabState};
 
 /// Whether each end takes the other for an Apache server: every proposal has its ACK and COMMIT.
-fn is_like_apache(conn: LearnerConn) -> bool {
+pub(crate) fn is_like_apache(conn: LearnerConn) -> bool {
     conn.0.is_multiple_of(3)
 }
 
@@ -148,14 +148,7 @@ impl Simulation {
                 self.receive_from_leader(receiver, Input::FromLeader { message }, is_tampered);
             }
             Packet::Snapshot(zxid, tree, config) => {
-                let member = &mut self.members[receiver];
-                let is_doubtful = |zab: &Zab| {
-                    zxid.epoch() < zab.accepted_epoch() || zab.config().version == Zxid::ZERO
-                };
-                member.has_ignored_config |=
-                    is_like_apache(conn) && member.zab.as_ref().is_some_and(is_doubtful);
-                member.received_tree = Some(tree);
-                let config = Some(config);
+                self.members[receiver].received_tree = Some(tree);
                 self.receive_from_leader(receiver, Input::Snapshot { zxid, config }, is_tampered);
             }
             Packet::Fin => self.disconnect(conn, to),

@@ -58,7 +58,7 @@ impl Simulation {
         let step = format_args!("member {leader} commits {zxid}");
         check_quorum(&durable_on, &self.config_on_disk(leader), step);
         // A reconfiguration needs a quorum of the proposed configuration too.
-        let proposed = disk.proposed_config.as_deref();
+        let proposed = disk.proposed_configs.last();
         if let Some(proposed) = proposed.filter(|proposed| proposed.version == zxid) {
             check_quorum(&durable_on, proposed, step);
         }
@@ -122,7 +122,7 @@ impl Simulation {
     /// A learner processes a message of its leader. The message may end its role only if the
     /// learner has accepted a later epoch, or if a fault has removed a message.
     pub(crate) fn receive_from_leader(&mut self, id: usize, input: Input, is_tampered: bool) {
-        let member = &mut self.members[id];
+        let member = &self.members[id];
         let Some(zab) = &member.zab else {
             return;
         };
@@ -142,9 +142,6 @@ impl Simulation {
             Some(LeaderMessage::Commit { .. }) => Some(IllegalStep::CommitInconsistent),
             _ => Some(IllegalStep::StateInconsistent),
         };
-        if matches!(message, Some(LeaderMessage::NewLeader { .. })) {
-            member.newleader_end = member.disk.end();
-        }
         let ended_roles = member.ended_roles;
         self.input(id, input);
         let member = &self.members[id];

@@ -2,12 +2,14 @@
 
 use super::disk::Txn;
 use super::ensemble::{CODEC, Ensemble};
+use super::member::Member;
+use super::network_events::is_like_apache;
 use super::simulation::{Simulation, member_of, server_id, trace};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::{Membership, Role};
-use zk_zab::{Batch, Codec, Config, Zab};
+use zk_zab::{Batch, Codec, Config, LearnerConn, Zab};
 
 impl Simulation {
     fn initial_config(&self) -> Config {
@@ -55,6 +57,28 @@ impl Simulation {
         }
     }
 
+    /// The configuration in the snapshot at `zxid` that member `id` sends.
+    pub(crate) fn config_in_snapshot(
+        &self,
+        id: usize,
+        conn: LearnerConn,
+        zxid: Zxid,
+    ) -> Option<Config> {
+        let Member { disk, serving, .. } = &self.members[id];
+        let active = self.config_on_disk(id);
+        let proposed = disk.proposed_configs.last().filter(|_| !serving);
+        // Until it serves, an Apache leader's tree may have an older configuration, or that of the
+        // ensemble from which its data was copied.
+        let is_unreliable = is_like_apache(conn) && !serving;
+        match self.now % 8 {
+            // A client has overwritten the node.
+            0 => None,
+            1 | 2 if is_unreliable => Some(active),
+            3 | 4 if is_unreliable => Some(Ensemble::new(&[id], &[]).config(zxid)),
+            _ => Some(proposed.map_or(active, |proposed| Config::clone(proposed))),
+        }
+    }
+
     /// Members with an initialised disk.
     fn initialized(&self) -> impl Iterator<Item = usize> {
         (0..self.members.len()).filter(|id| self.members[*id].disk.is_initialized())
@@ -66,7 +90,7 @@ impl Simulation {
         // Only this disk may have the newest active configuration.
         let (remaining, newest) = (self.newest_config(Some(id)), self.newest_config(None));
         let disks = self.members.iter().map(|member| &member.disk);
-        let proposed = disks.filter_map(|disk| disk.proposed_config.as_deref());
+        let proposed = disks.flat_map(|disk| &disk.proposed_configs).map(Arc::as_ref);
         let proposed = proposed.filter(|config| config.version > remaining.version);
         let mut configs = [&remaining, &newest].into_iter().chain(proposed);
         configs.all(|Config { membership, .. }| {
@@ -237,7 +261,8 @@ impl Simulation {
         let member = &self.members[id];
         let Some(zab) = &member.zab else { return };
         let reconfigurations = &self.checker.reconfigurations;
-        if reconfigurations.is_empty() || member.has_ignored_config || member.history_unusable {
+        // A member without a history does not vote.
+        if reconfigurations.is_empty() || zab.history().last_logged().is_none() {
             return;
         }
         let history = member.disk.tree();
@@ -248,9 +273,10 @@ impl Simulation {
                 "member {id} has reconfiguration {last}, but knows only {known}"
             );
         }
-        if zab.proposed_config().is_some() && reconfigurations.contains(&known) {
+        // The initial configuration has a version without a transaction.
+        if zab.proposed_config().is_some() && known.counter() > 0 {
             assert!(
-                history.iter().any(|txn| txn.zxid == known),
+                reconfigurations.contains(&known) && history.iter().any(|txn| txn.zxid == known),
                 "member {id} has the proposed configuration {known} without its transaction"
             );
         }
@@ -280,7 +306,7 @@ impl Simulation {
                 self.crash_process(id);
                 let disk = &mut self.members[id].disk;
                 disk.active_config = Some(Arc::new(newest.clone()));
-                disk.proposed_config = None;
+                disk.proposed_configs.clear();
                 self.start(id);
             }
         }

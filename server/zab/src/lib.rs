@@ -31,7 +31,7 @@
 //! let me = ServerId(1);
 //! let config = Config::fixed(Membership::new([me], []));
 //! # let settings = ZabSettings {
-//! #     me, config, proposed_config: None, reconfig_enabled: false, codec: Codec::NONE,
+//! #     me, config, proposed_configs: vec![], reconfig_enabled: false, codec: Codec::NONE,
 //! #     tick_ms: 2000, init_limit: 5, sync_limit: 2, recent_max: 500, recent_bytes_max: 1 << 20,
 //! #     sync: SyncSettings::default(), counter_max: Zxid::COUNTER_MAX,
 //! # };

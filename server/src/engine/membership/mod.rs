@@ -3,6 +3,7 @@
 
 mod observer_masters;
 mod start;
+mod store;
 mod unanswered_links;
 
 pub(super) use start::start_peers;
@@ -12,9 +13,9 @@ use crate::status::SharedStatus;
 use observer_masters::ObserverMasters;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use store::ConfigStore;
 use tokio::sync::watch;
-use tracing::{error, info, warn};
+use tracing::{error, info};
 use unanswered_links::UnansweredLinks;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ServerId, Zxid};
@@ -22,10 +23,10 @@ use zk_protocol::jute::Record;
 use zk_protocol::paths::CONFIG_NODE;
 use zk_protocol::server_list::{Ensemble, HostPort, PeerAddress};
 use zk_protocol::txn::{Txn, TxnEntry};
-use zk_storage::{Disk, DynamicConfigFiles, StorageError};
+use zk_storage::{Disk, StorageError};
 use zk_tree::Database;
 use zk_tree::prepare::EnsembleView;
-use zk_zab::{Codec, Config, Output, Zab, ZabSettings, ZabState};
+use zk_zab::{Codec, Config, Zab, ZabState};
 
 /// Offset of the type in an encoded transaction: after session, cxid, zxid and time.
 const OP_OFFSET: usize = 28;
@@ -94,9 +95,7 @@ pub(super) struct Peers {
     proposed: Option<Ensemble>,
     /// A newer configuration that a peer reports as proposed.
     reported: Option<Ensemble>,
-    files: DynamicConfigFiles,
-    /// The version of the active configuration in `files`. The log thread updates it.
-    stored_version: Arc<AtomicI64>,
+    pub(super) store: ConfigStore,
     standalone_enabled: bool,
     /// Where this member listens for other members.
     own_address: PeerAddress,
@@ -117,44 +116,23 @@ fn bind_address(listen_on_all_ips: bool, address: HostPort) -> BindAddress {
     }
 }
 
-/// Only logs that a file is unwritable, as Java does: ensembles that never change often have their
-/// files in a read-only directory. Other errors stop the member, as for a write to its log.
-fn ignore_if_unwritable(stored: Result<(), StorageError>) -> Result<(), StorageError> {
-    match stored {
-        Err(error) if error.is_unwritable() => {
-            error!(
-                %error,
-                "can't store the configuration, so a restart loses it; set dynamicConfigFile to a path in a writable directory before a reconfig"
-            );
-            Ok(())
-        }
-        stored => stored,
-    }
-}
-
 impl Peers {
-    /// Stores the proposed configuration and adds its members to the peers. `None` deletes it.
-    pub(super) fn store_proposed_config(
+    /// Stores the proposed configurations, and adds the members of the last one to the peers.
+    pub(super) fn store_proposed_configs(
         &mut self,
-        proposed: Option<&Config>,
+        configs: Vec<Arc<Config>>,
         disk: &Disk,
     ) -> Result<(), StorageError> {
-        match proposed {
-            Some(proposed) => info!(version = %proposed.version, "a new configuration is proposed"),
-            None if self.proposed.is_some() => info!("the proposed configuration was dropped"),
-            None => {}
+        let proposed = configs.last().map(|config| parse_ensemble(config));
+        match &proposed {
+            _ if proposed == self.proposed => {}
+            Some(new) => info!(version = %Zxid(new.version), "a new configuration is proposed"),
+            None => info!("the proposed configuration was dropped"),
         }
-        if proposed.map(|it| it.version.0) < self.proposed.as_ref().map(|it| it.version) {
-            // The old configuration is needed if a snapshot fails to replace its transaction.
-            disk.flush_log()?;
-        }
-        self.proposed = proposed.map(parse_ensemble);
+        self.proposed = proposed;
         self.update_peer_addresses();
-        let files = self.files.clone();
-        let text = proposed.map(|proposed| proposed.text.clone());
-        // The file is durable before the transaction is logged. The next start needs it to know
-        // the quorum.
-        disk.run_after_appends(move || ignore_if_unwritable(files.set_proposed(text.as_deref())))
+        let store = self.store.clone();
+        disk.run_after_appends(move || store.write_proposed(configs))
     }
 
     /// Adds the members of a proposed configuration that another member reports to the peers.
@@ -184,7 +162,6 @@ impl Peers {
             status.config_text.clone_from(&config.text);
         }
         let obsolete = self.proposed.take_if(|proposed| proposed.version <= config.version.0);
-        let has_no_proposal = self.proposed.is_none();
         let parsed = obsolete.filter(|proposed| proposed.version == config.version.0);
         let ensemble = parsed.unwrap_or_else(|| parse_ensemble(config));
         let own = ensemble.members.get(&me);
@@ -204,44 +181,12 @@ impl Peers {
         }
         self.active = ensemble;
         self.update_peer_addresses();
-        let files = self.files.clone();
-        let (config, stored_version) = (Arc::clone(config), Arc::clone(&self.stored_version));
-        disk.run_after_appends(move || {
-            match files.set_active(config.version.0, &config.text, has_client_address) {
-                Ok(true) => {}
-                Ok(false) => {
-                    info!(
-                        "zoo.cfg can't be written and still names the previous configuration file"
-                    );
-                }
-                Err(error) => return ignore_if_unwritable(Err(error)),
-            }
-            stored_version.store(config.version.0, Ordering::Relaxed);
-            if has_no_proposal && let Err(error) = files.set_proposed(None) {
-                warn!(%error, "can't delete the file of the proposed configuration");
-            }
-            Ok(())
-        })
+        let (store, config) = (self.store.clone(), Arc::clone(config));
+        disk.run_after_appends(move || store.write_active(&config, has_client_address))
     }
 
     pub(super) fn proposed(&self) -> Option<Config> {
         self.proposed.as_ref().map(to_zab_config)
-    }
-
-    /// The outputs that update the files and peers to the configurations in `settings`. A failure
-    /// of the disk may have discarded such outputs, or their writes.
-    pub(super) fn missed_outputs(&self, settings: &ZabSettings) -> Vec<Output> {
-        let mut outputs = Vec::new();
-        let active = &settings.config;
-        if active.version.0 > self.stored_version.load(Ordering::Relaxed) {
-            outputs.push(Output::ConfigActivated(Arc::new(active.clone())));
-        }
-        if settings.reconfig_enabled {
-            let proposed = settings.proposed_config.clone();
-            let proposed = proposed.filter(|proposed| proposed.version > active.version);
-            outputs.push(Output::ConfigProposed(proposed.map(Arc::new)));
-        }
-        outputs
     }
 
     /// The state of the ensemble that a reconfig request is checked against. `None` if this member

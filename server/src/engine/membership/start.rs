@@ -1,6 +1,6 @@
 //! Opens the election port and the quorum port when a member starts.
 
-use super::{ObserverMasters, Peers, bind_address};
+use super::{ConfigStore, ObserverMasters, Peers, bind_address};
 use crate::engine::{EngineError, settings};
 use crate::peers::{
     ElectionNet, LearnerNet, LearnerSettings, LinkSettings, PeerSecurity, PeerSink, ReadAhead,
@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tracing::info;
 use zk_config::ServerConfig;
 use zk_protocol::ids::ServerId;
-use zk_storage::{DynamicConfigFiles, SnapshotDir};
+use zk_storage::SnapshotDir;
 
 /// The limit for the data of a packet between members is never smaller, whatever `jute.maxbuffer`
 /// is: a transaction that was accepted once must never be refused later (ZOOKEEPER-4306).
@@ -78,10 +78,9 @@ pub(crate) async fn start_peers(
         observer_masters: ObserverMasters::new(&config.quorum),
         unanswered_links: Default::default(),
         active: config.ensemble.clone(),
-        proposed: config.ensemble_next.clone(),
+        proposed: config.proposed_ensembles.last().cloned(),
         reported: None,
-        files: DynamicConfigFiles::new(config.dynamic.clone(), config.file.clone()),
-        stored_version: Arc::new(config.ensemble.version.into()),
+        store: ConfigStore::new(&config),
         standalone_enabled: config.standalone_enabled,
         own_address: own,
         listen_on_all_ips: config.quorum.listen_on_all_ips,

@@ -23,18 +23,24 @@ impl DynamicConfigFiles {
         DynamicConfigFiles { paths, zoo_cfg }
     }
 
-    /// Writes the file of the proposed configuration; `None` deletes it.
+    /// Writes the file of the proposed configurations, which are given oldest first. Deletes it if
+    /// there is none.
     ///
     /// # Errors
     /// [`StorageError::Io`].
-    pub fn set_proposed(&self, text: Option<&str>) -> Result<(), StorageError> {
+    pub fn set_proposed(&self, texts: &[&str]) -> Result<(), StorageError> {
         let Some(path) = self.paths.next() else {
             return Ok(());
         };
-        match text {
-            Some(text) => files::replace(&path, sorted_lines(text, true).as_bytes()),
-            None => files::remove(&path).map(|_| ()),
+        let Some((newest, earlier)) = texts.split_last() else {
+            return files::remove(&path).map(|_| ());
+        };
+        let mut content = String::new();
+        for text in earlier {
+            content.extend(text.lines().flat_map(|it| [DynamicConfig::EARLIER_PREFIX, it, "\n"]));
+            content.push('\n');
         }
+        files::replace(&path, (content + &sorted_lines(newest, true)).as_bytes())
     }
 
     /// Writes the active configuration and points zoo.cfg to it. Returns false if zoo.cfg is
@@ -159,6 +165,28 @@ mod tests {
         let expected = b"# \xe9\ndynamicConfigFile=/\xe9\n";
         assert_eq!(std::fs::read(&file).unwrap(), expected);
         assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn proposed_configurations_are_read_back_and_java_sees_only_the_newest() {
+        let dir = tempfile::tempdir().unwrap();
+        let zoo_cfg = dir.path().join("zoo.cfg");
+        let settings = "initLimit=1\nsyncLimit=1\nreconfigEnabled=true\nstandaloneEnabled=false\n\
+                        server.1=a:1:2";
+        std::fs::write(&zoo_cfg, format!("dataDir={}\n{settings}", dir.path().display())).unwrap();
+        std::fs::write(dir.path().join("myid"), "1").unwrap();
+        let read = || zk_config::read_config(&zoo_cfg, &[], zk_config::IdNeed::Required).unwrap();
+        let paths = read().dynamic;
+        let files = DynamicConfigFiles::new(paths.clone(), None);
+        let texts = [1, 2, 3].map(|id| format!("server.{id}=a:1:2:participant\nversion={id}"));
+        files.set_proposed(&texts.each_ref().map(String::as_str)).unwrap();
+        let proposed = read().proposed_ensembles;
+        assert_eq!(proposed.iter().map(ToString::to_string).collect::<Vec<_>>(), texts);
+        let content = std::fs::read(paths.next().unwrap()).unwrap();
+        let keys = zk_protocol::properties::parse(&content).into_iter().map(|it| it.key);
+        assert_eq!(keys.collect::<Vec<_>>(), ["server.3", "version"]);
+        files.set_proposed(&[]).unwrap();
+        assert!(read().proposed_ensembles.is_empty());
     }
 
     #[test]

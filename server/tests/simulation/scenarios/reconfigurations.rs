@@ -1,9 +1,9 @@
 //! Ensembles that are reconfigured while they serve.
 
-use super::super::ensemble::Ensemble;
+use super::super::ensemble::{CODEC, Ensemble};
 use super::*;
 use std::collections::BTreeSet;
-use zk_zab::{Input, ZabState};
+use zk_zab::{Input, Output, ZabState};
 
 /// An ensemble of voters, with spare members on empty disks.
 fn with_spares(voters: usize, spares: usize, seed: u64) -> Simulation {
@@ -30,11 +30,12 @@ fn crashed_during_reconfiguration<const N: usize>(
         disk.active_config = Some(active.config(Epoch(1).start()).into());
         if len >= position {
             let version = log[position - 1].zxid;
-            disk.proposed_config = Some(proposed.config(version).into());
+            disk.proposed_configs = vec![proposed.config(version).into()];
         }
         disk
     });
     let mut sim = with_disks(seed, &log, disks);
+    sim.checker.reconfigurations.insert(log[position - 1].zxid);
     sim.params.spares = Some(N - voters - observers);
     (sim.params.voters, sim.params.observers) = (voters, observers);
     sim
@@ -259,7 +260,7 @@ fn crash_while_growing_to_two(seed: u64, request: fn(&mut Simulation, &Ensemble)
     request(&mut sim, &voters(&[0, 1]));
     sim.expect_within(1_000, |sim| {
         let disk = &sim.members[1].disk;
-        disk.proposed_config.is_some() && disk.synced_end() == disk.end()
+        !disk.proposed_configs.is_empty() && disk.synced_end() == disk.end()
     });
     sim.run_for(100);
     sim.network.heal();
@@ -367,6 +368,77 @@ fn a_voter_elects_a_member_that_votes_only_in_a_reported_configuration() {
         for id in [1, 2] {
             assert_eq!(sim.members[id].tree.len(), 7);
         }
+    }
+}
+
+/// Member 0 has a proposed configuration, and pauses before its leader synchronises it. The others
+/// activate that configuration and a second one. `save` decides what is left of the leader's log.
+fn crash_while_receiving_a_second_reconfiguration(
+    seed: u64,
+    save: fn(&mut Simulation, usize),
+    crash_during: fn(&Output) -> bool,
+) {
+    let moved = |changes| Ensemble { address_changes: [(0, changes)].into(), ..voters(&[0, 1, 2]) };
+    let mut sim = crashed_during_reconfiguration(seed, &moved(0), &moved(1), 3, [3, 5, 5]);
+    sim.params.recent_max = 0;
+    sim.start_all();
+    sim.expect_within(5_000, |sim| sim.zab(0).state() != ZabState::Looking);
+    sim.members[0].paused_until = sim.now + 1_500;
+    sim.members[0].crash_during = Some(crash_during);
+    sim.run_for(500);
+    sim.request(&moved(2));
+    for _ in 0..2 {
+        sim.propose(1);
+        sim.run_for(100);
+        let leader = sim.leader();
+        save(&mut sim, leader);
+    }
+    sim.expect_within(5_000, |sim| !sim.members[0].is_up());
+    sim.start_all_and_converge();
+    sim.assert_equal_trees();
+}
+
+#[test]
+fn a_member_that_loses_a_second_reconfiguration_in_a_crash_knows_the_first() {
+    fn has_config(output: &Output) -> bool {
+        let is_config = |(_, payload): (_, &[u8])| (CODEC.parse_proposal)(payload).is_some();
+        matches!(output, Output::Append(batch) if batch.payloads().any(is_config))
+    }
+    for seed in 860..880 {
+        crash_while_receiving_a_second_reconfiguration(seed, |_, _| {}, has_config);
+    }
+}
+
+#[test]
+fn a_member_that_loses_a_snapshot_in_a_crash_knows_the_reconfiguration_in_its_log() {
+    for seed in 880..900 {
+        crash_while_receiving_a_second_reconfiguration(seed, Simulation::save_snapshot, |output| {
+            matches!(output, Output::InstallSnapshot { .. })
+        });
+    }
+}
+
+#[test]
+fn a_member_that_loses_its_leader_after_a_snapshot_knows_the_reconfiguration_in_its_history() {
+    for seed in 900..960 {
+        // The leader needs member 0, whose log ends before the reconfiguration, for its quorum.
+        let (active, proposed) = (voters(&[0, 1, 2]), voters(&[0, 2]));
+        let mut sim = crashed_during_reconfiguration(seed, &active, &proposed, 3, [1, 1, 5]);
+        let disk = &mut sim.members[2].disk;
+        disk.save_snapshot(disk.end(), disk.tree().into());
+        // Every third connection is like one to an Apache server.
+        for _ in 0..seed % 3 {
+            sim.network.open(1, 1);
+        }
+        sim.start(0);
+        sim.start(2);
+        let has_snapshot = |sim: &Simulation| {
+            sim.members[0].received_tree.is_some() || sim.members[0].tree.len() == 5
+        };
+        sim.expect_within(5_000, has_snapshot);
+        sim.input(0, Input::StepDown { reason: "the leader is lost" });
+        sim.start_all_and_converge();
+        sim.assert_active(0, &[0, 2]);
     }
 }
 

@@ -41,6 +41,12 @@ impl Config {
         Config { version, text: format!("{members}version={:x}", version.0), ..self.clone() }
     }
 
+    /// Whether this is a reconfiguration that a history which ends at `end` does not have yet. The
+    /// initial configuration has no transaction.
+    pub(super) fn is_after(&self, end: Zxid) -> bool {
+        self.version.counter() > 0 && self.version > end
+    }
+
     /// Whether `id` votes in `next` and keeps its address. A member that `next` adds has no old
     /// address.
     fn keeps_leader(&self, id: ServerId, next: &Config) -> bool {
@@ -69,17 +75,17 @@ impl Codec {
 /// of the proposed one: see [`Configs::is_quorum_of`].
 pub(super) struct Configs {
     active: Arc<Config>,
-    /// Newer than `active`, and not known to be committed.
-    proposed: Option<Arc<Config>>,
+    /// Newer than `active`, and not known to be committed; oldest first. Only the last one counts.
+    /// There are several only while a snapshot replaces the history, or while there is no history.
+    proposed: Vec<Arc<Config>>,
     /// Newer than both, and known only from a voter's notification. That voter may need our vote to
     /// elect a member that votes only in this configuration. The configuration has no other effect.
     reported: Option<Arc<Config>>,
 }
 
 impl Configs {
-    pub(super) fn new(active: Config, proposed: Option<Config>) -> Self {
-        let proposed = proposed.filter(|proposed| proposed.version > active.version);
-        Configs { active: Arc::new(active), proposed: proposed.map(Arc::new), reported: None }
+    pub(super) fn new(active: Config, proposed: Vec<Arc<Config>>) -> Self {
+        Configs { active: Arc::new(active), proposed, reported: None }
     }
 
     pub(super) fn active(&self) -> &Arc<Config> {
@@ -87,13 +93,13 @@ impl Configs {
     }
 
     pub(super) fn proposed(&self) -> Option<&Arc<Config>> {
-        self.proposed.as_ref()
+        self.proposed.last()
     }
 
     /// The proposed configuration, otherwise the active one. An elected leader activates it before
     /// it serves.
     pub(super) fn newest(&self) -> &Arc<Config> {
-        self.proposed.as_ref().unwrap_or(&self.active)
+        self.proposed().unwrap_or(&self.active)
     }
 
     /// Whether the servers selected by `counts` are a quorum of the active and of the proposed
@@ -101,13 +107,13 @@ impl Configs {
     /// otherwise two leaders could establish the same epoch with disjoint quorums.
     pub(super) fn is_quorum_of(&self, counts: impl Fn(ServerId) -> bool) -> bool {
         let of = |config: &Arc<Config>| config.membership.is_quorum_of(&counts);
-        of(&self.active) && self.proposed.iter().all(of)
+        of(&self.active) && self.proposed().is_none_or(of)
     }
 
     /// Voters of either configuration. Source: `QuorumPeer.java` getCurrentAndNextConfigVoters.
     pub(super) fn voters(&self) -> BTreeSet<ServerId> {
         let mut voters = self.active.membership.voters().clone();
-        if let Some(proposed) = &self.proposed {
+        if let Some(proposed) = self.proposed() {
             voters.extend(proposed.membership.voters());
         }
         voters
@@ -115,12 +121,12 @@ impl Configs {
 
     pub(super) fn is_voter(&self, id: ServerId) -> bool {
         self.active.membership.is_voter(id)
-            || self.proposed.as_ref().is_some_and(|proposed| proposed.membership.is_voter(id))
+            || self.proposed().is_some_and(|proposed| proposed.membership.is_voter(id))
     }
 
     pub(super) fn is_member(&self, id: ServerId) -> bool {
         self.active.membership.is_member(id)
-            || self.proposed.as_ref().is_some_and(|proposed| proposed.membership.is_member(id))
+            || self.proposed().is_some_and(|proposed| proposed.membership.is_member(id))
     }
 
     /// Whether `id` may be elected. The active configuration decides if `id` is a voter in it,
@@ -129,8 +135,7 @@ impl Configs {
         if self.active.membership.is_voter(id) {
             return self.active.membership.may_lead(id);
         }
-        let proposed = self.proposed.as_ref();
-        proposed.is_some_and(|proposed| proposed.membership.may_lead(id))
+        self.proposed().is_some_and(|proposed| proposed.membership.may_lead(id))
     }
 
     /// Whether only the reported configuration lets `id` lead.
@@ -185,25 +190,57 @@ impl Core {
         config.filter(|config| config.version > self.configs.active.version)
     }
 
+    /// Replaces the proposed configurations, and stores them if they change. Leaves out those that
+    /// are not newer than the active one.
+    pub(super) fn set_proposed_configs(
+        &mut self,
+        mut configs: Vec<Arc<Config>>,
+        out: &mut Vec<Output>,
+    ) {
+        configs.retain(|config| config.version > self.configs.active.version);
+        configs.sort_by_key(|config| config.version);
+        configs.dedup_by_key(|config| config.version);
+        if configs != self.configs.proposed {
+            self.configs.proposed.clone_from(&configs);
+            self.clear_reported_config_up_to(self.configs.newest().version, out);
+            out.push(Output::ConfigsProposed(configs));
+        }
+    }
+
     /// Ignores a configuration that is not newer than the active one: a lagging member may activate
     /// a configuration before it receives the proposal.
     pub(super) fn set_proposed_config(&mut self, config: Config, out: &mut Vec<Output>) {
-        if config.version <= self.configs.active.version {
-            return;
+        if config.version > self.configs.active.version {
+            self.set_proposed_configs(vec![Arc::new(config)], out);
         }
-        self.clear_reported_config_up_to(config.version, out);
-        let config = Arc::new(config);
-        self.configs.proposed = Some(Arc::clone(&config));
-        out.push(Output::ConfigProposed(Some(config)));
     }
 
-    /// Makes `config` the proposed configuration. If the active one is as new, none is proposed.
-    pub(super) fn replace_proposed_config(&mut self, config: &Config, out: &mut Vec<Output>) {
-        if config.version <= self.configs.active.version {
-            self.clear_proposed_config(out);
-        } else if config.version != self.configs.newest().version {
-            self.set_proposed_config(config.clone(), out);
+    /// Keeps only the newest proposed configuration that the history has reached. The transactions
+    /// of later ones were truncated, or lost in a crash before they were acknowledged.
+    pub(super) fn match_proposed_config_to_history(&mut self, out: &mut Vec<Output>) {
+        // A damaged history returns if an administrator accepts the loss of its end.
+        if let Some(end) = self.history.last_logged() {
+            let reached = self.configs.proposed.iter().rfind(|config| !config.is_after(end));
+            self.set_proposed_configs(reached.cloned().into_iter().collect(), out);
         }
+    }
+
+    /// Replaces the history by a snapshot at `zxid`, in which `config` is the last configuration.
+    pub(super) fn install_snapshot(
+        &mut self,
+        zxid: Zxid,
+        config: &Arc<Config>,
+        out: &mut Vec<Output>,
+    ) {
+        // A crash leaves the old or the new history, so the configurations of both are stored. One
+        // that the snapshot has passed without containing it can never be committed.
+        let is_lost = |old: &Config| config.version < old.version && old.version <= zxid;
+        let old = self.configs.proposed.iter().filter(|old| !is_lost(old));
+        self.set_proposed_configs(old.chain([config]).cloned().collect(), out);
+        self.history.reset(zxid);
+        self.wants_snapshot = false;
+        out.push(Output::InstallSnapshot { zxid });
+        self.set_proposed_configs(vec![Arc::clone(config)], out);
     }
 
     /// Stores a configuration that an active voter reports as proposed. It only decides who may be
@@ -216,7 +253,7 @@ impl Core {
         out: &mut Vec<Output>,
     ) {
         let configs = &self.configs;
-        let known = configs.reported.iter().chain(&configs.proposed);
+        let known = configs.reported.iter().chain(configs.proposed());
         if text.is_empty()
             || !self.settings.reconfig_enabled
             || !configs.active.membership.is_voter(from)
@@ -248,36 +285,6 @@ impl Core {
         }
     }
 
-    /// Makes the stored proposed configuration match the log. The log may have a newer one, or may
-    /// have lost the transaction of the stored one. That transaction was never acknowledged, so a
-    /// quorum of its configuration is not needed.
-    pub(super) fn restore_proposed_config(&mut self, out: &mut Vec<Output>) {
-        let proposed = self.configs.proposed().map(|proposed| proposed.version);
-        if proposed.is_some_and(|proposed| proposed.counter() > 0 && proposed > self.history.end())
-        {
-            self.clear_proposed_config(out);
-        }
-        let logged = self.history.recent().iter().flat_map(Batch::payloads);
-        let newest = logged.rev().find_map(|(_, payload)| self.config_of_proposal(payload));
-        if let Some(newest) = newest
-            && newest.version > self.configs.newest().version
-        {
-            self.set_proposed_config(newest, out);
-        }
-    }
-
-    pub(super) fn clear_proposed_config(&mut self, out: &mut Vec<Output>) {
-        if self.configs.proposed.take().is_some() {
-            out.push(Output::ConfigProposed(None));
-        }
-    }
-
-    pub(super) fn clear_proposed_config_after(&mut self, to: Zxid, out: &mut Vec<Output>) {
-        if self.configs.proposed.as_ref().is_some_and(|proposed| proposed.version > to) {
-            self.clear_proposed_config(out);
-        }
-    }
-
     /// Gives a configuration without a version the first zxid of the epoch, so that it is newer
     /// than those of joining members (ZOOKEEPER-1783).
     pub(super) fn set_initial_config_version(&mut self, version: Zxid, out: &mut Vec<Output>) {
@@ -290,11 +297,7 @@ impl Core {
     pub(super) fn activate(&mut self, config: Arc<Config>, out: &mut Vec<Output>) -> Activated {
         let me = self.settings.me;
         let role = self.configs.role(me);
-        if let Some(proposed) = &self.configs.proposed
-            && proposed.version <= config.version
-        {
-            self.configs.proposed = None;
-        }
+        self.configs.proposed.retain(|proposed| proposed.version > config.version);
         self.clear_reported_config_up_to(config.version, out);
         self.configs.active = Arc::clone(&config);
         out.push(Output::ConfigActivated(config));

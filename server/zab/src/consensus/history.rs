@@ -94,13 +94,7 @@ impl History {
         self.persisted >= self.end()
     }
 
-    /// Committed transactions in memory, oldest first.
-    #[must_use]
-    pub(crate) fn recent(&self) -> &VecDeque<Batch> {
-        &self.recent
-    }
-
-    /// Bytes of [`History::recent`].
+    /// Bytes of the committed transactions in memory.
     #[must_use]
     pub fn recent_bytes(&self) -> usize {
         self.recent_bytes
@@ -321,7 +315,7 @@ mod tests {
     fn the_queue_of_recent_transactions_shrinks_once_they_are_durable() {
         let mut history = small_transactions(500);
         history.persisted(history.end());
-        assert_eq!(history.recent().len(), 500);
-        assert!(history.recent().capacity() < 4_000);
+        assert_eq!(history.recent.len(), 500);
+        assert!(history.recent.capacity() < 4_000);
     }
 }

@@ -61,7 +61,8 @@ pub enum Input {
         /// The message.
         message: LeaderMessage,
     },
-    /// [`LeaderMessage::Snap`] and the whole snapshot have arrived.
+    /// [`LeaderMessage::Snap`] and the whole snapshot have arrived. Keep it until
+    /// [`Output::InstallSnapshot`] or the end of the role.
     Snapshot {
         /// Its position.
         zxid: Zxid,
@@ -88,10 +89,7 @@ pub enum Input {
     /// it. Ignored if the other members could not continue.
     HandOver,
     /// [`Output::Truncate`] succeeded. Until then, the log may need the proposed configuration.
-    Truncated {
-        /// The end of the log.
-        to: Zxid,
-    },
+    Truncated,
     /// [`Output::Truncate`] is impossible: treat the disk as empty and request a snapshot from the
     /// leader.
     HistoryUnusable,
@@ -201,9 +199,9 @@ pub enum Output {
     /// Apply committed transactions to the tree. A proposal that was followed by [`Input::Sync`] is
     /// the last of its batch.
     Deliver(Batch),
-    /// The proposed configuration, or `None` if there is none any more. Store it before later
-    /// appends and writes, and keep it until it is active.
-    ConfigProposed(Option<Arc<Config>>),
+    /// The proposed configurations, oldest first. Store them in place of the earlier ones, after
+    /// earlier writes and before later appends and writes. Keep each until it or a newer one is active.
+    ConfigsProposed(Vec<Arc<Config>>),
     /// A configuration that a peer reports as proposed, or `None` if it is obsolete. Connect to its
     /// members too, but do not store it.
     ConfigReported(Option<Arc<Config>>),

@@ -32,6 +32,16 @@ enum Stage {
     Serving,
 }
 
+/// A snapshot whose configuration only NEWLEADER can tell. If the leader is lost before, the member
+/// keeps its old history, as Apache's server does.
+struct HeldSnapshot {
+    zxid: Zxid,
+    /// The version of the configuration in its tree.
+    config_version: Option<Zxid>,
+    /// The leader's messages since.
+    messages: Vec<LeaderMessage>,
+}
+
 pub(super) struct Learner {
     leader: ServerId,
     role: Role,
@@ -45,10 +55,9 @@ pub(super) struct Learner {
     /// The position of the leader's snapshot. A Java leader queues proposals before it takes the
     /// snapshot, so the first ones may be in it.
     snapshot_end: Option<Zxid>,
+    held_snapshot: Option<HeldSnapshot>,
     /// The configuration that NEWLEADER contained. UPTODATE activates it.
     new_leader_config: Option<Arc<Config>>,
-    /// The last configuration from this leader: in its snapshot, NEWLEADER or a transaction.
-    last_config: Option<Arc<Config>>,
     observer_master: ObserverMaster,
     last_activity: NowMs,
 }
@@ -63,8 +72,8 @@ impl Learner {
             is_leader_cumulative: false,
             unacked: VecDeque::new(),
             snapshot_end: None,
+            held_snapshot: None,
             new_leader_config: None,
-            last_config: None,
             observer_master: ObserverMaster::new(leader),
             last_activity: now,
         }
@@ -182,6 +191,9 @@ impl Learner {
                 self.stage = Stage::Syncing;
                 Next::Stay
             }
+            (Stage::Syncing, message) if self.held_snapshot.is_some() => {
+                self.hold_until_new_leader(core, message, out)
+            }
             (
                 Stage::Syncing
                 | Stage::Persisting { .. }
@@ -205,10 +217,9 @@ impl Learner {
         }
     }
 
-    /// Replaces the history by the leader's snapshot, and the proposed configuration by the
-    /// snapshot's. Otherwise a member that loses its leader before NEWLEADER could lead that
-    /// history with the quorums of another one.
-    pub(super) fn install_snapshot(
+    /// Installs the leader's snapshot once the last configuration in it is known. Otherwise a
+    /// member that loses its leader could lead that history with the wrong quorums.
+    pub(super) fn receive_snapshot(
         &mut self,
         core: &mut Core,
         now: NowMs,
@@ -221,31 +232,62 @@ impl Learner {
             return Next::Look(format!("leader {leader} sent a snapshot while {stage:?}"));
         }
         self.last_activity = now;
-        // The data may be a copy of another ensemble's. A Java leader replaces the configuration
-        // in it only when it starts to serve, and only with reconfigEnabled. The election gave us
-        // such a leader's configuration, which has a version.
-        let is_java = !self.is_leader_cumulative;
-        let is_versioned = core.configs.active().version > Zxid::ZERO;
-        let is_leaders_own = !is_java || (is_versioned && zxid > self.epoch.start());
-        let config = config.filter(|_| is_leaders_own && core.settings.reconfig_enabled);
-        // A reconfiguration after the snapshot can still be committed, so its file is kept as long
-        // as its transaction. An earlier one that the snapshot lacks can never be committed.
-        let newest = core.configs.newest().version;
-        if let Some(config) = &config
-            && (newest <= zxid || newest < config.version)
-        {
-            core.replace_proposed_config(config, out);
-        }
-        core.history.reset(zxid);
-        core.wants_snapshot = false;
-        out.push(Output::InstallSnapshot { zxid });
-        match &config {
-            Some(config) => core.replace_proposed_config(config, out),
-            None => core.clear_proposed_config_after(zxid, out),
-        }
-        self.last_config = config.map(Arc::new);
         self.snapshot_end = Some(zxid);
         self.stage = Stage::Syncing;
+        let active = Arc::clone(core.configs.active());
+        // A Java leader's tree may be a copy of another ensemble's. The leader writes its own
+        // configuration there only when it starts to serve, and only with reconfigEnabled. The
+        // election has then usually given us that configuration.
+        let is_reliable = |config: &Config| {
+            self.is_leader_cumulative
+                || (zxid > self.epoch.start() && config.version <= active.version)
+        };
+        match config {
+            _ if !core.settings.reconfig_enabled => core.install_snapshot(zxid, &active, out),
+            Some(config) if is_reliable(&config) => {
+                core.install_snapshot(zxid, &Arc::new(config), out);
+            }
+            config => {
+                let (config_version, messages) = (config.map(|it| it.version), Vec::new());
+                self.held_snapshot = Some(HeldSnapshot { zxid, config_version, messages });
+            }
+        }
+        Next::Stay
+    }
+
+    /// Keeps a message that follows the held snapshot. With NEWLEADER, installs the snapshot and
+    /// processes the messages.
+    fn hold_until_new_leader(
+        &mut self,
+        core: &mut Core,
+        message: LeaderMessage,
+        out: &mut Vec<Output>,
+    ) -> Next {
+        let Some(mut held) = self.held_snapshot.take() else {
+            return Next::Stay;
+        };
+        let LeaderMessage::NewLeader { config_text, .. } = &message else {
+            held.messages.push(message);
+            self.held_snapshot = Some(held);
+            return Next::Stay;
+        };
+        let active = Arc::clone(core.configs.active());
+        let config = match core.newer_config_of(config_text) {
+            Some(config) if !config.is_after(held.zxid) => Arc::new(config),
+            // If the snapshot's configuration is this ensemble's, it is committed, and the election
+            // gives it to us.
+            Some(_) if held.config_version > Some(active.version) => {
+                return Next::Look("a reconfiguration came during the leader's snapshot".into());
+            }
+            _ => active,
+        };
+        core.install_snapshot(held.zxid, &config, out);
+        for message in held.messages.into_iter().chain([message]) {
+            let next = self.follow(core, message, out);
+            if !matches!(next, Next::Stay) {
+                return next;
+            }
+        }
         Next::Stay
     }
 
@@ -366,33 +408,29 @@ impl Learner {
         let pending = |version| core.history.is_pending(version);
         let proposed = core.configs.proposed();
         let is_proposed = proposed.is_some_and(|proposed| pending(proposed.version));
-        // Its transaction has not arrived yet: an observer receives it once it is committed.
-        let end = core.history.end();
-        let to_come = |version: Zxid| version.counter() > 0 && version > end;
-        let newer = core.newer_config_of(text).filter(|config| !to_come(config.version));
-        match newer {
-            // A Java leader also sends one that is only proposed. COMMITANDACTIVATE will activate
-            // it.
-            Some(config) if pending(config.version) => {}
+        match core.newer_config_of(text) {
+            // A Java leader also sends one that is only proposed, and its commit will activate it.
+            // An observer receives the transaction only then.
+            Some(config) if pending(config.version) || config.is_after(core.history.end()) => {}
             Some(config) => {
-                let config = Arc::new(config);
-                if !is_proposed && proposed != Some(&config) {
-                    core.set_proposed_config(Config::clone(&config), out);
+                self.new_leader_config = Some(Arc::new(config.clone()));
+                if !is_proposed {
+                    core.set_proposed_config(config, out);
                 }
-                self.last_config = Some(Arc::clone(&config));
-                self.new_leader_config = Some(config);
             }
             None if is_proposed => {}
-            None => core.clear_proposed_config(out),
+            None => core.set_proposed_configs(Vec::new(), out),
         }
     }
 
-    /// Makes the configurations in a batch the proposed ones. Each proves that the leader has
-    /// committed the one before, so that becomes active first: otherwise a crash that loses the new
+    /// Makes the configurations in a batch the proposed ones. Each proves that the one before it in
+    /// the history is committed, so that becomes active first: otherwise a crash that loses the new
     /// transaction would leave neither on disk.
     fn propose_configs(&mut self, core: &mut Core, batch: &Batch, out: &mut Vec<Output>) -> Next {
         for config in core.configs_of_batch(batch) {
-            if let Some(previous) = self.last_config.replace(Arc::new(config.clone()))
+            // An initial configuration is in no history, and may be that of a leader that failed.
+            let logged = core.configs.proposed().filter(|it| it.version.counter() > 0);
+            if let Some(previous) = logged.or(self.new_leader_config.as_ref()).cloned()
                 && previous.version < config.version
                 && previous.version > core.configs.active().version
                 && core.activate(previous, out).role_changed

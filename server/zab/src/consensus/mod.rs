@@ -155,14 +155,14 @@ impl Zab {
         out: &mut Vec<Output>,
     ) -> Self {
         let mut core = Core {
-            configs: Configs::new(settings.config.clone(), settings.proposed_config.clone()),
+            configs: Configs::new(settings.config.clone(), settings.proposed_configs.clone()),
             accepted_epoch: durable.accepted_epoch,
             current_epoch: durable.current_epoch,
             history: History::new(durable, settings.recent_max, settings.recent_bytes_max),
             settings,
             wants_snapshot: false,
         };
-        core.restore_proposed_config(out);
+        core.match_proposed_config_to_history(out);
         // After a crash, the epoch files may be behind the log. Java refuses to start from such a
         // disk.
         let epoch = core.history_epoch();
@@ -220,7 +220,7 @@ impl Zab {
             Input::Snapshot { zxid, config } => match &mut self.phase {
                 Phase::Learning(learner) => {
                     let config = config.map(|config| *config);
-                    learner.install_snapshot(&mut self.core, now, zxid, config, out)
+                    learner.receive_snapshot(&mut self.core, now, zxid, config, out)
                 }
                 Phase::Looking | Phase::Leading(_) => Next::Stay,
             },
@@ -249,8 +249,8 @@ impl Zab {
                 Phase::Leading(leader) => leader.hand_over(&self.core, now),
                 Phase::Looking | Phase::Learning(_) => Next::Stay,
             },
-            Input::Truncated { to } => {
-                self.core.clear_proposed_config_after(to, out);
+            Input::Truncated => {
+                self.core.match_proposed_config_to_history(out);
                 // The leader has the rest of the log in its own history.
                 self.core.deliver_pending(out);
                 Next::Stay

@@ -1,6 +1,7 @@
 //! What a member starts with: its settings and the state of its disk.
 
 use super::{Codec, Config, Entry};
+use std::sync::Arc;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 
 /// A member's settings.
@@ -10,8 +11,8 @@ pub struct ZabSettings {
     pub me: ServerId,
     /// The last active configuration on its disk.
     pub config: Config,
-    /// A newer one that was proposed but not activated.
-    pub proposed_config: Option<Config>,
+    /// The newer ones on its disk: see [`Output::ConfigsProposed`](super::Output::ConfigsProposed).
+    pub proposed_configs: Vec<Arc<Config>>,
     /// `reconfigEnabled`. If false, configurations from other members are ignored, as in Java.
     pub reconfig_enabled: bool,
     /// Parses configurations.

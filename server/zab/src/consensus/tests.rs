@@ -102,7 +102,7 @@ impl Member {
         let settings = ZabSettings {
             me: ME,
             config: Config::fixed(Membership::new([ME, LEADER, OTHER], [])),
-            proposed_config: None,
+            proposed_configs: Vec::new(),
             reconfig_enabled: false,
             codec: Codec::NONE,
             tick_ms: 2000,
@@ -676,7 +676,10 @@ fn a_proposed_configuration_is_deleted_after_its_transaction() {
     let log = vec![entry(1, 1), entry(1, 2)];
     let (member, _) = Member::start(durable(1, log.clone()));
     let settings = ZabSettings {
-        proposed_config: Some(Config { version: zxid(1, 2), ..Config::clone(member.zab.config()) }),
+        proposed_configs: vec![Arc::new(Config {
+            version: zxid(1, 2),
+            ..Config::clone(member.zab.config())
+        })],
         ..member.zab.settings()
     };
     let (mut member, _) = Member::start_with(settings, durable(1, log));
@@ -684,69 +687,94 @@ fn a_proposed_configuration_is_deleted_after_its_transaction() {
     let to = zxid(1, 1);
     let truncate = Output::Truncate { to, reload: true };
     assert_eq!(member.receive(LeaderMessage::Trunc { zxid: to }), [truncate]);
-    let out = member.step(Input::Truncated { to });
-    assert_eq!(out, [Output::ConfigProposed(None)]);
+    let out = member.step(Input::Truncated);
+    assert_eq!(out, [Output::ConfigsProposed(Vec::new())]);
 }
 
-#[test]
-fn a_snapshot_replaces_the_proposed_configuration() {
-    let [first, second, third] = [0, 1, 2].map(|counter| {
-        let text = format!("version={:x}", zxid(1, counter).0);
-        config_at(&text).map(Arc::new)
-    });
-    let install = |is_java: bool, zxid, proposed: &Option<Arc<Config>>, sent: &Option<_>| {
-        let settings = ZabSettings {
-            config: first.as_deref().cloned().unwrap(),
-            proposed_config: proposed.as_deref().cloned(),
-            ..observing("").0.zab.settings()
-        };
-        let log = vec![entry(1, 1), entry(1, 2)];
-        let (mut member, _) = Member::start_with(settings, durable(1, log));
-        member.is_leader_cumulative = !is_java;
-        member.join(2);
-        let config = sent.clone().map(Arc::unwrap_or_clone).map(Box::new);
-        let out = member.step(Input::Snapshot { zxid, config });
-        // The stored configuration outlasts the leader.
-        let stored = out.iter().find_map(|output| match output {
-            Output::ConfigProposed(config) => Some(config),
-            _ => None,
-        });
-        member.step(Input::LeaderDisconnected);
-        let expected = stored.unwrap_or(proposed).as_ref();
-        assert_eq!(member.zab.proposed_config(), expected);
-        out
+/// The configuration with the version `1-counter`.
+fn config_in_first_epoch(counter: u32) -> Arc<Config> {
+    Arc::new(config_at(&format!("version={:x}", zxid(1, counter).0)).unwrap())
+}
+
+/// An observer with the active configuration `1-0`, and these proposed ones on its disk.
+fn observer_with(proposed: &[u32], durable: DurableState) -> Member {
+    let settings = ZabSettings {
+        config: Config::clone(&config_in_first_epoch(0)),
+        proposed_configs: proposed.iter().copied().map(config_in_first_epoch).collect(),
+        ..observing("").0.zab.settings()
     };
-    let store = |config: &Option<_>| Output::ConfigProposed(config.clone());
-    for (is_java, zxid) in [(false, zxid(1, 5)), (true, zxid(2, 5))] {
-        let snapshot = || Output::InstallSnapshot { zxid };
-        let install = |proposed, sent| install(is_java, zxid, proposed, sent);
-        assert_eq!(install(&None, &first), [snapshot()]);
-        assert_eq!(install(&None, &second), [store(&second), snapshot()]);
-        assert_eq!(install(&second, &second), [snapshot()]);
-        assert_eq!(install(&second, &None), [snapshot()]);
-        assert_eq!(install(&second, &third), [store(&third), snapshot()]);
-        assert_eq!(install(&third, &second), [store(&second), snapshot()]);
-        assert_eq!(install(&third, &first), [store(&None), snapshot()]);
-    }
-    // A reconfiguration after the snapshot is kept until its transaction is gone.
-    let zxid = zxid(1, 1);
-    let snapshot = || Output::InstallSnapshot { zxid };
-    let out = install(false, zxid, &third, &second);
-    assert_eq!(out, [snapshot(), store(&second)]);
-    // Until a Java leader has served, its tree may have another ensemble's configuration.
-    assert_eq!(install(true, zxid, &None, &second), [snapshot()]);
-    let out = install(true, zxid, &third, &second);
-    assert_eq!(out, [snapshot(), store(&None)]);
+    Member::start_with(settings, durable).0
+}
+
+fn store(proposed: &[u32]) -> Output {
+    Output::ConfigsProposed(proposed.iter().copied().map(config_in_first_epoch).collect())
+}
+
+fn snapshot_with(zxid: Zxid, config: u32) -> Input {
+    Input::Snapshot { zxid, config: Some(Config::clone(&config_in_first_epoch(config)).into()) }
 }
 
 #[test]
-fn the_snapshot_of_a_java_leader_without_reconfigurations_may_have_a_copied_configuration() {
-    let settings = observing("").0.zab.settings();
-    let (mut member, _) = Member::start_with(settings, durable(1, vec![]));
+fn a_member_starts_with_the_newest_stored_configuration_that_its_history_has_reached() {
+    let proposed = |last_logged| {
+        let member = observer_with(&[2, 4], DurableState { last_logged, ..durable(1, vec![]) });
+        member.zab.proposed_config().map(|config| config.version.counter())
+    };
+    assert_eq!([1, 3, 4].map(|end| proposed(Some(zxid(1, end)))), [None, Some(2), Some(4)]);
+    assert_eq!(proposed(None), Some(4), "a damaged history may return");
+}
+
+#[test]
+fn a_member_ignores_a_reconfiguration_in_a_log_that_was_copied_from_another_ensemble() {
+    let copied = Entry { zxid: zxid(1, 1), payload: "version=100000001".into() };
+    assert_eq!(observer_with(&[], durable(1, vec![copied])).zab.proposed_config(), None);
+}
+
+#[test]
+fn the_configurations_of_both_histories_are_stored_while_a_snapshot_is_installed() {
+    let install = |proposed: &[u32], end, config| {
+        let mut member = observer_with(proposed, durable(1, vec![entry(1, 1), entry(1, 2)]));
+        member.is_leader_cumulative = true;
+        member.join(2);
+        member.step(snapshot_with(zxid(1, end), config))
+    };
+    let snapshot = |end| Output::InstallSnapshot { zxid: zxid(1, end) };
+    assert_eq!(install(&[], 5, 0), [snapshot(5)]);
+    assert_eq!(install(&[], 5, 1), [store(&[1]), snapshot(5)]);
+    assert_eq!(install(&[1], 5, 1), [snapshot(5)]);
+    assert_eq!(install(&[1], 5, 4), [store(&[1, 4]), snapshot(5), store(&[4])]);
+    assert_eq!(install(&[2], 1, 1), [store(&[1, 2]), snapshot(1), store(&[1])]);
+    // The snapshot has passed the proposed configuration without it.
+    assert_eq!(install(&[2], 5, 1), [store(&[1]), snapshot(5)]);
+    assert_eq!(install(&[2], 5, 0), [store(&[]), snapshot(5)]);
+}
+
+#[test]
+fn newleader_decides_whether_the_configuration_in_a_java_leaders_snapshot_is_a_copy() {
+    let zxid = zxid(1, 5);
+    let install = |config_text: &str| {
+        let mut member = observer_with(&[], durable(1, vec![]));
+        member.join(2);
+        assert_eq!(member.step(snapshot_with(zxid, 3)), []);
+        assert_eq!(member.receive(inform(2, 1)), []);
+        let config_text = config_text.to_owned();
+        member.receive(LeaderMessage::NewLeader { zxid: Epoch(2).start(), config_text })
+    };
+    let snapshot = || Output::InstallSnapshot { zxid };
+    assert_eq!(install("version=100000003")[..2], [store(&[3]), snapshot()]);
+    let append = Output::Append(entry(2, 1).into());
+    assert_eq!(install("version=100000000")[..2], [snapshot(), append]);
+    assert!(matches!(install("version=200000002")[0], Output::Looking { .. }));
+}
+
+#[test]
+fn an_observer_keeps_its_proposed_configuration_if_newleader_has_one_that_is_still_to_come() {
+    let mut member = observer_with(&[1], durable(1, vec![entry(1, 1)]));
     member.join(2);
-    let (zxid, config) = (zxid(2, 5), config_at("version=100000003").map(Box::new));
-    let out = member.step(Input::Snapshot { zxid, config });
-    assert_eq!(out, [Output::InstallSnapshot { zxid }]);
+    member.receive(LeaderMessage::Diff { zxid: zxid(1, 1) });
+    let config_text = "version=200000001".to_owned();
+    member.receive(LeaderMessage::NewLeader { zxid: Epoch(2).start(), config_text });
+    assert_eq!(member.zab.proposed_config(), Some(&config_in_first_epoch(1)));
 }
 
 #[test]
@@ -766,7 +794,7 @@ fn a_reconfiguration_before_uptodate_first_activates_the_configuration_of_newlea
         leader: LEADER,
     });
     let [first, second] = [first, second].map(|text| Arc::new(config_at(text).unwrap()));
-    let stored = [Output::ConfigActivated(first), Output::ConfigProposed(Some(second))];
+    let stored = [Output::ConfigActivated(first), Output::ConfigsProposed(vec![second])];
     assert_eq!(out[..2], stored);
 }
 

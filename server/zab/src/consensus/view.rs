@@ -88,12 +88,12 @@ impl Zab {
         self.core.current_epoch
     }
 
-    /// The settings for a restart, with the current configurations.
+    /// The settings for a restart, with the active configuration. The disk has the proposed ones.
     #[must_use]
     pub fn settings(&self) -> ZabSettings {
         ZabSettings {
             config: Config::clone(self.core.configs.active()),
-            proposed_config: self.core.configs.proposed().map(|proposed| Config::clone(proposed)),
+            proposed_configs: Vec::new(),
             ..self.core.settings.clone()
         }
     }
