@@ -1,11 +1,10 @@
 //! Standard error of a server, which does not wait for its reader.
 //!
 //! A container's log driver stops reading while its backend is down. That happens to all members at
-//! once, so it must not stop them.
+//! once, so it must not stop them. A file can be on a disk that hangs.
 
 use crate::METRICS;
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use rustix::fs::{FileType, fstat};
 use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -55,13 +54,10 @@ impl Write for Lines {
     }
 }
 
-/// Starts the thread that writes the lines. A file needs none, because it does not wait for a reader.
+/// Starts the thread that writes the lines.
 pub fn start_thread() -> io::Result<()> {
-    if !fstat(io::stderr()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file()) {
-        let thread = thread::Builder::new().name("stderr".into());
-        thread.spawn(write_lines)?;
-        HAS_THREAD.store(true, Ordering::Relaxed);
-    }
+    thread::Builder::new().name("stderr".into()).spawn(write_lines)?;
+    HAS_THREAD.store(true, Ordering::Relaxed);
     Ok(())
 }
 

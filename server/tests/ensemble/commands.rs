@@ -125,7 +125,7 @@ fn only_the_superuser_changes_the_log_level() {
     assert_eq!(change("POST", "warn", Some(SUPERUSER)), 200);
     assert_eq!(change("POST", "off", Some("digest a:b")), 403);
     assert_eq!(page(server, "log_level")["level"], "warn");
-    assert!(server.log().contains("was refused"));
+    server.wait_for_line(&["was refused"]).unwrap();
 }
 
 #[test]

@@ -18,6 +18,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 use zk_admin_api::member::CertificateReport;
 use zk_config::{StoreFile, TlsFiles};
@@ -134,25 +135,32 @@ impl<T> Reloaded<T> {
         }
     }
 
-    /// Reloads the files whenever they change.
-    pub(crate) async fn watch(&self, port: &'static str) {
+    /// Reloads the files whenever they change. A blocking thread reads them, because their disk can
+    /// hang.
+    pub(crate) async fn watch(self: &Arc<Self>, port: &'static str)
+    where
+        T: Send + Sync + 'static,
+    {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            let versions = file_versions(&self.files);
-            if mem::replace(&mut *self.seen.lock(), versions.clone()) == versions {
-                continue;
-            }
-            let reloaded = self.reload();
-            let CertificateReport { subject, fingerprint, expires, .. } = self.report();
-            let expires = timestamp(expires);
-            match reloaded {
-                Ok(()) => {
-                    info!(port, %subject, fingerprint, %expires, "new certificates are in use");
-                }
-                Err(error) => {
-                    warn!(port, %error, %subject, fingerprint, %expires,
-                        "new certificates can't be used; the previous ones stay in use");
-                }
+            let this = Arc::clone(self);
+            let _panic_is_logged = spawn_blocking(move || this.reload_if_changed(port)).await;
+        }
+    }
+
+    fn reload_if_changed(&self, port: &'static str) {
+        let versions = file_versions(&self.files);
+        if mem::replace(&mut *self.seen.lock(), versions.clone()) == versions {
+            return;
+        }
+        let reloaded = self.reload();
+        let CertificateReport { subject, fingerprint, expires, .. } = self.report();
+        let expires = timestamp(expires);
+        match reloaded {
+            Ok(()) => info!(port, %subject, fingerprint, %expires, "new certificates are in use"),
+            Err(error) => {
+                warn!(port, %error, %subject, fingerprint, %expires,
+                    "new certificates can't be used; the previous ones stay in use");
             }
         }
     }

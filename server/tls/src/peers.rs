@@ -27,7 +27,7 @@ use zk_config::{ClientAuth, PeerTlsConfig};
 /// configuration yet.
 #[derive(Debug)]
 pub struct PeerTls {
-    config: Reloaded<BothSides>,
+    config: Arc<Reloaded<BothSides>>,
     verify_hosts: bool,
     /// The hosts of all known members.
     hosts: RwLock<BTreeSet<String>>,
@@ -48,7 +48,7 @@ impl PeerTls {
     /// [`TlsError`].
     pub fn new(settings: &PeerTlsConfig) -> Result<Self, TlsError> {
         Ok(PeerTls {
-            config: Reloaded::new(settings.files.clone(), both_sides)?,
+            config: Arc::new(Reloaded::new(settings.files.clone(), both_sides)?),
             verify_hosts: settings.verify_hosts,
             hosts: RwLock::default(),
         })

@@ -25,7 +25,7 @@ use zk_config::{ClientAuth, TlsConfig};
 #[derive(Debug)]
 pub struct TlsServer {
     verify_client_host: bool,
-    pub(crate) config: Reloaded<ServerConfig>,
+    pub(crate) config: Arc<Reloaded<ServerConfig>>,
     handshakes: Semaphore,
 }
 
@@ -54,7 +54,7 @@ impl TlsServer {
         let build = move |material| server_config(material, client_auth);
         Ok(TlsServer {
             verify_client_host,
-            config: Reloaded::new(files, build)?,
+            config: Arc::new(Reloaded::new(files, build)?),
             handshakes: Semaphore::new(usize::try_from(handshakes_max).unwrap_or(0)),
         })
     }
