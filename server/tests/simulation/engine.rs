@@ -267,6 +267,7 @@ impl Simulation {
                 self.send(conn, End::Learner, Packet::Snapshot(zxid, tree, config));
                 self.start_transfer(id, conn, end, zxid);
             }
+            Output::SearchLog { .. } if self.stuck_disks.contains(&id) => {}
             Output::SearchLog { conn, end, log_from } => {
                 let found = member.disk.entries_after(end, log_from);
                 let found = found.map(|(before, _)| before);

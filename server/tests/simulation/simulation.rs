@@ -86,7 +86,7 @@ pub(crate) struct Simulation {
     pub(crate) now: u64,
     pub(crate) members: Vec<Member>,
     pub(crate) network: Network,
-    /// Members whose disks complete no fsync.
+    /// Members whose disks complete no fsync and no search of the log.
     pub(crate) stuck_disks: BTreeSet<usize>,
     pub(crate) checker: Checker,
     pub(crate) counters: Counters,

@@ -241,3 +241,16 @@ fn transactions_that_are_no_longer_in_memory_are_sent_from_the_log_and_not_as_a_
     assert!(sim.counters.log_transfers > 0);
     assert_eq!(sim.counters.snapshots, 0);
 }
+
+#[test]
+fn a_leader_whose_disk_hangs_sends_a_snapshot_instead_of_its_log() {
+    let mut sim = started(Params { recent_max: 3, ..Params::reliable(3, 0) }, 523);
+    sim.write(5);
+    let late = sim.crash_follower();
+    sim.propose(20);
+    sim.run_for(100);
+    sim.stuck_disks.insert(sim.leader());
+    sim.propose(1);
+    sim.start(late);
+    sim.expect_within(3_500, |sim| sim.acknowledged() == 26);
+}

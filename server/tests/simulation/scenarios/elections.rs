@@ -123,3 +123,19 @@ fn a_crashed_leader_is_replaced_as_soon_as_its_followers_notice() {
         assert!(p99 < 10_000 + 500);
     }
 }
+
+#[test]
+fn a_late_member_replaces_a_voter_that_hangs_after_its_vote() {
+    // With the longer log, the late member can't follow the elected one.
+    for late_len in [3, 5] {
+        let log = txns(1, 5);
+        let mut sim =
+            with_disks(30, &log, [late_len, 4, 4].map(|n| Disk::with_log(1, 1, &log[..n])));
+        sim.start(1);
+        sim.start(2);
+        sim.expect_within(1_000, |sim| sim.zab(2).accepted_epoch() == Epoch(2));
+        sim.members[1].paused_until = u64::MAX;
+        sim.start(0);
+        sim.expect_within(2_000, |sim| sim.current_leader().is_some());
+    }
+}

@@ -300,7 +300,9 @@ impl Election {
                     self.count_votes(core, now);
                 }
                 self.out_of_election.insert(from, (vote, state));
-                if self.is_leader_confirmed(core, &self.out_of_election, &vote) {
+                if self.is_leader_confirmed(core, &self.out_of_election, &vote)
+                    || (from == vote.leader && self.completes_quorum_of(core, from))
+                {
                     self.round = vote.round;
                     self.accept_leader(vote);
                 }
@@ -337,6 +339,23 @@ impl Election {
         // Only the active configuration counts. A proposed one may be in a tail of our log that
         // this leader does not have, and then its quorum never follows.
         leads && core.configs.active().membership.is_quorum_of(follows)
+    }
+
+    /// Whether our election has stalled, and the looking voters would complete the quorum of a
+    /// member that leads. A voter that elected it may have crashed since, or may wait for its disk.
+    /// In Java, all of them wait until that leader gives up after initLimit.
+    fn completes_quorum_of(&self, core: &Core, leader: ServerId) -> bool {
+        let has_stalled = self.resend_ms > RESEND_MIN_MS && self.finalize_at.is_none();
+        let joins = |id| match (self.out_of_election.get(&id), self.received.get(&id)) {
+            (Some((_, state)), _) if id == leader => *state == PeerState::Leading,
+            (Some((vote, _)), _) => vote.leader == leader,
+            (None, vote) => vote.is_some(),
+        };
+        // A disk without its epochs can't tell whether that leader has been replaced.
+        has_stalled
+            && !is_uninitialized_voter(core)
+            && joins(leader)
+            && core.configs.active().membership.is_quorum_of(joins)
     }
 
     fn accept_leader(&mut self, vote: Vote) {

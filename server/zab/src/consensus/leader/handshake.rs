@@ -12,6 +12,11 @@ use crate::consensus::{
 use std::sync::Arc;
 use zk_protocol::ids::{Epoch, Zxid};
 
+/// How long a leader waits for further ACKEPOCHs once a quorum has answered. An answer does not count
+/// if its history is newer than ours, or if it is repeated. The missing voters' disks may hang, and
+/// those that answered can elect a leader without them.
+const LAST_EPOCH_ACKS_WAIT_MS: u64 = 500;
+
 impl Leader {
     pub(super) fn register(
         &mut self,
@@ -77,6 +82,12 @@ impl Leader {
             return self.disconnect(conn, DisconnectReason::UnexpectedEpochAck, out);
         }
         learner.stage = Stage::EpochAcked { last_logged };
+        if self.progress == Progress::EpochProposed && last_logged.is_some() {
+            self.answering.insert(learner.id);
+            if core.configs.is_quorum_of(|id| self.answering.contains(&id)) {
+                self.deadline = self.deadline.min(now.plus(LAST_EPOCH_ACKS_WAIT_MS));
+            }
+        }
         if self.progress == Progress::EpochProposed
             && let Some(epoch) = current_epoch
         {

@@ -34,6 +34,8 @@ pub(super) struct Leader {
     connecting: BTreeSet<ServerId>,
     /// Voters that acknowledged our epoch.
     electing: BTreeSet<ServerId>,
+    /// Members with a history that answered our epoch, including those that don't count.
+    answering: BTreeSet<ServerId>,
     /// Voters that acknowledged NEWLEADER.
     following: BTreeSet<ServerId>,
     learners: Learners,
@@ -59,6 +61,7 @@ impl Leader {
             epoch: core.accepted_epoch.next(),
             connecting: BTreeSet::from([core.settings.me]),
             electing: BTreeSet::new(),
+            answering: BTreeSet::from([core.settings.me]),
             following: BTreeSet::new(),
             learners: Learners::default(),
             ahead: None,
@@ -240,8 +243,7 @@ impl Leader {
         }
         if !self.is_broadcasting() && now >= self.deadline {
             return Next::Look(format!(
-                "no quorum within {} ms: {} in discovery, {} acknowledged the epoch, {} synchronised",
-                core.settings.init_limit_ms(),
+                "no quorum in time: {} in discovery, {} acknowledged the epoch, {} synchronised",
                 self.connecting.len(),
                 self.electing.len(),
                 self.following.len()
@@ -251,6 +253,9 @@ impl Leader {
             // Twice a tick. Source: `Leader.java` lead.
             self.next_ping = now.plus(core.settings.tick_ms / 2);
             self.learners.disconnect_unresponsive(core, now, out);
+            for conn in self.learners.overdue_searches(core, now) {
+                self.synchronise(core, now, conn, SyncEvent::LogSearched(None), out);
+            }
             self.learners.ping(now.0.cast_signed(), out);
         }
         // A quorum could commit without our disk until our memory is full.
