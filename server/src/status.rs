@@ -3,7 +3,6 @@
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 use zk_admin_api::member::MemberState;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
@@ -15,14 +14,11 @@ use zk_zab::shutdown_permission::ShutdownPermissions;
 #[derive(Debug, Default)]
 pub struct SharedStatus {
     status: RwLock<MemberStatus>,
-    /// The engine waits for the disk, and can't update [`MemberStatus::heartbeat`]. This changes too
-    /// often for the lock.
-    pub(crate) is_writing_log: AtomicBool,
 }
 
 impl SharedStatus {
     pub(crate) fn new(status: MemberStatus) -> Arc<Self> {
-        Arc::new(SharedStatus { status: RwLock::new(status), ..SharedStatus::default() })
+        Arc::new(SharedStatus { status: RwLock::new(status) })
     }
 
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, MemberStatus> {

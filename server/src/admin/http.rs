@@ -21,7 +21,6 @@ use serde_json::{Value, json};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use zk_admin_api::member::MemberState;
@@ -113,11 +112,10 @@ async fn require_certificate(
     next.run(request).await
 }
 
-/// Liveness: fails when the engine loop has not updated its heartbeat for [`HEARTBEAT_MAX`], unless it
-/// waits for the disk. A restart would not make that faster.
+/// Liveness: fails when the engine loop has not updated its heartbeat for [`HEARTBEAT_MAX`].
 async fn live(State(context): State<Arc<AdminContext>>) -> Response {
     let age = context.status.read().heartbeat.elapsed();
-    if age > HEARTBEAT_MAX && !context.status.is_writing_log.load(Ordering::Relaxed) {
+    if age > HEARTBEAT_MAX {
         let text =
             format!("the engine loop has not updated its heartbeat for {} s\n", age.as_secs());
         return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();

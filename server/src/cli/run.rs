@@ -8,11 +8,15 @@ use clap::Args;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::info;
 use zk_config::{IdNeed, ServerConfig, read_config};
 use zk_metrics::log_writer::FlushOnDrop;
+
+/// How long a server that stops waits for its blocking tasks, which a hung disk never ends.
+const BLOCKING_TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Args)]
 pub(super) struct Run {
@@ -104,6 +108,7 @@ impl Run {
             .block_on(async { engine::run(config, peers.handle(), stop_on_signal()?).await });
         // Doesn't wait for pending DNS lookups.
         peers.shutdown_background();
+        clients.shutdown_timeout(BLOCKING_TASKS_TIMEOUT);
         match ended {
             Ok(()) => ExitCode::SUCCESS,
             // An invalid key store or trust store is a configuration error.

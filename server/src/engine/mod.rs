@@ -15,7 +15,7 @@
 //! | `consensus` | Zab, the connection to the leader | outputs to carry out |
 //! | `sessions` | expiry, revalidations, syncs, passwords, the lease | requests to propose, reports to send |
 //! | [`zk_storage::Disk`] | the log, snapshots, epoch files | durable zxids |
-//! | `held_messages` | messages that wait for a file | messages to send |
+//! | `held_messages` | messages that wait for a file | messages to send, whether a leader must step down |
 //! | `low_disks` | members with little free space | whether writes are refused |
 //! | `membership` | configurations, the connections to other members | a connection to the leader |
 //! | `containers` | unused nodes | deletions to propose |

@@ -178,7 +178,18 @@ impl Engine {
         if self.counts_as_empty && !self.is_shutting_down {
             return Err(EngineError::ReloadDisk("the leader was lost before its snapshot arrived"));
         }
-        Ok(())
+        self.hold_votes_until_durable()
+    }
+
+    /// Takes no part in the election until the disk has finished its writes. A member whose disk
+    /// hangs could otherwise win, or complete a quorum that then waits for it.
+    fn hold_votes_until_durable(&mut self) -> Result<(), EngineError> {
+        if let Some(peers) = self.mode.peers() {
+            peers.election.discard_notifications();
+        }
+        self.held_messages.end_role();
+        self.held_messages.add_pending_file();
+        Ok(self.disk.report_when_durable()?)
     }
 
     fn connect_to_leader(&mut self, leader: ServerId) {
@@ -186,7 +197,6 @@ impl Engine {
         let Mode::Member(member) = &mut self.mode else {
             return;
         };
-        member.peers.learners.set_following();
         self.status.write().leader_ip = None;
         member.last_link += 1;
         let observes = member.zab.role() == Role::Observer;
@@ -213,6 +223,7 @@ impl Engine {
         }
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
+        self.held_messages.reset_timeout();
         self.measurements.record_serving(serving);
         self.status.write().serving_since = Instant::now();
         self.publish_status(true);

@@ -102,7 +102,8 @@ impl Engine {
             if self.discard_events_for(pause) == WaitResult::Shutdown {
                 return Ok(WaitResult::Shutdown);
             }
-            if !self.disk.has_free_space(&problem)? {
+            let disk = &self.disk;
+            if !run_with_heartbeat(&self.status, || disk.has_free_space(&problem))? {
                 continue;
             }
             match self.reload_disk() {
@@ -181,8 +182,6 @@ impl Engine {
 
     /// Replaces the state in memory by the content of the disk, as at the start of the process.
     pub(super) fn reload_disk(&mut self) -> Result<(), EngineError> {
-        // The log thread may still be writing transactions that were appended before the failure.
-        self.disk.close_log();
         self.drop_tree();
         let disk = &mut self.disk;
         let content = run_with_heartbeat(&self.status, || disk.reopen())?;

@@ -103,9 +103,19 @@ impl Engine {
             }
         };
         self.disconnect_all();
-        // Keep all appended transactions, even unacknowledged ones.
-        let flushed = self.flush().and_then(|()| Ok(self.disk.flush_log()?));
-        result.and(flushed)
+        result.and(self.flush_before_exit())
+    }
+
+    /// Keeps all appended transactions, even unacknowledged ones, unless the disk hangs.
+    fn flush_before_exit(&mut self) -> Result<(), EngineError> {
+        const TIMEOUT: Duration = Duration::from_secs(2);
+        self.flush()?;
+        if !self.disk.flush_log_within(TIMEOUT)? {
+            warn!(
+                "the disk is slow or hangs: stopping without its unfinished writes, which this member has not acknowledged"
+            );
+        }
+        Ok(())
     }
 
     fn run_loop(&mut self) -> Result<(), EngineError> {
@@ -141,15 +151,14 @@ impl Engine {
     /// the results.
     fn complete_batch(&mut self) -> Result<(), EngineError> {
         self.step(Input::Tick)?;
+        self.step_down_if_disk_stalls()?;
         self.process_postponed()?;
         let has_half_tick_passed = self.expire_sessions()?;
         self.serve_read_only_if_due()?;
         self.reload_if_loss_accepted()?;
         self.delete_unused_nodes()?;
         self.update_password_mode()?;
-        self.append_if_idle()?;
         self.flush()?;
-        self.disk.sync_watermark_if_due()?;
         self.update_sendable_end();
         self.sessions.renew_lease(&self.mode, self.serving);
         if self.serving {
@@ -424,7 +433,24 @@ impl Engine {
         let read_only = read_only.unwrap_or(consensus);
         let closes_sessions = self.may_propose() && !self.is_shutting_down;
         let sessions = self.sessions.next_deadline(closes_sessions);
-        consensus.min(sessions).min(containers).min(read_only)
+        let disk =
+            self.held_messages.deadline().map_or(consensus, |at| self.clock.instant_at(at.0));
+        consensus.min(sessions).min(containers).min(read_only).min(disk)
+    }
+
+    /// Makes a leader step down if its messages wait too long for its disk, and the other voters
+    /// could elect one of them.
+    fn step_down_if_disk_stalls(&mut self) -> Result<(), EngineError> {
+        if self.held_messages.is_holding()
+            && let Some(zab) = self.mode.zab()
+            && matches!(zab.state(), ZabState::Leading { .. })
+            && self.held_messages.take_timeout(self.clock.now())
+            && zab.config().membership.is_quorum_of(|id| id != self.me)
+        {
+            let reason = "this member was elected, but its disk is slow or hangs: it votes again when the disk has finished its writes";
+            return self.step(Input::StepDown { reason });
+        }
+        Ok(())
     }
 
     /// Makes a learner step down if its lease has expired. Call this before processing events:

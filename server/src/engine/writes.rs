@@ -5,8 +5,7 @@
 //! 2. [`Engine::propose`] prepares the transaction. [`Engine::propose_prepared`] passes it to the
 //!    consensus, in a batch of consecutive transactions.
 //!    [`Engine::prepare_ordinary`] shortens both steps for most writes of the leader's own clients.
-//! 3. [`Engine::flush`] sends the proposal and passes it to the log. Followers do the same, or
-//!    write it in [`Engine::append_if_idle`].
+//! 3. [`Engine::flush`] sends the proposal and passes it to the log. Followers do the same.
 //! 4. [`Engine::acknowledge`] lets the consensus acknowledge it. With a quorum, the consensus
 //!    commits it, and every member calls [`Engine::deliver`].
 //! 5. [`Engine::apply_committed`] changes the tree, and the frontend writes the reply.
@@ -22,8 +21,7 @@ use crate::engine::run_loop::Engine;
 use bytes::Bytes;
 use std::mem;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use zk_frontend::{OPERATIONS_PER_LOCK, WriteRequest};
 use zk_metrics::{METRICS, Site, ms, sample};
 use zk_protocol::client::OpCode;
@@ -33,7 +31,7 @@ use zk_protocol::txn::{Request, TxnEntry};
 use zk_tree::Database;
 use zk_tree::prepare::Preparer;
 use zk_zab::wire::{BatchEncoder, FromLearner};
-use zk_zab::{Batch, Input, LearnerConn, Zab, ZabState};
+use zk_zab::{Batch, Input, LearnerConn};
 
 /// Writes between the client's request and the tree.
 pub(super) struct Writes {
@@ -252,44 +250,6 @@ impl Engine {
         count_logged(&self.frontend, self.disk.queued_count());
         self.disk.submit_queued(self.mode.take_read_ahead())?;
         self.apply_committed()
-    }
-
-    /// Writes a few appended transactions to the log on this thread, if the log thread is idle. A
-    /// leader always uses the log thread, because a quorum may be faster than its own disk. So does
-    /// a follower with observers: after a stall, it would renew their leases with old messages.
-    pub(super) fn append_if_idle(&mut self) -> Result<(), EngineError> {
-        /// Messages that arrived during a longer write may be old.
-        const WRITE_MAX: Duration = Duration::from_secs(1);
-        /// With more transactions, further ones are likely to arrive during the write.
-        const COUNT_MAX: usize = 4;
-        const BYTES_MAX: usize = 64 << 10;
-        let serves_learners = |zab: &Zab| {
-            matches!(zab.state(), ZabState::Leading { .. }) || zab.learners().next().is_some()
-        };
-        self.propose_prepared()?;
-        let count = self.disk.queued_count();
-        let are_few = (1..=COUNT_MAX).contains(&count) && self.disk.queued_bytes() <= BYTES_MAX;
-        if !self.serving || !are_few || self.mode.zab().is_some_and(serves_learners) {
-            return Ok(());
-        }
-        // Messages and replies must not wait for this disk.
-        self.mode.send_queued();
-        self.apply_committed()?;
-        let begun = Instant::now();
-        self.status.is_writing_log.store(true, Ordering::Relaxed);
-        let written = self.disk.write_queued_if_idle();
-        self.status.is_writing_log.store(false, Ordering::Relaxed);
-        let Some(zxid) = written? else {
-            return Ok(());
-        };
-        count_logged(&self.frontend, count);
-        if let Some(member) = self.mode.member_mut() {
-            member.read_ahead.clear();
-        }
-        if begun.elapsed() > WRITE_MAX && self.mode.link().is_some() {
-            self.suspend_lease_renewal()?;
-        }
-        self.acknowledge(zxid)
     }
 
     /// Tells the consensus that the log is durable up to `zxid`.

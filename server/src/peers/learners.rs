@@ -34,9 +34,12 @@ const CHUNK_BYTES: usize = 256 * 1024;
 const CHUNKS_MAX: usize = 4;
 /// How long a closed connection may take to send its queued messages.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a learner may wait while this member follows another one. The learner may already know
-/// that our leader stepped down; otherwise it has to look for the leader again.
-const FOLLOWING_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a learner may wait until this member leads, since it may know of the election first.
+/// Then it looks for a leader again: this member may have stepped down, or may wait for its disk.
+const NOT_LEADING_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a transfer may wait for its next chunk, which a hung disk never delivers. The learner
+/// then reconnects, and is sent a snapshot from memory if the log is still unreadable.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 const LEARNERS_MAX: usize = 1_024;
 /// Limits for connections that have not identified themselves: their number, and the length of the
 /// packet by which a learner does so.
@@ -126,15 +129,8 @@ struct Received {
     requests: usize,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ServerState {
-    Looking,
-    Following,
-    Leading,
-}
-
 struct Shared {
-    server_state: watch::Sender<ServerState>,
+    is_leading: watch::Sender<bool>,
     acceptor: Acceptor,
     /// Whether the observer master port admits observers.
     accepts_observers: AtomicBool,
@@ -149,7 +145,7 @@ struct Shared {
 /// Limits for learners' connections.
 #[derive(Clone, Copy, Debug)]
 pub struct LearnerSettings {
-    /// How long a learner may wait until this member leads, and then take to identify itself.
+    /// How long a learner may take for its handshake, and then to identify itself.
     pub handshake_timeout: Duration,
     /// The longest data of a packet, in bytes. A longer one closes the connection.
     pub data_max: usize,
@@ -177,7 +173,7 @@ impl LearnerNet {
     ) -> Self {
         let net = LearnerNet {
             shared: Arc::new(Shared {
-                server_state: watch::channel(ServerState::Looking).0,
+                is_leading: watch::Sender::new(false),
                 acceptor: Acceptor::default(),
                 accepts_observers: AtomicBool::new(false),
                 observer_acceptor: Acceptor::default(),
@@ -214,8 +210,7 @@ impl LearnerNet {
     /// Admits learners if `leading`, otherwise closes all connections. Stops accepting observers in
     /// either case.
     pub fn set_leading(&self, leading: bool) {
-        let state = if leading { ServerState::Leading } else { ServerState::Looking };
-        self.shared.server_state.send_replace(state);
+        self.shared.is_leading.send_replace(leading);
         self.shared.accepts_observers.store(false, Ordering::Release);
         self.shared.observer_acceptor.stop();
         if !leading {
@@ -224,11 +219,6 @@ impl LearnerNet {
                 close(conn);
             }
         }
-    }
-
-    /// Disconnects learners that wait for this member to lead, unless it stops following soon.
-    pub fn set_following(&self) {
-        self.shared.server_state.send_replace(ServerState::Following);
     }
 
     /// Queues a message for a learner, for the next [`LearnerNet::flush`]. Does nothing if the learner
@@ -329,30 +319,15 @@ impl LearnerNet {
 
     fn is_accepting(&self, port: Port) -> bool {
         match port {
-            Port::Quorum => *self.shared.server_state.borrow() == ServerState::Leading,
+            Port::Quorum => *self.shared.is_leading.borrow(),
             Port::ObserverMaster => self.shared.accepts_observers.load(Ordering::Acquire),
         }
     }
 
-    /// Waits until this member leads, since a learner may know of its election first. Returns false
-    /// if this member does not lead in time.
+    /// Returns false if this member does not lead within [`NOT_LEADING_TIMEOUT`].
     async fn wait_until_leading(&self) -> bool {
-        let mut states = self.shared.server_state.subscribe();
-        let mut changes = states.clone();
-        let stays_following = async {
-            let follows = |state: &ServerState| *state == ServerState::Following;
-            while changes.wait_for(follows).await.is_ok() {
-                let changed = changes.wait_for(|state| !follows(state));
-                if timeout(FOLLOWING_TIMEOUT, changed).await.is_err() {
-                    return;
-                }
-            }
-        };
-        tokio::select! {
-            leads = states.wait_for(|state| *state == ServerState::Leading) => leads.is_ok(),
-            () = stays_following => false,
-            () = sleep(self.shared.settings.handshake_timeout) => false,
-        }
+        let mut changes = self.shared.is_leading.subscribe();
+        matches!(timeout(NOT_LEADING_TIMEOUT, changes.wait_for(|leads| *leads)).await, Ok(Ok(_)))
     }
 
     /// Waits until this member leads and the learner identifies itself; then starts the connection.
@@ -498,7 +473,8 @@ impl LearnerNet {
             Ok(zxid)
         });
         let mut progress = self.progress_reporter(conn);
-        while let Some(chunk) = received.recv().await {
+        let stalled = |_| io::Error::other("this member's disk is too slow to read the log");
+        while let Some(chunk) = timeout(CHUNK_TIMEOUT, received.recv()).await.map_err(stalled)? {
             let mut left = &chunk[..];
             while !left.is_empty() {
                 let taken = write.write(left).await?;
@@ -603,10 +579,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_follower_disconnects_waiting_learners() {
-        let (net, address, _events) = start().await;
+    async fn a_member_that_does_not_lead_disconnects_waiting_learners() {
+        let (_net, address, _events) = start().await;
         let mut learner = TcpStream::connect(address).await.unwrap();
-        net.set_following();
         let closed = timeout(TIMEOUT, learner.read(&mut [0])).await;
         assert_eq!(closed.expect("the connection is closed").unwrap(), 0);
     }

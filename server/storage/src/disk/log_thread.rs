@@ -1,14 +1,11 @@
 //! A thread that writes the transaction log, and the few other files that must be written in order
 //! with it. Transactions that arrive during an fsync share the next one. The thread reports how far
 //! the log is durable.
-//!
-//! While the thread is idle, the engine can write to the log itself: see
-//! [`LogThread::lock_if_idle`].
 
 use super::{DiskEvent, DiskSink};
 use crate::log::tail::BATCH_BYTES;
 use crate::{StorageError, TxnLog};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
@@ -16,12 +13,6 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use zk_metrics::{METRICS, Sample, Site, sample};
 use zk_zab::Batch;
-
-/// If the last fsync took longer, the engine does not write to the log itself: other members and
-/// clients would have to wait for the disk.
-const ENGINE_SYNC_MAX: Duration = Duration::from_millis(1);
-/// The thread syncs the watermark at the latest this long after the engine's first write.
-const WATERMARK_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// Runs between two appends. An error ends the thread.
 type Job = Box<dyn FnOnce(&mut TxnLog) -> Result<(), StorageError> + Send>;
@@ -38,11 +29,10 @@ enum Command {
 
 /// The engine's handle of the log thread.
 pub(super) struct LogThread {
-    shared: Arc<Shared>,
     /// Commands sent so far.
     sent: AtomicU64,
-    /// When the engine first wrote to the log itself since it last had the watermark synced.
-    engine_wrote_at: Option<Instant>,
+    /// Commands that the thread has finished.
+    finished: Arc<AtomicU64>,
     /// `None` once the thread is to end.
     commands: Option<mpsc::Sender<Command>>,
     thread: Option<JoinHandle<()>>,
@@ -57,12 +47,6 @@ pub(super) struct LogThread {
     dir: PathBuf,
 }
 
-struct Shared {
-    log: Mutex<TxnLog>,
-    /// Commands that the thread has finished.
-    finished: AtomicU64,
-}
-
 impl LogThread {
     /// Starts the thread with an open log. Its events have generations from `generation` on.
     pub(super) fn start(
@@ -74,13 +58,13 @@ impl LogThread {
         let failure = Arc::new(Mutex::new(None));
         let thread_failure = Arc::clone(&failure);
         let dir = log.dir().to_owned();
-        let shared = Arc::new(Shared { log: Mutex::new(log), finished: AtomicU64::new(0) });
-        let thread_shared = Arc::clone(&shared);
+        let finished = Arc::new(AtomicU64::new(0));
+        let thread_finished = Arc::clone(&finished);
         let thread_sink = Arc::clone(&sink);
         let spawned = thread::Builder::new().name("txn-log".into()).spawn(move || {
             let mut next = None;
-            if let Err(error) = run(&thread_shared, &received, &mut next, &thread_sink, generation)
-            {
+            let ended = run(log, &received, &mut next, &thread_sink, &thread_finished, generation);
+            if let Err(error) = ended {
                 // Stored before the channel and `next` are dropped: the engine then reads it.
                 *thread_failure.lock() = Some(error);
                 thread_sink(DiskEvent::LogFailed { thread: generation });
@@ -89,9 +73,8 @@ impl LogThread {
         let thread = spawned
             .map_err(|source| StorageError::Thread { thread: "the log's thread", source })?;
         Ok(LogThread {
-            shared,
             sent: AtomicU64::new(0),
-            engine_wrote_at: None,
+            finished,
             commands: Some(commands),
             thread: Some(thread),
             sink,
@@ -113,35 +96,10 @@ impl LogThread {
 
     fn sample_queue(&self) -> Option<Sample> {
         let sample = sample(Site::LogQueue)?;
-        let finished = self.shared.finished.load(Ordering::Acquire);
+        let finished = self.finished.load(Ordering::Relaxed);
         let waiting = self.sent.load(Ordering::Relaxed).saturating_sub(finished);
         METRICS.sync_processor_queue_size.add_sample(sample, waiting as f64);
         Some(sample)
-    }
-
-    /// Locks the log for the engine, if the thread is idle and the disk is fast. For a few
-    /// transactions, waking the thread and being woken by it takes longer than the fsync.
-    pub(super) fn lock_if_idle(&mut self) -> Option<MutexGuard<'_, TxnLog>> {
-        let finished = self.shared.finished.load(Ordering::Acquire);
-        if finished != self.sent.load(Ordering::Relaxed) || self.commands.is_none() {
-            return None;
-        }
-        let log = self.shared.log.try_lock()?;
-        if log.last_sync() > ENGINE_SYNC_MAX {
-            return None;
-        }
-        self.engine_wrote_at.get_or_insert_with(Instant::now);
-        record_wait(self.sample_queue());
-        Some(log)
-    }
-
-    /// Has the thread sync the watermark after the engine's own writes.
-    pub(super) fn sync_watermark_if_due(&mut self) -> Result<(), StorageError> {
-        if self.engine_wrote_at.take_if(|since| since.elapsed() >= WATERMARK_DELAY_MAX).is_some() {
-            // The thread does it between commands.
-            self.run(|_| Ok(()))?;
-        }
-        Ok(())
     }
 
     /// Runs `job` after all earlier appends. If it fails, the thread ends.
@@ -173,6 +131,15 @@ impl LogThread {
             Ok(())
         })?;
         result.recv().unwrap_or_else(|_| Err(self.failure()))
+    }
+
+    /// Waits until everything appended is durable. Returns false after `timeout`.
+    pub(super) fn flush_within(&self, timeout: Duration) -> Result<bool, StorageError> {
+        match self.start_flush().recv_timeout(timeout) {
+            Ok(()) => Ok(true),
+            Err(mpsc::RecvTimeoutError::Timeout) => Ok(false),
+            Err(mpsc::RecvTimeoutError::Disconnected) => Err(self.failure()),
+        }
     }
 
     /// Waits until everything appended is durable.
@@ -241,22 +208,18 @@ fn record_wait(sample: Option<Sample>) {
 
 /// Runs commands until one fails. `next` holds a command that is received, but not started yet.
 fn run(
-    shared: &Shared,
+    mut log: TxnLog,
     commands: &mpsc::Receiver<Command>,
     next: &mut Option<Command>,
     sink: &DiskSink,
+    finished_total: &AtomicU64,
     mut generation: u64,
 ) -> Result<(), StorageError> {
     loop {
-        let command = match next.take() {
-            Some(command) => command,
-            None => match receive(&shared.log, commands) {
-                Some(command) => command,
-                None => return Ok(()),
-            },
+        let Some(command) = next.take().or_else(|| receive(&mut log, commands)) else {
+            return Ok(());
         };
         let mut finished = 1;
-        let mut log = shared.log.lock();
         match command {
             Command::Append(batches, guard, sample) => {
                 let mut guards = Vec::from_iter(guard);
@@ -309,22 +272,20 @@ fn run(
                 job(&mut log)?;
             }
         }
-        drop(log);
-        shared.finished.fetch_add(finished, Ordering::Release);
+        finished_total.fetch_add(finished, Ordering::Relaxed);
     }
 }
 
 /// Waits for the next command, and syncs the watermark when that is due. Returns `None` when the
 /// engine has ended the thread.
-fn receive(log: &Mutex<TxnLog>, commands: &mpsc::Receiver<Command>) -> Option<Command> {
+fn receive(log: &mut TxnLog, commands: &mpsc::Receiver<Command>) -> Option<Command> {
     loop {
-        let sync_at = log.lock().watermark_sync_at();
-        let Some(sync_at) = sync_at else {
+        let Some(sync_at) = log.watermark_sync_at() else {
             return commands.recv().ok();
         };
         let wait = sync_at.saturating_duration_since(Instant::now());
         if wait.is_zero() {
-            log.lock().sync_watermark();
+            log.sync_watermark();
             continue;
         }
         match commands.recv_timeout(wait) {
@@ -363,7 +324,12 @@ mod tests {
         let failure = Arc::clone(&thread.failure);
         let guard = OnDrop(move || report.send(failure.lock().is_some()).unwrap());
         // So that the thread finds both commands at once.
-        let paused = thread.shared.log.lock();
+        let (paused, resumed) = mpsc::channel::<()>();
+        let pause = move |_: &mut TxnLog| {
+            resumed.recv().unwrap_err();
+            Ok(())
+        };
+        thread.run(pause).unwrap();
         let (zxid, payload) = (Zxid(1), vec![1].into());
         let batch = Entry { zxid, payload }.into();
         thread.append(vec![batch], None).unwrap();

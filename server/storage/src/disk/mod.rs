@@ -23,6 +23,7 @@ use snapshots::Snapshots;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
+use std::time::Duration;
 use zk_config::ServerConfig;
 use zk_protocol::ids::{Epoch, Zxid};
 use zk_zab::{Batch, LearnerConn};
@@ -37,7 +38,7 @@ pub enum DiskEvent {
         /// The last durable transaction.
         zxid: Zxid,
     },
-    /// An epoch file or a leader's snapshot is durable.
+    /// An epoch file or a leader's snapshot is durable, or the log for [`Disk::report_when_durable`].
     Written {
         /// Identifies the log thread.
         thread: u64,
@@ -103,7 +104,7 @@ impl Disk {
         self.log.failure()
     }
 
-    /// Queues transactions for [`Disk::submit_queued`] or [`Disk::write_queued_if_idle`].
+    /// Queues transactions for [`Disk::submit_queued`].
     pub fn append(&mut self, batch: Batch) {
         self.queued.push(batch);
     }
@@ -111,11 +112,6 @@ impl Disk {
     /// The number of queued transactions.
     pub fn queued_count(&self) -> usize {
         self.queued.iter().map(Batch::count).sum()
-    }
-
-    /// Their size.
-    pub fn queued_bytes(&self) -> usize {
-        self.queued.iter().map(Batch::payload_bytes).sum()
     }
 
     /// Discards the queued transactions after a failure.
@@ -129,35 +125,10 @@ impl Disk {
         if self.queued.is_empty() {
             return Ok(());
         }
-        self.count_logged();
+        let bytes = self.queued.iter().map(Batch::payload_bytes).sum();
+        self.snapshots.schedule.count_logged(self.queued_count(), bytes);
         let guard = (!permits.is_empty()).then(|| Box::new(permits) as Guard);
         self.log.append(mem::take(&mut self.queued), guard)
-    }
-
-    /// Writes the queued transactions on this thread, if the log thread is idle and the disk is
-    /// fast. Returns how far the log is durable; no event follows.
-    pub fn write_queued_if_idle(&mut self) -> Result<Option<Zxid>, StorageError> {
-        let Some(mut log) = self.log.lock_if_idle() else {
-            return Ok(None);
-        };
-        for (zxid, payload) in self.queued.iter().flat_map(Batch::payloads) {
-            log.append(zxid, payload)?;
-        }
-        log.commit()?;
-        let zxid = log.last_durable();
-        drop(log);
-        self.count_logged();
-        self.queued.clear();
-        Ok(Some(zxid))
-    }
-
-    fn count_logged(&mut self) {
-        self.snapshots.schedule.count_logged(self.queued_count(), self.queued_bytes());
-    }
-
-    /// Call this regularly: it completes the writes of [`Disk::write_queued_if_idle`].
-    pub fn sync_watermark_if_due(&mut self) -> Result<(), StorageError> {
-        self.log.sync_watermark_if_due()
     }
 
     /// Starts a new log file after the submitted transactions.
@@ -165,7 +136,21 @@ impl Disk {
         self.log.run(TxnLog::roll)
     }
 
-    /// Waits until the submitted transactions and jobs are durable.
+    /// Sends [`DiskEvent::Written`] once the submitted transactions and jobs are durable.
+    pub fn report_when_durable(&self) -> Result<(), StorageError> {
+        let notify = self.log.written_notifier();
+        self.run_after_appends(move || {
+            notify();
+            Ok(())
+        })
+    }
+
+    /// Waits until the submitted transactions and jobs are durable. Returns false after `timeout`.
+    pub fn flush_log_within(&self, timeout: Duration) -> Result<bool, StorageError> {
+        self.log.flush_within(timeout)
+    }
+
+    /// Waits without a limit, so only a member that neither serves nor leads may call it.
     pub fn flush_log(&self) -> Result<(), StorageError> {
         self.log.flush()
     }

@@ -52,13 +52,10 @@ impl Disk {
         Ok((disk, content))
     }
 
-    /// Waits until the log thread has written what was submitted, and ends it.
-    pub fn close_log(&mut self) {
-        self.log.stop();
-    }
-
-    /// Reads the disk as [`Disk::open`] does. Call [`Disk::close_log`] first.
+    /// Waits until the log thread has written what was submitted. Then reads the disk as
+    /// [`Disk::open`] does.
     pub fn reopen(&mut self) -> Result<DiskContent, StorageError> {
+        self.log.stop();
         let (content, log, damage) = read(&self.directories, &self.config)?;
         self.log = LogThread::start(log, Arc::clone(&self.sink), self.log.generation() + 1)?;
         self.damage = damage;

@@ -208,12 +208,6 @@ impl TxnLog {
         self.pending.len()
     }
 
-    /// How long the last write with its fsync took.
-    #[must_use]
-    pub(crate) fn last_sync(&self) -> Duration {
-        self.last_sync
-    }
-
     /// Buffers a transaction: header, body and digest as they were proposed.
     ///
     /// # Errors
