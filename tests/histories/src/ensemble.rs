@@ -18,6 +18,8 @@ pub const TICK: Duration = Duration::from_millis(200);
 pub const SYNC_LIMIT: Duration = Duration::from_millis(200 * 5);
 /// The timeout of the clients' sessions.
 pub const SESSION_TIMEOUT: Duration = Duration::from_millis(3_000);
+/// A delay for [`Ensemble::set_disk_delay`] that lasts until the next call.
+pub const HUNG: Duration = Duration::from_hours(1);
 
 /// The client port of every member; each member has its own address.
 const CLIENT_PORT: u16 = 2181;
@@ -107,7 +109,10 @@ impl Ensemble {
     /// Sets how long each fsync of a member takes.
     pub fn set_disk_delay(&self, member: usize, delay: Duration) -> Outcome {
         let file = disk_delay_file(&self.members[member]);
-        fs::write(&file, delay.as_millis().to_string())
+        // Atomically, because an empty file would end the fsyncs that wait.
+        let temp = file.with_extension("tmp");
+        fs::write(&temp, delay.as_millis().to_string())
+            .and_then(|()| fs::rename(&temp, &file))
             .map_err(|error| format!("{}: {error}", file.display()))
     }
 

@@ -1,7 +1,7 @@
 //! Injects faults in a random order. Every kind occurs once before any occurs again, so that runs
 //! of any length have many kinds.
 
-use crate::ensemble::Ensemble;
+use crate::ensemble::{Ensemble, HUNG};
 use crate::network::{CLIENTS, Partition};
 use crate::reconfigurer::{ReconfigCounts, Reconfigurer};
 use crate::workload::Workload;
@@ -28,6 +28,10 @@ pub enum Fault {
     KillAll,
     /// Kills a member, which restarts with a slow disk.
     SlowDisk,
+    /// No fsync of a running member ends during the fault.
+    StallDisk,
+    /// The same for the leader.
+    StallLeaderDisk,
     /// Kills a member and flips a bit in its newest log file.
     DamageLog,
     /// Kills a member and zeroes a sector of any of its log files.
@@ -57,12 +61,14 @@ pub enum Fault {
     LosePackets,
 }
 
-const ALL: [Fault; 21] = [
+const ALL: &[Fault] = &[
     Fault::KillLeader,
     Fault::KillMember,
     Fault::KillMajority,
     Fault::KillAll,
     Fault::SlowDisk,
+    Fault::StallDisk,
+    Fault::StallLeaderDisk,
     Fault::DamageLog,
     Fault::ZeroSector,
     Fault::TerminateLeader,
@@ -100,6 +106,8 @@ pub struct Nemesis {
     queue: Vec<Fault>,
     partition: Partition,
     loss_percent: u8,
+    /// The members whose disks are stalled.
+    stalled: Vec<usize>,
     summary: Summary,
     reconfigurer: Option<Reconfigurer>,
 }
@@ -113,6 +121,7 @@ impl Nemesis {
             queue: vec![Fault::SlowDisk, Fault::ZeroSector, Fault::DamageLog],
             partition: Partition::new(),
             loss_percent: 0,
+            stalled: Vec::new(),
             summary: Summary::default(),
             reconfigurer: reconfigs.then(|| Reconfigurer::new(seed)),
         }
@@ -142,6 +151,9 @@ impl Nemesis {
             self.partition.clear();
             self.loss_percent = 0;
             ensemble.network.heal()?;
+            for member in self.stalled.drain(..) {
+                ensemble.set_disk_delay(member, Duration::ZERO)?;
+            }
             let recovery = ensemble
                 .start_all()
                 .and_then(|()| workload.wait_for_write())
@@ -209,6 +221,7 @@ impl Nemesis {
         let leader = match fault {
             Fault::KillLeader
             | Fault::TerminateLeader
+            | Fault::StallLeaderDisk
             | Fault::PauseLeader
             | Fault::IsolateLeader
             | Fault::BlockFromLeader
@@ -227,6 +240,10 @@ impl Nemesis {
             Fault::SlowDisk => {
                 ensemble.members[member].kill();
                 ensemble.set_disk_delay(member, SLOW_FSYNC)?;
+            }
+            Fault::StallDisk | Fault::StallLeaderDisk => {
+                self.stalled.push(member);
+                ensemble.set_disk_delay(member, HUNG)?;
             }
             Fault::DamageLog | Fault::ZeroSector => {
                 ensemble.zeroed.extend((fault == Fault::ZeroSector).then_some(member));

@@ -4,6 +4,7 @@ mod addresses;
 mod disks;
 mod expiry;
 mod faults;
+mod hung_disks;
 mod invalid_histories;
 mod leaders;
 mod pods;
@@ -56,6 +57,17 @@ pub(crate) const ALL: &[Case] = &[
         name: "members_elect_a_leader_after_a_partition_without_dns",
         run: addresses::without_dns,
     },
+    Case { name: "half_broken_slow_disks_of_all_members_still_elect", run: hung_disks::all_slow },
+    Case { name: "half_broken_stalled_disk_delays_no_client", run: hung_disks::stalled_follower },
+    Case {
+        name: "half_broken_hung_disk_with_appends_delays_no_election",
+        run: |environment| hung_disks::election(environment, true),
+    },
+    Case {
+        name: "half_broken_hung_disk_without_appends_delays_no_election",
+        run: |environment| hung_disks::election(environment, false),
+    },
+    Case { name: "half_broken_leader_with_a_hung_disk_serves_and_stops", run: hung_disks::leader },
     Case { name: "writes_continue_with_slow_disks", run: disks::run },
     Case { name: "a_follower_with_a_slow_disk_rejoins_under_steady_writes", run: disks::rejoin },
     Case { name: "a_delayed_write_of_a_moved_session_is_refused", run: sessions::delayed_write },
