@@ -1,6 +1,6 @@
 //! All client connections, by id, by session and by address.
 
-use crate::connection::{CloseReason, Connection, ConnectionStats, ConnectionSummary};
+use crate::connection::{CloseReason, ConnState, Connection, ConnectionStats, ConnectionSummary};
 use parking_lot::{Mutex, MutexGuard};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -8,6 +8,29 @@ use zk_metrics::METRICS;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_tree::hash::HashMap;
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
+
+/// A session that was active on a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Activity {
+    /// The connection, which may have closed.
+    pub conn: ConnId,
+    /// The session.
+    pub session: SessionId,
+    /// The session's timeout on that connection.
+    pub timeout_ms: i32,
+}
+
+impl Activity {
+    pub(crate) fn of(conn: ConnId, state: &ConnState) -> Self {
+        Activity { conn, session: state.session.id, timeout_ms: state.session.timeout_ms }
+    }
+
+    /// The session and its timeout, as reports list them.
+    #[must_use]
+    pub fn touched(&self) -> (SessionId, i32) {
+        (self.session, self.timeout_ms)
+    }
+}
 
 /// The connections of all client ports, from their acceptance until their tasks end.
 #[derive(Default)]
@@ -80,10 +103,9 @@ impl Connections {
         }
     }
 
-    /// Returns the sessions that were active since the last call, with their timeouts in
-    /// milliseconds. They include sessions whose connections have closed. A learner reports them in
-    /// its PING, a leader to its own tracker.
-    pub fn drain_touched(&self) -> Vec<(SessionId, i32)> {
+    /// Returns the sessions that were active since the last call, including those whose connections
+    /// have closed. A learner reports them in its PING, a leader to its own tracker.
+    pub fn drain_touched(&self) -> Vec<Activity> {
         self.lock().drain_touched()
     }
 }
@@ -93,8 +115,8 @@ pub(crate) struct Registry {
     connections: HashMap<ConnId, Arc<Connection>>,
     sessions: HashMap<SessionId, Arc<Connection>>,
     addresses: HashMap<IpAddr, u32>,
-    /// Active sessions whose connections have closed since, with their timeouts in milliseconds.
-    touched_before_close: HashMap<SessionId, i32>,
+    /// Active sessions whose connections have closed since.
+    touched_before_close: HashMap<SessionId, Activity>,
     last_id: u64,
 }
 
@@ -143,7 +165,8 @@ impl Registry {
         timeout_ms: i32,
     ) {
         if connection.take_activity() {
-            self.touched_before_close.insert(session, timeout_ms);
+            let activity = Activity { conn: connection.id, session, timeout_ms };
+            self.touched_before_close.insert(session, activity);
         }
         if self.connections.remove(&connection.id).is_some() {
             self.connections.shrink_if_sparse();
@@ -162,14 +185,14 @@ impl Registry {
         }
     }
 
-    fn drain_touched(&mut self) -> Vec<(SessionId, i32)> {
-        let mut touched: Vec<_> = self.touched_before_close.drain().collect();
+    fn drain_touched(&mut self) -> Vec<Activity> {
+        let mut touched: Vec<_> = self.touched_before_close.drain().map(|(_, it)| it).collect();
         self.touched_before_close.shrink_if_sparse();
         let (mut waiting_sessions, mut waiting_reads) = (0, 0);
         for connection in self.sessions.values() {
             if connection.take_activity() {
                 let state = connection.lock();
-                touched.push((state.session.id, state.session.timeout_ms));
+                touched.push(Activity::of(connection.id, &state));
                 waiting_sessions += u32::from(!state.queue.is_empty());
                 waiting_reads += state.queue.count_reads();
             }

@@ -1,5 +1,6 @@
 //! The link to the ensemble.
 
+use crate::connections::Activity;
 use tokio::sync::OwnedSemaphorePermit;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_protocol::txn::Request;
@@ -41,4 +42,8 @@ pub trait Consensus: Send + Sync {
         timeout_ms: i32,
         unchecked: Option<Password>,
     );
+
+    /// Reports a session to the leader at once, because its connection waits for a lease. The
+    /// answer arrives by `Connections::grant_leases`. Never called before `Frontend::answer_until`.
+    fn request_lease(&self, activity: Activity);
 }

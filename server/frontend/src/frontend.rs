@@ -142,8 +142,8 @@ impl Frontend {
         self.replica.clear_watches(&self.config.client);
     }
 
-    /// Sets the time until which clients are answered. The engine extends it while it has contact
-    /// with the ensemble; after that time, other members may expire the clients' sessions.
+    /// Sets the end of this member's lease. Afterwards it refuses clients, so that they move to a
+    /// member with contact to the ensemble. From the first call on, each connection needs a lease too.
     pub fn answer_until(&self, until: Instant) {
         let until_ms = until.saturating_duration_since(self.started).as_millis();
         let until_ms = u64::try_from(until_ms).unwrap_or(NO_LIMIT_MS);
@@ -151,9 +151,14 @@ impl Frontend {
     }
 
     /// The time that [`Frontend::answer_until`] has set.
-    pub fn answer_deadline(&self) -> Instant {
+    pub(crate) fn answer_deadline(&self) -> Instant {
         let until_ms = self.answer_deadline_ms.load(Ordering::Acquire);
         self.started + Duration::from_millis(until_ms)
+    }
+
+    /// Whether other members can expire this server's sessions.
+    pub(crate) fn needs_leases(&self) -> bool {
+        self.answer_deadline_ms.load(Ordering::Acquire) != NO_LIMIT_MS
     }
 
     pub(crate) fn submit(&self, requests: Vec<WriteRequest>) {

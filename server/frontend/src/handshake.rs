@@ -281,6 +281,10 @@ impl Frontend {
             });
         }
         connection.mark_active();
+        if self.needs_leases() {
+            // Now, so that the lease arrives while the response is on its way.
+            self.request_lease(connection, state);
+        }
         respond(state, &response);
     }
 

@@ -26,6 +26,7 @@
 //! | --- | --- |
 //! | [`ports`], [`listen`] | sockets, TLS, and the task of each connection |
 //! | `handshake`, `apply`, `serve` | what a [`Frontend`] does: opens sessions, applies transactions, serves requests |
+//! | `lease` | until when each connection may answer its client |
 //! | `removed_users` | disconnects users who were removed from their file |
 //! | `frontend` | [`Frontend`], which holds the parts below and knows whether the member serves |
 //! | `admission` | [`Admission`]: **all limits for clients**, with a list and how to add one |
@@ -47,7 +48,7 @@
 //!
 //! ```
 //! use std::sync::{Arc, mpsc};
-//! use zk_frontend::{Backends, Consensus, Frontend, FrontendConfig, Serving, WriteRequest};
+//! use zk_frontend::{Activity, Backends, Consensus, Frontend, FrontendConfig, Serving, WriteRequest};
 //! use zk_protocol::client::connect::ConnectRequest;
 //! use zk_protocol::ids::{ConnId, SessionId, WallMs, Zxid};
 //! use zk_protocol::jute::Record;
@@ -62,6 +63,7 @@
 //!         self.0.send(requests).unwrap();
 //!     }
 //!     fn revalidate(&self, _: ConnId, _: SessionId, _: i32, _: Option<Password>) {}
+//!     fn request_lease(&self, _: Activity) {}
 //! }
 //!
 //! let (sender, submitted) = mpsc::channel();
@@ -98,6 +100,7 @@ mod consensus;
 mod frontend;
 mod handshake;
 mod journal;
+mod lease;
 pub mod listen;
 pub mod load;
 mod log_limit;
@@ -120,7 +123,7 @@ pub use admission::{Admission, MemoryLimit, WaitState};
 pub use apply::OPERATIONS_PER_LOCK;
 pub use config::FrontendConfig;
 pub use connection::{CloseReason, Connection, ConnectionStats, ConnectionSummary, Wait};
-pub use connections::Connections;
+pub use connections::{Activity, Connections};
 pub use consensus::{Consensus, WriteRequest};
 pub use frontend::{Backends, Frontend};
 pub use journal::{Journal, JournalWriter};

@@ -4,7 +4,8 @@
 
 use crate::admission::WaitState;
 use crate::config::FrontendConfig;
-use crate::connection::{CloseReason, Connection, Phase};
+use crate::connection::{CloseReason, Connection, Phase, Wait};
+use crate::connections::Activity;
 use crate::consensus::{Consensus, WriteRequest};
 use crate::frontend::{Backends, Frontend};
 use parking_lot::Mutex;
@@ -31,6 +32,8 @@ impl Consensus for Submitted {
     }
 
     fn revalidate(&self, _: ConnId, _: SessionId, _: i32, _: Option<Password>) {}
+
+    fn request_lease(&self, _: Activity) {}
 }
 
 /// A frontend with an empty tree. It does not serve yet.
@@ -111,8 +114,13 @@ impl Client {
             request.raw(body);
             input.buffer(request.as_slice());
         }
-        let served =
-            self.frontend.serve(&self.connection, input.as_slice(), &mut WaitState::default());
+        let serve =
+            || self.frontend.serve(&self.connection, input.as_slice(), &mut WaitState::default());
+        let (mut served, deadline) = (serve(), Instant::now() + TIMEOUT);
+        while served.wait == Some(Wait::Lease) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(1));
+            served = serve();
+        }
         assert_eq!(served.consumed, input.len());
     }
 

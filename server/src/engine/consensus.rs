@@ -88,6 +88,15 @@ impl Mode {
         member.is_some_and(|member| member.link.is_some() && member.last_link == link)
     }
 
+    /// Whether this member learns from one that runs this server, not Apache's.
+    pub(super) fn is_leader_ours(&self) -> bool {
+        self.zab().is_some_and(Zab::is_leader_ours)
+    }
+
+    pub(super) fn is_learner_ours(&self, conn: LearnerConn) -> bool {
+        self.zab().is_some_and(|zab| zab.is_learner_ours(conn))
+    }
+
     /// Whether this server orders transactions: it is a serving leader or a standalone server.
     pub(super) fn orders_transactions(&self) -> bool {
         match self {

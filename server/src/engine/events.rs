@@ -5,7 +5,7 @@ use crate::peers::PeerEvent;
 use std::collections::VecDeque;
 use std::sync::mpsc;
 use std::time::Duration;
-use zk_frontend::{Consensus, WriteRequest};
+use zk_frontend::{Activity, Consensus, WriteRequest};
 use zk_metrics::{Sample, Site, sample};
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_storage::DiskEvent;
@@ -19,6 +19,8 @@ pub(super) enum EngineEvent {
     Submit(Vec<WriteRequest>, Option<Sample>),
     /// A client has connected to this server and wants to resume its session.
     Revalidate { conn: ConnId, session: SessionId, timeout_ms: i32, unchecked: Option<Password> },
+    /// A connection to this server waits for a lease.
+    RequestLease(Activity),
     /// An event on a connection to another member.
     Peer(PeerEvent, Option<Sample>),
     /// A result of one of the disk's threads.
@@ -75,6 +77,10 @@ impl Consensus for EventSender {
         unchecked: Option<Password>,
     ) {
         self.send(EngineEvent::Revalidate { conn, session, timeout_ms, unchecked });
+    }
+
+    fn request_lease(&self, activity: Activity) {
+        self.send(EngineEvent::RequestLease(activity));
     }
 }
 

@@ -13,7 +13,7 @@
 //! | part | state | work that it returns |
 //! | --- | --- | --- |
 //! | `consensus` | Zab, the connection to the leader | outputs to carry out |
-//! | `sessions` | expiry, revalidations, syncs, passwords, the lease | requests to propose, reports to send |
+//! | `sessions` | expiry, revalidations, syncs, passwords, leases | requests to propose |
 //! | [`zk_storage::Disk`] | the log, snapshots, epoch files | durable zxids |
 //! | `held_messages` | messages that wait for a file | messages to send, whether a leader must step down |
 //! | `low_disks` | members with little free space | whether writes are refused |

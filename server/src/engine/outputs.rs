@@ -4,7 +4,6 @@
 use super::EngineError;
 use super::consensus::Mode;
 use super::membership::Peers;
-use super::sessions::ActivityReport;
 use crate::engine::run_loop::Engine;
 use crate::peers::{LeaderLink, Transfer, write_snapshot};
 use std::time::Instant;
@@ -14,7 +13,7 @@ use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 use zk_storage::LogRange;
 use zk_zab::wire::{BatchEncoder, FromLeader, FromLearner};
-use zk_zab::{Config, DisconnectReason, LearnerConn, Output, ZabState};
+use zk_zab::{Config, LeaderMessage, LearnerConn, Output, ZabState};
 
 impl Engine {
     /// Carries out an output.
@@ -37,6 +36,9 @@ impl Engine {
             }
             Output::Deliver(batch) => self.deliver(batch)?,
             Output::ToLearner { conn, message } => {
+                if matches!(message, LeaderMessage::UpToDate) {
+                    self.sessions.send_first_ping(&self.mode, conn);
+                }
                 self.mode.send_to_learner(conn, FromLeader::Zab(message));
             }
             Output::ToLeader(message) => {
@@ -45,8 +47,7 @@ impl Engine {
                 }
             }
             Output::AnswerPing { stamp } => {
-                let report = self.sessions.answer_ping(stamp);
-                self.report_to_leader(report);
+                self.sessions.answer_ping(&self.mode, stamp, self.low_disks.ping_mark(&self.mode));
             }
             // A member that is shutting down must not vote: if its vote completed a quorum, the new
             // leader would wait for this member until initLimit.
@@ -59,7 +60,7 @@ impl Engine {
             Output::Looking { reason } => self.start_looking(&reason)?,
             Output::Lead => {
                 self.stop_read_only();
-                self.sessions.start_lease();
+                self.sessions.start_leader_lease();
                 info!("elected; waiting for a quorum to synchronise");
                 if let Some(peers) = self.mode.peers() {
                     peers.learners.set_leading(true);
@@ -77,7 +78,7 @@ impl Engine {
                 self.queue_transfer(conn, Box::new(transfer));
             }
             Output::CloseLearner { conn, reason } => {
-                self.remove_learner(conn, reason == DisconnectReason::Lagging);
+                self.remove_learner(conn);
                 if let Some(peers) = self.mode.peers() {
                     peers.learners.close(conn, &reason.to_string());
                 }
@@ -155,18 +156,9 @@ impl Engine {
         }
     }
 
-    pub(super) fn report_to_leader(&self, report: ActivityReport) {
-        let ActivityReport { stamp, mut touched } = report;
-        touched.extend(self.low_disks.ping_mark(&self.mode));
-        if let Some(link) = self.mode.link() {
-            link.queue(FromLearner::Ping { stamp, touched });
-        }
-    }
-
-    pub(super) fn remove_learner(&mut self, conn: LearnerConn, is_lagging: bool) {
+    pub(super) fn remove_learner(&mut self, conn: LearnerConn) {
         self.measurements.remove_learner(conn);
         self.low_disks.remove_learner(conn);
-        self.sessions.remove_learner(&self.mode, conn, is_lagging);
     }
 
     fn start_looking(&mut self, reason: &str) -> Result<(), EngineError> {
@@ -218,21 +210,31 @@ impl Engine {
             .session_ids
             .set_leader_checks_keyed(link.is_none_or(LeaderLink::leader_checks_keyed));
         self.resume_session_closes()?;
-        if serving != Serving::Leader {
-            self.sessions.start_lease();
-        }
         info!(role = serving.as_str(), "serving clients");
         self.serving = true;
         self.held_messages.reset_timeout();
         self.measurements.record_serving(serving);
         self.status.write().serving_since = Instant::now();
         self.publish_status(true);
-        self.sessions.renew_lease(&self.mode, self.serving);
-        self.frontend.start_serving(serving);
+        self.publish_lease();
         if let (Serving::Follower, Some(peers)) = (serving, self.mode.peers()) {
             peers.start_observer_master();
         }
         Ok(())
+    }
+
+    /// Passes this member's lease to the frontend, and starts that. A learner's frontend starts only
+    /// with a lease, because it would refuse all clients until then.
+    pub(super) fn publish_lease(&mut self) {
+        if !self.serving {
+            return;
+        }
+        self.sessions.publish_lease(&self.mode);
+        if self.frontend.serving().is_none()
+            && (self.mode.link().is_none() || !self.sessions.is_lease_expired())
+        {
+            self.frontend.start_serving(self.mode.serving_role());
+        }
     }
 
     /// Writes the `proposed`, or else the active configuration to its node. The tree from a leader

@@ -1,12 +1,10 @@
 //! Tests of an engine with real connections to other members, whose messages the tests send.
 
 use super::events::{EventQueue, EventSender};
-use super::maintenance::Query;
 use super::membership::read_config_node;
 use super::start::prepare;
 use super::tests::new_engine;
 use super::{EngineError, EngineEvent};
-use crate::engine::run_loop::Engine;
 use crate::peers::{Destination, LeaderLink, LinkSettings, PeerEvent, PeerSink};
 use crate::peers::{LearnerNet, LearnerSettings, PeerSecurity, ReadAhead};
 use crate::status::SharedStatus;
@@ -175,7 +173,8 @@ impl TestMember {
         history
             .push(LeaderMessage::NewLeader { zxid: Epoch(1).start(), config_text: String::new() });
         for answer in [
-            vec![LeaderMessage::Info { epoch: Epoch(1), is_cumulative: true }],
+            // Like Apache's leader, it grants no leases.
+            vec![LeaderMessage::Info { epoch: Epoch(1), is_cumulative: false }],
             history,
             vec![LeaderMessage::UpToDate],
         ] {
@@ -193,14 +192,6 @@ impl TestMember {
             assert!(Instant::now() < deadline, "timed out waiting for {what}");
             thread::sleep(Duration::from_millis(1));
         }
-    }
-
-    /// Runs `query` on the engine, after all earlier events.
-    fn query<T: Send + 'static>(&self, query: impl FnOnce(&Engine) -> T + Send + 'static) -> T {
-        let (sender, result) = mpsc::channel();
-        let query = Query(Box::new(move |engine| drop(sender.send(query(engine)))));
-        assert!(self.events.send(EngineEvent::Query(query)));
-        result.recv_timeout(PATIENCE).unwrap()
     }
 
     /// Connects a client to the leader, with a new session.
@@ -334,10 +325,14 @@ impl Learner {
         });
     }
 
-    /// Waits for the message of the next packet, and skips pings.
+    /// Waits for the message of the next packet, and skips pings and leases.
     fn next(&self) -> FromLeader {
-        let is_ping =
-            |message: &FromLeader| matches!(message, FromLeader::Zab(LeaderMessage::Ping { .. }));
+        let is_ping = |message: &FromLeader| {
+            matches!(
+                message,
+                FromLeader::Zab(LeaderMessage::Ping { .. }) | FromLeader::Lease { .. }
+            )
+        };
         loop {
             if let Some(message) = self.unread.borrow_mut().pop_front() {
                 return message;
@@ -733,34 +728,6 @@ async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stoppe
     assert_eq!(tracker.expired(earliest_ms + two_ticks_ms), [session]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_silent_observer_does_not_end_the_leaders_lease() {
-    check_silent_observer(Some(0), 0).await;
-    check_silent_observer(None, 1_000_000 + i64::from(i32::MIN)).await;
-}
-
-async fn check_silent_observer(earlier_ping: Option<i64>, reported_stamp: i64) {
-    let (follower, mut its_leader) = TestMember::following().await;
-    let observer = Learner::join(&follower, ServerId(4), Role::Observer);
-    let (leader, learners) = TestMember::leading().await;
-    let answer_ping = |leader: &mut Leader, stamp| {
-        leader.send(FromLeader::Zab(LeaderMessage::Ping { stamp }));
-        leader.receive(|it| matches!(it, FromLearner::Ping { .. }).then(|| it.clone()))
-    };
-    if let Some(stamp) = earlier_ping {
-        answer_ping(&mut its_leader, stamp);
-    }
-    observer.forward(SessionId(77), (0, OpCode::CREATE_SESSION, vec![0; 4]));
-    its_leader.receive(|it| matches!(it, FromLearner::Request { .. }).then_some(()));
-    let report = answer_ping(&mut its_leader, 1_000_000);
-    assert!(matches!(report, FromLearner::Ping { stamp, .. } if stamp == reported_stamp));
-    let lease_end = leader.frontend.answer_deadline();
-    leader.wait_for("a longer lease", |frontend| {
-        learners[0].send(report.clone());
-        frontend.answer_deadline() > lease_end
-    });
-}
-
 /// The leader can't know how long the acknowledgement has waited.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping() {
@@ -774,54 +741,6 @@ async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping(
     assert_eq!(refusal(), Some(CloseReason::NotServing));
     learner.send(FromLearner::Ping { stamp: i64::MAX, touched: Vec::new() });
     leader.wait_for("the lease", |_| refusal().is_none());
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_sessions_of_a_follower_that_stops_acknowledging_outlast_its_lease() {
-    const TIMEOUT_MS: i32 = 60_000;
-    let settings = [("tickTime", "100"), ("syncLimit", "30"), ("initLimit", "600")];
-    let (leader, learners) = TestMember::leading_with(&settings).await;
-    let [stalled, healthy] = &learners;
-    let begun_ms = leader.query(|engine| engine.clock.now_ms());
-    stalled.forward(SessionId(77), (0, OpCode::CREATE_SESSION, TIMEOUT_MS.to_be_bytes().into()));
-    healthy.ack(healthy.next_proposal().0);
-    leader.wait_for("the disconnect", |_| {
-        for learner in &learners {
-            let (stamp, touched) = (i64::MAX, Vec::new());
-            learner.send(FromLearner::Ping { stamp, touched });
-        }
-        let mut events = stalled.events.try_iter();
-        events.any(|event| matches!(event, PeerEvent::LeaderDisconnected { .. }))
-    });
-    let (expires_ms, lease_ms) =
-        leader.query(|it| (it.sessions.expiries()[0].1, it.sessions.lease_length_ms()));
-    // One syncLimit until the disconnect, and one after it.
-    assert!(expires_ms > begun_ms + 2 * lease_ms + i64::from(TIMEOUT_MS));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn messages_that_waited_for_a_followers_disk_do_not_renew_its_lease() {
-    const PROPOSALS: u32 = 70;
-    let (follower, mut leader) = TestMember::following().await;
-    follower.wait_for("the frontend", |frontend| frontend.serving().is_some());
-    let (resume, resumed) = mpsc::channel::<()>();
-    let stall = move || resumed.recv().or(Ok(()));
-    follower.query(|engine| engine.disk.run_after_appends(stall)).unwrap();
-    let zxid = |counter| Zxid::new(Epoch(1), counter);
-    for zxid in (1..=PROPOSALS).map(zxid) {
-        let payload = large_write(zxid).to_vec().into();
-        leader.send(FromLeader::Zab(LeaderMessage::Proposals(Entry { zxid, payload }.into())));
-    }
-    let received = || follower.query(|engine| engine.mode.zab().unwrap().history().end());
-    follower.wait_for("a full read-ahead", |_| received() == zxid(63));
-    thread::sleep(Duration::from_secs(2));
-    let lease_end = follower.frontend.answer_deadline();
-    drop(resume);
-    let last_ack = FromLearner::Zab(LearnerMessage::Ack { zxid: zxid(PROPOSALS) });
-    leader.receive(|message| (*message == last_ack).then_some(()));
-    assert_eq!(follower.frontend.answer_deadline(), lease_end);
-    leader.send(FromLeader::Sync);
-    follower.wait_for("a longer lease", |it| it.answer_deadline() > lease_end);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -153,6 +153,7 @@ impl Engine {
         self.step(Input::Tick)?;
         self.step_down_if_disk_stalls()?;
         self.process_postponed()?;
+        self.sessions.report_waiting(&self.mode, self.low_disks.ping_mark(&self.mode));
         let has_half_tick_passed = self.expire_sessions()?;
         self.serve_read_only_if_due()?;
         self.reload_if_loss_accepted()?;
@@ -160,7 +161,7 @@ impl Engine {
         self.update_password_mode()?;
         self.flush()?;
         self.update_sendable_end();
-        self.sessions.renew_lease(&self.mode, self.serving);
+        self.publish_lease();
         if self.serving {
             self.disk.start_snapshot_if_due(|| self.frontend.replica.read().freeze())?;
         }
@@ -190,6 +191,10 @@ impl Engine {
             EngineEvent::Revalidate { conn, session, timeout_ms, unchecked } => {
                 let request = Revalidation { conn, session, timeout_ms };
                 self.receive_request(LeaderRequest::Revalidate(request, unchecked))
+            }
+            EngineEvent::RequestLease(activity) => {
+                self.sessions.request_lease(activity);
+                Ok(())
             }
             EngineEvent::Peer(event, _) => self.handle_peer_event(event),
             EngineEvent::Disk(event) => self.handle_disk_event(event),
@@ -256,8 +261,8 @@ impl Engine {
             }
             PeerEvent::LearnerActive { conn } => self.step(Input::LearnerActive { conn }),
             PeerEvent::TransferSent { conn, zxid } => self.step(Input::TransferSent { conn, zxid }),
-            PeerEvent::LearnerDisconnected { conn, is_lagging } => {
-                self.remove_learner(conn, is_lagging);
+            PeerEvent::LearnerDisconnected { conn } => {
+                self.remove_learner(conn);
                 self.step(Input::LearnerDisconnected { conn })
             }
             PeerEvent::LeaderConnected { ip, .. } => {
@@ -265,7 +270,6 @@ impl Engine {
                 self.step(Input::LeaderConnected)
             }
             PeerEvent::FromLeader { link, messages, read_ahead } => {
-                self.sessions.record_leader_contact();
                 if let Some(member) = self.mode.member_mut() {
                     member.read_ahead.push(read_ahead);
                     member.peers.unanswered_links.reset();
@@ -276,10 +280,12 @@ impl Engine {
                         self.receive_from_leader(message)?;
                     }
                 }
+                if self.serves_under_apache() {
+                    self.sessions.renew_lease_without_grant();
+                }
                 Ok(())
             }
             PeerEvent::LeaderActive { .. } => self.step(Input::LeaderActive),
-            PeerEvent::ReadDelayed { .. } => self.suspend_lease_renewal(),
             PeerEvent::SnapshotStarted { .. } => self.release_tree(),
             PeerEvent::SnapshotReceived { snapshot, .. } => {
                 let zxid = snapshot.zxid;
@@ -308,7 +314,9 @@ impl Engine {
             FromLearner::Request { .. } | FromLearner::Revalidate { .. } => {
                 self.receive_request(LeaderRequest::FromLearner { conn, message })
             }
-            FromLearner::Ping { .. } => self.process_learner_message(conn, message),
+            FromLearner::Ping { .. } | FromLearner::RelayedPing { .. } => {
+                self.process_learner_message(conn, message)
+            }
         }
     }
 
@@ -352,6 +360,9 @@ impl Engine {
             }
             FromLeader::SessionMoved { session } => {
                 self.sessions.disconnect_moved_session(&self.mode, session)
+            }
+            FromLeader::Lease { length_ms, refused } => {
+                self.sessions.receive_lease(&self.mode, length_ms, refused);
             }
             FromLeader::Zab(_) => {}
         }
@@ -453,22 +464,18 @@ impl Engine {
         Ok(())
     }
 
-    /// Makes a learner step down if its lease has expired. Call this before processing events:
-    /// after a pause of this process, messages that arrived during the pause must not renew the
-    /// lease.
+    fn serves_under_apache(&self) -> bool {
+        self.serving && self.mode.link().is_some() && !self.mode.is_leader_ours()
+    }
+
+    /// Under Apache's leader, every message renews the lease. Call this before processing events:
+    /// messages that arrived during a pause of this process must not renew an expired one.
     fn step_down_if_lease_expired(&mut self) -> Result<(), EngineError> {
-        let follows = self.serving && self.mode.link().is_some();
-        if follows && self.sessions.is_lease_expired() {
-            let reason = "the leader was silent or this member lagged for syncLimit: check the network, and whether this member was paused or its disk is slow";
+        if self.serves_under_apache() && self.sessions.is_lease_expired() {
+            let reason = "the leader was silent for syncLimit: check the network, and whether this member was paused";
             return self.step(Input::StepDown { reason });
         }
         Ok(())
-    }
-
-    /// See [`Sessions::suspend_lease_renewal`].
-    pub(super) fn suspend_lease_renewal(&mut self) -> Result<(), EngineError> {
-        let origin = self.sessions.suspend_lease_renewal();
-        self.sync_without_session(origin)
     }
 
     /// Completes pending writes, so that clients get their results, for at most `PATIENCE`. A

@@ -16,7 +16,7 @@
 
 use super::EngineError;
 use super::measurements::{count_exceeded_quota, count_logged, record_applied_batch};
-use super::sessions::{ActivityReport, LocalResult, RevalidationOrigin, SyncOrigin};
+use super::sessions::{LocalResult, RevalidationOrigin, SyncOrigin};
 use crate::engine::run_loop::Engine;
 use bytes::Bytes;
 use std::mem;
@@ -137,17 +137,18 @@ impl Engine {
         let Some(owner) = self.mode.zab().and_then(|zab| zab.learner_id(conn)) else {
             return Ok(());
         };
-        self.sessions.add_learner(conn, owner);
         if self.mode.link().is_some() {
-            if let Some(report) = self.sessions.relay_to_leader(&self.mode, conn, message) {
-                self.report_to_leader(report);
-            }
+            self.sessions.relay_to_leader(&self.mode, conn, message);
             return Ok(());
         }
         match message {
             FromLearner::Ping { stamp, touched } => {
                 self.low_disks.update_from_ping(conn, &touched);
-                self.sessions.apply_report(&self.mode, owner, ActivityReport { stamp, touched });
+                self.sessions.record_answered_ping(&self.mode, owner, stamp);
+                self.sessions.apply_report(&self.mode, conn, None, stamp, touched);
+            }
+            FromLearner::RelayedPing { observer, stamp, touched } => {
+                self.sessions.apply_report(&self.mode, conn, Some(observer), stamp, touched);
             }
             FromLearner::Revalidate { session, timeout_ms } => {
                 let origin = RevalidationOrigin::Learner(conn);
@@ -354,7 +355,7 @@ impl Engine {
         let is_report_due = self.sessions.start_report_if_due(self.serving);
         if self.may_propose() {
             let now_ms = self.clock.now_ms();
-            self.sessions.queue_expired(now_ms, is_report_due);
+            self.sessions.queue_expired(&self.mode, now_ms, is_report_due);
             self.propose_session_closes(now_ms)?;
         }
         Ok(is_report_due)

@@ -36,9 +36,6 @@ const UNKNOWN_ADDRESS_DELAY: Duration = Duration::from_millis(200);
 /// KiB of transactions that a link may read before the log has written them. It bounds memory: a
 /// leader that sends faster than our disk writes has to wait.
 const READ_AHEAD_KB: usize = 64 * 1024;
-/// The total wait for the log that causes a [`PeerEvent::ReadDelayed`]. A shorter one is well
-/// within [`zk_tree::sessions::LOST_MEMBER_GRACE_MS`].
-const READ_DELAY_MAX: Duration = Duration::from_millis(250);
 
 /// What is left of `READ_AHEAD_KB`. All links of a member share it: a member whose disk hangs keeps
 /// reconnecting, and the transactions of earlier links stay in memory.
@@ -52,14 +49,12 @@ impl Default for ReadAhead {
 }
 
 impl ReadAhead {
-    /// Waits until `kilobytes` are free. Also returns how long that took.
-    async fn acquire(&self, kilobytes: usize) -> io::Result<(ReadAheadPermit, Duration)> {
+    /// Waits until `kilobytes` are free.
+    async fn acquire(&self, kilobytes: usize) -> io::Result<ReadAheadPermit> {
         let share = u32::try_from(kilobytes.min(READ_AHEAD_KB)).unwrap_or(u32::MAX);
-        let wait_began = (self.0.available_permits() < kilobytes).then(Instant::now);
         let permit = Arc::clone(&self.0).acquire_many_owned(share).await;
         let _permit = permit.map_err(io::Error::other)?;
-        let waited = wait_began.map_or(Duration::ZERO, |at| at.elapsed());
-        Ok((ReadAheadPermit { _permit }, waited))
+        Ok(ReadAheadPermit { _permit })
     }
 }
 
@@ -274,7 +269,6 @@ async fn read_all(
     let report = move || progress_sink(PeerEvent::LeaderActive { link });
     let read = ProgressReader { inner: read, progress: ProgressReporter::new(report) };
     let mut input: Input = BufReader::with_capacity(256 * 1024, read);
-    let mut delay = Duration::ZERO;
     let mut epoch_start = None;
     let expect_ack = |epoch_start| *outgoing.early_ack.lock() = EarlyAck::new(epoch_start);
     loop {
@@ -305,12 +299,7 @@ async fn read_all(
             _ => None,
         };
         if !messages.is_empty() {
-            let (read_ahead, waited) = settings.read_ahead.acquire(kilobytes).await?;
-            delay += waited;
-            if delay > READ_DELAY_MAX {
-                delay = Duration::ZERO;
-                sink(PeerEvent::ReadDelayed { link });
-            }
+            let read_ahead = settings.read_ahead.acquire(kilobytes).await?;
             sink(PeerEvent::FromLeader { link, messages, read_ahead });
         }
         if let Some(zxid) = snapshot_zxid {

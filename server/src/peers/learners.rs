@@ -495,8 +495,7 @@ impl LearnerNet {
         let removed = self.shared.conns.lock().remove(&conn);
         if let Some(removed) = removed {
             removed.log_end(&reason.to_string());
-            let is_lagging = matches!(reason, Disconnect::QueueFull { .. });
-            (self.shared.sink)(PeerEvent::LearnerDisconnected { conn, is_lagging });
+            (self.shared.sink)(PeerEvent::LearnerDisconnected { conn });
             // Queued messages can't be delivered any more.
             removed.writer.abort();
             close(removed);

@@ -74,8 +74,6 @@ pub enum PeerEvent {
     LearnerDisconnected {
         /// The learner's connection.
         conn: LearnerConn,
-        /// Its queue was full. A learner that does not read may not notice the end.
-        is_lagging: bool,
     },
     /// The connection to the leader is established.
     LeaderConnected {
@@ -95,11 +93,6 @@ pub enum PeerEvent {
     },
     /// The leader sent some bytes.
     LeaderActive {
-        /// The link's number.
-        link: u64,
-    },
-    /// The link has waited for the log, so the leader's next messages may be old.
-    ReadDelayed {
         /// The link's number.
         link: u64,
     },
@@ -138,7 +131,6 @@ impl PeerEvent {
             PeerEvent::LeaderConnected { link, .. }
             | PeerEvent::FromLeader { link, .. }
             | PeerEvent::LeaderActive { link }
-            | PeerEvent::ReadDelayed { link }
             | PeerEvent::SnapshotStarted { link }
             | PeerEvent::SnapshotReceived { link, .. }
             | PeerEvent::SnapshotWriteFailed { link, .. }

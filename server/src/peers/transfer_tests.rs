@@ -148,10 +148,8 @@ async fn a_learner_that_reads_nothing_is_disconnected_when_its_queue_is_full() {
             let (zxid, payload) = (Zxid::new(Epoch(1), counter), vec![0; MB].into());
             let proposal = LeaderMessage::Proposals(Entry { zxid, payload }.into());
             net.queue(conn, FromLeader::Zab(proposal), uncommitted_bytes);
-            let is_disconnected = matches!(
-                events.try_recv(),
-                Ok(PeerEvent::LearnerDisconnected { is_lagging: true, .. })
-            );
+            let is_disconnected =
+                matches!(events.try_recv(), Ok(PeerEvent::LearnerDisconnected { .. }));
             assert_eq!(is_disconnected, counter > accepted);
         }
     }

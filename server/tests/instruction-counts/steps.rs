@@ -10,7 +10,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use zk_frontend::{
-    Backends, Connection, Consensus, Frontend, FrontendConfig, Serving, WaitState, WriteRequest,
+    Activity, Backends, Connection, Consensus, Frontend, FrontendConfig, Serving, WaitState,
+    WriteRequest,
 };
 use zk_protocol::client::OpCode;
 use zk_protocol::client::change::SetDataRequest;
@@ -47,6 +48,7 @@ impl Consensus for Submitted {
         self.0.lock().unwrap().extend(requests);
     }
     fn revalidate(&self, _: ConnId, _: SessionId, _: i32, _: Option<Password>) {}
+    fn request_lease(&self, _: Activity) {}
 }
 
 /// A server's parts, run one after the other on one thread.

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use zk_frontend::ports::Listener;
-use zk_frontend::{Backends, Consensus, Frontend, FrontendConfig, Serving, WriteRequest};
+use zk_frontend::{Activity, Backends, Consensus, Frontend, FrontendConfig, Serving, WriteRequest};
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::txn::{Request, SessionCheck, TxnEntry};
 use zk_tree::Database;
 use zk_tree::prepare::{PrepareSettings, Preparer};
-use zk_tree::sessions::{Password, SessionTracker};
+use zk_tree::sessions::{Password, Report, SessionTracker};
 use zookeeper_server::admin::{AdminContext, four_letter};
 
 const OWN_ID: ServerId = ServerId(1);
@@ -49,6 +49,8 @@ impl Consensus for Loopback {
         let task = Task::Revalidate(conn, session, timeout_ms, unchecked);
         let _ = self.0.send(task);
     }
+
+    fn request_lease(&self, _: Activity) {}
 }
 
 struct Engine {
@@ -86,7 +88,11 @@ impl Engine {
             self.flush();
             let now = self.now_ms();
             let touched = self.frontend.connections.drain_touched();
-            self.tracker.report(OWN_ID, now, touched, self.now_ms());
+            self.tracker.report(
+                Report::own(now),
+                touched.iter().map(Activity::touched),
+                self.now_ms(),
+            );
             for session in self.tracker.expired(now) {
                 if !self.tracker.close_if_expired(session, now) {
                     continue;

@@ -16,7 +16,7 @@ pub(crate) use output::PendingReply;
 pub(crate) use output::{IDLE_CAPACITY, TryWrite};
 pub(crate) use queue::{Queued, RequestQueue};
 pub use state::{CloseReason, Wait};
-pub(crate) use state::{ConnState, Phase, WatchRestore};
+pub(crate) use state::{ConnState, Lease, Phase, WatchRestore};
 pub use summary::{ConnectionStats, ConnectionSummary};
 
 use crate::audit::Event;

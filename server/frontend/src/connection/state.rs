@@ -68,6 +68,8 @@ pub enum Wait {
     Throttle,
     /// In the queue for the permit of a long read or a large write.
     Semaphore,
+    /// For the leader to grant a lease.
+    Lease,
     /// For some time: rate limits have refused too many of its requests, or there are too many
     /// orphaned writes.
     Pause,
@@ -121,6 +123,17 @@ pub(crate) struct Session {
     pub is_resumed: bool,
     /// Whether the client knows of read-only servers: the connect response then has the flag.
     pub supports_read_only: bool,
+    pub lease: Lease,
+}
+
+/// Until when a connection may accept requests. See [`crate::lease`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Lease {
+    /// No other server can expire the session.
+    Unlimited,
+    Until(Instant),
+    /// Requests wait for the leader.
+    Requested,
 }
 
 impl Session {
@@ -165,6 +178,7 @@ impl ConnState {
                 opened_at: now,
                 is_resumed: false,
                 supports_read_only: false,
+                lease: Lease::Unlimited,
             },
             identities: Identities::new(ip),
             input: Input::default(),

@@ -58,7 +58,7 @@ impl Frontend {
         let is_read_only = self.serving() == Some(Serving::ReadOnly);
         let now = Instant::now();
         if now >= self.answer_deadline() {
-            // The ensemble may have expired the clients' sessions by now.
+            // This member would get no lease for the session, but another one may.
             connection.close(CloseReason::NotServing);
             return Served::default();
         }
@@ -126,10 +126,11 @@ impl<'a> Dispatcher<'a> {
 
     /// Processes the complete requests of the input, until one has to wait.
     fn serve_input(&mut self, waiting: &mut WaitState) -> Result<(), Wait> {
-        let admission = &self.turn.frontend.admission;
+        let frontend = self.turn.frontend;
         while self.turn.state.is_open()
             && let Some(request) = self.next_request()
         {
+            frontend.check_lease(self.turn.connection, self.turn.state, self.turn.now)?;
             let from = Requester {
                 connection: self.turn.connection,
                 state: self.turn.state,
@@ -138,7 +139,7 @@ impl<'a> Dispatcher<'a> {
                 was_woken_by_throttle: self.was_woken_by_throttle && self.writes.is_empty(),
                 now: self.turn.now,
             };
-            let permit = admission.admit(request, &from, waiting)?;
+            let permit = frontend.admission.admit(request, &from, waiting)?;
             self.dispatch(request, permit)?;
             self.consumed += request.wire_bytes();
             self.turn.received += 1;

@@ -27,6 +27,7 @@
 //! session continue.
 
 use super::Sessions;
+use crate::engine::consensus::Mode;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -149,21 +150,20 @@ impl Sessions {
         if pause > tick {
             METRICS.jvm_pause_time_ms.add(ms(pause));
             let pause_ms = i64::try_from(pause.as_millis()).unwrap_or(i64::MAX);
-            self.tracker.postpone(pause_ms);
+            let now_ms = self.clock.now_ms();
+            self.tracker.postpone(pause_ms, now_ms);
             if let Some(local) = &mut self.local {
-                local.postpone(pause_ms);
+                local.postpone(pause_ms, now_ms);
             }
         }
     }
 
     /// Collects activity if that is due, then queues the sessions that have expired.
-    pub(crate) fn queue_expired(&mut self, now_ms: i64, is_report_due: bool) {
+    pub(crate) fn queue_expired(&mut self, mode: &Mode, now_ms: i64, is_report_due: bool) {
         if is_report_due {
             // Not more often than other members report, because this visits every connection.
             let active = self.take_active_sessions();
-            // Packets that arrived during the collection may be as recent as this.
-            let active_ms = self.clock.now_ms();
-            self.tracker.report(self.me, now_ms, active, active_ms);
+            self.report_to_tracker(mode, now_ms, &active);
         }
         let next_check_ms = self.tracker.next_check_ms();
         if next_check_ms.is_some_and(|at_ms| at_ms <= now_ms) {

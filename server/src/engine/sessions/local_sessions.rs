@@ -10,7 +10,7 @@ use bytes::Bytes;
 use std::collections::HashMap;
 use tracing::{debug, info};
 use zk_config::ServerConfig;
-use zk_frontend::WriteRequest;
+use zk_frontend::{Activity, WriteRequest};
 use zk_protocol::client::borrowed::{Create, Operation};
 use zk_protocol::client::create::CreateMode;
 use zk_protocol::client::{ErrorCode, OpCode};
@@ -25,7 +25,7 @@ pub(super) struct LocalSessions {
     may_upgrade: bool,
     tracker: SessionTracker,
     /// Active global sessions that are not reported to the leader yet.
-    unreported: HashMap<SessionId, i32>,
+    unreported: HashMap<SessionId, Activity>,
 }
 
 impl LocalSessions {
@@ -66,15 +66,8 @@ impl LocalSessions {
     }
 
     /// Extends all local sessions by the time for which this process was paused.
-    pub(super) fn postpone(&mut self, pause_ms: i64) {
-        self.tracker.postpone(pause_ms);
-    }
-
-    /// Extends a local session, and keeps a global one for the next report.
-    fn record_activity(&mut self, session: SessionId, timeout_ms: i32, now_ms: i64) {
-        if !self.tracker.touch(session, timeout_ms, now_ms) {
-            self.unreported.insert(session, timeout_ms);
-        }
+    pub(super) fn postpone(&mut self, pause_ms: i64, now_ms: i64) {
+        self.tracker.postpone(pause_ms, now_ms);
     }
 }
 
@@ -138,6 +131,8 @@ impl Sessions {
                 let timeout_ms = local.tracker.timeout_ms(session).unwrap_or(0);
                 local.tracker.remove(session);
                 self.update_local_session_count();
+                // The leader does not know the lease that this member has granted.
+                self.frontend.connections.end_lease(conn);
                 info!(%session, "upgraded a local session to a global one");
                 let body = Bytes::copy_from_slice(&timeout_ms.to_be_bytes());
                 LocalResult::Upgrade(Request::internal(session, OpCode::CREATE_SESSION, body))
@@ -156,16 +151,24 @@ impl Sessions {
     }
 
     /// Returns the global sessions that were active since the last report. Extends the local ones.
-    pub(super) fn take_active_sessions(&mut self) -> Vec<(SessionId, i32)> {
-        let touched = self.frontend.connections.drain_touched();
-        let now_ms = self.clock.now_ms();
-        let Some(local) = &mut self.local else {
-            return touched;
-        };
-        for (session, timeout_ms) in touched {
-            local.record_activity(session, timeout_ms, now_ms);
+    pub(super) fn take_active_sessions(&mut self) -> Vec<Activity> {
+        let mut active = self.keep_global(self.frontend.connections.drain_touched());
+        if let Some(local) = &mut self.local {
+            active.extend(local.unreported.drain().map(|(_, activity)| activity));
         }
-        local.unreported.drain().collect()
+        active
+    }
+
+    /// Returns the global ones of these sessions. Extends the local ones, and their leases.
+    pub(super) fn keep_global(&mut self, mut active: Vec<Activity>) -> Vec<Activity> {
+        let now_ms = self.clock.now_ms();
+        let lease_end = self.instant_at(now_ms + self.lease.length_ms);
+        if let Some(local) = &mut self.local {
+            let extended =
+                active.extract_if(.., |it| local.touch(it.session, it.timeout_ms, now_ms));
+            self.frontend.connections.grant_leases(extended.map(|it| it.conn), lease_end);
+        }
+        active
     }
 
     /// Ends local sessions that have expired. No other member knows them.
@@ -178,7 +181,7 @@ impl Sessions {
         let Some(local) = &mut self.local else {
             return;
         };
-        local.unreported.extend(active);
+        local.unreported.extend(active.into_iter().map(|it| (it.session, it)));
         for session in local.tracker.expired(now_ms) {
             if !local.tracker.close_if_expired(session, now_ms) {
                 continue;

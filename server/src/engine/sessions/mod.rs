@@ -9,12 +9,12 @@ mod learners;
 mod lease;
 mod local_sessions;
 mod passwords;
+mod reports;
 mod revalidation;
 mod syncs;
 
 #[cfg(test)]
 pub(super) use closes::IN_FLIGHT_MAX;
-pub(super) use learners::ActivityReport;
 pub(super) use local_sessions::LocalResult;
 pub(super) use revalidation::{Revalidation, RevalidationOrigin};
 pub(super) use syncs::SyncOrigin;
@@ -26,6 +26,7 @@ use closes::CloseQueue;
 use lease::Lease;
 use local_sessions::LocalSessions;
 use passwords::PasswordMode;
+use reports::Reports;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
@@ -36,7 +37,7 @@ use zk_protocol::ids::{ServerId, SessionId, Xid, Zxid};
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Request, SessionCheck, Txn, TxnEntry};
 use zk_tree::hash::HashMap;
-use zk_tree::sessions::{ObserverSessions, SessionTracker};
+use zk_tree::sessions::{SessionTracker, at_least_ms};
 use zk_tree::sparse_tables::ShrinkIfSparse as _;
 use zk_zab::LearnerConn;
 
@@ -49,9 +50,8 @@ pub(super) struct Sessions {
     /// Expires sessions. Used only by a leader and a standalone server.
     tracker: SessionTracker,
     close_queue: CloseQueue,
-    /// The server ids of connected learners.
-    learners: HashMap<LearnerConn, ServerId>,
     lease: Lease,
+    reports: Reports,
     /// Sessions that only this member knows.
     local: Option<LocalSessions>,
     /// Revalidations of closing sessions. They are refused only after the closeSession is applied:
@@ -68,8 +68,6 @@ pub(super) struct Sessions {
     forwarded_revalidations: HashMap<SessionId, VecDeque<RevalidationOrigin>>,
     /// Syncs that the leader has not returned yet, oldest first.
     forwarded_syncs: VecDeque<SyncOrigin>,
-    /// Activity of our observers' clients, to be reported to the leader.
-    observer_sessions: ObserverSessions<LearnerConn>,
     /// The observer that each session of our observers' clients is at. For the leader, all of these
     /// sessions are at this member. `None` if a session was last resumed at this member itself.
     session_observers: HashMap<SessionId, Option<LearnerConn>>,
@@ -95,15 +93,14 @@ impl Sessions {
             tick_ms,
             tracker: SessionTracker::new(tick_ms),
             close_queue: CloseQueue::default(),
-            learners: HashMap::default(),
-            lease: Lease::new(i64::from(tick_ms) * i64::from(config.quorum.sync_limit_ticks)),
+            lease: Lease::new(config),
+            reports: Reports::default(),
             local: LocalSessions::new(config),
             held_revalidations: HashMap::default(),
             queued_answers: HashMap::default(),
             newly_closed: Vec::new(),
             forwarded_revalidations: HashMap::default(),
             forwarded_syncs: VecDeque::new(),
-            observer_sessions: ObserverSessions::default(),
             session_observers: HashMap::default(),
             held_syncs: VecDeque::new(),
             password_mode: PasswordMode::new(keyed_passwords_delay_ms(config), clock.started),
@@ -111,12 +108,12 @@ impl Sessions {
         }
     }
 
-    /// Starts to track all sessions. Each gets its full timeout from the time when the previous
-    /// leader has certainly stopped answering clients.
+    /// Starts to track all sessions. Each gets its full timeout from the time when all leases of
+    /// earlier leaders have ended.
     pub(super) fn track_all(&mut self, mode: &Mode) {
         let active_ms = match mode {
             Mode::Standalone(_) => self.clock.now_ms(),
-            Mode::Member(_) => self.clock.now_ms() + self.lease.length_ms(),
+            Mode::Member(_) => self.clock.now_ms() + at_least_ms(self.lease.length_ms),
         };
         let mut tracker = SessionTracker::new(self.tick_ms);
         for (session, timeout_ms) in self.frontend.replica.read().sessions().iter() {
@@ -173,7 +170,6 @@ impl Sessions {
                     if orders_transactions && entry.header.cxid == Xid(0) {
                         self.frontend.audit.record_expired_session(session);
                     }
-                    self.observer_sessions.remove_session(session);
                     if self.session_observers.remove(&session).is_some() {
                         self.session_observers.shrink_if_sparse();
                     }
@@ -204,9 +200,8 @@ impl Sessions {
         self.newly_closed.clear();
         self.forwarded_revalidations.clear();
         self.forwarded_syncs.clear();
-        self.observer_sessions = ObserverSessions::default();
         self.session_observers.clear();
-        self.learners.clear();
+        self.reports = Reports::default();
         self.close_queue = CloseQueue::default();
         self.held_syncs.clear();
     }
@@ -219,7 +214,7 @@ impl Sessions {
     }
 
     pub(super) fn lease_length_ms(&self) -> i64 {
-        self.lease.length_ms()
+        self.lease.length_ms
     }
 
     pub(super) fn set_next_activity_report(&mut self, at: Instant) {

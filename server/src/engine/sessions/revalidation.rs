@@ -84,16 +84,8 @@ impl Sessions {
             if observer.is_none() || self.session_observers.get(&session) != Some(&observer) {
                 self.disconnect_moved_session(mode, session);
             }
-            if !self.learners.is_empty() {
+            if mode.zab().is_some_and(|zab| zab.learners().next().is_some()) {
                 self.session_observers.insert(session, observer);
-            }
-            // Without its connection, the observer reports nothing, and the reports to the leader
-            // would stay incomplete.
-            if let Some(conn) = observer.filter(|conn| self.learners.contains_key(conn)) {
-                let database = self.frontend.replica.read();
-                if let Some(timeout_ms) = database.sessions().get(&session) {
-                    self.observer_sessions.add_session(conn, session, *timeout_ms);
-                }
             }
         }
         self.answer_revalidation(mode, origin, session, valid);

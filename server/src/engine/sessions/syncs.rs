@@ -25,10 +25,6 @@ pub(crate) enum SyncOrigin {
     /// This server has to know all sessions and passwords before it checks this one.
     Password(Revalidation, Password),
     Archiver(mpsc::Sender<()>),
-    /// See [`Sessions::suspend_lease_renewal`].
-    Lease {
-        sent_ms: i64,
-    },
 }
 
 impl Sessions {
@@ -70,7 +66,6 @@ impl Sessions {
             SyncOrigin::Client { conn, number, .. } => self.frontend.complete_sync(conn, number),
             SyncOrigin::Learner(conn) => mode.send_to_learner(conn, FromLeader::Sync),
             SyncOrigin::LargeWrite(_) => {}
-            SyncOrigin::Lease { sent_ms } => self.lease.confirm(sent_ms),
             SyncOrigin::Archiver(done) => _ = done.send(()),
             // This member still serves, because it discards all syncs when it stops serving.
             SyncOrigin::Password(request, password) => {

@@ -2,16 +2,15 @@
 //!
 //! Source: `SessionTrackerImpl.java`.
 
-mod observer_sessions;
+mod drift;
 mod passwords;
 mod tracker;
 
-pub use observer_sessions::ObserverSessions;
+pub use drift::{CLOCK_DRIFT_PERCENT_MAX, at_least_ms, at_most_ms};
 pub use passwords::{
     Key, KeyingMode, Password, PasswordSupport, SessionPasswords, apache_password,
 };
-pub(crate) use tracker::LOST_MEMBER_GRACE_MS;
-pub use tracker::SessionTracker;
+pub use tracker::{Report, Reporter, SessionTracker};
 
 use zk_protocol::ephemeral::CONTAINER_OWNER;
 use zk_protocol::ids::{ServerId, SessionId};
@@ -26,7 +25,5 @@ pub fn first_session_id(server: ServerId, now_ms: i64) -> SessionId {
     SessionId(if id == CONTAINER_OWNER.0 { id + 1 } else { id })
 }
 
-#[cfg(test)]
-mod model_tests;
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,30 @@
 use super::*;
 use zk_protocol::txn::SessionCheck;
 
-const TICK_MS: i32 = 1000;
+/// Makes buckets of one millisecond.
+const TICK_MS: i32 = 8;
+const LEASE_MS: i64 = 10_000;
+const SESSION: SessionId = SessionId(1);
+/// A timeout of 4,000 ms with the allowance for drift.
+const TIMEOUT_MS: i64 = 4_041;
+
+/// A tracker with a session that was created at 0.
+fn tracker() -> SessionTracker {
+    let mut tracker = SessionTracker::new(TICK_MS);
+    tracker.add(SESSION, 4000, 0);
+    tracker
+}
+
+/// A learner's answer to the ping that was sent at `ping_ms`.
+fn answer(learner: u64, ping_ms: i64) -> Report {
+    Report { from: Reporter::Learner(learner), until_ms: ping_ms, lease_end_ms: ping_ms + LEASE_MS }
+}
+
+#[track_caller]
+fn assert_expires_at(tracker: &mut SessionTracker, at_ms: i64) {
+    assert_eq!(tracker.expired(at_ms - 1), []);
+    assert_eq!(tracker.expired(at_ms), [SESSION]);
+}
 
 #[test]
 fn a_server_id_is_the_top_byte_of_its_session_ids() {
@@ -14,22 +37,28 @@ fn a_server_id_is_the_top_byte_of_its_session_ids() {
 }
 
 #[test]
+fn converted_time_spans_allow_for_the_drift_of_clocks() {
+    for ms in [0, 1, 99, 100, 101, 4_000, 3_600_000] {
+        assert!(at_least_ms(ms) * 100 > ms * (100 + CLOCK_DRIFT_PERCENT_MAX));
+        assert!(at_most_ms(ms) * (100 + CLOCK_DRIFT_PERCENT_MAX) < ms * 100);
+    }
+}
+
+#[test]
 fn a_silent_session_expires_once_and_a_touched_one_lives() {
-    let mut tracker = SessionTracker::new(TICK_MS);
-    assert!(tracker.add(SessionId(1), 4000, 0));
+    let mut tracker = tracker();
     assert!(tracker.add(SessionId(2), 4000, 0));
     assert!(!tracker.add(SessionId(2), 4000, 0));
-    assert_eq!(tracker.next_check_ms(), Some(4000));
-    assert_eq!(tracker.expired(3999), []);
+    assert_eq!(tracker.next_check_ms(), Some(TIMEOUT_MS));
     assert!(tracker.touch(SessionId(2), 4000, 3000));
-    assert_eq!(tracker.expired(4000), [SessionId(1)]);
-    assert_eq!(tracker.expired(4000), []);
-    assert!(tracker.close_if_expired(SessionId(1), 4000));
-    assert!(!tracker.close_if_expired(SessionId(1), 4000), "once");
-    assert!(!tracker.touch(SessionId(1), 4000, 4000), "it is closing");
-    assert_eq!(tracker.check(SessionId(1), ServerId(1)), SessionCheck::Expired);
+    assert_expires_at(&mut tracker, TIMEOUT_MS);
+    assert_eq!(tracker.expired(TIMEOUT_MS), []);
+    assert!(tracker.close_if_expired(SESSION, TIMEOUT_MS));
+    assert!(!tracker.close_if_expired(SESSION, TIMEOUT_MS), "once");
+    assert!(!tracker.touch(SESSION, 4000, TIMEOUT_MS), "it is closing");
+    assert_eq!(tracker.check(SESSION, ServerId(1)), SessionCheck::Expired);
     assert_eq!(tracker.expired(60_000), [SessionId(2)]);
-    tracker.remove(SessionId(1));
+    tracker.remove(SESSION);
     tracker.remove(SessionId(2));
     assert!(tracker.is_empty());
     assert_eq!(tracker.next_check_ms(), None);
@@ -37,81 +66,69 @@ fn a_silent_session_expires_once_and_a_touched_one_lives() {
 
 #[test]
 fn a_session_that_comes_back_before_its_end_is_proposed_lives_on() {
-    let mut tracker = SessionTracker::new(TICK_MS);
-    let session = SessionId(1);
-    tracker.add(session, 4000, 0);
-    assert_eq!(tracker.expired(4000), [session]);
-    assert!(tracker.touch(session, 4000, 4500));
-    assert!(!tracker.close_if_expired(session, 5000));
-    assert_eq!(tracker.expired(8499), []);
-    assert_eq!(tracker.expired(8500), [session]);
+    let mut tracker = tracker();
+    assert_expires_at(&mut tracker, TIMEOUT_MS);
+    assert!(tracker.touch(SESSION, 4000, 4500));
+    assert!(!tracker.close_if_expired(SESSION, 5000));
+    assert_expires_at(&mut tracker, 4500 + TIMEOUT_MS);
 }
 
 #[test]
-fn a_session_expires_only_after_its_member_has_reported_all_activity() {
-    let mut tracker = SessionTracker::new(TICK_MS);
-    let (session, member) = (SessionId(1), ServerId(2));
-    tracker.add(session, 4000, 0);
-    tracker.set_owner(session, member);
-    assert_eq!(tracker.expired(4000), [], "it has reported nothing");
-    tracker.report(member, 3900, [], 4100);
-    assert_eq!(tracker.expired(4125), [], "3950 is not reported yet");
-    tracker.report(member, 4400, [(session, 4000)], 4600);
-    assert_eq!(tracker.expired(8599), []);
-    tracker.report(member, 8700, [], 8800);
-    assert_eq!(tracker.expired(8800), [session]);
+fn a_session_expires_once_all_its_members_have_reported_its_timeout() {
+    let mut tracker = tracker();
+    for learner in 1..=3 {
+        tracker.report(answer(learner, 900), [(SESSION, 4000)], 1000);
+    }
+    for learner in 1..=3 {
+        tracker.report(answer(learner, 999 + TIMEOUT_MS), [], 6000);
+    }
+    for (learner, now_ms) in [(3, 7000), (2, 7001), (1, 7002)] {
+        assert_eq!(tracker.expired(now_ms), []);
+        tracker.report(answer(learner, 1000 + TIMEOUT_MS), [], now_ms);
+    }
+    assert_eq!(tracker.expired(7003), [SESSION]);
 }
 
 #[test]
-fn a_late_report_of_its_former_member_does_not_shorten_a_session() {
-    let mut tracker = SessionTracker::new(TICK_MS);
-    let (session, old, new) = (SessionId(1), ServerId(1), ServerId(2));
-    tracker.add(session, 4000, 0);
-    tracker.set_owner(session, old);
-    tracker.touch(session, 30_000, 1000);
-    tracker.set_owner(session, new);
-    tracker.report(old, 1000, [(session, 4000)], 1100);
-    tracker.report(new, 20_000, [], 20_000);
-    assert_eq!(tracker.expired(20_000), []);
-    assert_eq!(tracker.timeout_ms(session), Some(30_000));
-    // One that became shorter holds at once.
-    tracker.touch(session, 4000, 20_000);
-    tracker.report(old, 24_000, [], 24_000);
-    tracker.report(new, 24_000, [], 24_000);
-    assert_eq!(tracker.expired(24_000), [session]);
-}
-
-#[test]
-fn sessions_of_a_lost_member_have_a_full_timeout_after_its_loss() {
-    for has_late_revalidation in [false, true] {
-        let mut tracker = SessionTracker::new(TICK_MS);
-        let (session, member) = (SessionId(1), ServerId(2));
-        tracker.add(session, 4000, 0);
-        tracker.set_owner(session, member);
-        tracker.report(member, 3000, [], 3000);
-        tracker.extend_sessions_of_lost_member(member, 3500);
-        if has_late_revalidation {
-            tracker.touch(session, 4000, 3600);
-        }
-        assert_eq!(tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 3999), []);
-        assert_eq!(tracker.expired(3500 + LOST_MEMBER_GRACE_MS + 4000), [session]);
+fn a_session_of_a_lost_member_expires_a_timeout_after_its_lease_however_late_the_report_was() {
+    for arrived_ms in [1_001, 9_000, 14_000] {
+        let mut tracker = tracker();
+        tracker.report(answer(1, 1000), [(SESSION, 4000)], arrived_ms);
+        // The same member, on a new connection.
+        tracker.report(answer(2, 15_000), [], 15_000);
+        assert_expires_at(&mut tracker, 1000 + LEASE_MS + TIMEOUT_MS);
     }
 }
 
 #[test]
-fn late_messages_do_not_shorten_the_sessions_of_a_lagging_observer() {
-    let session = SessionId(1);
-    let (mut relay, mut tracker) = (ObserverSessions::default(), SessionTracker::new(TICK_MS));
-    tracker.add(session, 4000, 0);
-    relay.add_session('a', session, 4000);
-    relay.remove_observer('a', 10_000);
-    relay.add_session('b', session, 4000);
-    relay.report('b', 0, vec![(session, 4000)]);
-    relay.remove_observer('b', 0);
-    tracker.report(ServerId(2), 0, relay.take_report().1, 0);
-    tracker.touch(session, 4000, 100);
-    assert_eq!(tracker.expired(13_999 + LOST_MEMBER_GRACE_MS), []);
-    assert_eq!(tracker.expired(14_000 + LOST_MEMBER_GRACE_MS), [session]);
+fn unknown_and_closing_sessions_get_no_lease() {
+    let mut tracker = tracker();
+    let touched = [(SESSION, 4000), (SessionId(2), 4000)];
+    assert_eq!(tracker.report(answer(1, 0), touched, 0), [SessionId(2)]);
+    tracker.set_closing(SESSION);
+    assert_eq!(tracker.report(answer(1, 0), touched, 0), [SESSION, SessionId(2)]);
+}
+
+#[test]
+fn only_a_revalidation_shortens_a_timeout() {
+    let mut tracker = tracker();
+    tracker.touch(SESSION, 30_000, 1000);
+    tracker.report(answer(1, 1000), [(SESSION, 4000)], 1100);
+    tracker.report(answer(2, 1000), [(SESSION, 30_000)], 1100);
+    assert_eq!(tracker.expired(20_000), []);
+    assert_eq!(tracker.timeout_ms(SESSION), Some(30_000));
+    tracker.touch(SESSION, 4000, 20_000);
+    assert_expires_at(&mut tracker, 20_000 + TIMEOUT_MS);
+}
+
+#[test]
+fn a_pause_does_not_count_but_adds_at_most_a_timeout() {
+    for (active_ms, expires_ms) in [(0, 6000 + TIMEOUT_MS), (7000, 7000 + TIMEOUT_MS)] {
+        let mut tracker = tracker();
+        tracker.touch(SESSION, 4000, active_ms);
+        tracker.postpone(6000, 7000);
+        assert_expires_at(&mut tracker, expires_ms);
+    }
 }
 
 #[test]
@@ -128,41 +145,11 @@ fn a_session_that_has_moved_is_refused_at_its_old_member() {
     assert_eq!(tracker.expired(60_000), []);
 }
 
-#[test]
-fn all_clients_of_a_lost_observer_are_reported() {
-    let mut relay = ObserverSessions::default();
-    relay.set_last_ping(10);
-    assert_eq!(relay.take_report(), (10, vec![]));
-    relay.add_session('a', SessionId(1), 4000);
-    relay.set_last_ping(15);
-    assert_eq!(relay.take_report(), (10, vec![]), "it has reported nothing");
-    relay.report('a', 10, vec![(SessionId(1), 4000)]);
-    relay.report('b', 10, vec![]);
-    assert_eq!(relay.take_report(), (10, vec![(SessionId(1), 4000)]));
-    relay.set_last_ping(20);
-    assert_eq!(relay.take_report(), (10, vec![]), "it has not answered yet");
-    relay.remove_observer('a', 0);
-    let timeout_ms = 4000 + i32::try_from(LOST_MEMBER_GRACE_MS).unwrap();
-    assert_eq!(relay.take_report(), (20, vec![(SessionId(1), timeout_ms)]));
-}
-
-#[test]
-fn a_late_report_of_its_former_observer_does_not_move_a_session_back() {
-    let mut relay = ObserverSessions::default();
-    relay.add_session('a', SessionId(1), 4000);
-    relay.add_session('b', SessionId(1), 4000);
-    relay.report('a', 10, vec![(SessionId(1), 4000)]);
-    relay.take_report();
-    relay.remove_observer('b', 0);
-    assert_eq!(relay.take_report().1.len(), 1);
-}
-
 /// The client may miss the answer, and return to the previous leader.
 #[test]
 fn a_revalidation_does_not_shorten_the_wait_for_the_previous_leader() {
-    let mut tracker = SessionTracker::new(2000);
-    tracker.add(SessionId(1), 4000, 10_000);
-    assert!(tracker.touch(SessionId(1), 4000, 100));
-    assert_eq!(tracker.expired(13_999), []);
-    assert_eq!(tracker.expired(14_000), [SessionId(1)]);
+    let mut tracker = SessionTracker::new(TICK_MS);
+    tracker.add(SESSION, 4000, LEASE_MS);
+    assert!(tracker.touch(SESSION, 4000, 100));
+    assert_expires_at(&mut tracker, LEASE_MS + TIMEOUT_MS);
 }

@@ -2,76 +2,134 @@
 //!
 //! # The rule
 //!
-//! Members report to the leader which sessions were active. The last reported packet of a session
-//! reached its member at `a`, and the leader learned of it at `r`, so `a <= r`. The session's
-//! timeout is `t`. The leader expires the session at `x` only if
+//! A client relies on its session until its timeout `t` has passed since it sent the last packet
+//! that was answered. Members keep two promises (in `zk-frontend`):
 //!
-//! ```text
-//! r + t <= x    and    r + t <= c
-//! ```
+//! 1. A connection answers a packet only under a *lease*. It gets one when the leader accepts a
+//!    [`Report`] with its session. So the leader knows which members may answer, and until when.
+//! 2. A connection does not answer a packet that arrives `t` or more after the one before it.
 //!
-//! where the member has reported everything that reached it before `c`.
+//! Let `r` be when the leader last learned of a packet. It expires the session once `r + t` has
+//! passed, and one of these holds for each member that got a lease for the session:
 //!
-//! **Never early.** A client relies on its session until `t` after it sent the last packet that was
-//! answered. Members don't answer a packet that arrives `t` or more after the one before it
-//! (in `zk-frontend`). So an answered packet after the last reported one would have arrived before
-//! `a + t <= c`, and would have been reported too. There is none, so the client stops relying on
-//! its session by `a + t <= x`.
+//! - The member has reported everything that reached it before `r + t`. By the second promise, it
+//!   has answered no later packet, and will not.
+//! - `t` has passed since that lease ended.
 //!
-//! | event | what replaces `r` |
-//! | --- | --- |
-//! | the member's connection to the leader ends | when it ended, plus [`LOST_MEMBER_GRACE_MS`]: the member may have answered until then |
-//! | the leader disconnects the member because it lags | the same plus syncLimit: the member may not notice that before its lease ends |
-//! | another leader takes over | when it took over, plus syncLimit, even if the client reconnects sooner: the old leader answers for that long without a quorum |
-//! | the session moves | when the new member asked for it; `c` is the earlier of both members' values, since the client may have returned to the old member meanwhile |
-//! | the leader's process was paused | `r` plus the pause |
+//! The loss of a member is no event here: its reports stop, so the second condition decides. A new
+//! leader does not know the leases of its predecessors, and starts all timeouts one lease later.
 //!
-//! `docs/inside/histories.md` describes a partition that the wait for the old leader does not cover.
-//!
-//! **Never late.** The leader asks for reports twice a tick, so `r` and `c` are each half a tick
-//! and a round trip late at most. A bucket is an eighth of a tick. With a stable leader and a
-//! connected member, `x` is less than `a + t` plus 1.25 ticks and two round trips.
+//! **Never late.** A lease counts from the ping that the report answers, even if the report arrives
+//! late. Pings are half a tick apart, and a bucket is an eighth of a tick. So a session expires at
+//! most `t`, a lease and 0.625 ticks after a member last read a packet. If its members report in
+//! time, that is `t`, 1.125 ticks and two round trips. [`at_least_ms`] adds 1 % to `t`.
 //!
 //! Java rounds up to whole ticks instead, and does not wait for reports. Source:
 //! `SessionTrackerImpl.java`, `ExpiryQueue.java`.
 
+use super::at_least_ms;
 use crate::hash::HashMap;
 use crate::sparse_tables::ShrinkIfSparse as _;
 use std::collections::BTreeMap;
 use zk_protocol::ids::{ServerId, SessionId};
 use zk_protocol::txn::SessionCheck;
 
-/// For how many milliseconds a member may still answer clients after the leader has lost it. Both
-/// time out after syncLimit. But if only the member's packets are lost, it still receives pings
-/// until TCP notices the missing acknowledgements.
-pub(crate) const LOST_MEMBER_GRACE_MS: i64 = 1_500;
-
 const BUCKETS_PER_TICK: i64 = 8;
 
 /// For a session that is in no bucket.
 const NO_BUCKET: i64 = i64::MAX;
+
+/// The sender of reports. A member that reconnects is another one: it has forgotten the activity
+/// that it had not reported.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reporter {
+    /// The member that has the tracker.
+    Own,
+    /// The learner with this number of its connection.
+    Learner(u64),
+    /// An observer that learns from a follower.
+    Relayed {
+        /// The number of the follower's connection to the leader.
+        follower: u64,
+        /// The number of the observer's connection to the follower.
+        observer: u64,
+    },
+}
+
+/// The times of a member's report of active sessions.
+#[derive(Clone, Copy, Debug)]
+pub struct Report {
+    /// The sender.
+    pub from: Reporter,
+    /// The sender has now reported everything that reached it before this time.
+    pub until_ms: i64,
+    /// The sender may answer the reported sessions until this time.
+    pub lease_end_ms: i64,
+}
+
+impl Report {
+    /// A report of the tracker's own member. The tracker can't lose that member, so it always waits
+    /// for its next report.
+    #[must_use]
+    pub fn own(until_ms: i64) -> Self {
+        Report { from: Reporter::Own, until_ms, lease_end_ms: i64::MAX }
+    }
+}
+
+/// A member's permission to answer a session.
+#[derive(Debug)]
+struct Lease {
+    holder: Reporter,
+    end_ms: i64,
+    /// The session's timeout at that member.
+    timeout_ms: i32,
+}
+
+impl Lease {
+    /// Whether the client may still rely on an answer under this lease.
+    fn is_relied_on(&self, now_ms: i64) -> bool {
+        now_ms < timeout_end_ms(self.end_ms, self.timeout_ms)
+    }
+}
+
+fn timeout_end_ms(from_ms: i64, timeout_ms: i32) -> i64 {
+    from_ms.saturating_add(at_least_ms(timeout_ms.into()))
+}
 
 #[derive(Debug)]
 struct Tracked {
     timeout_ms: i32,
     /// `r + t`: the session does not expire earlier.
     expires_ms: i64,
-    /// The timeout never begins earlier: until then, a lost member or leader may answer the client.
+    /// The timeout never begins earlier: until then, leases of an earlier leader may last.
     timeout_from_ms: i64,
     /// The session's bucket, which is due at `expires_ms` or earlier.
     bucket_ms: i64,
     /// Its end is proposed or about to be: activity no longer extends it.
     closing: bool,
     owner: Option<ServerId>,
-    /// The previous owner. The client may still be there.
-    former_owner: Option<ServerId>,
+    leases: Vec<Lease>,
 }
 
 impl Tracked {
-    /// The timeout begins at `from_ms` or later, even if the client reconnects sooner.
-    fn extend_from(&mut self, from_ms: i64) {
-        self.timeout_from_ms = self.timeout_from_ms.max(from_ms);
-        self.expires_ms = self.expires_ms.max(from_ms + i64::from(self.timeout_ms));
+    fn grant(&mut self, new: Lease, now_ms: i64) {
+        if let Some(lease) = self.leases.iter_mut().find(|lease| lease.holder == new.holder) {
+            lease.end_ms = lease.end_ms.max(new.end_ms);
+            lease.timeout_ms = lease.timeout_ms.max(new.timeout_ms);
+            return;
+        }
+        self.leases.retain(|lease| lease.is_relied_on(now_ms));
+        // Most sessions never move.
+        self.leases.reserve_exact(1);
+        self.leases.push(new);
+    }
+
+    fn is_expired(&self, reports: &BTreeMap<Reporter, Report>, now_ms: i64) -> bool {
+        let has_reported = |holder| {
+            reports.get(holder).is_some_and(|report: &Report| report.until_ms >= self.expires_ms)
+        };
+        self.expires_ms <= now_ms
+            && self.leases.iter().all(|it| has_reported(&it.holder) || !it.is_relied_on(now_ms))
     }
 }
 
@@ -84,8 +142,8 @@ pub struct SessionTracker {
     /// happens when its bucket is due, so that activity costs one lookup. An entry counts only if
     /// it is the session's `bucket_ms`.
     buckets: BTreeMap<i64, Vec<SessionId>>,
-    /// `c` of each member that is connected and has sessions.
-    reported_until: HashMap<ServerId, i64>,
+    /// The most complete report of each sender.
+    reports: BTreeMap<Reporter, Report>,
 }
 
 impl SessionTracker {
@@ -96,7 +154,7 @@ impl SessionTracker {
             bucket_ms: (i64::from(tick_ms) / BUCKETS_PER_TICK).max(1),
             sessions: HashMap::default(),
             buckets: BTreeMap::new(),
-            reported_until: HashMap::default(),
+            reports: BTreeMap::new(),
         }
     }
 
@@ -151,7 +209,7 @@ impl SessionTracker {
                 bucket_ms: NO_BUCKET,
                 closing: false,
                 owner: None,
-                former_owner: None,
+                leases: Vec::new(),
             };
             self.sessions.insert(session, tracked);
         }
@@ -159,7 +217,8 @@ impl SessionTracker {
         new
     }
 
-    /// Marks the session as active and sets its timeout. False if it is unknown or closing.
+    /// Marks the session as active and sets its timeout. A shorter one holds at once, because the
+    /// client has asked for it. False if the session is unknown or closing.
     pub fn touch(&mut self, session: SessionId, timeout_ms: i32, heard_ms: i64) -> bool {
         let Some(known) = self.sessions.get_mut(&session) else {
             return false;
@@ -168,7 +227,10 @@ impl SessionTracker {
             return false;
         }
         known.timeout_ms = timeout_ms;
-        known.expires_ms = heard_ms.max(known.timeout_from_ms) + i64::from(timeout_ms);
+        known.expires_ms = timeout_end_ms(heard_ms.max(known.timeout_from_ms), timeout_ms);
+        for lease in &mut known.leases {
+            lease.timeout_ms = lease.timeout_ms.min(timeout_ms);
+        }
         // Needed if the timeout became shorter, or if the session is in no bucket any more.
         self.schedule(session, i64::MIN);
         true
@@ -187,43 +249,44 @@ impl SessionTracker {
         }
     }
 
-    /// Applies a member's report: the sessions that were active since its last one, with their
-    /// timeouts. The member has now reported everything that reached it before `until_ms`. A report
-    /// never makes a session expire earlier, since the session may have moved in the meantime.
+    /// Applies a member's report of active sessions with their timeouts, and records a lease for
+    /// each. Returns those that get none, because they are unknown or closing. A report never makes
+    /// a session expire earlier, since the session may have moved in the meantime.
     pub fn report(
         &mut self,
-        member: ServerId,
-        until_ms: i64,
+        mut report: Report,
         touched: impl IntoIterator<Item = (SessionId, i32)>,
         now_ms: i64,
-    ) {
+    ) -> Vec<SessionId> {
+        let (holder, end_ms) = (report.from, report.lease_end_ms);
+        // The sender has answered nothing after its lease, however late the report is.
+        let active_ms = now_ms.min(end_ms);
+        let mut refused = Vec::new();
         for (session, timeout_ms) in touched {
-            if let Some(known) = self.sessions.get_mut(&session) {
-                // A follower reports a longer timeout for the clients of an observer that it has lost.
-                let expires_ms = now_ms + i64::from(timeout_ms);
-                known.extend_from(expires_ms - i64::from(known.timeout_ms));
-            }
+            let Some(known) = self.sessions.get_mut(&session).filter(|known| !known.closing) else {
+                refused.push(session);
+                continue;
+            };
+            let from_ms = active_ms.max(known.timeout_from_ms);
+            known.expires_ms = known.expires_ms.max(timeout_end_ms(from_ms, timeout_ms));
+            known.grant(Lease { holder, end_ms, timeout_ms }, now_ms);
         }
-        let until_ms = until_ms.min(now_ms);
-        let reported = self.reported_until.entry(member).or_insert(until_ms);
-        *reported = until_ms.max(*reported);
+        report.until_ms = report.until_ms.min(now_ms);
+        match self.reports.get(&holder) {
+            Some(earlier) => report.until_ms = report.until_ms.max(earlier.until_ms),
+            // Senders of ended connections must not accumulate.
+            None => self.reports.retain(|_, other| other.lease_end_ms >= now_ms),
+        }
+        self.reports.insert(holder, report);
+        refused
     }
 
-    /// A member's connection has ended, so the activity that it had not reported is unknown. It
-    /// stops answering clients at `stopped_ms`.
-    pub fn extend_sessions_of_lost_member(&mut self, member: ServerId, stopped_ms: i64) {
-        self.reported_until.remove(&member);
+    /// Extends all sessions by the time for which this process was paused, up to a full timeout.
+    /// Their clients could neither be answered nor move meanwhile.
+    pub fn postpone(&mut self, paused_ms: i64, now_ms: i64) {
         for known in self.sessions.values_mut() {
-            if [known.owner, known.former_owner].contains(&Some(member)) {
-                known.extend_from(stopped_ms + LOST_MEMBER_GRACE_MS);
-            }
-        }
-    }
-
-    /// Extends all sessions by the time for which this process was paused and received nothing.
-    pub fn postpone(&mut self, paused_ms: i64) {
-        for known in self.sessions.values_mut() {
-            known.expires_ms = known.expires_ms.saturating_add(paused_ms);
+            let latest_ms = timeout_end_ms(now_ms, known.timeout_ms).max(known.expires_ms);
+            known.expires_ms = known.expires_ms.saturating_add(paused_ms).min(latest_ms);
         }
     }
 
@@ -257,12 +320,7 @@ impl SessionTracker {
                     continue;
                 }
                 known.bucket_ms = NO_BUCKET;
-                let mut owners = known.owner.iter().chain(&known.former_owner);
-                let all_reported = owners.all(|owner| {
-                    let until_ms = self.reported_until.get(owner);
-                    until_ms.is_none_or(|until_ms| *until_ms >= known.expires_ms)
-                });
-                if known.expires_ms <= now_ms && all_reported {
+                if known.is_expired(&self.reports, now_ms) {
                     expired.push(session);
                 } else {
                     self.schedule(session, now_ms + 1);
@@ -278,7 +336,7 @@ impl SessionTracker {
     /// it was active since, or is unknown or already closing.
     pub fn close_if_expired(&mut self, session: SessionId, now_ms: i64) -> bool {
         match self.sessions.get_mut(&session) {
-            Some(known) if !known.closing && known.expires_ms <= now_ms => {
+            Some(known) if !known.closing && known.is_expired(&self.reports, now_ms) => {
                 known.closing = true;
                 true
             }
@@ -306,11 +364,7 @@ impl SessionTracker {
     pub fn set_owner(&mut self, session: SessionId, owner: ServerId) -> bool {
         match self.sessions.get_mut(&session) {
             Some(known) if !known.closing => {
-                if known.owner != Some(owner) {
-                    known.former_owner = known.owner.replace(owner);
-                }
-                // It has reported nothing yet.
-                self.reported_until.entry(owner).or_insert(i64::MIN);
+                known.owner = Some(owner);
                 true
             }
             _ => false,
@@ -325,7 +379,7 @@ impl SessionTracker {
             Some(known) if known.closing => SessionCheck::Expired,
             Some(known) => match known.owner {
                 None => {
-                    self.set_owner(session, from);
+                    known.owner = Some(from);
                     SessionCheck::Ok
                 }
                 Some(owner) if owner == from => SessionCheck::Ok,

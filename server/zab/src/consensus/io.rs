@@ -235,7 +235,7 @@ pub enum DisconnectReason {
     /// The learner knows a later leader.
     #[error("it accepted a later epoch than ours")]
     NewerEpoch,
-    /// The follower still answers pings, so it may still answer clients.
+    /// The follower answers pings, but acknowledges no proposals.
     #[error("it acknowledged no proposal for syncLimit: its disk may be slow")]
     Lagging,
     /// A synchronised learner has timed out.

@@ -83,6 +83,10 @@ impl Learner {
         self.leader
     }
 
+    pub(super) fn is_leader_ours(&self) -> bool {
+        self.is_leader_cumulative
+    }
+
     pub(super) fn is_connecting(&self) -> bool {
         self.stage == Stage::Connecting
     }

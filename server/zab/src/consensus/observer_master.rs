@@ -43,14 +43,7 @@ impl ObserverMaster {
     ) {
         self.observers.restart_timeout(now, conn);
         let problem = match message {
-            LearnerMessage::Info {
-                id,
-                role,
-                accepted_epoch,
-                config_version,
-                // Observers get no COMMITs.
-                is_cumulative: _,
-            } => {
+            LearnerMessage::Info { id, role, accepted_epoch, config_version, is_cumulative } => {
                 if role != Role::Observer {
                     Some(DisconnectReason::NotLeading)
                 } else if config_version > core.configs.active().version.0 {
@@ -60,7 +53,7 @@ impl ObserverMaster {
                 } else if self.observers.contains(conn) {
                     Some(DisconnectReason::RegisteredTwice)
                 } else {
-                    self.register(core.current_epoch, now, conn, id, out);
+                    self.register(core.current_epoch, now, conn, id, is_cumulative, out);
                     None
                 }
             }
@@ -99,12 +92,14 @@ impl ObserverMaster {
         now: NowMs,
         conn: LearnerConn,
         id: ServerId,
+        is_ours: bool,
         out: &mut Vec<Output>,
     ) {
         if self.observers.is_empty() {
             self.next_check = now;
         }
-        let observer = LearnerState::new(id, Role::Observer, Stage::AwaitingEpochAck, now);
+        let mut observer = LearnerState::new(id, Role::Observer, Stage::AwaitingEpochAck, now);
+        observer.is_ours = is_ours;
         self.observers.admit(conn, observer, out);
         out.push(Output::ToLearner {
             conn,

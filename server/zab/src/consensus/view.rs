@@ -46,6 +46,19 @@ impl Zab {
         learners.any(|(at, it)| at == conn && it.role == Role::Participant && !it.is_ours)
     }
 
+    /// Whether a learner runs this server, not Apache's.
+    #[must_use]
+    pub fn is_learner_ours(&self, conn: LearnerConn) -> bool {
+        let mut learners = self.known_learners().into_iter().flat_map(Learners::iter);
+        learners.any(|(at, it)| at == conn && it.is_ours)
+    }
+
+    /// Whether this member learns from one that runs this server. False until LEADERINFO arrives.
+    #[must_use]
+    pub fn is_leader_ours(&self) -> bool {
+        matches!(&self.phase, Phase::Learning(learner) if learner.is_leader_ours())
+    }
+
     /// The connection of a synchronised learner.
     #[must_use]
     pub fn synced_learner(&self, id: ServerId) -> Option<LearnerConn> {

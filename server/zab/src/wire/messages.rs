@@ -2,7 +2,7 @@
 
 use super::ZAB_PROTOCOL_VERSION;
 use super::packet::{CUMULATIVE_MARK, PacketType, QuorumPacket};
-use crate::consensus::{Entry, LeaderMessage, LearnerMessage};
+use crate::consensus::{Entry, LeaderMessage, LearnerConn, LearnerMessage};
 use bytes::{Buf as _, Bytes};
 use std::sync::Arc;
 use zk_protocol::client::{Id, OpCode};
@@ -31,9 +31,20 @@ pub enum PacketError {
 pub enum FromLearner {
     /// For consensus.
     Zab(LearnerMessage),
-    /// The reply to PING: the active sessions with their timeouts in milliseconds.
+    /// The reply to PING: the active sessions with their timeouts in milliseconds. Between two
+    /// pings, a learner may report more sessions with the number of the last one.
     Ping {
         /// The ping's number (`Learner.java` ping returns its zxid).
+        stamp: i64,
+        /// The sessions.
+        touched: Vec<(SessionId, i32)>,
+    },
+    /// A [`FromLearner::Ping`] of an observer that learns from this follower. Apache has no such
+    /// message, and is never sent one.
+    RelayedPing {
+        /// The observer's connection to the follower.
+        observer: LearnerConn,
+        /// The number of the leader's ping.
         stamp: i64,
         /// The sessions.
         touched: Vec<(SessionId, i32)>,
@@ -81,6 +92,30 @@ pub enum FromLeader {
         /// The session.
         session: SessionId,
     },
+    /// The answer to the oldest unanswered [`FromLearner::Ping`] or [`FromLearner::RelayedPing`].
+    /// Apache has no such message, and is never sent one.
+    Lease {
+        /// For how long the reported sessions may be answered, from when the report was sent.
+        length_ms: i64,
+        /// The reported sessions that get no lease.
+        refused: Vec<SessionId>,
+    },
+}
+
+fn write_touched(touched: &[(SessionId, i32)], mut data: Writer) -> Vec<u8> {
+    for (session, timeout_ms) in touched {
+        data.long(session.0);
+        data.int(*timeout_ms);
+    }
+    data.into_vec()
+}
+
+fn read_touched(input: &mut Reader<'_>) -> Result<Vec<(SessionId, i32)>, JuteError> {
+    let mut touched = Vec::new();
+    while !input.is_empty() {
+        touched.push((SessionId(input.long()?), input.int()?));
+    }
+    Ok(touched)
 }
 
 fn packet(kind: PacketType, zxid: i64, data: Option<Vec<u8>>) -> QuorumPacket {
@@ -152,12 +187,12 @@ impl FromLearner {
             }
             FromLearner::Zab(LearnerMessage::Ack { zxid }) => packet(PacketType::ACK, zxid.0, None),
             FromLearner::Ping { stamp, touched } => {
+                packet(PacketType::PING, stamp, Some(write_touched(&touched, Writer::new())))
+            }
+            FromLearner::RelayedPing { observer, stamp, touched } => {
                 let mut data = Writer::new();
-                for (session, timeout_ms) in touched {
-                    data.long(session.0);
-                    data.int(timeout_ms);
-                }
-                packet(PacketType::PING, stamp, Some(data.into_vec()))
+                data.long(observer.0.cast_signed());
+                packet(PacketType::RELAYED_PING, stamp, Some(write_touched(&touched, data)))
             }
             FromLearner::Revalidate { session, timeout_ms } => {
                 let mut data = Writer::new();
@@ -223,12 +258,13 @@ impl FromLearner {
             }
             PacketType::ACK => FromLearner::Zab(LearnerMessage::Ack { zxid: Zxid(packet.zxid) }),
             PacketType::PING => {
-                let mut touched = Vec::new();
-                while !input.is_empty() {
-                    touched.push((SessionId(input.long()?), input.int()?));
-                }
-                FromLearner::Ping { stamp: packet.zxid, touched }
+                FromLearner::Ping { stamp: packet.zxid, touched: read_touched(&mut input)? }
             }
+            PacketType::RELAYED_PING => FromLearner::RelayedPing {
+                observer: LearnerConn(input.long()?.cast_unsigned()),
+                stamp: packet.zxid,
+                touched: read_touched(&mut input)?,
+            },
             PacketType::REVALIDATE => FromLearner::Revalidate {
                 session: SessionId(input.long()?),
                 timeout_ms: input.int()?,
@@ -275,6 +311,11 @@ impl FromLeader {
             FromLeader::SessionMoved { session } => {
                 let data = session.0.to_be_bytes().to_vec();
                 packet(PacketType::PING, 0, Some(data))
+            }
+            FromLeader::Lease { length_ms, refused } => {
+                // Packets without data don't wait for a learner's log.
+                let data = refused.iter().flat_map(|session| session.0.to_be_bytes());
+                packet(PacketType::LEASE, length_ms, (!refused.is_empty()).then(|| data.collect()))
             }
         };
         send(packet);
@@ -334,6 +375,13 @@ impl FromLeader {
                 }));
             }
             PacketType::SYNC => return Ok(Some(FromLeader::Sync)),
+            PacketType::LEASE => {
+                let mut refused = Vec::new();
+                while !input.is_empty() {
+                    refused.push(SessionId(input.long()?));
+                }
+                return Ok(Some(FromLeader::Lease { length_ms: zxid.0, refused }));
+            }
             _ => return Ok(None),
         })))
     }
@@ -399,6 +447,11 @@ mod tests {
             }),
             FromLearner::Zab(LearnerMessage::Ack { zxid: Zxid(9) }),
             FromLearner::Ping { stamp: 9, touched: vec![(SessionId(1), 2), (SessionId(-3), 4)] },
+            FromLearner::RelayedPing {
+                observer: LearnerConn(7),
+                stamp: 9,
+                touched: vec![(SessionId(1), 2)],
+            },
             FromLearner::Revalidate { session: SessionId(5), timeout_ms: 6 },
             FromLearner::Request {
                 session: SessionId(5),
@@ -474,6 +527,8 @@ mod tests {
             FromLeader::Zab(LeaderMessage::Ping { stamp: 9 }),
             FromLeader::Revalidated { session: SessionId(5), valid: true },
             FromLeader::Sync,
+            FromLeader::Lease { length_ms: 9, refused: Vec::new() },
+            FromLeader::Lease { length_ms: 0, refused: vec![SessionId(5), SessionId(-6)] },
             FromLeader::SessionMoved { session: SessionId(5) },
         ];
         for said in all {

@@ -31,6 +31,9 @@ impl PacketType {
     pub const LEADER_INFO: PacketType = PacketType(17);
     pub const ACK_EPOCH: PacketType = PacketType(18);
     pub const INFORM_AND_ACTIVATE: PacketType = PacketType(19);
+    // Only between members that run this server.
+    pub const RELAYED_PING: PacketType = PacketType(100);
+    pub const LEASE: PacketType = PacketType(101);
 }
 
 /// A packet. It has no length prefix: its end follows from its fields.

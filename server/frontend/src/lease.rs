@@ -1,0 +1,100 @@
+//! The leases under which connections answer their clients.
+//!
+//! After an answer, a client relies on its session for another timeout. So a member of an ensemble
+//! accepts a request only while the leader knows that it may. The engine reports active sessions,
+//! and passes each answer of the leader to [`Connections::grant_leases`]. The requests of a session
+//! that was silent for longer than its lease wait for one round trip to the leader.
+
+use crate::connection::{CloseReason, ConnState, Connection, Lease, Wait};
+use crate::connections::{Activity, Connections};
+use crate::frontend::Frontend;
+use std::time::Instant;
+use zk_protocol::ids::ConnId;
+
+impl Frontend {
+    /// Whether the connection may accept a request now. Asks for a lease if it has none.
+    #[inline]
+    pub(crate) fn check_lease(
+        &self,
+        connection: &Connection,
+        state: &mut ConnState,
+        now: Instant,
+    ) -> Result<(), Wait> {
+        match state.session.lease {
+            Lease::Unlimited => return Ok(()),
+            Lease::Until(end) if now < end => return Ok(()),
+            Lease::Until(_) => self.request_lease(connection, state),
+            Lease::Requested => {}
+        }
+        Err(Wait::Lease)
+    }
+
+    #[cold]
+    pub(crate) fn request_lease(&self, connection: &Connection, state: &mut ConnState) {
+        state.session.lease = Lease::Requested;
+        self.consensus.request_lease(Activity::of(connection.id, state));
+    }
+}
+
+impl Connections {
+    /// Lets these connections answer their clients until `end`.
+    pub fn grant_leases(&self, conns: impl IntoIterator<Item = ConnId>, end: Instant) {
+        let has_ended = end <= Instant::now();
+        for connection in conns.into_iter().filter_map(|conn| self.get(conn)) {
+            let mut state = connection.lock();
+            match state.session.lease {
+                Lease::Unlimited => {}
+                Lease::Until(_) => state.session.lease = Lease::Until(end),
+                Lease::Requested => {
+                    state.session.lease = Lease::Until(end);
+                    // Each further request for a lease would extend the session of a client that
+                    // may have failed. A client that has not can move to a member that does not lag.
+                    if has_ended {
+                        state.close(CloseReason::NotServing);
+                    }
+                    drop(state);
+                    connection.wake();
+                }
+            }
+        }
+    }
+
+    /// Makes the connection ask for a new lease before it accepts another request.
+    pub fn end_lease(&self, conn: ConnId) {
+        if let Some(connection) = self.get(conn)
+            && let Lease::Until(end) = &mut connection.lock().session.lease
+        {
+            *end = Instant::now().min(*end);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{new_frontend, open_connection};
+    use crate::{FrontendConfig, Served, WaitState};
+    use std::time::Duration;
+    use zk_protocol::client::OpCode;
+    use zk_protocol::ids::SessionId;
+
+    #[test]
+    fn a_request_waits_for_a_lease_and_a_late_one_closes_the_connection() {
+        let frontend = new_frontend(FrontendConfig::default());
+        let connection = open_connection(&frontend, SessionId(1));
+        let ping = [8, -2, OpCode::PING.0].map(i32::to_be_bytes);
+        let serve = || frontend.serve(&connection, ping.as_flattened(), &mut WaitState::default());
+        let grant =
+            |length| frontend.connections.grant_leases([connection.id], Instant::now() + length);
+        let waits = Served { consumed: 0, wait: Some(Wait::Lease) };
+        connection.lock().session.lease = Lease::Until(Instant::now());
+        assert_eq!(serve(), waits);
+        grant(Duration::from_secs(600));
+        assert!(connection.take_wake_up());
+        assert_eq!(serve(), Served { consumed: 12, wait: None });
+        frontend.connections.end_lease(connection.id);
+        assert_eq!(serve(), waits);
+        grant(Duration::ZERO);
+        assert_eq!(connection.lock().close_reason(), Some(CloseReason::NotServing));
+    }
+}
