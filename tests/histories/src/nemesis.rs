@@ -36,6 +36,8 @@ pub enum Fault {
     DamageLog,
     /// Kills a member and zeroes a sector of any of its log files.
     ZeroSector,
+    /// Kills and starts a member several times.
+    KeepRestarting,
     /// Sends SIGTERM.
     TerminateLeader,
     PauseLeader,
@@ -59,6 +61,9 @@ pub enum Fault {
     IsolateFromClients,
     /// Drops a share of all packets to members.
     LosePackets,
+    /// Resets the connections between a member and the others on one side. The other side receives
+    /// nothing.
+    ResetOneSide,
 }
 
 const ALL: &[Fault] = &[
@@ -71,6 +76,7 @@ const ALL: &[Fault] = &[
     Fault::StallLeaderDisk,
     Fault::DamageLog,
     Fault::ZeroSector,
+    Fault::KeepRestarting,
     Fault::TerminateLeader,
     Fault::PauseLeader,
     Fault::PauseMember,
@@ -85,6 +91,7 @@ const ALL: &[Fault] = &[
     Fault::Bridge,
     Fault::IsolateFromClients,
     Fault::LosePackets,
+    Fault::ResetOneSide,
 ];
 
 /// What the nemesis did.
@@ -252,6 +259,19 @@ impl Nemesis {
                 let damage = if fault == Fault::DamageLog { flip_bit } else { zero_sector };
                 damage(&member.dir, &mut self.random)
                     .map_err(|error| format!("can't damage the log of {member}: {error}"))?;
+            }
+            Fault::KeepRestarting => {
+                for _ in 0..self.random.usize(3..=6) {
+                    ensemble.members[member].kill();
+                    ensemble.start_member(member)?;
+                    self.sleep(100, 1_000);
+                }
+            }
+            Fault::ResetOneSide => {
+                let is_own_side = self.random.chance(50);
+                let pairs =
+                    ensemble.partition(|from, to| member == if is_own_side { from } else { to });
+                ensemble.network.reset_one_side(&pairs)?;
             }
             // Without a leader, the member may be starting, and have no signal handler yet.
             Fault::TerminateLeader if leader.is_none() => ensemble.members[member].kill(),

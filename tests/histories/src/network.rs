@@ -154,6 +154,23 @@ impl Network {
         self.filter_clients(&drops(&format!("FROM{}", self.number), CLIENTS))
     }
 
+    /// Acts like a firewall that resets one side of connections, until the next
+    /// [`set_faults`](Self::set_faults). The first member of each pair gets a reset when it sends to
+    /// the second, which receives nothing.
+    pub fn reset_one_side(&self, pairs: &Partition) -> Outcome {
+        for (member, host) in self.hosts.iter().enumerate() {
+            let rules = pairs.iter().filter(|(from, _)| from == host).map(|(_, to)| {
+                let receiver = self.address_of(*to);
+                format!("-A OUTPUT -d {receiver} -p tcp -j REJECT --reject-with tcp-reset\n")
+            });
+            run(
+                self.command(member, "iptables-restore").args(["--wait", "--noflush"]),
+                &format!("*filter\n{}COMMIT\n", rules.collect::<String>()),
+            )?;
+        }
+        Ok(())
+    }
+
     /// Replaces this network's chain in the clients' namespace.
     fn filter_clients(&self, rules: &str) -> Outcome {
         run(

@@ -7,6 +7,7 @@ mod faults;
 mod hung_disks;
 mod invalid_histories;
 mod leaders;
+mod leases;
 mod pods;
 mod run;
 mod sessions;
@@ -33,6 +34,22 @@ pub(crate) const ALL: &[Case] = &[
     Case {
         name: "five_members_under_all_faults_and_reconfigs",
         run: |environment| faults::run(environment, "SSSSS", true),
+    },
+    Case {
+        name: "half_broken_follower_that_keeps_restarting_does_not_extend_its_dead_client",
+        run: |environment| leases::restarting_follower(environment, false),
+    },
+    Case {
+        name: "half_broken_follower_that_keeps_restarting_does_not_extend_its_former_client",
+        run: |environment| leases::restarting_follower(environment, true),
+    },
+    Case {
+        name: "half_broken_connection_of_a_follower_gives_no_lock_to_two_clients",
+        run: leases::reset_at_leader,
+    },
+    Case {
+        name: "half_broken_leader_that_keeps_a_follower_gives_no_lock_to_two_clients",
+        run: leases::follower_of_old_leader,
     },
     Case {
         name: "a_leader_that_can_only_receive_is_replaced_and_follows",

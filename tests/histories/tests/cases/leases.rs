@@ -1,0 +1,147 @@
+//! With the default timing, a half-broken member makes a lock end neither early nor late.
+
+use harness::wire::{Encoder, code, create_mode, op};
+use harness::{Client, Connect, Context as _, Outcome};
+use histories::ensemble::Ensemble;
+use histories::environment::Environment;
+use std::io;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+const TICK: Duration = Duration::from_secs(2);
+/// syncLimit.
+const LEASE: Duration = Duration::from_secs(10);
+const LOCK: &str = "/lock";
+const POLL: Duration = Duration::from_millis(100);
+const RESPONSE_LIMIT: Duration = Duration::from_secs(5);
+/// For the delays of a busy machine.
+const MARGIN: Duration = Duration::from_secs(8);
+
+/// A client with the lock fails, at a follower or after it `has_moved` from there. That follower
+/// restarts more often than the session's timeout.
+pub(crate) fn restarting_follower(environment: &Environment, has_moved: bool) -> Outcome<String> {
+    const TIMEOUT: Duration = Duration::from_secs(10);
+    const RESTART_INTERVAL: Duration = Duration::from_secs(8);
+    let mut ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
+    let leader = ensemble.leader()?;
+    let follower = (leader + 1) % 3;
+    let mut holder = lock_at(&ensemble, follower, TIMEOUT)?;
+    if has_moved {
+        let resume = Connect::resume(&holder.session);
+        holder = connect(&ensemble, (leader + 2) % 3, &resume).context("the session's move")?;
+    }
+    let last_packet = Instant::now();
+    confirm_lock(&mut holder).context("the holder")?;
+    drop(holder);
+    let (mut rival, mut restarts) = (Rival { member: leader, client: None }, 0);
+    while !rival.try_lock(&ensemble) {
+        if last_packet.elapsed() > TIMEOUT + LEASE + TICK + MARGIN {
+            let (waited, files) = (last_packet.elapsed(), ensemble.explain("restarting-follower"));
+            return Err(format!("the lock is still held after {waited:.1?}\n{files}"));
+        }
+        if last_packet.elapsed() >= RESTART_INTERVAL * restarts {
+            ensemble.members[follower].kill();
+            ensemble.start_member(follower)?;
+            restarts += 1;
+        }
+        sleep(POLL);
+    }
+    let waited = last_packet.elapsed();
+    let report = format!("the lock was free after {waited:.1?} and {restarts} restarts");
+    if waited < TIMEOUT { Err(report) } else { Ok(report) }
+}
+
+/// A firewall resets only the leader's side of a follower's connection.
+pub(crate) fn reset_at_leader(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
+    let leader = ensemble.leader()?;
+    let follower = (leader + 1) % 3;
+    contend(&ensemble, follower, leader, |from, to| (from, to) == (leader, follower))
+}
+
+/// Three of five members lose their leader at once, and elect another one. The old leader and its
+/// last follower notice nothing.
+pub(crate) fn follower_of_old_leader(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start_with_tick(environment, "SSSSS", TICK)?;
+    let leader = ensemble.leader()?;
+    let follower = (leader + 1) % 5;
+    let stays = |member| member == leader || member == follower;
+    contend(&ensemble, follower, (leader + 2) % 5, |from, to| !stays(from) && stays(to))
+}
+
+/// Resets connections while a client has the lock. Another client must get the lock only after the
+/// first one has stopped relying on it.
+fn contend(
+    ensemble: &Ensemble,
+    holders_member: usize,
+    rivals_member: usize,
+    is_reset: impl Fn(usize, usize) -> bool,
+) -> Outcome<String> {
+    const TIMEOUT: Duration = Duration::from_secs(4);
+    let mut holder = Some(lock_at(ensemble, holders_member, TIMEOUT)?);
+    let mut rival = Rival { member: rivals_member, client: None };
+    let started = Instant::now();
+    ensemble.network.reset_one_side(&ensemble.partition(is_reset))?;
+    let (mut confirmed, mut taken) = (Duration::ZERO, None);
+    let taken = loop {
+        let sent = started.elapsed();
+        match holder.as_mut().map(confirm_lock) {
+            Some(Ok(())) => confirmed = sent,
+            _ => holder = None,
+        }
+        taken = taken.or_else(|| rival.try_lock(ensemble).then(|| started.elapsed()));
+        if let (None, Some(taken)) = (&holder, taken) {
+            break taken;
+        }
+        if sent > confirmed.min(LEASE) + TIMEOUT + LEASE + TICK + MARGIN {
+            let files = ensemble.explain("contended-lock");
+            return Err(format!("the lock has not passed on after {sent:.1?}\n{files}"));
+        }
+        sleep(POLL);
+    };
+    let report = format!(
+        "the holder was answered until {confirmed:.1?} with a timeout of {TIMEOUT:?}, \
+         and the next client got the lock at {taken:.1?}"
+    );
+    if taken < confirmed + TIMEOUT { Err(report) } else { Ok(report) }
+}
+
+/// A client that wants the lock.
+struct Rival {
+    member: usize,
+    client: Option<Client>,
+}
+
+impl Rival {
+    /// Opens a new session whenever it has lost its connection.
+    fn try_lock(&mut self, ensemble: &Ensemble) -> bool {
+        let open = || connect(ensemble, self.member, &Connect::new_session(LEASE)).ok();
+        let Some(mut client) = self.client.take().or_else(open) else {
+            return false;
+        };
+        let created = client.create(LOCK, b"", create_mode::EPHEMERAL);
+        self.client = created.is_ok().then_some(client);
+        matches!(created, Ok(code::OK))
+    }
+}
+
+fn connect(ensemble: &Ensemble, member: usize, request: &Connect) -> io::Result<Client> {
+    Client::connect_timeout(ensemble.members[member].client, request, RESPONSE_LIMIT)
+}
+
+fn lock_at(ensemble: &Ensemble, member: usize, timeout: Duration) -> Outcome<Client> {
+    let mut client =
+        connect(ensemble, member, &Connect::new_session(timeout)).context("the holder")?;
+    match client.create(LOCK, b"", create_mode::EPHEMERAL).context("the holder")? {
+        code::OK => Ok(client),
+        error => Err(format!("can't take the lock: error {error}")),
+    }
+}
+
+/// Fails unless the member answers that the lock exists.
+fn confirm_lock(client: &mut Client) -> io::Result<()> {
+    match client.ask(op::EXISTS, &Encoder::default().string(LOCK).boolean(false).0)?.error {
+        code::OK => Ok(()),
+        error => Err(io::Error::other(format!("the lock is missing: error {error}"))),
+    }
+}
