@@ -16,6 +16,7 @@ mod pages;
 mod programs;
 mod python;
 mod release;
+mod simulate;
 mod test;
 mod up;
 
@@ -93,6 +94,13 @@ enum Task {
     Licenses,
     /// Run checks and tests
     Test(test::TestOptions),
+    /// Run ensembles on simulated machines: see `cargo xtask simulate --help`
+    #[command(disable_help_flag = true)]
+    Simulate {
+        /// The arguments of the simulation
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true, num_args = 0..)]
+        arguments: Vec<OsString>,
+    },
     /// Run the fuzz targets
     Fuzz(fuzz::FuzzOptions),
     /// Record how many CPU instructions each step of a request takes
@@ -165,6 +173,7 @@ fn run(Cli { instance, task }: Cli) -> Result<()> {
         Task::Release(options) => release::release(&project, &progress, &options),
         Task::Plugin => release::plugin::build(&project, &progress),
         Task::Licenses => image::sbom::write_documents(&project),
+        Task::Simulate { arguments } => simulate::simulate(&project, &progress, &arguments),
         Task::Fuzz(options) => fuzz::fuzz(&project, &progress, &options),
         Task::Instructions { check } => instructions::instructions(&project, &progress, check),
         Task::Test(options) => test::test(&project, &progress, &instance, &options),

@@ -434,16 +434,21 @@ impl Engine {
         Ok(())
     }
 
-    fn next_deadline(&self) -> Instant {
-        let consensus = match &self.mode {
+    /// When [`Input::Tick`] is due.
+    fn next_tick(&self) -> Instant {
+        match &self.mode {
             Mode::Member(member) => self.clock.instant_at(member.zab.next_deadline().0),
             Mode::Standalone(_) => Instant::now() + HEARTBEAT,
-        };
+        }
+    }
+
+    /// When [`Engine::complete_batch`] next has periodic work.
+    fn next_deadline(&self) -> Instant {
+        let consensus = self.next_tick();
         let containers = self.containers.next_deadline().unwrap_or(consensus);
         let read_only = self.mode.member().and_then(|member| member.read_only.next_deadline());
         let read_only = read_only.unwrap_or(consensus);
-        let closes_sessions = self.may_propose() && !self.is_shutting_down;
-        let sessions = self.sessions.next_deadline(closes_sessions);
+        let sessions = self.sessions.next_deadline(self.may_propose());
         let disk =
             self.held_messages.deadline().map_or(consensus, |at| self.clock.instant_at(at.0));
         consensus.min(sessions).min(containers).min(read_only).min(disk)
@@ -491,7 +496,7 @@ impl Engine {
         self.flush()?;
         let deadline = Instant::now() + PATIENCE;
         while !self.is_idle() && Instant::now() < deadline {
-            let until = deadline.min(self.next_deadline());
+            let until = deadline.min(self.next_tick());
             // Accept no new work, only events that complete pending work.
             match self.events.wait(until.saturating_duration_since(Instant::now())) {
                 Some(

@@ -62,8 +62,10 @@ enum Stage {
     Download,
     /// Check the lints
     Clippy,
-    /// The tests of `cargo test`, with the simulation and real ensembles
+    /// The tests of `cargo test`, with the simulated consensus and real ensembles
     Unit,
+    /// Two minutes of seeds in the simulation of the whole server
+    Simulation,
     /// Members on file systems without free space
     Disks,
     /// Ensembles of this server and Apache ZooKeeper, and each on the other's files
@@ -132,6 +134,7 @@ const PHASES: [&[Lane]; 3] = {
                     Clippy,
                     Helm,
                     Conformance,
+                    Simulation,
                     Book,
                     Dependencies,
                     Workflows,
@@ -150,7 +153,9 @@ impl Stage {
         use Stage::*;
         match self {
             Fmt | Build | Clippy | Unit => Form::Fast,
-            Download | Disks | Interop | Histories | Conformance | Helm | Up | E2e => Form::Short,
+            Download | Simulation | Disks | Interop | Histories | Conformance | Helm | Up | E2e => {
+                Form::Short
+            }
             _ => Form::Full,
         }
     }
@@ -160,8 +165,8 @@ impl Stage {
         use Stage::*;
         match self {
             E2e => &[Build, Up],
-            Unit | Disks | Interop | Histories | Conformance | Up | Sessions | Backup
-            | Applications => &[Build],
+            Unit | Simulation | Disks | Interop | Histories | Conformance | Up | Sessions
+            | Backup | Applications => &[Build],
             _ => &[],
         }
     }
@@ -248,6 +253,8 @@ fn run_lane(
             before.any(|it| it.verdict == Verdict::Failed && stage.needs().contains(&it.stage));
         outcomes.push(if skips_root && stage.needs_root() {
             Outcome::skipped(stage, "it needs Linux and root")
+        } else if stage == Stage::Simulation && !cfg!(target_os = "linux") {
+            Outcome::skipped(stage, "it needs Linux")
         } else if is_blocked {
             Outcome::skipped(stage, "a stage that it needs failed")
         } else {

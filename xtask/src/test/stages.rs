@@ -16,7 +16,9 @@ use super::{Form, Stage, nextest};
 use crate::names::{CHART, SERVER_IMAGE, VERSION};
 use crate::programs::{ACTIONLINT, CARGO_DENY, MDBOOK, Program, S3_SERVER};
 use crate::up::EXAMPLE;
-use crate::{cargo, cert_manager, chart, fuzz, image, java, macos, pages, python, release};
+use crate::{
+    cargo, cert_manager, chart, fuzz, image, java, macos, pages, python, release, simulate,
+};
 
 // The filtersets of the stages that run ignored tests. `Stage::Interop` runs all other ignored tests.
 const DISKS: &str = "test(/^ensemble::full_disk::/)";
@@ -86,6 +88,14 @@ impl Session<'_> {
             Stage::CargoTest => {
                 let mut tests = self.cargo(&["test", "--locked"]);
                 command::run_logged(tests.envs(lengths(Form::Fast).iter().copied()), log)
+            }
+            Stage::Simulation if self.form == Form::Long => {
+                self.run_xtask(&["simulate", "--seconds=3600"], log)
+            }
+            Stage::Simulation => {
+                let checker = simulate::build_checker(project, progress, "simulation", log)?;
+                let mut simulation = Command::new(self.built(simulate::PROGRAM));
+                command::run_logged(simulation.arg("--checker").arg(checker), log)
             }
             Stage::Disks => run(self.ignored_tests(DISKS)?),
             Stage::Sessions => run(self.ignored_tests(SESSIONS)?),
@@ -217,15 +227,12 @@ impl Session<'_> {
 
     fn histories(&self, log: &Path) -> Result<Command> {
         self.ensure_installed(&[
-            GO,
             debian("ip", "iproute2"),
             debian("iptables-restore", "iptables"),
             debian("nsenter", "util-linux"),
             debian("setpriv", "util-linux"),
         ])?;
-        let checker = self.built("histories-checker");
-        let module = self.project.root.join("tests/histories/checker");
-        command::run_logged(command::go(&module, &["build", "-o"]).arg(&checker), log)?;
+        let checker = simulate::build_checker(self.project, self.progress, "histories", log)?;
         // With a class path, it also runs ensembles with Apache's servers.
         let mut tests = match env::var_os("HISTORIES_MIXED") {
             Some(_) => self.java_tests(HISTORIES)?,

@@ -36,7 +36,6 @@ impl Directories {
                     return Err(StorageError::DirectoryMissing { path: dir });
                 }
                 fs::create_dir_all(&dir).map_err(StorageError::io("create", &dir))?;
-                files::sync_dir(root)?;
             }
         }
         // A symbolic link or a mount can give one directory two paths.
@@ -48,6 +47,7 @@ impl Directories {
         for root in &roots {
             locks.push(lock(root)?);
             check_writable(&root.join(VERSION_DIR))?;
+            sync_with_parents(root)?;
         }
         let directories = Directories {
             data_dir: data_dir.to_owned(),
@@ -124,6 +124,19 @@ impl Directories {
 fn directory_id(dir: &Path) -> Result<(u64, u64), StorageError> {
     let meta = fs::metadata(dir).map_err(StorageError::io("read", dir))?;
     Ok((meta.dev(), meta.ino()))
+}
+
+/// Otherwise a power cut could take a new directory away, with all synced files in it. A script or an
+/// earlier start may have created it.
+fn sync_with_parents(root: &Path) -> Result<(), StorageError> {
+    files::sync_dir(root)?;
+    let (device, _) = directory_id(root)?;
+    let is_on_device = |dir: &&Path| directory_id(dir).is_ok_and(|(other, _)| other == device);
+    let absolute = std::path::absolute(root).map_err(StorageError::io("read", root))?;
+    for parent in absolute.ancestors().skip(1).take_while(is_on_device) {
+        let _may_be_unreadable = files::sync_dir(parent);
+    }
+    Ok(())
 }
 
 /// Fails now instead of at the first write. A full disk is not an error here.

@@ -327,12 +327,16 @@ impl Worker {
     }
 
     fn record_completion(&mut self, index: usize, reply: Reply) -> io::Result<()> {
-        if is_refusal(&reply) {
+        if matches!(reply.error, code::SESSION_EXPIRED | code::SESSION_MOVED | code::NOT_READ_ONLY)
+        {
             return Err(io::Error::other("the session has ended or moved, or the disks are full"));
         }
         let request = self.history.operations[index].request.clone();
         let response = decode(&request, reply.error, &reply.body)
             .inspect_err(|error| self.record_violation(error.to_string()))?;
+        if let Response::Failed { error: code::NOT_READ_ONLY, .. } = response {
+            return Err(io::Error::other("the disks are full"));
+        }
         if request.is_write() {
             let writes = &self.shared.acknowledged_writes;
             writes.fetch_add(1, Ordering::Relaxed);
@@ -394,11 +398,6 @@ impl Worker {
             }
         }
     }
-}
-
-/// The request counts as indeterminate then.
-fn is_refusal(reply: &Reply) -> bool {
-    matches!(reply.error, code::SESSION_EXPIRED | code::SESSION_MOVED | code::NOT_READ_ONLY)
 }
 
 /// Creates the parents of all nodes.

@@ -125,7 +125,11 @@ fn find_outage(
     {
         return None;
     }
-    let bound = plan.lease() + plan.tick * 4 + Duration::from_secs(1);
+    let mut bound = plan.lease() + plan.tick * 4 + Duration::from_secs(1);
+    if faults.iter().any(|it| it.fault == Fault::ResetConnections) {
+        // Until TCP's keepalive notices that an election connection is dead.
+        bound += Duration::from_secs(6);
+    }
     let successes = writes.iter().filter(|it| it.zxid.is_some()).map(|it| it.ended_at);
     let hits = faults.iter().filter(|it| !it.spared_leader).map(|it| it.at);
     let mut times: Vec<_> = successes.chain(hits).filter(|at| *at < round.end).collect();

@@ -23,6 +23,8 @@ pub(super) fn damage(log_dir: &str, random: &mut Rng) -> io::Result<()> {
         return files.iter().try_for_each(fs::remove_file);
     }
     let is_log = |path: &PathBuf| path.file_stem().is_some_and(|stem| stem == "log");
+    // A member refuses to start with the wrong volume, which it recognises by these files.
+    files.retain(|path| !path.to_string_lossy().to_lowercase().ends_with("logdirid"));
     if random.chance(70) {
         files.retain(is_log);
     }

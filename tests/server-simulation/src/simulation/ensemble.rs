@@ -24,21 +24,22 @@ pub(super) struct Member {
     pub(super) host: Host,
     pub(super) process: Process,
     pub(super) is_paused: bool,
+    zoo_cfg: String,
     stop: StopHandle,
     /// The error with which the server ended.
     pub(super) error: Arc<Mutex<Option<String>>>,
 }
 
 impl Member {
-    fn start(host: Host) -> Self {
+    fn start(host: Host, zoo_cfg: String) -> Self {
         let (stop, error) = (StopHandle::default(), Arc::new(Mutex::new(None)));
-        let (handle, result) = (stop.clone(), Arc::clone(&error));
+        let (handle, result, text) = (stop.clone(), Arc::clone(&error), zoo_cfg.clone());
         let process = host.spawn(move || {
-            let error = serve(handle).err();
+            let error = serve(&text, handle).err();
             timeline::record(error.as_deref().unwrap_or("the server has ended"));
             *result.lock() = error;
         });
-        Member { host, process, is_paused: false, stop, error }
+        Member { host, process, is_paused: false, zoo_cfg, stop, error }
     }
 
     pub(super) fn address(&self) -> SocketAddr {
@@ -50,7 +51,7 @@ impl Member {
         self.process.resume();
         self.is_paused = false;
         if !self.process.is_running() {
-            *self = Member::start(self.host);
+            *self = Member::start(self.host, self.zoo_cfg.clone());
         }
     }
 
@@ -69,7 +70,11 @@ impl Member {
 }
 
 /// What `zookeeper-server run` does.
-fn serve(stop: StopHandle) -> Outcome {
+fn serve(zoo_cfg: &str, stop: StopHandle) -> Outcome {
+    // A reconfig changes this file, but the operator's pods always start with the original.
+    while fs::write(ZOO_CFG, zoo_cfg).is_err() {
+        sleep(Duration::from_secs(1));
+    }
     let config = read_config(Path::new(ZOO_CFG), &[], IdNeed::Required).context("read zoo.cfg")?;
     // The end of a process drops nothing.
     let runtime = |threads| {
@@ -95,17 +100,15 @@ impl Ensemble {
         let mut members = Vec::new();
         for (id, hardware) in (1..).zip(&plan.machines) {
             let host = Host::new(&format!("member{id}"), *hardware);
-            let zoo_cfg = plan.zoo_cfg();
             let prepared = host.call(move || {
                 let data = Path::new(DATA_DIR);
                 fs::create_dir(data)?;
                 fs::write(data.join("myid"), id.to_string())?;
-                fs::write(data.join("initialize"), "")?;
-                fs::write(ZOO_CFG, zoo_cfg)
+                fs::write(data.join("initialize"), "")
             });
             prepared.transpose().context("prepare a disk")?;
             host.sync();
-            members.push(Member::start(host));
+            members.push(Member::start(host, plan.zoo_cfg()));
         }
         let clients = Host::new("clients", Hardware::default());
         let patience = plan.tick * plan.init_limit * 3 + Duration::from_secs(30);

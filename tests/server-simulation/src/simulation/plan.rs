@@ -8,6 +8,7 @@ use histories::workload;
 use simulated_linux::Hardware;
 use std::fmt;
 use std::time::Duration;
+use zk_tree::sessions::CLOCK_DRIFT_PERCENT_MAX;
 
 /// Settings of zoo.cfg. A seed sets each with the given percentage, to one of the values.
 const SETTINGS: &[(&str, u8, &[&str])] = &[
@@ -35,8 +36,8 @@ const SETTINGS: &[(&str, u8, &[&str])] = &[
 pub(super) const DATA_DIR: &str = "/data";
 const LOG_DIR: &str = "/log";
 
-/// The largest error of a clock's rate, in millionths.
-const DRIFT_PPM_MAX: i64 = 5_000;
+/// The largest error of a clock's rate, in millionths: half of what two clocks may differ by.
+const DRIFT_PPM_MAX: i64 = CLOCK_DRIFT_PERCENT_MAX * 4_975;
 
 #[derive(Clone)]
 pub(super) struct Plan {

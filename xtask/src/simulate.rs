@@ -1,0 +1,46 @@
+//! `cargo xtask simulate`: runs the simulation of the whole server.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Result;
+use local_cluster::command;
+use local_cluster::prerequisites::{self, GO};
+use local_cluster::progress::Progress;
+use local_cluster::project::Project;
+
+use crate::{cargo, kubectl};
+
+pub(crate) const PROGRAM: &str = "server-simulation";
+
+/// Builds the program optimised, and replaces this process by it.
+pub(crate) fn simulate(
+    project: &Project,
+    progress: &Progress,
+    arguments: &[OsString],
+) -> Result<()> {
+    let log = project.logs().join("simulate.log");
+    let build = ["build", "--profile=simulation", "--locked", "--package", PROGRAM];
+    progress.step("Build the simulation", |step| {
+        cargo::build(&mut cargo::command(project, &build), &log, step)
+    })?;
+    let mut simulation = Command::new(project.target.join("simulation").join(PROGRAM));
+    simulation.arg("--checker").arg(build_checker(project, progress, "simulation", &log)?);
+    kubectl::exec(simulation, arguments)
+}
+
+/// Builds the program that checks histories for linearizability. Each `user` has its own copy, because
+/// they can run at the same time.
+pub(crate) fn build_checker(
+    project: &Project,
+    progress: &Progress,
+    user: &str,
+    log: &Path,
+) -> Result<PathBuf> {
+    prerequisites::ensure_installed(project, progress, &[GO])?;
+    let checker = project.target.join("debug").join(format!("{user}-checker"));
+    let module = project.root.join("tests/histories/checker");
+    command::run_logged(command::go(&module, &["build", "-o"]).arg(&checker), log)?;
+    Ok(checker)
+}
