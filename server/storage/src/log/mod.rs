@@ -2,7 +2,6 @@
 //! Source: `FileTxnLog.java`, `FilePadding.java`, `Util.java`.
 
 mod cursor;
-mod file_system;
 pub mod format;
 mod read;
 pub mod tail;
@@ -12,8 +11,6 @@ pub mod watermark;
 mod window;
 mod write;
 
-#[cfg(test)]
-mod faulty;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]

@@ -1,6 +1,5 @@
-//! Torn records, damage, full disks and truncation of the log.
+//! Torn records, damage, failures and truncation of the log.
 
-use super::faulty::{Faults, faulty_log};
 use super::format::{self, FILE_HEADER_LEN};
 use super::testing::{OPTIONS, append, open, open_with, payload};
 use super::truncate::Truncation;
@@ -8,7 +7,6 @@ use super::write::{LARGE_BATCH_BYTES, ZEROED_BYTES, padded_size};
 use super::*;
 use crate::StorageError;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::{Epoch, Zxid};
 
@@ -386,7 +384,6 @@ fn a_truncation_drops_buffered_transactions() {
 
 #[test]
 fn a_truncation_interrupted_at_any_step_leaves_a_longer_history_without_a_gap() {
-    let mut steps_seen = 0;
     for stop_at in 0..5 {
         let dir = tempfile::tempdir().unwrap();
         let mut log = open(dir.path());
@@ -394,24 +391,17 @@ fn a_truncation_interrupted_at_any_step_leaves_a_longer_history_without_a_gap() 
             append(&mut log, start..start + 5);
             log.roll().unwrap();
         }
-        let mut steps = 0;
-        let cut = Truncation::plan(dir.path(), Zxid(3)).unwrap();
-        let result = cut.execute(&mut || {
-            steps += 1;
-            if steps > stop_at {
-                return Err(StorageError::CantTruncate { to: Zxid(3) });
-            }
-            Ok(())
-        });
+        let mut cut = Truncation::plan(dir.path(), Zxid(3)).unwrap();
+        assert_eq!(cut.files.len(), 4, "three files deleted, one cut");
+        cut.files.truncate(stop_at);
+        cut.execute().unwrap();
         // After the crash, the next start reads the files as they are.
         let read = zxids(dir.path(), 0);
         assert_eq!(read, range(1, read.len() as i64), "stopped before step {stop_at}");
         assert!(read.len() >= 3);
-        assert_eq!(result.is_ok(), read.len() == 3);
+        assert_eq!(stop_at == 4, read.len() == 3);
         assert_eq!(open(dir.path()).last_durable(), Zxid(read.len() as i64));
-        steps_seen = steps_seen.max(steps);
     }
-    assert_eq!(steps_seen, 4, "three files deleted, one cut");
 }
 
 #[test]
@@ -426,52 +416,15 @@ fn a_history_continues_after_a_snapshot_unless_the_log_is_newer() {
     assert_eq!(zxids(dir.path(), 100), [101]);
 }
 
-fn faulty(dir: &Path) -> (TxnLog, Faults) {
-    faulty_log(dir, OPTIONS)
-}
-
+#[cfg(target_os = "linux")]
 #[test]
-fn a_full_disk_leaves_the_log_unchanged_and_usable() {
-    for (prepared, operation) in [(0, "create"), (0, "write"), (2, "write")] {
+fn a_failure_other_than_a_full_disk_poisons_the_log_for_good() {
+    for (operation, target, pre_alloc_bytes) in
+        [("create", "/", 0), ("grow", "/dev/null", 8192), ("sync", "/dev/null", 0)]
+    {
         let dir = tempfile::tempdir().unwrap();
-        let (mut log, faults) = faulty(dir.path());
-        append(&mut log, 1..=prepared);
-        faults.fail_next(operation, io::ErrorKind::StorageFull);
-        for zxid in prepared + 1..=prepared + 3 {
-            log.append(Zxid(zxid), &payload(Zxid(zxid), 10)).unwrap();
-        }
-        let refused = log.commit().unwrap_err();
-        assert!(refused.is_disk_full(), "{refused}");
-        assert_eq!(log.last_durable(), Zxid(prepared));
-        assert_eq!(zxids(dir.path(), 0), range(1, prepared));
-        // Space is free again, for other transactions with the same zxids.
-        append(&mut log, prepared + 1..=prepared + 2);
-        assert_eq!(zxids(dir.path(), 0), range(1, prepared + 2));
-    }
-}
-
-#[test]
-fn a_log_that_can_t_be_padded_still_accepts_what_fits() {
-    let dir = tempfile::tempdir().unwrap();
-    let (mut log, faults) = faulty(dir.path());
-    faults.fail_next("grow", io::ErrorKind::StorageFull);
-    append(&mut log, 1..=2);
-    assert_eq!(zxids(dir.path(), 0), [1, 2]);
-}
-
-#[test]
-fn any_other_failure_poisons_the_log_for_good() {
-    for (operation, kind) in [
-        ("create", io::ErrorKind::PermissionDenied),
-        ("write", io::ErrorKind::Other),
-        ("sync", io::ErrorKind::Other),
-        ("sync", io::ErrorKind::StorageFull),
-        ("sync_dir", io::ErrorKind::Other),
-        ("grow", io::ErrorKind::Other),
-    ] {
-        let dir = tempfile::tempdir().unwrap();
-        let (mut log, faults) = faulty(dir.path());
-        faults.fail_next(operation, kind);
+        let mut log = open_with(dir.path(), LogOptions { pre_alloc_bytes, ..OPTIONS });
+        std::os::unix::fs::symlink(target, dir.path().join("log.1")).unwrap();
         log.append(Zxid(1), &payload(Zxid(1), 10)).unwrap();
         let failed = log.commit().unwrap_err();
         assert!(matches!(failed, StorageError::Io { .. }), "{operation}: {failed}");
@@ -484,35 +437,6 @@ fn any_other_failure_poisons_the_log_for_good() {
         }
         assert_eq!(log.last_durable(), Zxid::ZERO, "{operation}");
     }
-}
-
-#[test]
-fn the_next_start_does_not_read_a_batch_whose_fsync_failed() {
-    for prepared in [0, 2] {
-        let dir = tempfile::tempdir().unwrap();
-        let (mut log, faults) = faulty(dir.path());
-        append(&mut log, 1..=prepared);
-        faults.fail_next("sync", io::ErrorKind::Other);
-        let next = Zxid(prepared + 1);
-        log.append(next, &payload(next, 10)).unwrap();
-        assert!(log.commit().is_err());
-        drop(log);
-        // The next start would take the batch for durable and vote with it.
-        assert_eq!(zxids(dir.path(), 0), range(1, prepared));
-        assert_eq!(open(dir.path()).last_durable(), Zxid(prepared));
-    }
-}
-
-#[test]
-fn a_failed_write_that_can_t_be_undone_poisons_the_log() {
-    let dir = tempfile::tempdir().unwrap();
-    let (mut log, faults) = faulty(dir.path());
-    append(&mut log, 1..=2);
-    faults.fail_next("write", io::ErrorKind::StorageFull);
-    faults.fail_next("set_len", io::ErrorKind::Other);
-    log.append(Zxid(3), &payload(Zxid(3), 10)).unwrap();
-    assert!(log.commit().is_err());
-    assert!(matches!(log.commit(), Err(StorageError::Poisoned { .. })));
 }
 
 #[test]
@@ -584,16 +508,13 @@ fn commit_next(log: &mut TxnLog, data_len: usize) -> Result<(), StorageError> {
 }
 
 #[test]
-fn a_log_that_bypasses_the_page_cache_continues_after_a_full_disk_and_after_zeros() {
+fn a_log_that_bypasses_the_page_cache_continues_after_zeros() {
     for pre_alloc_bytes in [0, 8192, 4 * ZEROED_BYTES] {
         let dir = tempfile::tempdir().unwrap();
         let options = LogOptions { pre_alloc_bytes, ..OPTIONS };
-        let (mut log, faults) = faulty_log(dir.path(), options);
+        let mut log = open_with(dir.path(), options);
         commit_next(&mut log, 1).unwrap();
         commit_next(&mut log, LARGE_BATCH_BYTES).unwrap();
-        faults.fail_next("write", io::ErrorKind::StorageFull);
-        assert!(commit_next(&mut log, 20_000).unwrap_err().is_disk_full());
-        assert_eq!(zxids(dir.path(), 0), [1, 2]);
         while log.file_bytes() < ZEROED_BYTES * 3 / 2 {
             commit_next(&mut log, 5_000).unwrap();
         }

@@ -51,7 +51,7 @@ pub fn copy_log_start(path: &Path, len: u64, target: &Path) -> Result<(), Storag
 /// complete.
 pub(super) struct Truncation {
     /// Files and how many bytes of them to keep, newest first.
-    files: Vec<(PathBuf, u64)>,
+    pub(super) files: Vec<(PathBuf, u64)>,
     /// Where the history ends afterwards, unless it ends earlier already.
     pub(super) end: Zxid,
 }
@@ -92,15 +92,7 @@ impl Truncation {
         Ok(Truncation { files, end })
     }
 
-    /// Calls `may_go_on` before every change of the disk, so that a test can stop there.
-    pub(super) fn execute(
-        self,
-        may_go_on: &mut dyn FnMut() -> Result<(), StorageError>,
-    ) -> Result<(), StorageError> {
-        for (path, kept) in self.files {
-            may_go_on()?;
-            truncate_log_file(&path, kept)?;
-        }
-        Ok(())
+    pub(super) fn execute(self) -> Result<(), StorageError> {
+        self.files.iter().try_for_each(|(path, kept)| truncate_log_file(path, *kept))
     }
 }

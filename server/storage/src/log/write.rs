@@ -1,13 +1,15 @@
 //! Appends transactions in batches, each with one write and one fsync.
 
-use super::file_system::{FileSystem, LogFile, RealFileSystem};
 use super::format::{self, FILE_HEADER_LEN};
 use super::read::TornTail;
 use super::truncate::{Truncation, truncate_log_file};
+use super::uncached::UncachedWriter;
 use super::watermark::{self, Watermark};
 use crate::error::{StorageError, is_full};
 use crate::files;
+use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use zk_config::StorageConfig;
@@ -44,7 +46,9 @@ impl LogOptions {
 
 struct CurrentFile {
     path: PathBuf,
-    file: Box<dyn LogFile>,
+    file: File,
+    /// Set while writes bypass the page cache.
+    uncached: Option<UncachedWriter>,
     /// Bytes written; only zeros follow.
     position: u64,
     /// The file's size, including the zeros.
@@ -64,6 +68,44 @@ pub(super) const ZEROED_BYTES: u64 = 256 << 10;
 const ZEROED_BATCHES_MIN: u32 = 16;
 
 impl CurrentFile {
+    fn create(path: &Path) -> io::Result<Self> {
+        Ok(CurrentFile {
+            path: path.to_owned(),
+            file: File::options().read(true).write(true).create(true).truncate(true).open(path)?,
+            uncached: None,
+            position: 0,
+            size: 0,
+            batches_in_range: 0,
+            has_large_batch: false,
+        })
+    }
+
+    /// Extends the file with zeros, and reserves the blocks if the file system can.
+    fn grow(&mut self, size: u64) -> io::Result<()> {
+        if !zk_os::allocate(&self.file, self.size, size - self.size)? {
+            // The file is sparse then, as Java's always are.
+            self.file.set_len(size)?;
+        }
+        self.size = size;
+        Ok(())
+    }
+
+    /// Writes `bytes` at `position`, and after them about `zeros` zeros.
+    fn write(&mut self, bytes: &[u8], zeros: usize) -> io::Result<()> {
+        if let Some(uncached) = &mut self.uncached {
+            return uncached.write_all_at(&self.file, bytes, self.position, zeros);
+        }
+        self.file.write_all_at(bytes, self.position)?;
+        if zeros == 0 {
+            return Ok(());
+        }
+        match self.file.write_all_at(&vec![0; zeros], self.position + bytes.len() as u64) {
+            // The bytes do not need that space.
+            Err(error) if is_full(&error) => Ok(()),
+            written => written,
+        }
+    }
+
     /// Counts the next batch, and returns the number of zeros to write after it: the rest of a
     /// range if the batch begins it and batches are small.
     ///
@@ -90,7 +132,6 @@ impl CurrentFile {
 pub struct TxnLog {
     dir: PathBuf,
     options: LogOptions,
-    file_system: Box<dyn FileSystem>,
     current: Option<CurrentFile>,
     /// Records since the last commit.
     pending: Vec<u8>,
@@ -140,8 +181,7 @@ impl TxnLog {
         // Without fsync, only a value that was recorded earlier is reliable.
         let durable = if options.force_sync { Some(last) } else { watermark::read(dir) };
         let watermark = durable.map(|durable| Watermark::open(dir, durable)).transpose()?;
-        let log = Self::with_file_system(dir, options, last, Box::new(RealFileSystem));
-        Ok(TxnLog { watermark, ..log })
+        Ok(Self::new(dir, options, last, watermark))
     }
 
     /// Opens a log beside damaged files, which remain as they are. Call
@@ -156,20 +196,18 @@ impl TxnLog {
         // Creates no watermark: the next start must judge the damaged files in the same way.
         let found = watermark::read(dir);
         let watermark = found.map(|found| Watermark::open(dir, found)).transpose()?;
-        let log = Self::with_file_system(dir, options, Zxid::ZERO, Box::new(RealFileSystem));
-        Ok(TxnLog { watermark, ..log })
+        Ok(Self::new(dir, options, Zxid::ZERO, watermark))
     }
 
-    pub(super) fn with_file_system(
+    fn new(
         dir: &Path,
         options: LogOptions,
         last_appended: Zxid,
-        file_system: Box<dyn FileSystem>,
+        watermark: Option<Watermark>,
     ) -> Self {
         TxnLog {
             dir: dir.to_owned(),
             options,
-            file_system,
             current: None,
             pending: Vec::new(),
             pending_first: Zxid::ZERO,
@@ -179,7 +217,7 @@ impl TxnLog {
             last_durable: last_appended,
             poison: None,
             last_sync: Duration::ZERO,
-            watermark: None,
+            watermark,
         }
     }
 
@@ -303,10 +341,10 @@ impl TxnLog {
     fn close_file(&mut self) {
         /// No block with a transaction may be written again.
         const BLOCK_BYTES_MAX: u64 = 128 << 10;
-        if let Some(mut current) = self.current.take() {
+        if let Some(current) = self.current.take() {
             let unused = current.position.next_multiple_of(BLOCK_BYTES_MAX);
             if unused < current.size {
-                current.file.release(unused, current.size);
+                zk_os::deallocate(&current.file, unused, current.size - unused);
             }
         }
     }
@@ -328,7 +366,7 @@ impl TxnLog {
             // Before truncating: after a crash in between, the next start would otherwise report
             // the truncated transactions as missing.
             self.lower_watermark(end)?;
-            cut.execute(&mut || Ok(()))?;
+            cut.execute()?;
             Ok(end)
         });
         match cut {
@@ -415,15 +453,8 @@ impl TxnLog {
                     watermark.begin_log(self.pending_first);
                 }
                 let path = self.dir.join(files::log_name(self.pending_first));
-                let file = self.file_system.create(&path).map_err(Failure::recoverable(&path))?;
-                self.current.insert(CurrentFile {
-                    path,
-                    file,
-                    position: 0,
-                    size: 0,
-                    batches_in_range: 0,
-                    has_large_batch: false,
-                })
+                self.current
+                    .insert(CurrentFile::create(&path).map_err(Failure::recoverable(&path))?)
             }
         };
         let start = Instant::now();
@@ -432,13 +463,12 @@ impl TxnLog {
         let position = current.position.max(FILE_HEADER_LEN as u64);
         let size = current.size.max(FILE_HEADER_LEN as u64);
         let padded = padded_size(position, size, self.options.pre_alloc_bytes);
-        if padded > size {
-            match current.file.grow(current.size, padded) {
-                Ok(()) => current.size = padded,
-                // The batch itself may still fit.
-                Err(error) if is_full(&error) => {}
-                Err(error) => return Err(Failure::fatal(&current.path, error)),
-            }
+        // If the disk is too full to pad the file, the batch itself may still fit.
+        if padded > size
+            && let Err(error) = current.grow(padded)
+            && !is_full(&error)
+        {
+            return Err(Failure::fatal(&current.path, error));
         }
         let mut zeros = 0;
         // Without fsync, both would only make writes slower.
@@ -446,20 +476,17 @@ impl TxnLog {
             zeros = current.plan_zeros_after(self.pending.len());
             if self.pending.len() >= LARGE_BATCH_BYTES && !current.has_large_batch {
                 current.has_large_batch = true;
-                current.file.bypass_page_cache();
+                current.uncached = UncachedWriter::enable(&current.file);
             }
         }
-        current
-            .file
-            .write_all_at(&self.pending, current.position, zeros)
-            .map_err(Failure::recoverable(&current.path))?;
+        current.write(&self.pending, zeros).map_err(Failure::recoverable(&current.path))?;
         if self.options.force_sync {
             // After a failed fsync the kernel may have dropped the pages. So the file's content is
             // unknown, even if the error says that the disk is full.
             current.file.sync_data().map_err(|error| Failure::fatal(&current.path, error))?;
             if created {
-                self.file_system
-                    .sync_dir(&self.dir)
+                File::open(&self.dir)
+                    .and_then(|dir| dir.sync_all())
                     .map_err(|error| Failure::fatal(&current.path, error))?;
             }
             // With the write, which does most of the work if it bypasses the page cache.
@@ -496,7 +523,7 @@ impl TxnLog {
     fn undo_write(&mut self, created: bool, path: &Path) -> io::Result<()> {
         if created {
             self.current = None;
-            return match self.file_system.remove(path) {
+            return match fs::remove_file(path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
                 _ => Ok(()),
             };
@@ -529,7 +556,7 @@ impl TxnLog {
 pub(crate) fn sync_and_evict_log(dir: &Path) -> Result<(), StorageError> {
     if let Some((_, newest)) = files::list_logs(dir)?.last() {
         let forget = || -> io::Result<()> {
-            let file = std::fs::File::open(newest)?;
+            let file = File::open(newest)?;
             file.sync_all()?;
             zk_os::evict(&file);
             Ok(())

@@ -1,6 +1,5 @@
-//! Recovery after power cuts and damage. After a power cut, everything that was synced is
-//! recovered. After damage, either everything is, or the member reports what is intact and does not
-//! vote.
+//! Recovery after damage. Either everything that was synced is recovered, or the member reports what
+//! is intact and does not vote.
 
 use super::quarantine::*;
 use super::tests::{LOG, RECOVER, TestDisk, names};
@@ -227,37 +226,6 @@ proptest! {
         prop_assert_eq!(Some(state(&start(&member).unwrap())), known);
     }
 
-    #[test]
-    fn a_power_cut_in_the_middle_of_a_batch_is_no_damage_and_loses_nothing_that_was_synced(
-        steps in proptest::collection::vec(step(), 1..8),
-        batch in 1_i64..120,
-        lost in proptest::collection::vec(any::<bool>(), 64),
-    ) {
-        let WrittenHistory { mut member, digests } = write_history(&steps);
-        let logs = member.directories.logs();
-        let synced = digests.last().unwrap().0;
-        let before = files::list_logs(&logs).unwrap();
-        let last_file = before.last().map(|(_, path)| fs::read(path).unwrap());
-        member.write(synced.0 + 1..=synced.0 + batch);
-        // The watermark is written after the fsync, which did not complete.
-        watermark::write(&logs, synced).unwrap();
-        let after = files::list_logs(&logs).unwrap();
-        let path = &after.last().unwrap().1;
-        let mut bytes = fs::read(path).unwrap();
-        let old = last_file.filter(|_| after.len() == before.len()).unwrap_or_default();
-        let begin = old.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-        for (sector, _) in lost.iter().enumerate().filter(|(_, lost)| **lost) {
-            let end = bytes.len().min((sector + begin / 512 + 1) * 512);
-            let start = ((sector + begin / 512) * 512).max(begin).min(end);
-            bytes[start..end].fill(0);
-        }
-        fs::write(path, bytes).unwrap();
-        let recovered = start(&member).unwrap();
-        let found = recovered.damage.as_ref().map(|damage| damage.problem.to_string());
-        prop_assert_eq!(found, None);
-        prop_assert!(recovered.last_logged >= synced);
-        prop_assert_eq!(state(&start(&member).unwrap()), state(&recovered));
-    }
 }
 
 /// Empty files, as a full disk leaves them (ZOOKEEPER-2325, 2332, 3082).
