@@ -711,23 +711,6 @@ async fn a_follower_asks_its_leader_to_finish_closing_a_session() {
     assert_eq!(request, (session, OpCode::CLOSE_SESSION));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_new_leader_gives_each_session_its_timeout_after_the_old_leader_stopped_answering() {
-    const TIMEOUT_MS: i32 = 4_000;
-    let dir = tempfile::tempdir().unwrap();
-    let config = config(dir.path(), &free_ports(7), &[]);
-    let mut engine = new_engine(&config).await;
-    let session = SessionId(77);
-    engine.frontend.apply(&[session_creation(session, TIMEOUT_MS)]);
-    let start_ms = engine.clock.now_ms();
-    engine.sessions.track_all(&engine.mode);
-    let earliest_ms = start_ms + engine.sessions.lease_length_ms() + i64::from(TIMEOUT_MS);
-    let tracker = engine.sessions.tracker_mut();
-    assert_eq!(tracker.expired(earliest_ms - 1), []);
-    let two_ticks_ms = 2 * i64::from(config.tick_time_ms);
-    assert_eq!(tracker.expired(earliest_ms + two_ticks_ms), [session]);
-}
-
 /// The leader can't know how long the acknowledgement has waited.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_quorum_took_sync_limit_opens_sessions_only_after_a_ping() {

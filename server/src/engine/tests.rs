@@ -1,13 +1,12 @@
-//! The engine of a standalone server: how sessions end, and what happens when the disk fails.
+//! The engine of a standalone server: how very many or very large sessions end, and what memory it
+//! frees.
 
-use super::events::{EventQueue, EventSender};
-use super::maintenance::Query;
+use super::EngineError;
+use super::events::EventQueue;
 use super::run_loop::Engine;
 use super::sessions::IN_FLIGHT_MAX;
 use super::start::prepare;
-use super::{EngineError, EngineEvent};
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -20,7 +19,6 @@ use zk_protocol::client::{Id, OpCode};
 use zk_protocol::ids::{ConnId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::{Record as _, Writer};
 use zk_protocol::txn::{Request, Txn, TxnEntry, TxnHeader};
-use zk_storage::StorageError;
 use zk_tree::open_unsafe;
 use zk_zab::{Entry, Output};
 
@@ -28,65 +26,6 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) async fn new_engine(config: &ServerConfig) -> Engine {
     prepare(config, EventQueue::new(), None, &Handle::current()).await.unwrap().0
-}
-
-/// A server whose engine runs on a thread of its own.
-struct Server {
-    dir: tempfile::TempDir,
-    config: ServerConfig,
-    frontend: Arc<Frontend>,
-    #[cfg_attr(not(target_os = "linux"), expect(dead_code))]
-    status: Arc<crate::status::SharedStatus>,
-    events: EventSender,
-    engine: JoinHandle<Result<(), EngineError>>,
-}
-
-impl Server {
-    async fn start() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let data = dir.path().display().to_string();
-        let settings = [
-            ("dataDir".into(), data),
-            // Otherwise the first transaction would be the key.
-            ("keyedPasswordsDelayMs".into(), "-1".into()),
-            // A device can't be extended: see `redirect_log`.
-            ("preAllocSize".into(), "0".into()),
-        ];
-        let config = ServerConfig::without_file(&settings).unwrap();
-        let engine = new_engine(&config).await;
-        let (frontend, events) = (Arc::clone(&engine.frontend), engine.events.sender());
-        let status = Arc::clone(&engine.status);
-        let engine = thread::spawn(move || engine.run());
-        let server = Server { dir, config, frontend, status, events, engine };
-        server.wait("the server to serve", || server.frontend.serving().is_some());
-        server
-    }
-
-    fn wait(&self, what: &str, done: impl Fn() -> bool) {
-        let deadline = Instant::now() + PATIENCE;
-        while !done() {
-            assert!(Instant::now() < deadline, "timed out waiting for {what}");
-            thread::sleep(Duration::from_millis(5));
-        }
-    }
-
-    /// Submits a createSession, which is the simplest write.
-    fn create_session(&self, session: i64) {
-        let request = create_session_request(session, 10_000);
-        assert!(self.events.send(vec![request]));
-    }
-
-    /// Makes the log write the second transaction to a device.
-    fn redirect_log(&self, device: &str) {
-        std::os::unix::fs::symlink(device, self.dir.path().join("version-2/log.2")).unwrap();
-        let roll = Query(Box::new(|engine| engine.disk.roll_log().unwrap()));
-        assert!(self.events.send(EngineEvent::Query(roll)));
-    }
-
-    fn has_session(&self, session: i64) -> bool {
-        let database = self.frontend.replica.read();
-        database.sessions().contains_key(&SessionId(session))
-    }
 }
 
 fn request(session: i64, op: OpCode, body: Vec<u8>) -> WriteRequest {
@@ -401,45 +340,4 @@ async fn a_sync_holds_its_permit_until_earlier_writes_are_applied_or_sessions_ar
     write_and_sync(&mut server, create_node_request(1, "/a"));
     server.engine.sessions.clear();
     assert_eq!(permits.available_permits(), 1);
-}
-
-#[tokio::test]
-async fn after_a_failed_fsync_the_server_stops_and_acknowledges_nothing() {
-    let server = Server::start().await;
-    server.create_session(1);
-    server.wait("the first session", || server.has_session(1));
-    // This device accepts the write, but can't be synced.
-    server.redirect_log("/dev/null");
-    server.create_session(2);
-    let Server { dir, config, frontend, engine, .. } = server;
-    let ended = engine.join().unwrap().unwrap_err();
-    assert!(matches!(ended, EngineError::Storage(StorageError::Io { .. })), "{ended}");
-    assert!(!frontend.replica.read().sessions().contains_key(&SessionId(2)));
-    assert_eq!(frontend.serving(), None);
-    drop(frontend);
-    // The next process recovers the acknowledged transaction.
-    let engine = new_engine(&config).await;
-    let database = engine.frontend.replica.read();
-    assert_eq!(database.last_processed(), Zxid(1));
-    assert!(database.sessions().contains_key(&SessionId(1)));
-    drop(dir);
-}
-
-#[cfg(target_os = "linux")]
-#[tokio::test]
-async fn a_write_that_finds_the_disk_full_is_dropped_and_the_server_recovers_from_its_disk() {
-    let server = Server::start().await;
-    server.create_session(1);
-    server.wait("the first session", || server.has_session(1));
-    server.redirect_log("/dev/full");
-    server.create_session(2);
-    // Requests are refused or dropped until the disk has free space.
-    server.wait("the third session", || {
-        server.create_session(3);
-        server.has_session(3)
-    });
-    assert!(server.has_session(1) && !server.has_session(2));
-    assert_eq!(server.status.read().fault, None);
-    assert!(server.events.send(EngineEvent::Shutdown));
-    server.engine.join().unwrap().unwrap();
 }

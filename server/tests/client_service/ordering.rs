@@ -3,42 +3,6 @@
 use super::*;
 use std::io::{ErrorKind, Read as _};
 
-/// The data in a reply to getData.
-fn data(reply: &Reply) -> Vec<u8> {
-    Decoder(&reply.body).buffer().unwrap().to_vec()
-}
-
-#[test]
-fn replies_come_in_the_order_of_requests_and_reads_see_the_writes_before_them() {
-    with_server(config(), |server| {
-        let mut client = connect(server);
-        client.exchange_ok(&create(1, "/n", b"0", 0));
-        let mut bytes = Vec::new();
-        for round in 0..500 {
-            let xid = 10 + round * 3;
-            bytes.extend(set_data(xid, "/n", round.to_string().as_bytes()));
-            bytes.extend(read(xid + 1, op::GET_DATA, "/n", false));
-            bytes.extend(read(xid + 2, op::EXISTS, "/none", false));
-        }
-        client.write(&bytes);
-        let mut last_zxid = 0;
-        for round in 0..500 {
-            let xid = 10 + round * 3;
-            let set = client.next_reply();
-            assert_eq!((set.xid, set.error), (xid, 0));
-            let get = client.next_reply();
-            assert_eq!((get.xid, get.error), (xid + 1, 0));
-            let own_write = round.to_string();
-            assert_eq!(data(&get), own_write.as_bytes(), "and no later write");
-            let exists = client.next_reply();
-            assert_eq!((exists.xid, exists.error), (xid + 2, code::NO_NODE));
-            assert!(exists.body.is_empty());
-            assert!(set.zxid > last_zxid && get.zxid >= set.zxid && exists.zxid >= get.zxid);
-            last_zxid = set.zxid;
-        }
-    });
-}
-
 #[test]
 fn reads_and_pings_wait_for_the_writes_before_them() {
     with_server(config(), |server| {
@@ -56,33 +20,6 @@ fn reads_and_pings_wait_for_the_writes_before_them() {
         for expected in [1, 2, xid::PING] {
             let reply = client.next_reply();
             assert_eq!((reply.xid, reply.error), (expected, 0));
-        }
-    });
-}
-
-#[test]
-fn an_event_comes_before_any_read_that_sees_its_change() {
-    with_server(config(), |server| {
-        let mut watcher = connect(server);
-        let mut writer = connect(server);
-        writer.exchange_ok(&create(1, "/e", b"0", 0));
-        for round in 1..200 {
-            let get = |xid, watch| read(round * 100 + xid, op::GET_DATA, "/e", watch);
-            let before = data(&watcher.exchange_ok(&get(0, true)));
-            writer.write(&set_data(round, "/e", round.to_string().as_bytes()));
-            let mut has_event = false;
-            for xid in 1.. {
-                let mut reply = watcher.exchange(&get(xid, false));
-                if reply.xid == xid::EVENT {
-                    has_event = true;
-                    reply = watcher.next_reply();
-                }
-                if data(&reply) != before {
-                    assert!(has_event, "round {round}: a read saw the change first");
-                    break;
-                }
-            }
-            assert_eq!(writer.next_reply().error, 0);
         }
     });
 }

@@ -10,7 +10,6 @@ use tokio::time::{sleep, timeout};
 use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, Error};
 
 pub(crate) const PERSISTENT: CreateOptions = CreateMode::Persistent.with_acls(Acls::anyone_all());
-pub(crate) const EPHEMERAL: CreateOptions = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
 /// The parent of the nodes that [`assert_has_writes`] checks.
 pub(crate) const PARENT: &str = "/writes";
 

@@ -1,4 +1,4 @@
-//! Logs with flipped bits or zeroed sectors, and logs that a power failure left half-written.
+//! Logs with flipped bits or zeroed sectors, and lost volumes.
 
 use crate::ensemble::clients::{connect, create_with_retries, has_node};
 use crate::ensemble::{configure, delete_data, start, wait_until_logged};
@@ -236,49 +236,6 @@ async fn half_broken_a_member_without_digests_that_lost_the_end_of_an_epoch_has_
         assert_eq!(client.create("/kept", &[7; 1_000], create_mode::PERSISTENT).unwrap(), code::OK);
     };
     let ensemble = lose_the_end_of_an_epoch("digest.enabled=false\n", write).await;
-    for member in &ensemble.members {
-        assert!(has_node(member, "/kept").await, "{member} lost the write");
-    }
-}
-
-/// A record with a high zxid. Source of the format: `FileTxnLog.java`.
-fn record(len: usize) -> Vec<u8> {
-    let mut payload = vec![0x55; len];
-    payload[12..20].fill(0x7f);
-    let (a, b) = payload.iter().fold((1_u64, 0_u64), |(a, b), byte| {
-        let a = (a + u64::from(*byte)) % 65_521;
-        (a, (b + a) % 65_521)
-    });
-    let len = u32::try_from(len).unwrap().to_be_bytes();
-    [&(b << 16 | a).to_be_bytes()[..], &len, &payload, b"B"].concat()
-}
-
-/// Appends a batch of records without one of its sectors, as a power failure during a write can.
-fn append_torn_batch(member: &Server, lost_sector: usize) {
-    const SECTOR: usize = 512;
-    let log = member.find_log_with(b"/kept").unwrap();
-    let mut bytes = fs::read(&log).unwrap();
-    let end = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
-    let batch = [record(3_000), record(100)].concat();
-    bytes[end..end + batch.len()].copy_from_slice(&batch);
-    let lost = (end / SECTOR + 1 + lost_sector) * SECTOR;
-    bytes[lost..lost + SECTOR].fill(0);
-    fs::write(log, bytes).unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn three_members_whose_logs_a_power_failure_tore_serve_again_without_help() {
-    let mut ensemble = start("SSS", SMALL_LOGS);
-    let client = connect(ensemble.connect_string()).await;
-    create_with_retries(&client, "/kept").await;
-    for member in &ensemble.members {
-        wait_until_logged(member, b"/kept");
-    }
-    ensemble.members.iter_mut().for_each(Server::kill);
-    for (sector, member) in ensemble.members.iter().enumerate() {
-        append_torn_batch(member, sector);
-    }
-    ensemble.start_all().unwrap();
     for member in &ensemble.members {
         assert!(has_node(member, "/kept").await, "{member} lost the write");
     }

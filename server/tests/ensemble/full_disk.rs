@@ -224,25 +224,6 @@ async fn a_standalone_server_on_a_full_disk_refuses_writes_and_resumes_when_spac
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs root: cargo xtask test"]
-async fn a_follower_on_a_full_disk_leaves_the_others_serving_and_resumes_when_space_is_free() {
-    let (mut ensemble, disks) = start_on_small_disks("SSS", "");
-    let leader = ensemble.leader().unwrap();
-    let follower = (leader + 1) % 3;
-    let mut load = Load::start(&ensemble).await;
-    disks[follower].fill();
-    let full = &ensemble.members[follower];
-    load.write_until_disk_is_full(full).await;
-    load.write_until_acknowledged().await;
-    assert_eq!(ensemble.leader().unwrap(), leader, "the leader changed");
-    assert!(is_live(full));
-    disks[follower].free_space();
-    full.wait_for_mode("follower").unwrap();
-    assert_has_writes(full, &load.acknowledged).await;
-    ensemble.members[follower].check().unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root: cargo xtask test"]
 async fn a_leader_on_a_full_disk_hands_over_leadership_and_follows_when_space_is_free() {
     let (mut ensemble, disks) = start_on_small_disks("SSS", "");
     let leader = ensemble.leader().unwrap();

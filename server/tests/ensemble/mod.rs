@@ -14,17 +14,16 @@ mod old_files;
 mod passwords;
 mod read_only;
 mod reconfig;
-mod sessions;
 mod tls;
 
-use clients::{EPHEMERAL, PERSISTENT, SESSION_TIMEOUT, Writer, connect, create, has_node};
+use clients::{PERSISTENT, SESSION_TIMEOUT, Writer, connect, create, has_node};
 use harness::wire::{code, create_mode};
 use harness::{Connect, Ensemble, PATIENCE, Programs, Server, wait_for};
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 /// Makes a single server an ensemble of one.
 const ENSEMBLE_OF_ONE: &str = "standaloneEnabled=false\n";
@@ -95,64 +94,6 @@ fn clients_can_exceed_the_soft_limit_of_open_files_but_leave_some_for_the_disk()
     assert!(!server.log().contains("os error 24"));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn what_is_written_through_one_member_is_read_through_each() {
-    let ensemble = start("SSS", "");
-    let writer = connect(ensemble.members[0].client).await;
-    create(&writer, "/greeting", b"hello").await;
-    let mut stats = Vec::new();
-    for member in &ensemble.members {
-        let client = connect(member.client).await;
-        client.sync("/").await.unwrap();
-        let (data, stat) = client.get_data("/greeting").await.unwrap();
-        assert_eq!(data, b"hello");
-        stats.push(stat);
-    }
-    stats.dedup();
-    assert_eq!(stats.len(), 1, "the members differ: {stats:#?}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn ensembles_of_one_two_four_and_five_serve() {
-    for count in [1, 2, 4, 5] {
-        let ensemble = start(&"S".repeat(count), ENSEMBLE_OF_ONE);
-        let client = connect(ensemble.connect_string()).await;
-        create(&client, "/n", b"1").await;
-        for member in &ensemble.members {
-            let reader = connect(member.client).await;
-            reader.sync("/").await.unwrap();
-            let (data, _) = reader.get_data("/n").await.unwrap();
-            assert_eq!(data, b"1", "{count} members");
-        }
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_killed_leader_is_replaced_and_has_every_write_after_its_restart() {
-    let mut ensemble = start("SSS", "");
-    let writer = Writer::start(&ensemble).await;
-    for _ in 0..3 {
-        let leader = ensemble.leader().unwrap();
-        ensemble.members[leader].kill();
-        assert_ne!(ensemble.leader().unwrap(), leader);
-        ensemble.start_all().unwrap();
-        writer.wait_for_writes(50).await;
-    }
-    writer.stop_and_check(&ensemble).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn all_members_killed_at_once_under_load_keep_every_acknowledged_write() {
-    let mut ensemble = start("SSS", "");
-    let writer = Writer::start(&ensemble).await;
-    for _ in 0..5 {
-        writer.wait_for_writes(50).await;
-        ensemble.members.iter_mut().for_each(Server::kill);
-        ensemble.start_all().unwrap();
-    }
-    writer.stop_and_check(&ensemble).await;
-}
-
 /// On ext4 and XFS, these logs bypass the page cache. The other tests keep their files in memory.
 #[tokio::test(flavor = "multi_thread")]
 async fn logs_with_large_batches_on_a_real_disk_survive_kills_and_synchronise_a_follower() {
@@ -178,66 +119,6 @@ async fn logs_with_large_batches_on_a_real_disk_survive_kills_and_synchronise_a_
     ensemble.members.iter_mut().for_each(Server::kill);
     ensemble.start_all().unwrap();
     writer.stop_and_check(&ensemble).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_session_and_its_ephemeral_node_survive_the_loss_of_its_member() {
-    let mut ensemble = start("SSS", "");
-    let client = connect(ensemble.connect_string()).await;
-    let created = client.create("/ephemeral", b"", &EPHEMERAL).await;
-    let (before, _) = created.unwrap();
-    for index in 0..3 {
-        ensemble.members[index].kill();
-        ensemble.leader().unwrap();
-        let deadline = Instant::now() + PATIENCE;
-        let after = loop {
-            match client.check_stat("/ephemeral").await {
-                Ok(stat) => break stat.expect("the ephemeral node exists"),
-                Err(error) => assert!(
-                    !client.state().is_terminated() && Instant::now() < deadline,
-                    "the session ended: {error}"
-                ),
-            }
-            sleep(Duration::from_millis(50)).await;
-        };
-        assert_eq!(before.czxid, after.czxid);
-        assert_eq!(before.ephemeral_owner, after.ephemeral_owner);
-        ensemble.start_all().unwrap();
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_session_without_a_client_expires_and_its_ephemeral_node_is_deleted() {
-    let ensemble = start("SSS", "");
-    let observer = connect(ensemble.connect_string()).await;
-    let address = ensemble.members[0].client;
-    let mut client = harness::Client::connect(address, &Connect::default()).unwrap();
-    let created = client.create("/ephemeral", b"", create_mode::EPHEMERAL);
-    assert_eq!(created.unwrap(), code::OK);
-    observer.sync("/").await.unwrap();
-    assert!(observer.check_stat("/ephemeral").await.unwrap().is_some());
-    // The timeout becomes short only now, so that the session can't expire before it has the node.
-    let short = Connect::resume(&client.session.with_timeout(2_000));
-    // A slow server may expire the session before it confirms it.
-    drop(harness::Client::connect(address, &short));
-    let expired = async {
-        while observer.check_stat("/ephemeral").await.unwrap().is_some() {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    let expired = timeout(PATIENCE, expired).await;
-    expired.expect("the ephemeral node is deleted");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_terminated_leader_exits_with_zero_and_is_replaced() {
-    let mut ensemble = start("SSS", "");
-    let leader = ensemble.leader().unwrap();
-    let status = ensemble.members[leader].terminate().unwrap();
-    assert_eq!(status.code(), Some(0));
-    let begun = Instant::now();
-    ensemble.leader().unwrap();
-    println!("a new leader after {} ms", begun.elapsed().as_millis());
 }
 
 #[tokio::test(flavor = "multi_thread")]

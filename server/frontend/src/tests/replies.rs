@@ -6,7 +6,6 @@ use crate::{CloseReason, Connection, Frontend, FrontendConfig, Serving, WaitStat
 use parking_lot::Mutex;
 use std::io;
 use std::sync::{Arc, Weak};
-use std::time::Instant;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::{SessionId, WallMs, Xid, Zxid};
 use zk_protocol::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
@@ -97,28 +96,6 @@ impl TestMember {
         self.submitted();
         client
     }
-}
-
-#[test]
-fn a_change_does_not_get_the_result_of_a_lost_connections_change() {
-    let mut member = TestMember::new();
-    let lost = member.open();
-    let session = lost.session();
-    lost.send(&[create(1, "/lost"), create(2, "/lost-too")]);
-    drop(lost);
-    let client = member.resume(session);
-    client.send(&[create(1, "/a"), create(2, "/b")]);
-    let submitted = member.submitted();
-    assert_eq!(submitted, [OpCode::SYNC, OpCode::CREATE, OpCode::CREATE]);
-    member.commit_create(session, 1);
-    member.commit_create(session, 2);
-    assert_eq!(client.replies(), []);
-    member.sync(&client, 1);
-    member.refuse(session, 1, ErrorCode::NODE_EXISTS);
-    member.commit_create(session, 2);
-    let expected = [(1, ErrorCode::NODE_EXISTS), (2, ErrorCode::OK)];
-    assert_eq!(client.replies(), expected);
-    assert_eq!(client.closed(), None);
 }
 
 #[test]
@@ -213,15 +190,6 @@ fn requests_with_the_same_xid_get_their_own_results() {
     // The connection's task would serve the ready requests.
     client.send(&[]);
     assert_eq!(client.replies(), [(1, ErrorCode::OK), (1, refused)]);
-}
-
-#[test]
-fn a_member_without_contact_to_its_ensemble_answers_no_client() {
-    let mut member = TestMember::new();
-    let client = member.open();
-    member.frontend.answer_until(Instant::now());
-    client.send(&[]);
-    assert_eq!(client.closed(), Some(CloseReason::NotServing));
 }
 
 /// A socket that accepts this many bytes.

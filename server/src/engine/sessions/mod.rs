@@ -213,10 +213,6 @@ impl Sessions {
         &mut self.tracker
     }
 
-    pub(super) fn lease_length_ms(&self) -> i64 {
-        self.lease.length_ms
-    }
-
     pub(super) fn set_next_activity_report(&mut self, at: Instant) {
         self.next_activity_report = at;
     }

@@ -146,7 +146,7 @@ impl Workload {
     }
 
     /// The number of writes acknowledged so far.
-    pub fn acknowledged_writes(&self) -> u64 {
+    fn acknowledged_writes(&self) -> u64 {
         self.shared.acknowledged_writes.load(Ordering::Relaxed)
     }
 

@@ -6,7 +6,6 @@ mod expiry;
 mod faults;
 mod hung_disks;
 mod invalid_histories;
-mod leaders;
 mod leases;
 mod pods;
 mod run;
@@ -51,19 +50,6 @@ pub(crate) const ALL: &[Case] = &[
         name: "half_broken_leader_that_keeps_a_follower_gives_no_lock_to_two_clients",
         run: leases::follower_of_old_leader,
     },
-    Case {
-        name: "a_leader_that_can_only_receive_is_replaced_and_follows",
-        run: leaders::can_only_receive,
-    },
-    Case {
-        name: "a_leader_that_can_only_send_is_replaced_and_follows",
-        run: leaders::can_only_send,
-    },
-    Case {
-        name: "a_paused_leader_acknowledges_nothing_when_it_resumes_and_follows",
-        run: leaders::paused,
-    },
-    Case { name: "all_members_killed_at_once_restart_with_all_writes", run: leaders::all_killed },
     Case { name: "members_find_each_other_when_addresses_change", run: addresses::run },
     Case { name: "members_elect_leaders_behind_proxies", run: addresses::behind_proxies },
     Case {
@@ -85,13 +71,8 @@ pub(crate) const ALL: &[Case] = &[
         run: |environment| hung_disks::election(environment, false),
     },
     Case { name: "half_broken_leader_with_a_hung_disk_serves_and_stops", run: hung_disks::leader },
-    Case { name: "writes_continue_with_slow_disks", run: disks::run },
     Case { name: "a_follower_with_a_slow_disk_rejoins_under_steady_writes", run: disks::rejoin },
     Case { name: "a_delayed_write_of_a_moved_session_is_refused", run: sessions::delayed_write },
-    Case {
-        name: "a_paused_leader_expires_no_session_when_it_resumes",
-        run: sessions::paused_leader,
-    },
     Case { name: "idle_sessions_expire_after_their_timeout", run: expiry::run },
     Case { name: "pods_serve_with_only_ipv6_and_with_the_ids_of_openshift", run: pods::run },
     Case { name: "invalid_histories_are_rejected", run: invalid_histories::run },

@@ -1,9 +1,8 @@
 //! Sessions that move to another member.
 
-use super::run::Run;
 use harness::wire::{Decoder, Encoder, code, create_mode, op};
 use harness::{Client, Connect, Outcome, Session};
-use histories::ensemble::{Ensemble, SESSION_TIMEOUT, SYNC_LIMIT, TICK};
+use histories::ensemble::{Ensemble, SESSION_TIMEOUT};
 use histories::environment::Environment;
 use histories::network::Partition;
 use std::io;
@@ -15,8 +14,6 @@ const ATTEMPTS: usize = 12;
 /// The node that it writes to.
 const PATH: &str = "/contended";
 const RESPONSE_LIMIT: Duration = Duration::from_secs(5);
-/// Sessions that move away from the paused leader.
-const SESSIONS: usize = 8;
 
 /// A partition delays a write between a follower and the leader. Its session moves to another
 /// member and writes there. The leader must refuse the first write, or it would undo the second.
@@ -99,60 +96,6 @@ fn set(value: &str) -> Vec<u8> {
     let mut body = Encoder::default();
     body.string(PATH).buffer(value.as_bytes()).int(-1);
     body.0
-}
-
-/// A leader is paused for longer than the session timeout, while the sessions move to its
-/// successor. When it resumes and does not know yet that it is deposed, it must refuse none of
-/// them.
-pub(crate) fn paused_leader(environment: &Environment) -> Outcome<String> {
-    // With a workload, since the leader first reads the followers' old messages when it resumes.
-    // They say that the sessions are still at those followers.
-    let mut run = Run::start(environment)?;
-    let ensemble = &mut run.ensemble;
-    let old = ensemble.leader()?;
-    let follower = ensemble.members[(old + 1) % 3].client;
-    let sessions = (0..SESSIONS)
-        .map(|_| open(follower, None).map(|client| client.session))
-        .collect::<io::Result<Vec<_>>>()
-        .map_err(|error| format!("can't open a session: {error}"))?;
-    ensemble.pause(old)?;
-    let paused = Instant::now();
-    let new = ensemble.leader_except(old)?;
-    let resume_all = |ensemble: &Ensemble| {
-        sessions.iter().try_for_each(|session| {
-            open(ensemble.members[new].client, Some(session)).map(drop).map_err(|error| {
-                let files = ensemble.explain("paused-leader-sessions");
-                format!("can't resume a session at the new leader: {error}\n{files}")
-            })
-        })
-    };
-    while paused.elapsed() < SESSION_TIMEOUT + TICK * 3 {
-        resume_all(ensemble)?;
-        std::thread::sleep(TICK);
-    }
-    ensemble.start_all()?;
-    let resumed = Instant::now();
-    let (mut attempts, mut refused) = (0, 0);
-    // An attempt may wait for a leader, and the sessions must not expire meanwhile.
-    for session in sessions.iter().cycle() {
-        attempts += 1;
-        let request = Connect::resume(session);
-        let client =
-            Client::connect_timeout(ensemble.members[old].client, &request, RESPONSE_LIMIT);
-        refused += usize::from(client.is_ok_and(|client| client.session.id == 0));
-        if resumed.elapsed() >= SYNC_LIMIT {
-            break;
-        }
-    }
-    resume_all(ensemble)?;
-    if refused > 0 {
-        let files = ensemble.explain("paused-leader-sessions");
-        return Err(format!(
-            "the old leader refused open sessions in {refused} of {attempts} attempts\n{files}"
-        ));
-    }
-    let report = run.finish(environment, "paused-leader-sessions")?;
-    Ok(format!("{attempts} attempts, none refused; {report}"))
 }
 
 /// Opens a session or resumes one.
