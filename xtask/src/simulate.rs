@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use local_cluster::command;
 use local_cluster::prerequisites::{self, GO};
 use local_cluster::progress::Progress;
@@ -12,6 +12,7 @@ use local_cluster::project::Project;
 
 use crate::{cargo, kubectl};
 
+pub(crate) const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_env = "gnu"));
 pub(crate) const PROGRAM: &str = "server-simulation";
 
 /// Builds the program optimised, and replaces this process by it.
@@ -20,6 +21,7 @@ pub(crate) fn simulate(
     progress: &Progress,
     arguments: &[OsString],
 ) -> Result<()> {
+    ensure!(IS_SUPPORTED, "the simulation needs Linux with glibc");
     let log = project.logs().join("simulate.log");
     let build = ["build", "--profile=simulation", "--locked", "--package", PROGRAM];
     progress.step("Build the simulation", |step| {

@@ -45,9 +45,9 @@ pub struct DiskFaults {
     pub hang: Option<Access>,
     /// The disk is full once its files have grown by this many bytes.
     pub free_bytes: Option<u64>,
-    /// The next fsync of a file fails. As on Linux, the file's changes then stay in the page cache,
-    /// but no later fsync writes them.
-    pub fails_sync: bool,
+    /// The next write or fsync fails with EIO. As on Linux, the changes of a failed fsync stay in the
+    /// page cache, but no later fsync writes them.
+    pub fails: Option<Access>,
     /// After this many writes and syncs, the process crashes before the next one.
     pub crash_after: Option<(u32, Crash)>,
 }
@@ -230,20 +230,24 @@ impl Disk {
             let sector = &file.cached[start..file.cached.len().min(start + SECTOR_BYTES)];
             file.unsynced.push(FileChange::Sector(start, sector.to_vec()));
         }
-        Ok(end - at)
+        self.check_failure(Access::Write).map(|()| end - at)
     }
 
     pub(crate) fn sync(&mut self, inode: Inode) -> Result {
-        let Node::File(file) = &mut self.nodes[inode] else {
-            self.persist_entries(|change| change.iter().any(|(it, ..)| *it == inode));
-            return Ok(());
-        };
-        if std::mem::take(&mut self.faults.fails_sync) {
-            file.unsynced.retain(|change| matches!(change, FileChange::Length(_)));
-            return Err(libc::EIO);
+        let result = self.check_failure(Access::Sync);
+        match (&mut self.nodes[inode], result) {
+            (Node::File(file), Ok(())) => file.persist(|| true),
+            (Node::File(file), _) => file.unsynced.retain(|it| matches!(it, FileChange::Length(_))),
+            (_, Ok(())) => {
+                self.persist_entries(|change| change.iter().any(|(it, ..)| *it == inode))
+            }
+            _ => {}
         }
-        file.persist(|| true);
-        Ok(())
+        result
+    }
+
+    fn check_failure(&mut self, access: Access) -> Result {
+        self.faults.fails.take_if(|it| *it == access).map_or(Ok(()), |_| Err(libc::EIO))
     }
 
     /// Drops a file from the page cache, unless it has changes to write.
@@ -343,7 +347,7 @@ mod tests {
     fn no_later_sync_writes_the_sectors_of_a_failed_one() {
         let found = after_power_cuts(|disk, inode| {
             disk.write(inode, 0, &[1])?;
-            disk.faults.fails_sync = true;
+            disk.faults.fails = Some(Access::Sync);
             assert_eq!(disk.sync(inode), Err(libc::EIO));
             disk.sync(inode).and(disk.sync(ROOT))
         });

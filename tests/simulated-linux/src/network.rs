@@ -49,6 +49,9 @@ pub(crate) struct Socket {
     wants_space: bool,
     /// When the first of the unsent packets was first lost.
     lost_since: Option<Duration>,
+    lacks_acknowledgement: bool,
+    /// A proxy acknowledges its packets, so it keeps sending in a partition of the other direction.
+    has_proxy: bool,
     /// A firewall drops all its packets.
     is_firewalled: bool,
     /// It has no descriptor any more, and ends when its packets are sent.
@@ -89,7 +92,7 @@ pub(crate) fn ip_of(host: HostId) -> Ipv4Addr {
 }
 
 impl Socket {
-    fn new(host: HostId, process: ProcessId, local: SocketAddrV4) -> Self {
+    fn new(host: HostId, process: ProcessId, local: SocketAddrV4, has_proxy: bool) -> Self {
         Socket {
             host,
             process,
@@ -104,6 +107,8 @@ impl Socket {
             has_sent_fin: false,
             wants_space: false,
             lost_since: None,
+            lacks_acknowledgement: false,
+            has_proxy,
             is_firewalled: false,
             is_closed: false,
             error: None,
@@ -126,7 +131,8 @@ impl Kernel {
     pub(crate) fn open_socket(&mut self) -> Fd {
         let (fd, host) = (self.open(Kind::Socket), self.host());
         let local = SocketAddrV4::new(ip_of(host), 32_768 + (fd % 28_000) as u16);
-        self.network.sockets.insert(fd, Socket::new(host, self.process(), local));
+        let socket = Socket::new(host, self.process(), local, self.random.bool());
+        self.network.sockets.insert(fd, socket);
         fd
     }
 
@@ -230,7 +236,11 @@ impl Kernel {
             State::Connected if socket.received.is_empty() && !socket.has_sent_fin => {
                 self.queue(fd, Packet::Fin);
             }
-            State::Connected if !socket.received.is_empty() => self.queue(fd, Packet::Reset),
+            State::Connected if !socket.received.is_empty() => {
+                // The kernel discards what has not left the host.
+                socket.unsent.truncate(1);
+                self.queue(fd, Packet::Reset);
+            }
             State::Connected if !socket.unsent.is_empty() => {}
             State::Listening(waiting) => {
                 let waiting = std::mem::take(waiting);
@@ -276,6 +286,7 @@ impl Kernel {
         let socket = &self.network.sockets[&fd];
         let at = self.arrival(socket.host, socket.remote_host());
         let Ok(socket) = self.socket(fd) else { return };
+        socket.unsent.pop_front_if(|(_, packet)| matches!(packet, Packet::Keepalive));
         socket.unsent.push_back((at, packet));
         if socket.unsent.len() == 1 {
             self.schedule(at, Event::Transmit(fd));
@@ -304,14 +315,17 @@ impl Kernel {
                 Packet::Syn => self.listener(to, socket.remote.port()),
                 _ => socket.peer.map(|(peer, _)| peer).filter(is_open),
             };
-            // Data arrives even if its acknowledgement is lost.
-            let needs_answer =
-                receiver.is_none() || matches!(packet, Packet::Syn | Packet::Keepalive);
-            if is_firewalled || self.is_lost(from, to) || (needs_answer && self.is_lost(to, from)) {
+            // Data arrives even if its acknowledgement is lost, but further data waits.
+            let needs_answer = receiver.is_none()
+                || socket.lacks_acknowledgement
+                || matches!(packet, Packet::Syn | Packet::Keepalive);
+            let is_answer_lost = self.is_lost(to, from);
+            if is_firewalled || self.is_lost(from, to) || (needs_answer && is_answer_lost) {
                 return self.retransmit_later(fd);
             }
             let Ok(socket) = self.socket(fd) else { return };
             socket.lost_since = None;
+            socket.lacks_acknowledgement = is_answer_lost && !socket.has_proxy;
             match (socket.unsent.pop_front(), receiver) {
                 (Some((_, packet)), Some(receiver)) => self.deliver(fd, packet, receiver),
                 // Both sides have closed the connection.
@@ -364,7 +378,7 @@ impl Kernel {
             remote: from.local,
             state: State::Connected,
             peer: Some((client, from.process)),
-            ..Socket::new(to.host, to.process, from.remote)
+            ..Socket::new(to.host, to.process, from.remote, from.has_proxy)
         };
         self.network.sockets.insert(fd, socket);
         self.queue(fd, Packet::SynAck);

@@ -15,6 +15,7 @@ use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
 use crate::names::DEFAULT_INSTANCE;
+use crate::simulate;
 use report::{Outcome, Verdict};
 use stages::Session;
 
@@ -253,8 +254,8 @@ fn run_lane(
             before.any(|it| it.verdict == Verdict::Failed && stage.needs().contains(&it.stage));
         outcomes.push(if skips_root && stage.needs_root() {
             Outcome::skipped(stage, "it needs Linux and root")
-        } else if stage == Stage::Simulation && !cfg!(target_os = "linux") {
-            Outcome::skipped(stage, "it needs Linux")
+        } else if stage == Stage::Simulation && !simulate::IS_SUPPORTED {
+            Outcome::skipped(stage, "it needs Linux with glibc")
         } else if is_blocked {
             Outcome::skipped(stage, "a stage that it needs failed")
         } else {

@@ -93,6 +93,22 @@ fn difference(one: &Tree, other: &Tree) -> Option<String> {
     Some(format!("{path}: {one:?} and {other:?}"))
 }
 
+/// A session's nodes were created in the order of its requests, also those without a reply.
+fn check_creations(history: &History, tree: &Tree) -> Option<String> {
+    let mut last_zxids = BTreeMap::new();
+    history.operations().find_map(|operation| {
+        let zxid = match (&operation.request, operation.response()) {
+            (Request::CreatePermanent { name }, _) => {
+                tree.get(&format!("/permanent/{name}"))?.stat.czxid
+            }
+            (request, Some((zxid, _))) if request.is_write() => zxid,
+            _ => return None,
+        };
+        let last = last_zxids.insert(operation.session, zxid).filter(|last| *last > zxid)?;
+        Some(format!("{operation:?} took effect at {zxid:x}, before an earlier write at {last:x}"))
+    })
+}
+
 /// Checks that the tree contains everything that was acknowledged.
 pub fn check(history: &History, tree: &Tree) -> Vec<String> {
     let mut violations = Vec::new();
@@ -121,6 +137,8 @@ pub fn check(history: &History, tree: &Tree) -> Vec<String> {
             Some(_) => {}
         }
     }
+    violations.extend(check_creations(history, tree));
+
     let writes = Writes::of(history);
     let in_tree = tree.keys().filter_map(|path| Register::from_path(path));
     let registers = writes.changes.keys().copied().chain(in_tree);

@@ -24,6 +24,7 @@ pub fn check(history: &History) -> Vec<String> {
         of_protocol.collect(),
         writes.contradictions.clone(),
         order::check_writes(history),
+        order::check_syncs(history),
         order::check_reads(history, &writes),
         order::check_sequential_names(history),
         sessions::check(history, &writes),

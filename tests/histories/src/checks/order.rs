@@ -37,6 +37,22 @@ pub fn check_writes(history: &History) -> Vec<String> {
     violations
 }
 
+/// After a sync, a member has every write of its epoch that completed before. A deposed leader does
+/// not know those of later epochs.
+pub fn check_syncs(history: &History) -> Vec<String> {
+    let writes = history.operations().filter(|operation| operation.request.is_write());
+    let by_zxid: BTreeMap<_, _> = writes.filter_map(|it| Some((it.response()?.0, it))).collect();
+    let missed_by = |sync: &Operation| {
+        let (zxid, _) = sync.response()?;
+        let later = by_zxid.range(zxid + 1..).take_while(|(later, _)| *later >> 32 == zxid >> 32);
+        // Writes complete in about the order of their zxids.
+        let (_, write) =
+            later.take(100).find(|(_, write)| write.completed_at() < sync.invoked_at)?;
+        Some(format!("{sync:?} does not reflect the earlier write {write:?}"))
+    };
+    history.operations().filter(|it| it.request == Request::Sync).filter_map(missed_by).collect()
+}
+
 /// Every read, at any member, shows each register as the transactions up to the reply's zxid left
 /// it.
 pub fn check_reads(history: &History, writes: &Writes<'_>) -> Vec<String> {

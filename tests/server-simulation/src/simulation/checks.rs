@@ -4,7 +4,7 @@ use super::clients::{Lock, Records, Write};
 use super::nemesis::{Fault, Injection, MinorityRound, Nemesis};
 use super::plan::Plan;
 use histories::checks::expiry::Expiries;
-use simulated_linux::START_SECONDS;
+use simulated_linux::{Host, START_SECONDS};
 use std::time::Duration;
 
 /// A time in which one leader acknowledged writes without a long pause.
@@ -131,13 +131,29 @@ fn find_outage(
         bound += Duration::from_secs(6);
     }
     let successes = writes.iter().filter(|it| it.zxid.is_some()).map(|it| it.ended_at);
-    let hits = faults.iter().filter(|it| !it.spared_leader).map(|it| it.at);
+    let hits = faults.iter().filter(|it| it.leader == Some(it.member)).map(|it| it.at);
     let mut times: Vec<_> = successes.chain(hits).filter(|at| *at < round.end).collect();
     times.extend([round.start, round.end]);
+    times.sort();
+    // A fault may also hit a member that has just won the election. But that excuses only one more
+    // wait: faults that keep recurring must not prevent every election.
+    for pair in times.clone().windows(2) {
+        let mut during = faults.iter().filter(|it| pair[0] < it.at && it.at < pair[0] + bound);
+        times.extend(during.rfind(|it| it.leader.is_none() && it.at < pair[1]).map(|it| it.at));
+    }
     times.sort();
     let gap = times.windows(2).find(|pair| pair[1] - pair[0] > bound)?;
     Some(format!(
         "no write succeeded from {:?} to {:?}, although a quorum was healthy",
         gap[0], gap[1]
     ))
+}
+
+/// No member's tree differs from its leader's, and only the member with damaged files reports damage.
+pub(super) fn check_errors(errors: &[(Host, String)], fragile: Option<Host>) -> Option<String> {
+    let reports_damage = |error: &str| error.contains("damaged") || error.contains("does not vote");
+    let (host, error) = errors.iter().find(|(host, error)| {
+        error.contains("digest differs") || (reports_damage(error) && fragile != Some(*host))
+    })?;
+    Some(format!("{} has logged: {error}", host.name()))
 }

@@ -1,5 +1,6 @@
 //! The clients that run beside the workload of `histories`: one that writes at each member, to
-//! measure how long that takes, and holders of locks, which only keep their sessions until they die.
+//! measure how long that takes; holders of locks, which only keep their sessions until they die; and
+//! a monitor.
 
 use super::ensemble::Ensemble;
 use super::plan::Plan;
@@ -63,6 +64,8 @@ impl Clients {
             let process = host.spawn(move || writer.keep_writing(member));
             clients.records.lock().processes.push(process);
         }
+        let monitor = clients.clone();
+        let monitor = host.spawn(move || monitor.keep_asking());
         let holders = clients.clone();
         let starter = host.spawn(move || {
             let mut random = random::for_part(holders.plan.seed, 10);
@@ -76,7 +79,7 @@ impl Clients {
                 );
             }
         });
-        clients.records.lock().processes.push(starter);
+        clients.records.lock().processes.extend([monitor, starter]);
         clients
     }
 
@@ -85,9 +88,24 @@ impl Clients {
         self.records.lock().processes.drain(..).for_each(Process::kill);
     }
 
-    /// The longest time from the end of a write to the next one.
-    pub(super) fn write_interval(&self) -> Duration {
-        self.plan.tick
+    /// Asks as probes and operators do. No answer may crash a member or delay its clients.
+    fn keep_asking(&self) {
+        let mut random = random::for_part(self.plan.seed, 11);
+        loop {
+            let mut member = random.pick(&self.members);
+            let request = if random.bool() {
+                random
+                    .pick(&["stat", "cons", "dump", "wchs", "wchc", "dirs", "conf", "isro"])
+                    .to_owned()
+            } else {
+                member.set_port(8080);
+                let path =
+                    random.pick(&["/member", "/member", "/ready", "/live", "/commands/observers"]);
+                format!("GET {path} HTTP/1.0\r\n\r\n")
+            };
+            harness::four_letter_word(member, &request, self.plan.tick);
+            sleep(self.plan.tick * random.u32(..4));
+        }
     }
 
     fn keep_writing(&self, member: usize) {
@@ -121,7 +139,7 @@ impl Clients {
             let zxid = reply.as_ref().ok().filter(|it| it.error == code::OK).map(|it| it.zxid);
             self.records.lock().writes.push(Write { member, sent_at, ended_at: now(), zxid });
             reply?;
-            sleep(self.write_interval() * random.u32(..=100) / 100);
+            sleep(self.plan.tick * random.u32(..=100) / 100);
         }
     }
 

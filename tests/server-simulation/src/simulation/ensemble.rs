@@ -2,14 +2,15 @@
 
 use super::plan::{DATA_DIR, Plan};
 use super::timeline;
+use harness::pki::Authority;
 use harness::{Context as _, Outcome};
 use histories::reconfigurer::Members;
-use parking_lot::Mutex;
 use simulated_linux::{Hardware, Host, Process};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::Duration;
 use tokio::runtime::Builder;
@@ -26,20 +27,23 @@ pub(super) struct Member {
     pub(super) is_paused: bool,
     zoo_cfg: String,
     stop: StopHandle,
-    /// The error with which the server ended.
-    pub(super) error: Arc<Mutex<Option<String>>>,
+    /// Whether the server was asked to stop.
+    is_stopping: Arc<AtomicBool>,
+    /// Whether its disk may have reported an error. That, too, lets the server end.
+    pub(super) may_fail: Arc<AtomicBool>,
 }
 
 impl Member {
-    fn start(host: Host, zoo_cfg: String) -> Self {
-        let (stop, error) = (StopHandle::default(), Arc::new(Mutex::new(None)));
-        let (handle, result, text) = (stop.clone(), Arc::clone(&error), zoo_cfg.clone());
+    fn start(host: Host, zoo_cfg: String, may_fail: Arc<AtomicBool>) -> Self {
+        let (stop, is_stopping) = (StopHandle::default(), Arc::<AtomicBool>::default());
+        let (handle, text) = (stop.clone(), zoo_cfg.clone());
+        let excuses = [Arc::clone(&is_stopping), Arc::clone(&may_fail)];
         let process = host.spawn(move || {
-            let error = serve(&text, handle).err();
-            timeline::record(error.as_deref().unwrap_or("the server has ended"));
-            *result.lock() = error;
+            let end = format!("the server has ended: {:?}", serve(&text, handle));
+            timeline::record(&end);
+            assert!(excuses.iter().any(|it| it.load(Relaxed)), "{}: {end}", host.name());
         });
-        Member { host, process, is_paused: false, zoo_cfg, stop, error }
+        Member { host, process, is_paused: false, zoo_cfg, stop, is_stopping, may_fail }
     }
 
     pub(super) fn address(&self) -> SocketAddr {
@@ -51,12 +55,13 @@ impl Member {
         self.process.resume();
         self.is_paused = false;
         if !self.process.is_running() {
-            *self = Member::start(self.host, self.zoo_cfg.clone());
+            *self = Member::start(self.host, self.zoo_cfg.clone(), Arc::clone(&self.may_fail));
         }
     }
 
     /// As by SIGTERM.
     pub(super) fn terminate(&self) {
+        self.is_stopping.store(true, Relaxed);
         if !self.stop.request() {
             self.process.kill();
         }
@@ -97,10 +102,14 @@ pub(super) struct Ensemble {
 
 impl Ensemble {
     pub(super) fn start(plan: &Plan) -> Outcome<Self> {
-        let mut members = Vec::new();
+        let (mut members, authority) = (Vec::new(), Authority::new("members"));
         for (id, hardware) in (1..).zip(&plan.machines) {
             let host = Host::new(&format!("member{id}"), *hardware);
+            let key = authority.issue_for(&host.name(), &[host.ip().into()]);
+            let trusted = authority.certificate.clone();
             let prepared = host.call(move || {
+                key.write(Path::new("/key.pem"))?;
+                fs::write("/trust.pem", trusted)?;
                 let data = Path::new(DATA_DIR);
                 fs::create_dir(data)?;
                 fs::write(data.join("myid"), id.to_string())?;
@@ -108,7 +117,7 @@ impl Ensemble {
             });
             prepared.transpose().context("prepare a disk")?;
             host.sync();
-            members.push(Member::start(host, plan.zoo_cfg()));
+            members.push(Member::start(host, plan.zoo_cfg(), Arc::default()));
         }
         let clients = Host::new("clients", Hardware::default());
         let patience = plan.tick * plan.init_limit * 3 + Duration::from_secs(30);

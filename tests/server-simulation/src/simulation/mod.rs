@@ -60,7 +60,8 @@ fn run_seed(seed: u64, arguments: &Arguments) -> Outcome {
     if let Some(checker) = &arguments.checker {
         let dir = harness::scratch().context("create a directory")?;
         let checked = linearizability::check(checker, &history, &dir.path().join("history.json"))?;
-        checked.context("not linearizable")?;
+        checked
+            .map_err(|report| format!("{report}; the history is in {}", dir.keep().display()))?;
     }
     let summary = Summary { seconds: run.duration.as_secs(), digest: run.digest, ..summary };
     println!("{}", serde_json::to_string(&summary).context("print the summary")?);

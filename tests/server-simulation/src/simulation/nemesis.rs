@@ -9,7 +9,8 @@ use harness::random::{self, Rng, RngExt as _};
 use harness::{Context as _, Outcome};
 use histories::reconfigurer::{Members as _, Reconfigurer};
 use simulated_linux::{Access, Crash, DiskFaults, Host, Link, now};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -25,7 +26,8 @@ pub(super) enum Fault {
     SlowDisk,
     HangDisk,
     FullDisk,
-    FailSync,
+    /// One write or fsync fails.
+    FailDisk,
     /// Kills the member and damages its files.
     Damage,
     /// Drops the packets to and from the other members.
@@ -51,7 +53,7 @@ impl Fault {
         Fault::SlowDisk,
         Fault::HangDisk,
         Fault::FullDisk,
-        Fault::FailSync,
+        Fault::FailDisk,
         Fault::Damage,
         Fault::Isolate,
         Fault::BlockFrom,
@@ -77,8 +79,8 @@ pub(super) struct Injection {
     pub(super) at: Duration,
     pub(super) member: usize,
     pub(super) fault: Fault,
-    /// Whether another member was leading.
-    pub(super) spared_leader: bool,
+    /// Just before.
+    pub(super) leader: Option<usize>,
 }
 
 /// A round in which most voters had no fault.
@@ -95,10 +97,6 @@ pub(super) struct Nemesis {
     random: Rng,
     /// Steps by their time and member.
     agenda: BTreeMap<(Duration, usize), Step>,
-    /// The only member whose files are ever damaged, so that no acknowledged write may be lost.
-    fragile: Option<usize>,
-    /// The members that may end with an error.
-    failing: BTreeSet<usize>,
     pub(super) injections: Vec<Injection>,
     pub(super) minority_rounds: Vec<MinorityRound>,
     pub(super) reconfigs: u32,
@@ -106,20 +104,17 @@ pub(super) struct Nemesis {
 
 impl Nemesis {
     pub(super) fn new(plan: &Plan) -> Self {
-        let mut random = random::for_part(plan.seed, 1);
         Nemesis {
             plan: plan.clone(),
-            fragile: plan.may_damage().then(|| random.usize(..plan.machines.len())),
-            random,
+            random: random::for_part(plan.seed, 1),
             agenda: BTreeMap::new(),
-            failing: BTreeSet::new(),
             injections: Vec::new(),
             minority_rounds: Vec::new(),
             reconfigs: 0,
         }
     }
 
-    /// Runs all rounds. Fails if the ensemble does not recover, or a member ends by itself.
+    /// Runs all rounds. Fails if the ensemble does not recover.
     pub(super) fn run(&mut self, ensemble: &mut Ensemble) -> Outcome {
         for _ in 0..self.plan.rounds {
             // The clients reconnect, and TCP repeats its last lost packets.
@@ -157,11 +152,13 @@ impl Nemesis {
         let (start, end) = (now(), now() + self.ticks(15, 30));
         for _ in 0..minority.len() + self.random.usize(..2) {
             let (member, at) = (self.random.pick(&minority), start + self.ticks(0, 4));
-            self.plan_fault(member, at, end);
+            let fault = self.random.pick(&self.plan.faults);
+            self.plan_fault(fault, member, at, end);
         }
         self.follow_agenda(ensemble, end)?;
         self.minority_rounds.push(MinorityRound { start, end: now(), minority, leader });
-        self.repair_all(ensemble)
+        self.repair_all(ensemble);
+        Ok(())
     }
 
     fn run_free_round(&mut self, ensemble: &mut Ensemble, leader: usize) -> Outcome {
@@ -179,22 +176,23 @@ impl Nemesis {
             } else if self.random.chance(70) {
                 sleep(self.plan.workload.until_burst());
             }
-            let at = now()
-                + Duration::from_micros(self.random.pick(&[500, 5_000, 50_000]))
-                    * self.random.u32(..100)
-                    / 100;
+            let longest_us = self.random.pick(&[500, 5_000, 50_000]);
+            let at = now() + Duration::from_micros(self.random.u64(..longest_us));
             let leader = self.random.chance(40).then(|| ensemble.current_leader()).flatten();
             let member = leader.unwrap_or_else(|| self.random.usize(..count));
-            if self.random.chance(10) {
-                let step = Step::Inject(self.random.pick(&self.plan.faults));
-                self.agenda.extend((0..count).map(|member| ((at, member), step)));
-            } else {
-                self.plan_fault(member, at, end);
+            match (self.random.pick(&self.plan.faults), self.plan.fragile) {
+                (Fault::Damage, Some(fragile)) => self.plan_fault(Fault::Damage, fragile, at, end),
+                (fault, _) if self.random.chance(10) => {
+                    self.agenda
+                        .extend((0..count).map(|member| ((at, member), Step::Inject(fault))));
+                }
+                (fault, _) => self.plan_fault(fault, member, at, end),
             }
             let next = at + self.ticks(0, 6);
             self.follow_agenda(ensemble, next)?;
+            reconfigurer.iter_mut().for_each(Reconfigurer::receive);
         }
-        self.repair_all(ensemble)?;
+        self.repair_all(ensemble);
         if let Some(reconfigurer) = reconfigurer {
             ensemble.wait_for(|| ensemble.current_leader().ok_or("no member leads".to_owned()))?;
             self.reconfigs += reconfigurer.restore(ensemble)?.succeeded;
@@ -203,13 +201,12 @@ impl Nemesis {
     }
 
     /// Adds a fault to the agenda: once or repeatedly before `end`, with or without a repair.
-    fn plan_fault(&mut self, member: usize, mut at: Duration, end: Duration) {
-        let step = Step::Inject(self.random.pick(&self.plan.faults));
+    fn plan_fault(&mut self, fault: Fault, member: usize, mut at: Duration, end: Duration) {
         let length = if self.random.bool() { self.ticks(0, 1) / 4 } else { self.ticks(0, 8) };
         let (is_repaired, recurs) = (self.random.chance(60), self.random.chance(40));
         let period = length + self.ticks(1, 6);
         loop {
-            self.agenda.insert((at, member), step);
+            self.agenda.insert((at, member), Step::Inject(fault));
             self.agenda.extend(is_repaired.then_some(((at + length, member), Step::Repair)));
             at += period;
             if !is_repaired || !recurs || at >= end {
@@ -224,47 +221,30 @@ impl Nemesis {
             sleep(at.saturating_sub(now()));
             match step {
                 Step::Inject(fault) => self.inject(ensemble, member, fault)?,
-                Step::Repair => self.repair(ensemble, member)?,
+                Step::Repair => repair(ensemble, member),
             }
         }
         sleep(until.saturating_sub(now()));
         Ok(())
     }
 
-    fn repair_all(&mut self, ensemble: &mut Ensemble) -> Outcome {
+    fn repair_all(&mut self, ensemble: &mut Ensemble) {
         self.agenda.clear();
-        (0..ensemble.members.len()).try_for_each(|member| self.repair(ensemble, member))?;
+        (0..ensemble.members.len()).for_each(|member| repair(ensemble, member));
         // A member that was told to stop, or whose disk has failed, may end only now.
-        sleep(Duration::from_secs(3));
-        let ended = |member: &usize| !ensemble.members[*member].process.is_running();
-        for member in (0..ensemble.members.len()).filter(ended).collect::<Vec<_>>() {
-            self.repair(ensemble, member)?;
+        sleep(Duration::from_secs(5));
+        for member in &mut ensemble.members {
+            member.may_fail.store(false, Relaxed);
+            member.ensure_running();
         }
-        self.failing.clear();
-        Ok(())
-    }
-
-    fn repair(&mut self, ensemble: &mut Ensemble, index: usize) -> Outcome {
-        let host = ensemble.members[index].host;
-        for other in ensemble.members.iter().map(|it| it.host).chain([ensemble.clients]) {
-            set_links(host, other, Link::default());
-        }
-        host.change_disk(|faults| *faults = DiskFaults::default());
-        let member = &mut ensemble.members[index];
-        if let Some(error) = member.error.lock().take().filter(|_| !self.failing.contains(&index)) {
-            return Err(format!("{}: {error}", host.name()));
-        }
-        timeline::record(format_args!("REPAIR {}", host.name()));
-        member.ensure_running();
-        Ok(())
     }
 
     fn inject(&mut self, ensemble: &mut Ensemble, index: usize, mut fault: Fault) -> Outcome {
-        if fault == Fault::Damage && self.fragile != Some(index) {
+        if fault == Fault::Damage && self.plan.fragile != Some(index) {
             fault = Fault::Kill;
         }
-        let spared_leader = ensemble.current_leader().is_some_and(|leader| leader != index);
-        self.injections.push(Injection { at: now(), member: index, fault, spared_leader });
+        let leader = ensemble.current_leader();
+        self.injections.push(Injection { at: now(), member: index, fault, leader });
         let (delay, random) = (self.ticks(0, 1), &mut self.random);
         let mut others: Vec<_> = ensemble.members.iter().map(|member| member.host).collect();
         let host = others.remove(index);
@@ -311,9 +291,10 @@ impl Nemesis {
             Fault::FullDisk => {
                 change_disk(&|it| it.free_bytes = Some(one_of(&[0, 8 << 10, 256 << 10]).into()))
             }
-            Fault::FailSync => {
-                self.failing.insert(index);
-                change_disk(&|faults| faults.fails_sync = true);
+            Fault::FailDisk => {
+                member.may_fail.store(true, Relaxed);
+                let access = random.pick(&[Access::Sync, Access::Write]);
+                change_disk(&|faults| faults.fails = Some(access));
             }
             Fault::Isolate | Fault::CutLink => each(&|other| set_links(host, other, blocked)),
             Fault::BlockFrom => each(&|other| host.set_link(other, blocked)),
@@ -348,6 +329,16 @@ impl Nemesis {
         host.sync();
         Ok(())
     }
+}
+
+fn repair(ensemble: &mut Ensemble, member: usize) {
+    let host = ensemble.members[member].host;
+    timeline::record(format_args!("REPAIR {}", host.name()));
+    for other in ensemble.members.iter().map(|it| it.host).chain([ensemble.clients]) {
+        set_links(host, other, Link::default());
+    }
+    host.change_disk(|faults| *faults = DiskFaults::default());
+    ensemble.members[member].ensure_running();
 }
 
 fn set_links(one: Host, other: Host, link: Link) {

@@ -27,6 +27,8 @@ const SETTINGS: &[(&str, u8, &[&str])] = &[
     ("autopurge.retainHours", 70, &["0"]),
     ("diskCheckIntervalSeconds", 30, &["10", "60"]),
     ("diskReserveMaxBytes", 50, &["0", "65536"]),
+    ("largeRequestMaxBytes", 50, &["100000"]),
+    ("sslQuorum", 25, &["true"]),
     ("largeRequestThreshold", 20, &["1000"]),
     ("keyedPasswordsDelayMs", 30, &["-1", "0"]),
     ("readonlymode.enabled", 20, &["true"]),
@@ -58,6 +60,8 @@ pub(super) struct Plan {
     pub(super) write_bytes_max: usize,
     pub(super) rounds: u32,
     pub(super) faults: Vec<Fault>,
+    /// The only member whose files are ever damaged, so that no acknowledged write may be lost.
+    pub(super) fragile: Option<usize>,
 }
 
 impl Plan {
@@ -75,8 +79,11 @@ impl Plan {
         let mut faults = Fault::ALL.to_vec();
         random.shuffle(&mut faults);
         faults.truncate(random.pick(&[1, 2, 3, 5, 8, Fault::ALL.len()]));
+        // After a reconfig, the other voters may be no quorum.
+        let may_damage = faults.contains(&Fault::Damage) && voters >= 3 && !has_reconfigs;
         Plan {
             seed,
+            fragile: may_damage.then(|| random.usize(..voters + observers)),
             machines: (0..voters + observers).map(|_| hardware(random, drift_ppm)).collect(),
             voters,
             tick,
@@ -103,11 +110,6 @@ impl Plan {
         self.tick * self.sync_limit
     }
 
-    /// Whether one voter's files may be damaged. After a reconfig, the others may be no quorum.
-    pub(super) fn may_damage(&self) -> bool {
-        self.faults.contains(&Fault::Damage) && self.voters >= 3 && !self.has_reconfigs
-    }
-
     pub(super) fn log_dir(&self) -> &'static str {
         if self.settings.contains(&("dataLogDir", LOG_DIR)) { LOG_DIR } else { DATA_DIR }
     }
@@ -117,7 +119,8 @@ impl Plan {
         // As in the operator's pods, an empty disk votes only at the first start.
         let mut lines = vec![format!(
             "dataDir={DATA_DIR}\ntickTime={}\nsyncLimit={sync_limit}\ninitLimit={init_limit}\n\
-             db.autocreate=false\nmaxClientCnxns=0\nadmin.enableServer=false",
+             db.autocreate=false\nmaxClientCnxns=0\n4lw.commands.whitelist=*\n\
+             ssl.quorum.keyStore.location=/key.pem\nssl.quorum.trustStore.location=/trust.pem",
             self.tick.as_millis()
         )];
         lines.extend(self.settings.iter().map(|(key, value)| format!("{key}={value}")));

@@ -1,6 +1,6 @@
 //! One run, on the simulation's first host.
 
-use super::checks::{check_locks, check_service};
+use super::checks::{check_errors, check_locks, check_service};
 use super::clients::Clients;
 use super::ensemble::Ensemble;
 use super::nemesis::Nemesis;
@@ -12,6 +12,7 @@ use histories::history::{History, Request};
 use histories::reconfigurer::Members as _;
 use histories::workload::Workload;
 use serde::{Deserialize, Serialize};
+use simulated_linux::Host;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::mpsc;
@@ -72,7 +73,9 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
     violations.extend(expiry::check(&history, &expiries, plan.workload.session_timeout(), None));
     violations.extend(check_locks(plan, &records, &expiries));
     violations.extend(check_service(plan, &nemesis, &records.writes));
-    violations.extend(compare_disks(plan, &ensemble).err());
+    let fragile = plan.fragile.map(|member| ensemble.members[member].host);
+    violations.extend(check_errors(&timeline::errors(), fragile));
+    violations.extend(compare_disks(plan, &ensemble, fragile).err());
     if !violations.is_empty() {
         return Err(violations.join("\n"));
     }
@@ -105,7 +108,7 @@ fn start_workload(plan: &Plan, ensemble: &Ensemble) -> Outcome<Workload> {
 }
 
 /// After a power cut, all disks have the same sessions and nodes.
-fn compare_disks(plan: &Plan, ensemble: &Ensemble) -> Outcome {
+fn compare_disks(plan: &Plan, ensemble: &Ensemble, fragile: Option<Host>) -> Outcome {
     sleep(plan.tick);
     ensemble.members.iter().for_each(|member| member.host.cut_power());
     let (mut first, log_dir) = (None, plan.log_dir());
@@ -113,12 +116,12 @@ fn compare_disks(plan: &Plan, ensemble: &Ensemble) -> Outcome {
         let read = host.call(move || zk_storage::inspect(Path::new(DATA_DIR), Path::new(log_dir)));
         let database = match read.ok_or("the disk's reader has crashed")? {
             // The member has not needed the damaged file yet.
-            Err(error) if error.is_damage() && plan.may_damage() => continue,
+            Err(error) if error.is_damage() && fragile == Some(host) => continue,
             read => read.context(host.name())?.ok_or(format!("{} has no data", host.name()))?,
         };
         let sessions: BTreeMap<_, _> =
             database.sessions().iter().map(|(id, ms)| (*id, *ms)).collect();
-        let content = (database.last_processed(), database.tree.node_count(), sessions);
+        let content = (database.last_processed(), database.tree.digest_recomputed(), sessions);
         let (name, expected) = first.get_or_insert_with(|| (host.name(), content.clone()));
         if *expected != content {
             return Err(format!(

@@ -11,6 +11,9 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
+/// A search that is too slow for these takes longer.
+const SEEDS_MIN: u64 = 20;
+
 #[derive(Args)]
 pub(super) struct Search {
     /// Start new seeds for this long.
@@ -60,7 +63,9 @@ impl Search {
 
     fn run_seeds(&self, end: Instant, checker: Option<&Path>, progress: &Mutex<Progress>) {
         let mut known = progress.lock();
-        while Instant::now() < end && (self.keep_going || known.failed.is_empty()) {
+        while (Instant::now() < end || known.started < SEEDS_MIN)
+            && (self.keep_going || known.failed.is_empty())
+        {
             let seed = self.first + known.started;
             known.started += 1;
             drop(known);

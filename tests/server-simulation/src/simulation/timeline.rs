@@ -12,6 +12,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 static LINES: Mutex<String> = Mutex::new(String::new());
+static ERRORS: Mutex<Vec<(Host, String)>> = Mutex::new(Vec::new());
 static EXPIRIES: Mutex<Expiries> = Mutex::new(Expiries::new());
 
 /// Adds the members' log lines up to `level` from now on.
@@ -37,6 +38,11 @@ pub(super) fn expiries() -> Expiries {
     EXPIRIES.lock().clone()
 }
 
+/// The members' log lines of the level ERROR.
+pub(super) fn errors() -> Vec<(Host, String)> {
+    ERRORS.lock().clone()
+}
+
 struct Logs(Level);
 
 impl<S: Subscriber> Layer<S> for Logs {
@@ -58,6 +64,9 @@ impl<S: Subscriber> Layer<S> for Logs {
         }
         if level <= self.0 || expired.is_some() {
             record(format_args!("{level:5} {text}"));
+        }
+        if level == Level::ERROR {
+            ERRORS.lock().extend(Host::current().map(|host| (host, text)));
         }
     }
 }

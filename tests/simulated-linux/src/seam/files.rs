@@ -28,6 +28,9 @@ fn begin(access: Access) -> MutexGuard<'static, Kernel> {
         Some((calls @ 1.., _)) if access != Access::Read => *calls -= 1,
         &mut Some((0, crash)) if access != Access::Read => {
             *crash_after = None;
+            drop(locked);
+            tracing::warn!(?crash, before = ?access, "CRASH");
+            let mut locked = kernel();
             let process = locked.process();
             match crash {
                 Crash::Process => locked.end_process(process),

@@ -1,5 +1,6 @@
 //! Makes the real kernel refuse every system call whose result could depend on the real machine. So
-//! no code can bypass the simulation unnoticed. Source: seccomp(2).
+//! no code can bypass the simulation unnoticed, except with `time` and `gettimeofday`, which need no
+//! system call and which Rust's standard library does not use. Source: seccomp(2).
 
 use libc::{c_int, c_long, c_void, siginfo_t, sock_filter};
 
