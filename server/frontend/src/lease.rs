@@ -12,17 +12,21 @@ use std::time::Instant;
 use zk_protocol::ids::ConnId;
 
 impl Frontend {
-    /// Whether the connection may accept a request now. Asks for a lease if it has none.
+    /// Whether the connection may accept a request that it had read by `read_at`. Asks for a lease
+    /// if it had none then.
+    ///
+    /// A client relies on an answer from when it sent the request, however long that has waited.
+    /// A new lease for such a request would extend the session without a new packet.
     #[inline]
     pub(crate) fn check_lease(
         &self,
         connection: &Connection,
         state: &mut ConnState,
-        now: Instant,
+        read_at: Instant,
     ) -> Result<(), Wait> {
         match state.session.lease {
             Lease::Unlimited => return Ok(()),
-            Lease::Until(end) if now < end => return Ok(()),
+            Lease::Until(end) if read_at < end => return Ok(()),
             Lease::Until(_) => self.request_lease(connection, state),
             Lease::Requested => {}
         }
@@ -59,7 +63,7 @@ impl Connections {
         }
     }
 
-    /// Makes the connection ask for a new lease before it accepts another request.
+    /// Makes the connection ask for a new lease before it accepts input that it reads later.
     pub fn end_lease(&self, conn: ConnId) {
         if let Some(connection) = self.get(conn)
             && let Lease::Until(end) = &mut connection.lock().session.lease

@@ -6,6 +6,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Instant;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 /// A connection's places in the queues of the limits. Its task keeps this between the calls of
@@ -18,6 +19,8 @@ pub struct WaitState {
     /// up to a limit, and adds the input to `arrivals`.
     pub(crate) reads_ahead: bool,
     pub(crate) arrivals: Arrivals,
+    /// When the newest bytes of the input were read. `None` stands for now.
+    pub(crate) read_at: Option<Instant>,
 }
 
 impl WaitState {

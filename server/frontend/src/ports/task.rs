@@ -203,14 +203,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
                     Err(io::ErrorKind::UnexpectedEof.into())
                 }
                 Poll::Ready(Ok(())) if !self.restart_timeout() => Ok(true),
-                Poll::Ready(Ok(())) if self.wait.is_some() => {
-                    let bytes = buffer.filled();
-                    METRICS.bytes_received_count.add(bytes.len());
-                    self.input.extend_from_slice(bytes);
-                    // The frontend uses the standard library's clock, the timers here Tokio's.
-                    self.waiting.arrivals.add(std::time::Instant::now(), bytes.len());
-                    Ok(true)
-                }
                 Poll::Ready(Ok(())) => {
                     self.receive(buffer.filled());
                     Ok(true)
@@ -221,6 +213,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Task<S> {
 
     fn receive(&mut self, bytes: &[u8]) {
         METRICS.bytes_received_count.add(bytes.len());
+        // The frontend uses the standard library's clock, the timers here Tokio's.
+        self.waiting.read_at = Some(self.last_activity.into_std());
+        if self.wait.is_some() {
+            self.input.extend_from_slice(bytes);
+            self.waiting.arrivals.add(std::time::Instant::now(), bytes.len());
+            return;
+        }
         self.last_read = self.last_activity;
         if self.input.is_empty() {
             let consumed = self.serve(bytes);

@@ -2,13 +2,16 @@
 
 use super::super::words::{WordHandler, no_words};
 use super::*;
-use crate::testing::new_frontend;
+use crate::admission::OUTPUT_HIGH_WATER;
+use crate::connection::Lease;
+use crate::testing::{new_frontend, open_connection};
 use crate::{FrontendConfig, Serving};
 use futures::FutureExt as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
+use zk_protocol::client::OpCode;
 use zk_protocol::client::connect::ConnectRequest;
 use zk_protocol::ids::{SessionId, Zxid};
 use zk_protocol::jute::Record as _;
@@ -138,6 +141,30 @@ async fn a_closed_connection_sends_its_last_output_although_its_idle_timer_has_e
     });
     assert!(matches!(end, End::Graceful));
     assert_eq!(&reply, b"the last reply");
+}
+
+/// Its client may be frozen, and a new lease would extend the session.
+#[tokio::test]
+async fn a_request_that_waits_beyond_its_lease_asks_for_no_other() {
+    let frontend = new_frontend(FrontendConfig::default());
+    let connection = open_connection(&frontend, SessionId(1));
+    {
+        let mut state = connection.lock();
+        state.session.timeout_ms = 600_000;
+        state.session.lease = Lease::Until(std::time::Instant::now() + Duration::from_secs(600));
+        state.output.buffer.raw(&vec![0; 2 * OUTPUT_HIGH_WATER]);
+    }
+    let (mut client, stream) = tokio::io::duplex(64);
+    let ping = [8, -2, OpCode::PING.0].map(i32::to_be_bytes);
+    client.write_all(ping.as_flattened()).await.unwrap();
+    let guard = ConnectionGuard::new(Arc::clone(&frontend), no_words(), Arc::clone(&connection));
+    let mut task = Task::new(guard, stream);
+    let mut timer = Box::pin(sleep(LINGER));
+    assert!(poll_fn(|cx| task.poll(cx, timer.as_mut())).now_or_never().is_none());
+    assert_eq!(task.wait, Some(Wait::Backlog));
+    frontend.connections.end_lease(connection.id);
+    task.serve_buffered();
+    assert_eq!(task.wait, Some(Wait::Backlog));
 }
 
 const SLOW_ANSWER: &str = "more than four bytes";

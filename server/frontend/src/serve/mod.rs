@@ -127,10 +127,11 @@ impl<'a> Dispatcher<'a> {
     /// Processes the complete requests of the input, until one has to wait.
     fn serve_input(&mut self, waiting: &mut WaitState) -> Result<(), Wait> {
         let frontend = self.turn.frontend;
+        let read_at = waiting.read_at.unwrap_or(self.turn.now);
         while self.turn.state.is_open()
             && let Some(request) = self.next_request()
         {
-            frontend.check_lease(self.turn.connection, self.turn.state, self.turn.now)?;
+            frontend.check_lease(self.turn.connection, self.turn.state, read_at)?;
             let from = Requester {
                 connection: self.turn.connection,
                 state: self.turn.state,

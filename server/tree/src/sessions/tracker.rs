@@ -5,8 +5,9 @@
 //! A client relies on its session until its timeout `t` has passed since it sent the last packet
 //! that was answered. Members keep two promises (in `zk-frontend`):
 //!
-//! 1. A connection answers a packet only under a *lease*. It gets one when the leader accepts a
-//!    [`Report`] with its session. So the leader knows which members may answer, and until when.
+//! 1. A connection answers a packet only if it has read it before the end of a *lease*. It gets one
+//!    when the leader accepts a [`Report`] with its session. So the leader knows which members may
+//!    answer, and until when.
 //! 2. A connection does not answer a packet that arrives `t` or more after the one before it.
 //!
 //! Let `r` be when the leader last learned of a packet. It expires the session once `r + t` has
@@ -259,7 +260,7 @@ impl SessionTracker {
         now_ms: i64,
     ) -> Vec<SessionId> {
         let (holder, end_ms) = (report.from, report.lease_end_ms);
-        // The sender has answered nothing after its lease, however late the report is.
+        // The sender answers nothing that it read after its lease, however late the report is.
         let active_ms = now_ms.min(end_ms);
         let mut refused = Vec::new();
         for (session, timeout_ms) in touched {
