@@ -27,8 +27,12 @@ enum ReportOrigin {
 
 /// The reports of this member's role.
 pub(super) struct Reports {
-    /// The leader's last ping that this learner has answered.
+    /// The leader's newest ping that this learner has answered.
     last_stamp: i64,
+    /// The latest end of a lease from this leader. It holds for the sessions of later reports too:
+    /// their stamps are no older, so the leader records no earlier end for them. The member's own
+    /// lease does not, because it may be from an earlier leader.
+    granted_end_ms: i64,
     /// Connections that wait for a lease, and are not reported yet.
     waiting: Vec<Activity>,
     /// Reports that the leader has not answered yet, oldest first.
@@ -37,7 +41,12 @@ pub(super) struct Reports {
 
 impl Default for Reports {
     fn default() -> Self {
-        Reports { last_stamp: NO_STAMP, waiting: Vec::new(), unanswered: VecDeque::new() }
+        Reports {
+            last_stamp: NO_STAMP,
+            granted_end_ms: 0,
+            waiting: Vec::new(),
+            unanswered: VecDeque::new(),
+        }
     }
 }
 
@@ -58,6 +67,9 @@ impl Sessions {
         }
         let waiting = std::mem::take(&mut self.reports.waiting);
         let active = self.keep_global(waiting);
+        if active.is_empty() {
+            return;
+        }
         if mode.link().is_some() {
             self.report_to_leader(mode, active, mark);
         } else {
@@ -73,7 +85,8 @@ impl Sessions {
         }
         // With a later ping, these sessions would get a later lease than their packets justify.
         self.report_waiting(mode, mark);
-        self.reports.last_stamp = stamp;
+        // Pings that waited for the leader's disk can be older than its first ping.
+        self.reports.last_stamp = stamp.max(self.reports.last_stamp);
         let active = self.take_active_sessions();
         self.report_to_leader(mode, active, mark);
     }
@@ -132,11 +145,16 @@ impl Sessions {
                 // If this member becomes the leader, it waits only for its own length.
                 let length_ms = at_most_ms(length_ms.clamp(0, self.lease.length_ms));
                 self.lease.extend(sent_ms, length_ms);
+                // Otherwise the leader may have recorded an end before `sent_ms`.
+                if length_ms > 0 {
+                    let end_ms = &mut self.reports.granted_end_ms;
+                    *end_ms = (sent_ms + length_ms).max(*end_ms);
+                }
                 // A connection that wakes would be closed if this member's lease had ended.
                 if self.frontend.serving().is_some() {
                     self.publish_lease(mode);
                 }
-                self.grant_leases(&active, refused, sent_ms + length_ms);
+                self.grant_leases(&active, refused, self.reports.granted_end_ms);
             }
             Some(ReportOrigin::Observer(conn)) => send_lease(mode, conn, length_ms, refused),
             None => {}
