@@ -108,6 +108,12 @@ impl Frontend {
         Serving::from_code(self.serving.load(Ordering::Acquire))
     }
 
+    /// The same, but `None` also while this member refuses clients because its lease has ended.
+    #[must_use]
+    pub fn serving_with_lease(&self) -> Option<Serving> {
+        self.serving().filter(|_| Instant::now() < self.answer_deadline())
+    }
+
     /// Starts serving clients. A member must have set the end of its lease, except for read-only mode.
     pub fn start_serving(&self, serving: Serving) {
         if serving == Serving::ReadOnly {

@@ -68,11 +68,6 @@ impl Frontend {
         self.serving_with_lease().is_some() && request.last_zxid_seen <= self.replica.applied()
     }
 
-    /// A client relies on its session after a connect response, as after any other reply.
-    fn serving_with_lease(&self) -> Option<Serving> {
-        self.serving().filter(|_| Instant::now() < self.answer_deadline())
-    }
-
     /// Processes the connection's first packet. Call it again whenever the phase is
     /// `New` afterwards: the member has lost its leader before the session was open.
     pub fn connect(&self, connection: &Arc<Connection>, packet: &[u8]) {
@@ -86,6 +81,7 @@ impl Frontend {
     }
 
     fn process_connect_request(&self, connection: &Arc<Connection>, request: &ConnectRequest) {
+        // A client relies on its session after a connect response, as after any other reply.
         let Some(serving) = self.serving_with_lease() else {
             METRICS.cnxn_closed_without_zk_server_running.add(1);
             connection.close(CloseReason::NotServing);

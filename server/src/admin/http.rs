@@ -125,7 +125,7 @@ async fn live(State(context): State<Arc<AdminContext>>) -> Response {
 
 /// Readiness: succeeds while this member serves reads and writes. Fails in read-only mode.
 async fn ready(State(context): State<Arc<AdminContext>>) -> Response {
-    match context.frontend.serving() {
+    match context.frontend.serving_with_lease() {
         Some(Serving::ReadOnly) => {
             let text = "read-only: this member has no connection to a quorum\n";
             (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
@@ -133,6 +133,10 @@ async fn ready(State(context): State<Arc<AdminContext>>) -> Response {
         Some(serving) => {
             let text = format!("serving as {}\n", serving.as_str());
             (StatusCode::OK, text).into_response()
+        }
+        None if context.frontend.serving().is_some() => {
+            let text = "not serving: its lease has ended, because it lags or is cut off\n";
+            (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
         }
         None => {
             let status = context.status.read();

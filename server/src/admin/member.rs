@@ -13,7 +13,7 @@ use zk_tree::sessions::{KeyingMode, SessionPasswords};
 pub(super) fn member_report(context: &AdminContext, certificates: &Certificates) -> MemberReport {
     let frontend = &context.frontend;
     let Certificates { clients, members } = certificates;
-    let serving = frontend.serving();
+    let serving = frontend.serving_with_lease();
     let connections = frontend.connections.count();
     let (last_zxid, passwords) = {
         let database = frontend.replica.read();

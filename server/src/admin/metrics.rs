@@ -131,7 +131,7 @@ fn add_unsent_replies(report: &mut Report, frontend: &Frontend) {
 }
 
 fn add_ensemble(report: &mut Report, context: &AdminContext) {
-    let serving = context.frontend.serving();
+    let serving = context.frontend.serving_with_lease();
     report.set(&METRICS.serving, u8::from(serving.is_some()));
     let state = serving.map_or("not-serving", Serving::as_str);
     report.set_labelled(&METRICS.member_state, state, 1);

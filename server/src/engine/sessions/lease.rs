@@ -9,14 +9,16 @@
 //! - A learner reports its active sessions, and the leader answers with what is left of a lease. The
 //!   learner counts that from when it sent the report. The lease ends no later than the leader's own.
 //!
-//! Each connection has the lease of the last report with its session, and checks it without the
-//! engine. `zk_tree::sessions::SessionTracker` says when a session expires.
+//! The answer to a report gives its connections the longest lease that this leader has granted so
+//! far. They check it without the engine. `zk_tree::sessions::SessionTracker` says when a session
+//! expires.
 //!
 //! Apache's leader grants no leases. Under it, a learner's lease counts from the last message.
 
 use super::Sessions;
 use crate::engine::consensus::Mode;
 use std::time::Instant;
+use tracing::{info, warn};
 use zk_config::ServerConfig;
 use zk_protocol::ids::ServerId;
 use zk_tree::hash::HashMap;
@@ -34,6 +36,8 @@ pub(super) struct Lease {
     last_contact_ms: i64,
     /// On a leader, when it sent the newest ping that each voter has answered.
     answered_pings_ms: HashMap<ServerId, i64>,
+    /// The log says that the lease has ended.
+    is_end_logged: bool,
 }
 
 impl Lease {
@@ -44,6 +48,7 @@ impl Lease {
             end_ms: 0,
             last_contact_ms: 0,
             answered_pings_ms: HashMap::default(),
+            is_end_logged: false,
         }
     }
 
@@ -109,6 +114,20 @@ impl Sessions {
         if mode.member().is_some() {
             self.renew_leader_lease(mode);
             self.frontend.answer_until(self.instant_at(self.lease.end_ms));
+            self.log_lease_change();
+        }
+    }
+
+    /// Logs when a member that keeps its role begins or ceases to refuse clients.
+    fn log_lease_change(&mut self) {
+        let has_role = self.frontend.serving().is_some();
+        let has_ended = has_role && self.is_lease_expired();
+        match (std::mem::replace(&mut self.lease.is_end_logged, has_ended), has_ended) {
+            (false, true) => warn!(
+                "the lease has ended, so this member refuses clients: check the network, and the load of this member and the leader"
+            ),
+            (true, false) if has_role => info!("the lease is renewed: serving clients again"),
+            _ => {}
         }
     }
 
