@@ -11,7 +11,7 @@
 use std::collections::VecDeque;
 use zk_zab::{NowMs, Output};
 
-/// How long a leader's messages may wait for one file at first.
+/// A leader's messages may at first wait a quarter of a tick for one file, and at least this long.
 const TIMEOUT_MIN_MS: u64 = 500;
 /// Each timeout multiplies the next one by this, until the member serves. So an ensemble elects a
 /// leader even if all of its disks are slow.
@@ -66,9 +66,9 @@ impl HeldMessages {
     }
 
     /// Whether the wait for the next file has timed out. The first call for a file starts the timer.
-    pub(super) fn take_timeout(&mut self, now: NowMs) -> bool {
-        let timeout_ms =
-            TIMEOUT_MIN_MS.saturating_mul(TIMEOUT_FACTOR.saturating_pow(self.timeouts));
+    pub(super) fn take_timeout(&mut self, now: NowMs, tick_ms: u64) -> bool {
+        let first_ms = TIMEOUT_MIN_MS.max(tick_ms / 4);
+        let timeout_ms = first_ms.saturating_mul(TIMEOUT_FACTOR.saturating_pow(self.timeouts));
         self.deadline.get_or_insert(NowMs(now.0.saturating_add(timeout_ms)));
         let is_over = self.deadline.take_if(|at| *at <= now).is_some();
         self.timeouts += u32::from(is_over);
@@ -118,8 +118,11 @@ mod tests {
     fn each_timeout_lengthens_the_next_one_until_the_member_serves() {
         let mut held = HeldMessages::default();
         let mut expect_timeout = |after_ms: u64, serves| {
-            assert!(!held.take_timeout(NowMs(0)) && !held.take_timeout(NowMs(after_ms - 1)));
-            assert!(held.take_timeout(NowMs(after_ms)));
+            assert!(
+                !held.take_timeout(NowMs(0), 2_000)
+                    && !held.take_timeout(NowMs(after_ms - 1), 2_000)
+            );
+            assert!(held.take_timeout(NowMs(after_ms), 2_000));
             if serves {
                 held.reset_timeout();
             }
@@ -135,9 +138,9 @@ mod tests {
         let mut held = HeldMessages::default();
         held.add_pending_file();
         held.add_pending_file();
-        assert!(!held.take_timeout(NowMs(0)));
+        assert!(!held.take_timeout(NowMs(0), 2_000));
         held.remove_pending_file();
-        assert!(!held.take_timeout(NowMs(500)));
+        assert!(!held.take_timeout(NowMs(500), 2_000));
         assert_eq!(held.deadline(), Some(NowMs(1_000)));
     }
 }

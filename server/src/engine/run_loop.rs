@@ -460,7 +460,7 @@ impl Engine {
         if self.held_messages.is_holding()
             && let Some(zab) = self.mode.zab()
             && matches!(zab.state(), ZabState::Leading { .. })
-            && self.held_messages.take_timeout(self.clock.now())
+            && self.held_messages.take_timeout(self.clock.now(), zab.tick_ms())
             && zab.config().membership.is_quorum_of(|id| id != self.me)
         {
             let reason = "this member was elected, but its disk is slow or hangs: it votes again when the disk has finished its writes";

@@ -111,6 +111,12 @@ impl Zab {
         }
     }
 
+    /// tickTime.
+    #[must_use]
+    pub fn tick_ms(&self) -> u64 {
+        self.core.settings.tick_ms
+    }
+
     /// The active configuration.
     #[must_use]
     pub fn config(&self) -> &Arc<Config> {
