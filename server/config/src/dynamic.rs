@@ -104,9 +104,9 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
         let stem = file.map(|file| with_suffix(file, "dynamic"));
         let ignored = stem.as_deref().and_then(|stem| newest(stem).ok()?);
         let dynamic = DynamicConfig { stem };
-        // A reconfiguration can be proposed before any configuration was activated and named.
-        let proposed =
-            if ignored.is_none() { read_proposed(&dynamic, &seed, multi)? } else { Vec::new() };
+        // A reconfiguration can be proposed before any configuration was activated and named. A
+        // crash during its activation leaves its versioned file, which zoo.cfg does not name yet.
+        let proposed = read_proposed(&dynamic, &seed, multi)?;
         return Ok(Listed { ignored, ensemble: seed.clone(), proposed, seed, dynamic });
     };
     let exact = DynamicConfig::version_of(&named).is_some();

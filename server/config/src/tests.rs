@@ -485,6 +485,17 @@ fn a_member_that_is_being_added_takes_its_addresses_from_the_proposed_configurat
 }
 
 #[test]
+fn a_crash_before_zoo_cfg_names_the_first_dynamic_file_keeps_the_proposed_configuration() {
+    let dir = ConfigDir::new();
+    dir.write("myid", "1\n");
+    let list = "server.1=a:2888:3888:participant;2181\nserver.2=b:2888:3888:participant;2181\n";
+    dir.write("zoo.cfg.dynamic.100000005", list);
+    dir.write("zoo.cfg.dynamic.next", &format!("{list}version=100000005\n"));
+    let lines = format!("dataDir=DIR\ninitLimit=1\nsyncLimit=1\nreconfigEnabled=true\n{list}");
+    assert_eq!(dir.read(&lines).unwrap().proposed_ensembles.len(), 1);
+}
+
+#[test]
 fn throttle_keys_are_those_of_java_and_session_weights_multiply_the_tokens() {
     let dir = ConfigDir::new();
     let config = dir
