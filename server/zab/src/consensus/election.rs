@@ -89,6 +89,8 @@ pub(super) struct Election {
     winner: Option<ServerId>,
     /// We don't wait for this leader's vote until it sends a message again.
     lost_leader: Option<ServerId>,
+    /// The vote of a leader that proposed no epoch, and until when we don't join that leader.
+    refused: Option<(Vote, NowMs)>,
     supports_other_until: Option<NowMs>,
     /// Voters that sent a better vote, or one of a later round, since we won.
     lost_supporters: BTreeSet<ServerId>,
@@ -135,6 +137,7 @@ impl Election {
             finalize_at: None,
             winner: None,
             lost_leader: None,
+            refused: None,
             supports_other_until: None,
             lost_supporters: BTreeSet::new(),
             early_notifications: BTreeMap::new(),
@@ -225,6 +228,20 @@ impl Election {
         self.winner = Some(leader);
     }
 
+    /// Ignores the current leader until its other followers have timed out too, and have had time
+    /// to vote. An Apache leader whose disk hangs keeps reporting that it leads. Followers that time
+    /// out in turn would each rejoin it, and never elect another one.
+    pub(super) fn refuse_leader(&mut self, core: &Core, now: NowMs) {
+        let until = now.plus(core.settings.init_limit_ms() + RESEND_MAX_MS);
+        self.refused = Some((self.proposal, until));
+    }
+
+    /// A leader's vote changes when it is elected again, and when it establishes its epoch.
+    fn is_refused(&self, vote: &Vote, now: NowMs) -> bool {
+        let key = |vote: &Vote| (vote.leader, vote.round, vote.peer_epoch);
+        self.refused.is_some_and(|(refused, until)| now < until && key(&refused) == key(vote))
+    }
+
     /// Processes a notification while this member is looking.
     pub(super) fn receive(
         &mut self,
@@ -285,7 +302,7 @@ impl Election {
                 self.count_votes(core, now);
             }
             PeerState::Following | PeerState::Leading => {
-                if !configs.is_voter(vote.leader) {
+                if !configs.is_voter(vote.leader) || self.is_refused(&vote, now) {
                     return;
                 }
                 let state = notification.state;

@@ -12,6 +12,8 @@ use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
 const ROLE_CHANGED: &str = "the reconfiguration changes this member's role";
+/// The most memory for the messages after a held snapshot.
+pub(super) const HELD_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
@@ -40,6 +42,8 @@ struct HeldSnapshot {
     config_version: Option<Zxid>,
     /// The leader's messages since.
     messages: Vec<LeaderMessage>,
+    /// Their memory.
+    bytes: usize,
 }
 
 pub(super) struct Learner {
@@ -89,6 +93,14 @@ impl Learner {
 
     pub(super) fn is_connecting(&self) -> bool {
         self.stage == Stage::Connecting
+    }
+
+    /// Whether this participant has waited long for LEADERINFO. An attempt to connect may end
+    /// before initLimit, so half of that counts.
+    pub(super) fn is_leader_stalled(&self, core: &Core, now: NowMs) -> bool {
+        self.role == Role::Participant
+            && matches!(self.stage, Stage::Connecting | Stage::AwaitingEpoch)
+            && now > self.last_activity.plus(core.settings.init_limit_ms() / 2)
     }
 
     pub(super) fn is_serving(&self) -> bool {
@@ -253,14 +265,15 @@ impl Learner {
             }
             config => {
                 let (config_version, messages) = (config.map(|it| it.version), Vec::new());
-                self.held_snapshot = Some(HeldSnapshot { zxid, config_version, messages });
+                self.held_snapshot =
+                    Some(HeldSnapshot { zxid, config_version, messages, bytes: 0 });
             }
         }
         Next::Stay
     }
 
     /// Keeps a message that follows the held snapshot. With NEWLEADER, installs the snapshot and
-    /// processes the messages.
+    /// processes the messages. Waits no longer than for [`HELD_BYTES_MAX`].
     fn hold_until_new_leader(
         &mut self,
         core: &mut Core,
@@ -270,20 +283,33 @@ impl Learner {
         let Some(mut held) = self.held_snapshot.take() else {
             return Next::Stay;
         };
-        let LeaderMessage::NewLeader { config_text, .. } = &message else {
-            held.messages.push(message);
-            self.held_snapshot = Some(held);
-            return Next::Stay;
-        };
+        held.bytes += memory_of(&message);
         let active = Arc::clone(core.configs.active());
-        let config = match core.newer_config_of(config_text) {
-            Some(config) if !config.is_after(held.zxid) => Arc::new(config),
-            // If the snapshot's configuration is this ensemble's, it is committed, and the election
-            // gives it to us.
-            Some(_) if held.config_version > Some(active.version) => {
-                return Next::Look("a reconfiguration came during the leader's snapshot".into());
+        let config = match &message {
+            LeaderMessage::NewLeader { config_text, .. } => match core.newer_config_of(config_text)
+            {
+                Some(config) if !config.is_after(held.zxid) => Arc::new(config),
+                // If the snapshot's configuration is this ensemble's, it is committed, and the
+                // election gives it to us.
+                Some(_) if held.config_version > Some(active.version) => {
+                    return Next::Look(
+                        "a reconfiguration came during the leader's snapshot".into(),
+                    );
+                }
+                _ => active,
+            },
+            _ if held.bytes <= HELD_BYTES_MAX => {
+                held.messages.push(message);
+                self.held_snapshot = Some(held);
+                return Next::Stay;
             }
-            _ => active,
+            // A client has overwritten the configuration's node, so the next snapshot would be held
+            // too. A leader writes that node whenever it activates a configuration, so the last
+            // activation came before the client's write, and almost surely before our election.
+            _ if held.config_version.is_none() && held.zxid > self.epoch.start() => active,
+            // The leader serves by now. So the election gives us its configuration, and its next
+            // snapshot has the same one.
+            _ => return Next::Look("too many writes came during the leader's snapshot".into()),
         };
         core.install_snapshot(held.zxid, &config, out);
         for message in held.messages.into_iter().chain([message]) {
@@ -563,4 +589,14 @@ impl Learner {
             out.extend(acks.map(|zxid| Output::ToLeader(LearnerMessage::Ack { zxid })));
         }
     }
+}
+
+fn memory_of(message: &LeaderMessage) -> usize {
+    let payload_bytes = match message {
+        LeaderMessage::Proposals(batch) => batch.payload_bytes(),
+        LeaderMessage::Inform { payload, .. }
+        | LeaderMessage::InformAndActivate { payload, .. } => payload.len(),
+        _ => 0,
+    };
+    size_of::<LeaderMessage>() + payload_bytes
 }

@@ -472,7 +472,12 @@ impl Zab {
     fn start_election(&mut self, now: NowMs, reason: String, out: &mut Vec<Output>) {
         out.push(Output::Looking { reason });
         let begin = match &self.phase {
-            Phase::Learning(learner) => RoundStart::LeaderLost(learner.leader()),
+            Phase::Learning(learner) => {
+                if learner.is_leader_stalled(&self.core, now) {
+                    self.election.refuse_leader(&self.core, now);
+                }
+                RoundStart::LeaderLost(learner.leader())
+            }
             Phase::Leading(leader) => {
                 leader.better_candidate().map_or(RoundStart::OwnVote, RoundStart::Supporting)
             }

@@ -768,6 +768,45 @@ fn newleader_decides_whether_the_configuration_in_a_java_leaders_snapshot_is_a_c
 }
 
 #[test]
+fn the_messages_after_a_held_snapshot_are_limited() {
+    let overflow = |snapshot, next| {
+        let mut member = observer_with(&[], durable(1, vec![]));
+        member.join(2);
+        assert_eq!(member.step(snapshot), []);
+        let payload = vec![0; learner::HELD_BYTES_MAX].into();
+        member.receive(LeaderMessage::Inform { zxid: next, payload })
+    };
+    assert!(starts_election(&overflow(snapshot_with(zxid(1, 5), 3), zxid(2, 1))));
+    // Without a configuration, another snapshot would not help.
+    let zxid = zxid(2, 5);
+    let out = overflow(Input::Snapshot { zxid, config: None }, zxid.next());
+    assert!(out[0] == Output::InstallSnapshot { zxid });
+}
+
+#[test]
+fn a_leader_that_proposed_no_epoch_is_refused_for_a_while_unless_its_vote_changes() {
+    let hung = vote(LEADER, zxid(1, 1), 9);
+    let rejoins = |after_ms, vote| {
+        let (mut member, _) = Member::start(durable(1, vec![entry(1, 1)]));
+        let join = |member: &mut Member, vote| {
+            member.notify(OTHER, PeerState::Following, vote);
+            member.notify(LEADER, PeerState::Leading, vote);
+            member.state() != ZabState::Looking
+        };
+        assert!(join(&mut member, hung));
+        member.step(Input::LeaderConnected);
+        member.now = member.zab.next_deadline();
+        assert!(starts_election(&member.step(Input::Tick)));
+        member.now = member.now.plus(after_ms);
+        member.step(Input::Tick);
+        join(&mut member, vote)
+    };
+    assert_eq!([0, 20_000, 22_000].map(|ms| rejoins(ms, hung)), [false, false, true]);
+    assert!(rejoins(0, Vote { round: 10, ..hung }));
+    assert!(rejoins(0, Vote { peer_epoch: Epoch(2), ..hung }));
+}
+
+#[test]
 fn an_observer_keeps_its_proposed_configuration_if_newleader_has_one_that_is_still_to_come() {
     let mut member = observer_with(&[1], durable(1, vec![entry(1, 1)]));
     member.join(2);
