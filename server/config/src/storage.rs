@@ -30,7 +30,7 @@ section! {
             number("snapCount", 0, COUNT_MAX, 0).optional().default_text("100000");
         /// KiB of log between two snapshots. 0 or less sets no limit.
         snap_size_limit_bytes: u64 = kibibytes("snapSizeLimitInKb", -1, 1 << 40, 4 << 20);
-        /// KiB after which a new log file begins. 0 or less sets no limit.
+        /// KiB after which a new log file begins. 0 or less leaves only the limit of 48 MiB.
         txn_log_size_limit_bytes: u64 = kibibytes("txnLogSizeLimitInKb", -1, 1 << 40, -1);
         /// Transactions kept in memory for followers that lack a few.
         commit_log_count: usize = number("commitLogCount", 0, 10_000_000, 500);

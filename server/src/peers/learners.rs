@@ -37,8 +37,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a learner may wait until this member leads, since it may know of the election first.
 /// Then it looks for a leader again: this member may have stepped down, or may wait for its disk.
 const NOT_LEADING_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a transfer may wait for its next chunk, which a hung disk never delivers. The learner
-/// then reconnects, and is sent a snapshot from memory if the log is still unreadable.
+/// How long a transfer may neither write nor flush, as with a hung disk. The learner then
+/// reconnects, and is sent a snapshot from memory if the log is still unreadable.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 const LEARNERS_MAX: usize = 1_024;
 /// Limits for connections that have not identified themselves: their number, and the length of the
@@ -548,8 +548,9 @@ impl io::Write for ChunkWriter {
         Ok(bytes.len())
     }
 
+    /// An empty chunk restarts [`CHUNK_TIMEOUT`].
     fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+        self.write(&[]).map(drop)
     }
 }
 

@@ -10,6 +10,9 @@ use zk_protocol::ids::{Epoch, Zxid};
 use zk_protocol::server_list::Role;
 use zk_zab::{Entry, Input, LeaderMessage, LearnerConn, Output, SyncSettings, Zab, ZabSettings};
 
+/// A search of a hung disk ends after this time, or after half of initLimit.
+const SEARCH_STALL_MS: u64 = 2_000;
+
 impl Simulation {
     pub(crate) fn start_fsync(&mut self, id: usize) {
         let member = &mut self.members[id];
@@ -267,12 +270,14 @@ impl Simulation {
                 self.send(conn, End::Learner, Packet::Snapshot(zxid, tree, config));
                 self.start_transfer(id, conn, end, zxid);
             }
-            Output::SearchLog { .. } if self.stuck_disks.contains(&id) => {}
             Output::SearchLog { conn, end, log_from } => {
                 let found = member.disk.entries_after(end, log_from);
-                let found = found.map(|(before, _)| before);
+                let is_stuck = self.stuck_disks.contains(&id);
+                let found = found.map(|(before, _)| before).filter(|_| !is_stuck);
                 let incarnation = member.incarnation;
-                let at = self.now + self.random.between(1, 20);
+                let stall_ms =
+                    SEARCH_STALL_MS.min(self.params.init_limit * self.params.tick_ms / 2);
+                let at = self.now + if is_stuck { stall_ms } else { self.random.between(1, 20) };
                 self.schedule(at, id, move |sim| {
                     if sim.members[id].incarnation == incarnation {
                         sim.input(id, Input::LogSearched { conn, found });

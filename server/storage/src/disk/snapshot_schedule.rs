@@ -14,8 +14,8 @@ const PAUSE_FACTOR: f64 = 10.0;
 /// A pause ends early if the log since the snapshot exceeds this share of the tree's size. That
 /// limits what a start must replay.
 const PAUSE_LOG_SHARE: f64 = 0.25;
-/// While a snapshot is delayed, a log file ends after this many bytes of transactions. With their
-/// checksums, they almost fill the default `preAllocSize`.
+/// A log file ends after this many bytes of transactions. With their checksums, they almost fill
+/// the default `preAllocSize`.
 const FILE_BYTES: u64 = 48 << 20;
 
 /// Counts logged transactions.
@@ -78,10 +78,10 @@ impl SnapshotSchedule {
                 || self.pause_end.is_none_or(|end| end <= now()))
     }
 
-    /// Whether the caller must end the log file while a snapshot is delayed. A truncation and a
-    /// transfer to a learner read a file from its start.
+    /// Whether the caller must end the log file. A truncation and a transfer to a learner read a
+    /// file from its start, and the learner receives nothing meanwhile.
     pub(super) fn take_due_roll(&mut self) -> bool {
-        let is_due = self.file_bytes >= FILE_BYTES && self.exceeds_snap_count();
+        let is_due = self.file_bytes >= FILE_BYTES;
         if is_due {
             self.file_bytes = 0;
         }
@@ -173,6 +173,14 @@ mod tests {
             assert!(are_expected && intervals.len() > 5, "{case}: {intervals:?}");
             assert!(in_file_max * 100 < 50 << 20, "{case}: {in_file_max}");
         }
+    }
+
+    #[test]
+    fn a_few_large_transactions_end_a_file() {
+        let mut schedule = SnapshotSchedule::new(None, 0, 1);
+        schedule.count_logged(50, 50 << 20);
+        assert!(schedule.take_due_roll());
+        assert!(!schedule.take_due_roll());
     }
 
     #[test]

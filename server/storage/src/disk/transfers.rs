@@ -5,9 +5,10 @@ use super::{Disk, DiskEvent};
 use crate::log::{LogCursor, search_log};
 use std::io::{self, Write};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, mpsc};
 use std::thread;
+use std::time::{Duration, Instant};
 use tracing::warn;
 use zk_protocol::ids::Zxid;
 use zk_protocol::jute::{Record, Writer};
@@ -17,6 +18,8 @@ use zk_zab::{LeaderMessage, LearnerConn};
 
 /// Packets are collected up to this size and written at once.
 const BATCH_BYTES: usize = 64 * 1024;
+/// How long a search may make no progress.
+const SEARCH_STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The part of the log that a learner lacks.
 pub struct LogRange {
@@ -34,28 +37,32 @@ impl Disk {
     }
 
     /// Checks on a new thread whether the log can be sent instead of a snapshot of
-    /// `snapshot_bytes`. [`DiskEvent::LogSearched`] follows.
+    /// `snapshot_bytes`. [`DiskEvent::LogSearched`] follows, even if the disk hangs.
     pub fn search_log(&self, conn: LearnerConn, range: LogRange, snapshot_bytes: u64) {
         let bytes_max = log_bytes_max(self.config.storage.snapshot_size_factor, snapshot_bytes);
         let until = Zxid(self.sendable_end.load(Ordering::Acquire));
         let (dir, sink) = (self.directories.logs(), Arc::clone(&self.sink));
-        let search = move || {
-            let found = bytes_max.map_or(Ok(None), |bytes_max| {
-                search_log(&dir, range.after, range.log_from, until, bytes_max)
-            });
-            let found = found.unwrap_or_else(|error| {
-                warn!(%error, "can't read the log for a learner; sending a snapshot instead");
-                None
-            });
-            sink(DiskEvent::LogSearched { conn, found });
+        // The learner receives nothing meanwhile, and gives up after initLimit.
+        let tick = Duration::from_millis(self.config.tick_time_ms.unsigned_abs().into());
+        let timeout = tick * self.config.quorum.init_limit_ticks.unsigned_abs() / 2;
+        let search = move |report_progress: &dyn Fn()| {
+            let LogRange { after, log_from } = range;
+            search_log(&dir, after, log_from, until, bytes_max?, report_progress)
+                .inspect_err(|error| {
+                    warn!(%error, "can't read the log for a learner; sending a snapshot instead");
+                })
+                .ok()?
         };
-        if let Err(error) = thread::Builder::new().name("log-search".into()).spawn(search) {
+        let wait =
+            move || sink(DiskEvent::LogSearched { conn, found: run_search(search, timeout) });
+        if let Err(error) = thread::Builder::new().name("log-search-wait".into()).spawn(wait) {
             warn!(%error, "can't start a thread to read the log for a learner");
             (self.sink)(DiskEvent::LogSearched { conn, found: None });
         }
     }
 
     /// A function that writes the packets for a learner with this role, and returns the last zxid.
+    /// It flushes its output to report progress while it has nothing to write.
     pub fn log_transfer(
         &self,
         role: Role,
@@ -64,6 +71,32 @@ impl Disk {
         let (dir, end) = (self.directories.logs(), Arc::clone(&self.sendable_end));
         move |out| write_log(out, &dir, role, &range, || Zxid(end.load(Ordering::Acquire)))
     }
+}
+
+/// Runs `search` on a new thread. `None` if it stalls, or takes longer than `timeout` in all.
+fn run_search(
+    search: impl FnOnce(&dyn Fn()) -> Option<Zxid> + Send + 'static,
+    timeout: Duration,
+) -> Option<Zxid> {
+    let (progress, reports) = mpsc::channel();
+    let searching = thread::Builder::new().name("log-search".into()).spawn(move || {
+        search(&|| {
+            let _has_timed_out = progress.send(());
+        })
+    });
+    let searching = searching
+        .inspect_err(|error| warn!(%error, "can't start a thread to read the log for a learner"))
+        .ok()?;
+    let started = Instant::now();
+    while let Some(left) = timeout.checked_sub(started.elapsed()) {
+        match reports.recv_timeout(left.min(SEARCH_STALL_TIMEOUT)) {
+            Ok(()) => {}
+            Err(mpsc::RecvTimeoutError::Disconnected) => return searching.join().ok()?,
+            Err(mpsc::RecvTimeoutError::Timeout) => break,
+        }
+    }
+    warn!("the disk is too slow to read the log for a learner; sending a snapshot instead");
+    None
 }
 
 /// The maximum size of the log that is sent instead of a snapshot; `None` if the log is never sent.
@@ -83,8 +116,10 @@ fn write_log(
     mut sendable_end: impl FnMut() -> Zxid,
 ) -> io::Result<Zxid> {
     let after = range.after;
-    let cursor = LogCursor::open(dir, after, range.log_from).map_err(io::Error::other)?;
-    let mut cursor = cursor.ok_or_else(|| {
+    let cursor = LogCursor::open(dir, after, range.log_from, || {
+        let _next_write_fails_too = out.flush();
+    });
+    let mut cursor = cursor.map_err(io::Error::other)?.ok_or_else(|| {
         io::Error::other(format!("the log no longer has the transactions after {after}"))
     })?;
     let mut last = after;
@@ -135,6 +170,13 @@ mod tests {
         };
         let sent = write_log(&mut io::sink(), dir.path(), Role::Participant, &range, sendable_end);
         assert_eq!(sent.unwrap(), Zxid(5));
+    }
+
+    #[test]
+    fn a_search_ends_with_its_result_or_at_its_timeout() {
+        assert_eq!(run_search(|_| Some(Zxid(1)), Duration::MAX), Some(Zxid(1)));
+        let (_disk, read) = mpsc::channel();
+        assert_eq!(run_search(move |_| read.recv().ok(), Duration::from_millis(1)), None);
     }
 
     #[test]

@@ -1,12 +1,27 @@
 //! Reads the log after a position while it grows, for learners that lack more than the leader has
 //! in memory. Source: `ZKDatabase.java` getProposalsFromTxnLog.
 
-use super::read::{LogReader, read_log};
+use super::read::{LogReader, read_log_from_file_start};
 use crate::error::StorageError;
 use crate::files;
 use bytes::Bytes;
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::Zxid;
+
+/// Progress is reported after each of this many bytes of transactions.
+const PROGRESS_BYTES: usize = 256 << 10;
+
+/// Takes the sizes of the transactions that are read, and calls `report` after enough of them.
+fn throttled(mut report: impl FnMut()) -> impl FnMut(usize) {
+    let mut unreported = 0;
+    move |bytes| {
+        unreported += bytes;
+        if unreported >= PROGRESS_BYTES {
+            unreported = 0;
+            report();
+        }
+    }
+}
 
 /// Reads the transactions after a position, as far as the files prove that none is missing.
 #[derive(Debug)]
@@ -22,7 +37,7 @@ pub(crate) struct LogCursor {
 impl LogCursor {
     /// Opens the logs of a `version-2` directory to read after `position`. A durable transaction
     /// must follow it. `log_from` is a position of this history: when the server started, the log
-    /// had every transaction after it.
+    /// had every transaction after it. Calls `report_progress` while it reads up to `position`.
     /// `None` if the transactions right after `position` have been purged or lost.
     ///
     /// # Errors
@@ -31,12 +46,16 @@ impl LogCursor {
         dir: &Path,
         position: Zxid,
         log_from: Zxid,
+        report_progress: impl FnMut(),
     ) -> Result<Option<Self>, StorageError> {
-        let mut reader = read_log(dir, position)?;
-        let mut next = reader.next().transpose()?;
-        if next.as_ref().is_some_and(|(zxid, _)| *zxid == position) {
-            next = reader.next().transpose()?;
-        }
+        let mut count_read = throttled(report_progress);
+        let mut reader = read_log_from_file_start(dir, position)?;
+        let next = loop {
+            match reader.next().transpose()? {
+                Some((zxid, payload)) if zxid <= position => count_read(payload.len()),
+                next => break next,
+            }
+        };
         let Some((first, _)) = next else {
             return Ok(None);
         };
@@ -94,7 +113,7 @@ impl LogCursor {
 }
 
 /// The most bytes of log files that a search reads. The learner receives nothing during a search,
-/// and times out after syncLimit. Sending a tree takes longer, but the learner receives data then.
+/// and times out after initLimit. Sending a tree takes longer, but the learner receives data then.
 const SEARCHED_BYTES_MAX: u64 = 512 << 20;
 
 /// The size of the files that have transactions after `position`.
@@ -119,15 +138,18 @@ pub(crate) fn search_log(
     log_from: Zxid,
     until: Zxid,
     bytes_max: u64,
+    mut report_progress: impl FnMut(),
 ) -> Result<Option<Zxid>, StorageError> {
     if file_bytes_after(dir, position)? > SEARCHED_BYTES_MAX {
         return Ok(None);
     }
-    let Some(mut behind) = LogCursor::open(dir, position, log_from)? else {
+    let Some(mut behind) = LogCursor::open(dir, position, log_from, &mut report_progress)? else {
         return Ok(None);
     };
+    let mut count_read = throttled(report_progress);
     let mut bytes = 0;
     while let Some((_, payload)) = behind.next_until(until)? {
+        count_read(payload.len());
         bytes += payload.len() as u64;
         if bytes > bytes_max {
             return Ok(None);
@@ -157,7 +179,7 @@ mod tests {
         append(&mut log, 1..=50);
         log.roll().unwrap();
         append(&mut log, 51..=60);
-        let mut behind = LogCursor::open(dir.path(), Zxid(20), Zxid::ZERO).unwrap().unwrap();
+        let mut behind = LogCursor::open(dir.path(), Zxid(20), Zxid::ZERO, || {}).unwrap().unwrap();
         assert_eq!(behind.start_after(), Zxid(20));
         assert_eq!(read(&mut behind, 60), (21..=60).collect::<Vec<_>>());
         append(&mut log, 61..=70);
@@ -166,6 +188,17 @@ mod tests {
         behind.refresh().unwrap();
         assert_eq!(read(&mut behind, 75), (61..=75).collect::<Vec<_>>());
         assert_eq!(read(&mut behind, 80), (76..=80).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn progress_is_reported_before_and_after_the_position() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = open(dir.path());
+        append(&mut log, 1..=20_000);
+        let (end, mut reports) = (Zxid(20_000), [0, 0]);
+        LogCursor::open(dir.path(), Zxid(19_999), Zxid::ZERO, || reports[0] += 1).unwrap();
+        search_log(dir.path(), Zxid(1), Zxid::ZERO, end, u64::MAX, || reports[1] += 1).unwrap();
+        assert!(!reports.contains(&0), "{reports:?}");
     }
 
     #[test]
@@ -179,7 +212,7 @@ mod tests {
         let search = |position: i64, log_from: i64, bytes_max| {
             let (position, log_from) = (Zxid(position), Zxid(log_from));
             let until = Zxid(SECOND + 9);
-            search_log(dir.path(), position, log_from, until, bytes_max).unwrap()
+            search_log(dir.path(), position, log_from, until, bytes_max, || {}).unwrap()
         };
         let any = u64::MAX;
         assert_eq!(search(first + 7, first + 3, any), Some(Zxid(first + 7)));

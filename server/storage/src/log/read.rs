@@ -67,6 +67,11 @@ pub fn read_log(dir: &Path, from: Zxid) -> Result<LogReader, StorageError> {
     Ok(LogReader::new(from, remaining_files))
 }
 
+/// Like [`read_log`], but also returns the transactions before `from` in its file.
+pub(super) fn read_log_from_file_start(dir: &Path, from: Zxid) -> Result<LogReader, StorageError> {
+    Ok(LogReader { from: Zxid(i64::MIN), ..read_log(dir, from)? })
+}
+
 /// Opens one log file for reading, for tools.
 #[must_use]
 pub fn read_log_file(path: &Path) -> LogReader {

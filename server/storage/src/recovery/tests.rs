@@ -625,7 +625,7 @@ fn a_log_that_lost_the_end_of_an_epoch_is_not_sent_to_a_learner() {
         member.log.roll().unwrap();
     }
     let dir = member.directories.logs();
-    let search = |from| search_log(&dir, from, Zxid::ZERO, at(3, 5), u64::MAX);
+    let search = |from| search_log(&dir, from, Zxid::ZERO, at(3, 5), u64::MAX, || {});
     let finds_gap = |from| matches!(search(from), Err(StorageError::LogGap { .. }));
     assert_eq!(search(at(1, 2)).unwrap(), Some(at(1, 2)));
     assert_eq!(search(at(2, 7)).unwrap(), Some(at(2, 5)));

@@ -50,8 +50,8 @@ pub enum Input {
     LogSearched {
         /// Its connection.
         conn: LearnerConn,
-        /// Our last transaction up to `end`; `None` if the log does not go back that far, or if the
-        /// rest is too large compared with a snapshot.
+        /// Our last transaction up to `end`; `None` if the log does not go back that far, if the
+        /// rest is too large compared with a snapshot, or if the disk is too slow.
         found: Option<Zxid>,
     },
     /// [`Output::ConnectToLeader`] succeeded.

@@ -7,9 +7,6 @@ use std::collections::BTreeMap;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::server_list::Role;
 
-/// How long a learner waits for a search of the log, unless initLimit is shorter than twice that.
-const SEARCH_TIMEOUT_MS: u64 = 2_000;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     /// FOLLOWERINFO or OBSERVERINFO has arrived; LEADERINFO is sent once there is an epoch.
@@ -272,16 +269,6 @@ impl Learners {
         for (conn, reason) in late.collect::<Vec<_>>() {
             self.disconnect(conn, reason, out);
         }
-    }
-
-    /// The learners that have waited too long for our disk. A snapshot is sent from memory.
-    pub(super) fn overdue_searches(&self, core: &Core, now: NowMs) -> Vec<LearnerConn> {
-        let timeout_ms = SEARCH_TIMEOUT_MS.min(core.settings.init_limit_ms() / 2);
-        let overdue = self.iter().filter(|(_, learner)| {
-            matches!(learner.stage, Stage::Searching { .. })
-                && now >= learner.sync_began.plus(timeout_ms)
-        });
-        overdue.map(|(conn, _)| conn).collect()
     }
 
     /// Pings the synchronised learners.

@@ -253,9 +253,6 @@ impl Leader {
             // Twice a tick. Source: `Leader.java` lead.
             self.next_ping = now.plus(core.settings.tick_ms / 2);
             self.learners.disconnect_unresponsive(core, now, out);
-            for conn in self.learners.overdue_searches(core, now) {
-                self.synchronise(core, now, conn, SyncEvent::LogSearched(None), out);
-            }
             self.learners.ping(now.0.cast_signed(), out);
         }
         // A quorum could commit without our disk until our memory is full.
