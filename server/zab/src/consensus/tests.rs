@@ -1,4 +1,4 @@
-//! A single member, message by message. `tests/simulation` runs whole ensembles.
+//! A single member, message by message. `tests/consensus-simulation` runs whole ensembles.
 
 use super::*;
 use bytes::Bytes;
