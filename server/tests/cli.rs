@@ -6,7 +6,8 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
-use zk_storage::Directories;
+use zk_protocol::ids::Zxid;
+use zk_storage::{Directories, LogOptions, TxnLog, read_log_file};
 
 fn server(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_zookeeper-server")).args(args).output().unwrap()
@@ -196,6 +197,33 @@ fn txnlog_dump_and_verify_read_a_log() {
     let output = server(&["txnlog", "verify", "-o", "json", &dir.path().display().to_string()]);
     assert_eq!(output.status.code(), Some(1));
     assert!(stdout(&output).contains(r#""whole":false"#), "{output:?}");
+}
+
+#[test]
+fn txnlog_verify_accepts_a_gap_that_a_leaders_snapshot_has_left() {
+    let (data, logs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (_, payload) = read_log_file(golden("version-2/log.1").as_ref()).next().unwrap().unwrap();
+    for (previous, zxid) in [(0, 1), (9, 0x2_0000_0001_i64)] {
+        let options = LogOptions::of(&zk_config::StorageConfig::default());
+        let options = LogOptions { pre_alloc_bytes: 4096, ..options };
+        let mut log = TxnLog::open(logs.path(), options, Zxid(previous), &[]).unwrap();
+        let payload = [&payload[..12], &zxid.to_be_bytes(), &payload[20..]].concat();
+        log.append(Zxid(zxid), &payload).unwrap();
+        log.commit().unwrap();
+    }
+    let [data_dir, log_dir] = [&data, &logs].map(|dir| dir.path().to_str().unwrap());
+    let output = server(&["txnlog", "verify", log_dir]);
+    assert!(output.status.success() && stdout(&output).contains("note: "), "{output:?}");
+    let is_whole =
+        || server(&["txnlog", "verify", log_dir, "--data-dir", data_dir]).status.success();
+    fs::write(data.path().join("snapshot.9"), "").unwrap();
+    assert!(!is_whole(), "the member took that snapshot itself");
+    // The marks of this server, and an epoch file of Apache's.
+    for name in ["gap.9", "apache.9", "acceptedEpoch"] {
+        fs::write(data.path().join(name), "1").unwrap();
+        assert!(is_whole(), "{name}");
+        fs::remove_file(data.path().join(name)).unwrap();
+    }
 }
 
 #[test]

@@ -13,7 +13,9 @@ use zk_protocol::ids::Zxid;
 use zk_protocol::jute::Record;
 use zk_protocol::moment::format_time;
 use zk_protocol::txn::{Txn, TxnEntry};
-use zk_storage::{LogReader, StorageError, list_gaps, read_log, read_log_file};
+use zk_storage::{
+    LogReader, StorageError, gaps_marked_from, list_gaps, list_snapshots, read_log, read_log_file,
+};
 use zk_tools::arguments::{Output, Printing};
 
 #[derive(Subcommand)]
@@ -43,6 +45,10 @@ pub(super) struct Dump {
 pub(super) struct Verify {
     /// A log file, or a directory with log files.
     path: PathBuf,
+    /// The dataDir, if the logs are elsewhere. It shows which transactions a leader's snapshot has
+    /// replaced.
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
     #[command(flatten)]
     printing: Printing,
 }
@@ -201,26 +207,43 @@ fn op_name(op: OpCode) -> String {
     name.to_owned()
 }
 
+/// The positions of snapshots that a leader has sent, which replace the transactions before them.
+/// `None` if the directory has no snapshots.
+fn received_snapshots(dir: &Path) -> Result<Option<Vec<Zxid>>, StorageError> {
+    let snapshots = if dir.is_dir() { list_snapshots(dir)? } else { Vec::new() };
+    if snapshots.is_empty() {
+        return Ok(None);
+    }
+    // Any snapshot of Apache's server may be one.
+    let marked_from = gaps_marked_from(dir)?;
+    let unmarked = snapshots.iter().map(|file| file.zxid).filter(|zxid| *zxid <= marked_from);
+    Ok(Some(unmarked.chain(list_gaps(dir)?).collect()))
+}
+
 impl Verify {
     /// Returns whether the log is undamaged. A torn record at the end is no damage, because it was
     /// never acknowledged.
     fn write(&self, out: &mut dyn Write) -> Result<bool, PrintError> {
         let mut reader = open_log(&self.path, Zxid(i64::MIN))?;
         let (mut first, mut last, mut count) = (None, None::<Zxid>, 0_u64);
-        let mut problems = Vec::new();
-        // A leader's snapshot replaces the transactions before it.
-        let gaps =
-            if self.path.is_dir() { list_gaps(&version_dir(&self.path))? } else { Vec::new() };
+        let (mut problems, mut notes) = (Vec::new(), Vec::new());
+        let data_dir = version_dir(self.data_dir.as_ref().unwrap_or(&self.path));
+        let received = received_snapshots(&data_dir)?;
         while let Some(entry) = reader.next() {
             match entry {
                 Err(error) => problems.push(error.to_string()),
                 Ok((zxid, payload)) => {
                     if let Some(last) = last
                         && reader.previous().is_some_and(|it| it > last && it.counter() > 0)
-                        && !gaps.iter().any(|gap| last < *gap && *gap < zxid)
+                        && !received.iter().flatten().any(|at| last < *at && *at < zxid)
                     {
-                        problems
-                            .push(format!("transactions between {last} and {zxid} are missing"));
+                        let mut text =
+                            format!("transactions between {last} and {zxid} are missing");
+                        if received.is_none() {
+                            text += "; use --data-dir to check whether a leader's snapshot has replaced them";
+                        }
+                        let is_note = received.is_none() && zxid.epoch() > last.epoch();
+                        if is_note { &mut notes } else { &mut problems }.push(text);
                     }
                     if let Err(error) = TxnEntry::from_slice(&payload) {
                         problems.push(format!("{zxid} can't be read: {error}"));
@@ -241,6 +264,9 @@ impl Verify {
                     let (file, at) = (tail.path.display(), tail.offset);
                     writeln!(out, "{file}: torn record at byte {at}: {}", tail.reason)?;
                 }
+                for note in &notes {
+                    writeln!(out, "note: {note}")?;
+                }
                 for problem in &problems {
                     writeln!(out, "damaged: {problem}")?;
                 }
@@ -254,6 +280,7 @@ impl Verify {
                     "last": last.to_string(),
                     "unfinishedAt": torn.map(|tail| tail.offset),
                     "problems": problems,
+                    "notes": notes,
                 });
                 writeln!(out, "{line}")?;
             }

@@ -48,7 +48,7 @@ pub use disk::{
 pub use error::StorageError;
 pub use files::directories::{Directories, LOCK_FILE, lock_directory_of};
 pub use files::dynamic_config::DynamicConfigFiles;
-pub use files::gaps::list_gaps;
+pub use files::gaps::{gaps_marked_from, list_gaps};
 pub use files::identity::{
     ARCHIVE_ID_FILE, accept_any_loss, accept_loss_after, is_empty_disk, read_cluster_id,
     read_restore_record, remove_initialize_marker, remove_restore_record, write_cluster_id,

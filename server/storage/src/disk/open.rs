@@ -6,7 +6,7 @@ use super::{Disk, DiskSink};
 use crate::files::identity::has_initialize_marker;
 use crate::files::sync_dir;
 use crate::log::sync_and_evict_log;
-use crate::recovery::{recover_epochs, reset_watermark_after_java};
+use crate::recovery::{recover_epochs, take_over_from_java};
 use crate::retention::log_step_bytes;
 use crate::{
     Damage, Directories, LogOptions, RecoverOptions, Recovered, StorageError, TxnLog, recover_with,
@@ -104,7 +104,7 @@ fn read(
         sync_dir(&directories.snapshots())?;
     }
     if config.is_distributed() {
-        reset_watermark_after_java(directories)?;
+        take_over_from_java(directories)?;
     }
     let mut recovered = recover(directories, config)?;
     let mut epochs = None;

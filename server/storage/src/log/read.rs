@@ -310,10 +310,11 @@ impl LogReader {
                     }
                     self.previous = match previous {
                         _ if !format::begins_epoch(zxid) => Some(Zxid(zxid.0.saturating_sub(1))),
+                        // Not `LogDamaged`, which tools take as the place to cut the file.
                         Some(link) if link < Zxid::ZERO || link >= zxid => {
-                            return Err(StorageError::LogDamaged {
+                            return Err(StorageError::InvalidFile {
                                 path: file.path.clone(),
-                                offset: 0,
+                                expected: "transaction log",
                                 problem: "its link to the previous transaction is invalid".into(),
                             });
                         }

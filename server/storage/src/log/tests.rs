@@ -315,7 +315,8 @@ fn a_flipped_bit_never_turns_a_link_into_another() {
             let mut damaged = intact.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
             fs::write(&path, damaged).unwrap();
-            assert_eq!(read_errors(dir.path()).len(), 1, "bit {bit}");
+            let found = read_errors(dir.path());
+            assert!(matches!(found[..], [StorageError::InvalidFile { .. }]), "{bit}: {found:?}");
         }
     }
 }

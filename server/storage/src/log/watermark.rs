@@ -47,33 +47,40 @@ pub(super) struct Watermark {
 }
 
 /// The last durable transaction of a log directory; `None` if there is no file.
-pub(crate) fn read(dir: &Path) -> Option<Zxid> {
-    Content::read(dir).map(|content| content.zxid)
+pub(crate) fn read(dir: &Path) -> Result<Option<Zxid>, StorageError> {
+    Ok(Content::read(dir)?.map(|content| content.zxid))
 }
 
 /// Whether the watermark covers this log file. If not, the file is judged as if there were no
 /// watermark.
-pub(crate) fn covers(dir: &Path, log: &Path) -> bool {
+pub(crate) fn covers(dir: &Path, log: &Path) -> Result<bool, StorageError> {
     let first = log.file_name().and_then(|name| files::parse_log_name(name.to_str()?));
-    Content::read(dir).is_some_and(|content| first.is_some_and(|first| first <= content.newest_log))
+    Ok(Content::read(dir)?.zip(first).is_some_and(|(content, first)| first <= content.newest_log))
 }
 
 /// Sets the last durable transaction; durable on return. The covered log files remain the same.
 pub(crate) fn write(dir: &Path, zxid: Zxid) -> Result<(), StorageError> {
-    let newest_log = Content::read(dir).map_or(Zxid::ZERO, |content| content.newest_log);
+    let newest_log = Content::read(dir)?.map_or(Zxid::ZERO, |content| content.newest_log);
     let line = Content { zxid, newest_log }.to_line();
     files::replace(&dir.join(WATERMARK_FILE), line.as_bytes())
 }
 
 impl Content {
-    fn read(dir: &Path) -> Option<Self> {
+    fn read(dir: &Path) -> Result<Option<Self>, StorageError> {
         const MARK_BYTES_MAX: u64 = 64;
-        let mut text = String::new();
-        let file = File::open(dir.join(WATERMARK_FILE)).ok()?;
-        let read = file.take(MARK_BYTES_MAX).read_to_string(&mut text);
+        let (path, mut bytes) = (dir.join(WATERMARK_FILE), Vec::new());
+        let read =
+            File::open(&path).and_then(|file| file.take(MARK_BYTES_MAX).read_to_end(&mut bytes));
+        let content = match read.map_err(StorageError::io("read", path)) {
+            Ok(_) => str::from_utf8(&bytes).ok().and_then(Self::parse),
+            Err(StorageError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                return Ok(None);
+            }
+            Err(problem) if problem.is_damage() => None,
+            Err(other) => return Err(other),
+        };
         // No crash damages the line, because it lies in one sector.
-        let damaged = Content { zxid: UNTRUSTED, newest_log: Zxid::ZERO };
-        Some(read.ok().and_then(|_| Self::parse(&text)).unwrap_or(damaged))
+        Ok(Some(content.unwrap_or(Content { zxid: UNTRUSTED, newest_log: Zxid::ZERO })))
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -101,7 +108,7 @@ impl Watermark {
     /// recorded remains: only [`Watermark::lower`] reduces it.
     pub(super) fn open(dir: &Path, zxid: Zxid) -> Result<Self, StorageError> {
         let path = dir.join(WATERMARK_FILE);
-        let found = Content::read(dir);
+        let found = Content::read(dir)?;
         let content = found.unwrap_or(Content { zxid, newest_log: Zxid::ZERO });
         // A damaged file may have another length than the line that overwrites it.
         if found.is_none_or(|found| found.zxid == UNTRUSTED) {
@@ -194,12 +201,13 @@ mod tests {
     #[test]
     fn a_watermark_covers_the_log_files_up_to_the_last_that_began() {
         let dir = tempfile::tempdir().unwrap();
-        let covered =
-            || [7, 8, 9].map(|first| covers(dir.path(), Path::new(&format!("log.{first}"))));
+        let covered = || {
+            [7, 8, 9].map(|first| covers(dir.path(), Path::new(&format!("log.{first}"))).unwrap())
+        };
         let mut mark = Watermark::open(dir.path(), Zxid(7)).unwrap();
-        assert_eq!((read(dir.path()), covered()), (Some(Zxid(7)), [false; 3]));
+        assert_eq!((read(dir.path()).unwrap(), covered()), (Some(Zxid(7)), [false; 3]));
         mark.begin_log(Zxid(8));
-        assert_eq!(read(dir.path()), Some(Zxid(7)));
+        assert_eq!(read(dir.path()).unwrap(), Some(Zxid(7)));
         assert_eq!(covered(), [true, true, false]);
     }
 
@@ -209,8 +217,17 @@ mod tests {
         let before = Watermark::open(dir.path(), Zxid(7)).unwrap();
         let same_file = File::open(before.path).unwrap();
         let after = Watermark::open(dir.path(), Zxid(9)).unwrap();
-        assert_eq!(read(dir.path()), Some(Zxid(9)));
+        assert_eq!(read(dir.path()).unwrap(), Some(Zxid(9)));
         assert_eq!(io::read_to_string(same_file).unwrap(), after.content.to_line());
+    }
+
+    #[test]
+    fn a_watermark_that_cannot_be_opened_is_an_error_and_is_not_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        // A loop of links, because permissions do not stop root.
+        std::os::unix::fs::symlink(WATERMARK_FILE, dir.path().join(WATERMARK_FILE)).unwrap();
+        assert!(Watermark::open(dir.path(), Zxid(7)).is_err());
+        assert!(read(dir.path()).is_err());
     }
 
     #[test]
@@ -230,22 +247,22 @@ mod tests {
     #[test]
     fn a_watermark_has_the_last_written_zxid_unless_it_is_damaged() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(read(dir.path()), None);
+        assert_eq!(read(dir.path()).unwrap(), None);
         let mut mark = Watermark::open(dir.path(), Zxid(7)).unwrap();
         mark.advance(Zxid(0x1_0000_0002));
         mark.advance(Zxid(8));
-        assert_eq!(read(dir.path()), Some(Zxid(0x1_0000_0002)));
+        assert_eq!(read(dir.path()).unwrap(), Some(Zxid(0x1_0000_0002)));
         mark.lower(Zxid(0x1_0000_0001)).unwrap();
         let path = dir.path().join(WATERMARK_FILE);
         let text = std::fs::read(&path).unwrap();
-        assert_eq!(read(dir.path()), Some(Zxid(0x1_0000_0001)));
+        assert_eq!(read(dir.path()).unwrap(), Some(Zxid(0x1_0000_0001)));
         for at in 0..text.len() {
             let mut damaged = text.clone();
             damaged[at] ^= 1;
             std::fs::write(&path, damaged).unwrap();
-            assert_eq!(read(dir.path()), Some(UNTRUSTED), "byte {at}");
+            assert_eq!(read(dir.path()).unwrap(), Some(UNTRUSTED), "byte {at}");
             std::fs::write(&path, &text[..at]).unwrap();
-            assert_eq!(read(dir.path()), Some(UNTRUSTED), "cut at {at}");
+            assert_eq!(read(dir.path()).unwrap(), Some(UNTRUSTED), "cut at {at}");
         }
     }
 }

@@ -179,7 +179,7 @@ impl TxnLog {
             truncate_log_file(&tail.path, tail.offset)?;
         }
         // Without fsync, only a value that was recorded earlier is reliable.
-        let durable = if options.force_sync { Some(last) } else { watermark::read(dir) };
+        let durable = if options.force_sync { Some(last) } else { watermark::read(dir)? };
         let watermark = durable.map(|durable| Watermark::open(dir, durable)).transpose()?;
         Ok(Self::new(dir, options, last, watermark))
     }
@@ -194,7 +194,7 @@ impl TxnLog {
         options: LogOptions,
     ) -> Result<Self, StorageError> {
         // Creates no watermark: the next start must judge the damaged files in the same way.
-        let found = watermark::read(dir);
+        let found = watermark::read(dir)?;
         let watermark = found.map(|found| Watermark::open(dir, found)).transpose()?;
         Ok(Self::new(dir, options, Zxid::ZERO, watermark))
     }

@@ -3,7 +3,7 @@
 
 use super::quarantine::*;
 use super::tests::{LOG, RECOVER, TestDisk, names};
-use super::{recover_epochs, reset_watermark_after_java};
+use super::{recover_epochs, take_over_from_java};
 use crate::files::epochs::Epochs;
 use crate::log::watermark;
 use crate::log::watermark::WATERMARK_FILE;
@@ -378,11 +378,22 @@ fn a_log_that_java_truncated_below_the_watermark_is_complete() {
     let end = member.log.file_bytes();
     member.write([6]);
     truncate_log_file(&member.path("log.1"), end).unwrap();
-    reset_watermark_after_java(&member.directories).unwrap();
+    take_over_from_java(&member.directories).unwrap();
     assert!(start(&member).unwrap().damage.is_some());
     fs::write(member.path("acceptedEpoch"), "1").unwrap();
-    reset_watermark_after_java(&member.directories).unwrap();
+    take_over_from_java(&member.directories).unwrap();
     assert_eq!(state(&start(&member).unwrap()).0, Zxid(5));
+}
+
+#[test]
+fn a_gap_before_intact_transactions_is_damage_after_java_was_the_member() {
+    let mut member = TestDisk::new();
+    member.write(1..=60);
+    inflict(&Damage::Zero(512), &member.path("log.1"), 1024);
+    fs::write(member.path("acceptedEpoch"), "1").unwrap();
+    take_over_from_java(&member.directories).unwrap();
+    let problem = start(&member).unwrap().damage.unwrap().problem.to_string();
+    assert!(problem.contains("is intact"), "{problem}");
 }
 
 #[test]

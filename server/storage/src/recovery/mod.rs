@@ -12,7 +12,7 @@ use crate::files;
 use crate::files::directories::Directories;
 use crate::files::epochs;
 use crate::files::epochs::Epochs;
-use crate::files::gaps::list_gaps;
+use crate::files::gaps::{list_gaps, mark_end_of_java};
 use crate::files::identity;
 use crate::log::{LogOptions, TornTail, TxnLog, read_log, watermark};
 use crate::snapshot;
@@ -167,7 +167,7 @@ pub fn recover_with(
     let history = history.and_then(|history| log_dir_check.map(|()| history));
     let recovered = match history {
         Err(problem) if problem.is_damage() => {
-            let durable = watermark::read(&directories.logs());
+            let durable = watermark::read(&directories.logs())?;
             let damage = Damage {
                 problem,
                 last_intact,
@@ -201,27 +201,33 @@ pub fn inspect(data_dir: &Path, log_dir: &Path) -> Result<Option<Database>, Stor
     }
     let options = RecoverOptions::of(&StorageConfig::default(), false);
     let read = |end| read_existing_history(&directories, &options, end, &mut Zxid::default());
-    let durable = watermark::read(&directories.logs());
+    let durable = watermark::read(&directories.logs())?;
     let recovered = match read(None) {
         // A running server has appended to the log, so its end proves nothing.
-        Err(_) if watermark::read(&directories.logs()) != durable => read(durable)?,
+        Err(_) if watermark::read(&directories.logs())? != durable => read(durable)?,
         result => result?,
     };
     Ok(recovered.map(|recovered| recovered.database))
 }
 
-/// Discards the watermark's zxid if Apache's server has been the member since this one: a leader
-/// may have truncated its log. Call it before [`recover_epochs`], which removes the evidence.
+/// If Apache's server has been the member since this one, deletes the watermark, because a leader
+/// may have truncated the log. Also records how far the logs may have unmarked gaps. Call it before
+/// [`recover_epochs`], which removes the evidence.
 ///
 /// # Errors
 /// [`StorageError::Io`].
-pub(crate) fn reset_watermark_after_java(directories: &Directories) -> Result<(), StorageError> {
-    let logs = directories.logs();
-    let has_zxid = watermark::read(&logs).is_some_and(|zxid| zxid != watermark::UNTRUSTED);
-    if has_zxid && epochs::has_file_of_java(&directories.snapshots()) {
-        watermark::write(&logs, Zxid::ZERO)?;
+pub(crate) fn take_over_from_java(directories: &Directories) -> Result<(), StorageError> {
+    let (snapshots, logs) = (directories.snapshots(), directories.logs());
+    if !epochs::has_file_of_java(&snapshots) {
+        return Ok(());
     }
-    Ok(())
+    if watermark::read(&logs)? != Some(watermark::UNTRUSTED) {
+        files::remove(&logs.join(watermark::WATERMARK_FILE))?;
+    }
+    // Each gap is followed by a log, or still has the leader's snapshot.
+    let newest_log = files::list_logs(&logs)?.pop().map(|(first, _)| first);
+    let newest_snapshot = list_snapshots(&snapshots)?.first().map(|file| file.zxid);
+    mark_end_of_java(&snapshots, newest_log.max(newest_snapshot).unwrap_or_default())
 }
 
 /// Reads a member's epoch files. If they are damaged, the member may have accepted a later epoch:
@@ -332,7 +338,7 @@ fn start_empty(
     whole_to: &mut Zxid,
 ) -> Result<Recovered, StorageError> {
     let may_vote = identity::may_start_empty(directories)?;
-    let durable = watermark::read(&directories.logs()).unwrap_or_default();
+    let durable = watermark::read(&directories.logs())?.unwrap_or_default();
     if durable > Zxid::ZERO && !may_vote {
         return Err(StorageError::LogEndMissing {
             path: directories.logs(),
@@ -549,8 +555,7 @@ fn check_end(
     torn: &[TornTail],
 ) -> Result<(), StorageError> {
     let path = directories.logs();
-    let mut uncovered = torn.iter().filter(|tail| !watermark::covers(&path, &tail.path));
-    match watermark::read(&path) {
+    match watermark::read(&path)? {
         Some(watermark::UNTRUSTED) => Err(StorageError::Untrusted { path }),
         Some(durable) if last < durable && options.trust_empty_snapshot => {
             tracing::warn!(%last, %durable, "transactions are missing at the end of the log; continuing, because snapshot.trust.empty is set");
@@ -563,13 +568,18 @@ fn check_end(
         _ if options.trust_empty_snapshot => Ok(()),
         // If the watermark does not cover the file, the start of the last batch is unknown: intact
         // records after the torn one may have been durable.
-        _ => match uncovered.find_map(|tail| Some((tail, tail.later_intact?))) {
-            Some((tail, behind)) => Err(StorageError::LogDamaged {
-                path: tail.path.clone(),
-                offset: tail.offset,
-                problem: format!("{}, but the later transaction {behind} is intact", tail.reason),
-            }),
-            None => Ok(()),
-        },
+        _ => torn.iter().try_for_each(|tail| match tail.later_intact {
+            Some(behind) if !watermark::covers(&path, &tail.path)? => {
+                Err(StorageError::LogDamaged {
+                    path: tail.path.clone(),
+                    offset: tail.offset,
+                    problem: format!(
+                        "{}, but the later transaction {behind} is intact",
+                        tail.reason
+                    ),
+                })
+            }
+            _ => Ok(()),
+        }),
     }
 }

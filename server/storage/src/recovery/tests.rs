@@ -407,6 +407,7 @@ fn every_reader_notices_that_the_end_of_an_epoch_is_missing() {
 fn a_leaders_snapshot_at_the_end_of_an_epoch_is_no_damage() {
     let mut member = TestDisk::new();
     member.write(1..=3);
+    member.snapshots.mark_gap(Zxid(9)).unwrap();
     member.snapshots.save(Zxid(9), &member.database.freeze()).unwrap();
     member.log.continue_after_snapshot(Zxid(9)).unwrap();
     let first = Zxid::new(Epoch(2), 1);
@@ -414,7 +415,7 @@ fn a_leaders_snapshot_at_the_end_of_an_epoch_is_no_damage() {
     assert_eq!(member.recover().unwrap().last_logged, first);
     let files = take_inventory(&member.directories, 0).unwrap();
     let finding = scrub::check_file(&files.logs[0], Some(first), &mut |_| {});
-    assert!(finding.unwrap().unwrap().is_expected_gap(&files, false));
+    assert!(finding.unwrap().unwrap().is_expected_gap(&files, Zxid::ZERO));
 }
 
 #[test]
@@ -599,21 +600,30 @@ fn a_verified_snapshot_is_read_again_only_if_it_has_changed() {
 }
 
 #[test]
-fn a_later_snapshot_explains_a_missing_log_only_in_the_first_check() {
+fn a_missing_log_is_damage_unless_it_is_marked_or_java_was_the_member() {
     let mut member = TestDisk::new();
-    for zxid in 1..=3 {
+    let dir = member.directories.snapshots();
+    for zxid in 1..=6 {
         member.write([zxid]);
-        member.log.roll().unwrap();
+        member.snapshot();
+        if zxid == 3 {
+            fs::write(member.path("acceptedEpoch"), "0").unwrap();
+            super::take_over_from_java(&member.directories).unwrap();
+            files::epochs::Epochs::open(&dir, Zxid(zxid)).unwrap();
+        }
     }
-    member.snapshot();
-    fs::remove_file(member.path("log.2")).unwrap();
-    let mut files = take_inventory(&member.directories, 0).unwrap();
-    let finding = scrub::check_file(&files.logs[0], Some(Zxid(3)), &mut |_| {});
-    let finding = finding.unwrap().unwrap();
-    assert!(finding.is_expected_gap(&files, true));
-    assert!(!finding.is_expected_gap(&files, false));
-    files.gaps.push(Zxid(2));
-    assert!(finding.is_expected_gap(&files, false));
+    for name in ["log.2", "snapshot.2", "log.5"] {
+        fs::remove_file(member.path(name)).unwrap();
+    }
+    let is_expected = |index: usize| {
+        let files = take_inventory(&member.directories, 0).unwrap();
+        let next = files.logs[index + 1].zxid;
+        let finding = scrub::check_file(&files.logs[index], Some(next), &mut |_| {});
+        finding.unwrap().unwrap().is_expected_gap(&files, gaps_marked_from(&dir).unwrap())
+    };
+    assert_eq!([0, 2].map(is_expected), [true, false]);
+    member.snapshots.mark_gap(Zxid(5)).unwrap();
+    assert!(is_expected(2));
 }
 
 #[test]

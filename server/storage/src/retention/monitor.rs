@@ -9,7 +9,7 @@ use super::inventory::{log_step_bytes, take_inventory};
 use super::plan::{Deletion, Inventory, Plan, Policy, StoredFile};
 use super::scrub::{Finding, Verified};
 use super::scrub_thread::{self, CheckEvent};
-use crate::files::gaps::mark_gap;
+use crate::files::gaps::{gaps_marked_from, mark_gap};
 use crate::recovery::quarantine::add_to_quarantine;
 use crate::{Directories, SnapshotDir, StorageError};
 use std::sync::{Arc, mpsc};
@@ -283,7 +283,7 @@ impl DiskMonitor {
         if is_known || !finding.applies_to(files) {
             return Ok(());
         }
-        if finding.is_expected_gap(files, self.status.last_check.is_none()) {
+        if finding.is_expected_gap(files, gaps_marked_from(&self.directories.snapshots())?) {
             let end = finding.obsolete_at;
             if !files.gaps.contains(&end) {
                 warn!(gap = %finding.problem, "undo can't reach before a gap in the logs, which is normal after a leader's snapshot");

@@ -33,16 +33,14 @@ impl Finding {
         }
     }
 
-    /// Whether this is a gap that a leader's snapshot has left. Apache's server marks no gaps, and
-    /// autopurge may delete that snapshot before the first check.
-    pub(crate) fn is_expected_gap(&self, files: &Inventory, is_first_check: bool) -> bool {
+    /// Whether this is a gap that a leader's snapshot has left. Before `marked_from`, any gap may be
+    /// one. A snapshot inside proves nothing, because the member takes one near the end of most logs.
+    pub(crate) fn is_expected_gap(&self, files: &Inventory, marked_from: Zxid) -> bool {
         let StorageError::LogGap { from, to, .. } = self.problem else {
             return false;
         };
-        let snapshots = || files.snapshots.iter().map(|file| &file.zxid);
-        let is_inside = |zxid: &Zxid| from < *zxid && *zxid < to;
-        snapshots().any(|zxid| *zxid >= self.obsolete_at)
-            && (is_first_check || snapshots().chain(&files.gaps).any(is_inside))
+        files.snapshots.iter().any(|file| file.zxid >= self.obsolete_at)
+            && (from < marked_from || files.gaps.iter().any(|gap| from < *gap && *gap < to))
     }
 
     /// The file itself, and for a log all earlier files, in the order of a purge. Java's files
