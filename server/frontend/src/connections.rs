@@ -4,6 +4,7 @@ use crate::connection::{CloseReason, ConnState, Connection, ConnectionStats, Con
 use parking_lot::{Mutex, MutexGuard};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use zk_metrics::METRICS;
 use zk_protocol::ids::{ConnId, SessionId};
 use zk_tree::hash::HashMap;
@@ -153,6 +154,7 @@ impl Registry {
         session: SessionId,
         connection: &Arc<Connection>,
     ) -> Option<Arc<Connection>> {
+        connection.is_of_present_role.store(true, Ordering::Relaxed);
         self.sessions.insert(session, Arc::clone(connection))
     }
 
@@ -164,7 +166,7 @@ impl Registry {
         session: SessionId,
         timeout_ms: i32,
     ) {
-        if connection.take_activity() {
+        if connection.is_of_present_role.load(Ordering::Relaxed) && connection.take_activity() {
             let activity = Activity { conn: connection.id, session, timeout_ms };
             self.touched_before_close.insert(session, activity);
         }
@@ -211,6 +213,7 @@ impl Registry {
     pub(crate) fn unbind_all(&mut self) -> Vec<Arc<Connection>> {
         self.sessions.clear();
         self.touched_before_close.clear();
+        self.all().for_each(|it| it.is_of_present_role.store(false, Ordering::Relaxed));
         self.connections.values().cloned().collect()
     }
 }

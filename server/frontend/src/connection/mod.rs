@@ -47,6 +47,9 @@ pub struct Connection {
     is_woken: AtomicBool,
     /// Whether the session was active since the last call of [`Connection::take_activity`].
     was_active: AtomicBool,
+    /// Whether it got its session in this member's present role. The leader must not take activity of
+    /// an earlier role for recent, and has allowed for it with that role's lease.
+    pub(crate) is_of_present_role: AtomicBool,
     /// The connection waits for a long read or a permit. It is not read from meanwhile, so the
     /// client's silence does not count.
     waits_for_server: AtomicBool,
@@ -82,6 +85,7 @@ impl Connection {
             waker: AtomicWaker::new(),
             is_woken: AtomicBool::new(false),
             was_active: AtomicBool::new(false),
+            is_of_present_role: AtomicBool::new(false),
             waits_for_server: AtomicBool::new(false),
         }
     }

@@ -20,6 +20,9 @@ const GROUPS: usize = 4;
 /// faster than the length of a group's history.
 const OPERATIONS_PER_GROUP: u64 = 160;
 
+/// An indeterminate operation counts as this many, because each can double that time.
+const INDETERMINATE_WEIGHT: u64 = 16;
+
 /// Phases of a workload.
 const RUNNING: usize = 0;
 /// The clients keep their sessions, and send only pings.
@@ -100,6 +103,10 @@ impl Shared {
         let slot = random.usize(..GROUPS);
         let uses = self.group_uses[slot].fetch_add(1, Ordering::Relaxed);
         slot as u64 + GROUPS as u64 * (uses / OPERATIONS_PER_GROUP)
+    }
+
+    fn count_indeterminate(&self, group: u64) {
+        self.group_uses[group as usize % GROUPS].fetch_add(INDETERMINATE_WEIGHT, Ordering::Relaxed);
     }
 
     fn idle_sessions(&self) -> MutexGuard<'_, BTreeSet<i64>> {

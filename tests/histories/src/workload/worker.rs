@@ -226,6 +226,13 @@ impl Worker {
             if self.exchange(&mut connection, &frames, &pending).is_ok() {
                 self.connection = Some(connection);
             }
+            for operation in pending.iter().map(|(_, index)| &self.history.operations[*index]) {
+                if let (Request::Registers { group, .. }, None) = (&operation.request, &operation.completion)
+                    && operation.request.is_write()
+                {
+                    self.shared.count_indeterminate(*group);
+                }
+            }
         }
     }
 

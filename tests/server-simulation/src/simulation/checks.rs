@@ -16,9 +16,14 @@ struct Term {
 }
 
 fn terms(plan: &Plan, writes: &[Write]) -> Vec<Term> {
-    let mut terms: Vec<Term> = Vec::new();
+    let (mut terms, mut restarts) = (Vec::<Term>::new(), 0);
     for write in writes {
-        let Some(epoch) = write.zxid.map(|zxid| zxid >> 32) else { continue };
+        let Some(zxid) = write.zxid else {
+            // A standalone server keeps its epoch, so only its closed connection shows a restart.
+            restarts += i64::from(plan.voters == 1);
+            continue;
+        };
+        let epoch = (zxid >> 32) + restarts;
         match terms.last_mut() {
             Some(term) if term.epoch == epoch && write.ended_at <= term.end + plan.tick => {
                 term.end = term.end.max(write.sent_at);
@@ -74,9 +79,16 @@ pub(super) fn check_service(plan: &Plan, nemesis: &Nemesis, writes: &[Write]) ->
         let faults: Vec<_> = nemesis.injections.iter().filter(|it| is_in_round(it.at)).collect();
         // An observer may learn from a faulty follower.
         let checked = if plan.has_observer_masters { plan.voters } else { plan.machines.len() };
+        let select = |is_selected: &dyn Fn(usize) -> bool| -> Vec<_> {
+            let selected = writes.iter().filter(|it| is_selected(it.member));
+            selected.filter(|it| it.ended_at > round.start).copied().collect()
+        };
+        // A leader that still reaches a quorum stays, and the other member's clients must move.
+        let leader_misses_member = round.minority.contains(&round.leader)
+            && faults.iter().any(|it| it.fault == Fault::CutLink);
+        let of_healthy = select(&|member| !round.minority.contains(&member));
         for member in 0..checked {
-            let own = writes.iter().filter(|it| it.member == member && it.ended_at > round.start);
-            let own: Vec<_> = own.copied().collect();
+            let own = select(&|other| other == member);
             let is_healthy = !round.minority.contains(&member);
             let mut found = None;
             if !round.minority.contains(&round.leader) {
@@ -86,7 +98,8 @@ pub(super) fn check_service(plan: &Plan, nemesis: &Nemesis, writes: &[Write]) ->
                 }
             }
             if is_healthy {
-                found = found.or_else(|| find_outage(plan, round, &faults, &own));
+                let usable = if leader_misses_member { &of_healthy } else { &own };
+                found = found.or_else(|| find_outage(plan, round, &faults, usable));
             }
             violations.extend(found.map(|found| format!("at member{}, {found}", member + 1)));
         }
@@ -151,7 +164,7 @@ fn find_outage(
 
 /// No member's tree differs from its leader's, and only the member with damaged files reports damage.
 pub(super) fn check_errors(errors: &[(Host, String)], fragile: Option<Host>) -> Option<String> {
-    let reports_damage = |error: &str| error.contains("damaged") || error.contains("does not vote");
+    let reports_damage = |error: &str| error.contains("is damaged") || error.contains("does not vote");
     let (host, error) = errors.iter().find(|(host, error)| {
         error.contains("digest differs") || (reports_damage(error) && fragile != Some(*host))
     })?;

@@ -103,7 +103,7 @@ impl Clients {
                     random.pick(&["/member", "/member", "/ready", "/live", "/commands/observers"]);
                 format!("GET {path} HTTP/1.0\r\n\r\n")
             };
-            harness::four_letter_word(member, &request, self.plan.tick);
+            let _any_answer = harness::four_letter_word(member, &request, self.plan.tick);
             sleep(self.plan.tick * random.u32(..4));
         }
     }
