@@ -95,7 +95,7 @@ impl Engine {
 
     /// Processes a write or sync of one of this server's clients.
     pub(super) fn submit(&mut self, request: WriteRequest) -> Result<(), EngineError> {
-        if !self.serving {
+        if !self.serving || self.sessions.has_moved_from(request.request.session, None) {
             // The connection is being closed, or repeats its connect request.
             return Ok(());
         }

@@ -37,13 +37,16 @@ pub(super) async fn connect(
 }
 
 /// Tries the addresses in order. Each gets a share of `limit`, because a firewall may drop the packets
-/// to the first one.
+/// to the first one. The error for an address that does not answer is `HostUnreachable`.
 async fn connect_to_any(addresses: &[SocketAddr], limit: Duration) -> io::Result<TcpStream> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     for address in addresses {
         let share = limit / u32::try_from(addresses.len()).unwrap_or(u32::MAX);
         match within(share, "connect", TcpStream::connect(address)).await {
             Ok(stream) => return stream.set_nodelay(true).map(|()| stream),
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                last = io::Error::new(io::ErrorKind::HostUnreachable, error);
+            }
             Err(error) => last = error,
         }
     }

@@ -229,6 +229,15 @@ async fn dial(
             };
             match connected.await {
                 Ok(stream) => return Ok((address.clone(), stream)),
+                // A member that receives nothing can still send its vote and win. The next election
+                // has a round that it does not know.
+                Err(HandshakeError::Failed(error))
+                    if error.kind() == io::ErrorKind::HostUnreachable
+                        && destinations.len() == 1
+                        && begun.elapsed() >= limit =>
+                {
+                    return Err((address.clone(), error));
+                }
                 Err(error) if Instant::now() >= deadline => {
                     return Err((address.clone(), io::Error::other(error)));
                 }

@@ -22,7 +22,9 @@ fn env_number(name: &str) -> Option<u64> {
 }
 
 fn replay_command(seed: u64) -> String {
-    format!("SIMULATION_SEED={seed} cargo test -p consensus-simulation random_schedules -- --nocapture")
+    format!(
+        "SIMULATION_SEED={seed} cargo test -p consensus-simulation random_schedules -- --nocapture"
+    )
 }
 
 /// Runs `seeds` seeds from `first` on. Returns the totals, and the violation of each failed seed.

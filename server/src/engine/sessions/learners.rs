@@ -32,7 +32,7 @@ impl Sessions {
                     }
                     // Sent before the session moved. The leader can't detect that, and would
                     // process this request after newer ones of the same client.
-                    _ if self.has_moved_from(session, conn) => return,
+                    _ if self.has_moved_from(session, Some(conn)) => return,
                     _ => {}
                 }
                 if let Some(link) = mode.link() {
@@ -44,10 +44,9 @@ impl Sessions {
         }
     }
 
-    /// Whether the session has moved from this observer to another one or to this member. A session
-    /// that is not known here has not moved.
-    fn has_moved_from(&self, session: SessionId, conn: LearnerConn) -> bool {
-        let observer = self.session_observers.get(&session);
-        observer.is_some_and(|observer| *observer != Some(conn))
+    /// Whether the session has moved among this member (`None`) and its observers. A session that is
+    /// not known here has not moved.
+    pub(crate) fn has_moved_from(&self, session: SessionId, from: Option<LearnerConn>) -> bool {
+        self.session_observers.get(&session).is_some_and(|observer| *observer != from)
     }
 }

@@ -52,6 +52,8 @@ impl Sessions {
         timeout_ms: i32,
     ) {
         if let Some(link) = mode.link() {
+            // The leader accepts whatever this member forwards after the revalidation.
+            self.move_session(mode, origin, session);
             link.queue(FromLearner::Revalidate { session, timeout_ms });
             let forwarded = &mut self.forwarded_revalidations;
             forwarded.entry(session).or_default().push_back(origin);
@@ -76,27 +78,41 @@ impl Sessions {
             return;
         };
         if valid {
-            // The leader does not notice a move between this member and its observers.
-            let observer = match origin {
-                RevalidationOrigin::Client(_) => None,
-                RevalidationOrigin::Learner(conn) => Some(conn),
-            };
-            if observer.is_none() || self.session_observers.get(&session) != Some(&observer) {
-                self.disconnect_moved_session(mode, session);
-            }
-            if mode.zab().is_some_and(|zab| zab.learners().next().is_some()) {
-                self.session_observers.insert(session, observer);
-            }
+            // Another connection may have opened meanwhile.
+            self.move_session(mode, origin, session);
+        } else {
+            self.session_observers.remove(&session);
         }
         self.answer_revalidation(mode, origin, session, valid);
+    }
+
+    /// From now on, only `origin` may send the session's requests through this member. The leader does
+    /// not notice a move between this member and its observers.
+    fn move_session(&mut self, mode: &Mode, origin: RevalidationOrigin, session: SessionId) {
+        let observer = match origin {
+            RevalidationOrigin::Client(_) => None,
+            RevalidationOrigin::Learner(conn) => Some(conn),
+        };
+        if observer.is_none() || self.session_observers.get(&session) != Some(&observer) {
+            self.disconnect_moved_session(mode, session);
+        }
+        if mode.zab().is_some_and(|zab| zab.learners().next().is_some()) {
+            self.session_observers.insert(session, observer);
+        } else {
+            self.session_observers.remove(&session);
+        }
     }
 
     /// Closes the connection of a session that has moved, here or at one of our observers, before a
     /// request from its new connection takes effect.
     pub(crate) fn disconnect_moved_session(&mut self, mode: &Mode, session: SessionId) {
         self.frontend.connections.close_moved_session(session);
-        if let Some(conn) = self.session_observers.remove(&session).flatten() {
+        if let Some(&Some(conn)) = self.session_observers.get(&session) {
             mode.send_to_learner(conn, FromLeader::SessionMoved { session });
+        }
+        // Otherwise the session is about to return to this member.
+        if !self.forwarded_revalidations.contains_key(&session) {
+            self.session_observers.remove(&session);
         }
     }
 

@@ -104,8 +104,11 @@ fn check_creations(history: &History, tree: &Tree) -> Option<String> {
             (request, Some((zxid, _))) if request.is_write() => zxid,
             _ => return None,
         };
-        let last = last_zxids.insert(operation.session, zxid).filter(|last| *last > zxid)?;
-        Some(format!("{operation:?} took effect at {zxid:x}, before an earlier write at {last:x}"))
+        let earlier = last_zxids.insert(operation.session, (zxid, operation));
+        let (last, earlier) = earlier.filter(|(last, _)| *last > zxid)?;
+        Some(format!(
+            "{operation:?} took effect at {zxid:x}, but the earlier {earlier:?} at {last:x}"
+        ))
     })
 }
 

@@ -227,7 +227,8 @@ impl Worker {
                 self.connection = Some(connection);
             }
             for operation in pending.iter().map(|(_, index)| &self.history.operations[*index]) {
-                if let (Request::Registers { group, .. }, None) = (&operation.request, &operation.completion)
+                if let (Request::Registers { group, .. }, None) =
+                    (&operation.request, &operation.completion)
                     && operation.request.is_write()
                 {
                     self.shared.count_indeterminate(*group);

@@ -139,12 +139,17 @@ fn find_outage(
         return None;
     }
     let mut bound = plan.lease() + plan.tick * 4 + Duration::from_secs(1);
-    if faults.iter().any(|it| it.fault == Fault::ResetConnections) {
-        // Until TCP's keepalive notices that an election connection is dead.
+    let cuts_leader =
+        |it: &Injection| it.fault.is_of_network() && round.minority.contains(&round.leader);
+    if faults.iter().any(|it| cuts_leader(it)) {
+        // Until an attempt to connect times out, or TCP's keepalive ends a dead connection.
         bound += Duration::from_secs(6);
     }
     let successes = writes.iter().filter(|it| it.zxid.is_some()).map(|it| it.ended_at);
-    let hits = faults.iter().filter(|it| it.leader == Some(it.member)).map(|it| it.at);
+    // A member can win an election whenever its network has returned.
+    let hits_leader =
+        |it: &Injection| it.leader.map_or(cuts_leader(it), |leader| leader == it.member);
+    let hits = faults.iter().filter(|it| hits_leader(it)).map(|it| it.at);
     let mut times: Vec<_> = successes.chain(hits).filter(|at| *at < round.end).collect();
     times.extend([round.start, round.end]);
     times.sort();
@@ -164,7 +169,8 @@ fn find_outage(
 
 /// No member's tree differs from its leader's, and only the member with damaged files reports damage.
 pub(super) fn check_errors(errors: &[(Host, String)], fragile: Option<Host>) -> Option<String> {
-    let reports_damage = |error: &str| error.contains("is damaged") || error.contains("does not vote");
+    let reports_damage =
+        |error: &str| error.contains("is damaged") || error.contains("does not vote");
     let (host, error) = errors.iter().find(|(host, error)| {
         error.contains("digest differs") || (reports_damage(error) && fragile != Some(*host))
     })?;

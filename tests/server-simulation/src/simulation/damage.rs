@@ -3,8 +3,9 @@
 use super::plan::DATA_DIR;
 use super::timeline;
 use harness::random::{Rng, RngExt as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{fs, io};
+use zk_storage::VERSION_DIR;
 
 const SECTOR_BYTES: usize = 512;
 
@@ -12,7 +13,7 @@ const SECTOR_BYTES: usize = 512;
 pub(super) fn damage(log_dir: &str, random: &mut Rng) -> io::Result<()> {
     let mut files = Vec::new();
     for dir in [DATA_DIR, log_dir] {
-        for entry in fs::read_dir(Path::new(dir).join(zk_storage::VERSION_DIR))? {
+        for entry in fs::read_dir(Path::new(dir).join(VERSION_DIR))? {
             files.extend(Some(entry?.path()).filter(|path| path.is_file()));
         }
     }
@@ -22,11 +23,14 @@ pub(super) fn damage(log_dir: &str, random: &mut Rng) -> io::Result<()> {
         timeline::record("all files are lost");
         return files.iter().try_for_each(fs::remove_file);
     }
-    let is_log = |path: &PathBuf| path.file_stem().is_some_and(|stem| stem == "log");
     // A member refuses to start with the wrong volume, which it recognises by these files.
     files.retain(|path| !path.to_string_lossy().to_lowercase().ends_with("logdirid"));
     if random.chance(70) {
-        files.retain(is_log);
+        // A start reads only the newest logs.
+        let logs = zk_storage::list_logs(&Path::new(log_dir).join(VERSION_DIR))
+            .map_err(io::Error::other)?;
+        files =
+            logs.into_iter().rev().take(random.pick(&[2, 3, 100])).map(|(_, path)| path).collect();
     }
     random.choice(&files).map_or(Ok(()), |file| damage_file(file, random))
 }

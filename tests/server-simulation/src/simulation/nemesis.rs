@@ -64,6 +64,11 @@ impl Fault {
         Fault::ResetConnections,
         Fault::IsolateFromClients,
     ];
+
+    /// Whether it hits connections between members.
+    pub(super) fn is_of_network(self) -> bool {
+        (Fault::Isolate..=Fault::ResetConnections).contains(&self)
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -137,7 +142,7 @@ impl Nemesis {
     fn run_minority_round(&mut self, ensemble: &mut Ensemble, leader: usize) -> Outcome {
         let mut minority: Vec<_> = (0..self.plan.voters).collect();
         self.random.shuffle(&mut minority);
-        if self.random.chance(30) {
+        if self.random.chance(40) {
             minority.sort_by_key(|member| *member != leader);
         }
         minority.truncate((self.plan.voters - 1) / 2);
@@ -150,8 +155,8 @@ impl Nemesis {
         ));
 
         let (start, end) = (now(), now() + self.ticks(15, 30));
-        for _ in 0..minority.len() + self.random.usize(..2) {
-            let (member, at) = (self.random.pick(&minority), start + self.ticks(0, 4));
+        for &member in minority.iter().cycle().take(minority.len() + self.random.usize(..2)) {
+            let at = start + self.ticks(0, 4);
             let fault = self.random.pick(&self.plan.faults);
             self.plan_fault(fault, member, at, end);
         }

@@ -79,6 +79,8 @@ impl Plan {
         let mut faults = Fault::ALL.to_vec();
         random.shuffle(&mut faults);
         faults.truncate(random.pick(&[1, 2, 3, 5, 8, Fault::ALL.len()]));
+        // These two have many more variants than the others.
+        faults.extend([Fault::Damage, Fault::HangDisk].into_iter().filter(|_| random.chance(25)));
         // After a reconfig, the other voters may be no quorum.
         let may_damage = faults.contains(&Fault::Damage) && voters >= 3 && !has_reconfigs;
         Plan {
