@@ -122,8 +122,9 @@ const PHASES: [&[Lane]; 3] = {
     use Stage::*;
     [
         &[(0, &[Fmt, Build]), (0, &[Download])],
-        // With a third of two CPUs, 20,000 clients and their servers miss their session timeouts.
-        &[(0, &[Sessions])],
+        // With a third of two CPUs, 20,000 clients and their servers miss their session timeouts, and the
+        // simulation has few seeds.
+        &[(0, &[Sessions, Simulation])],
         &[
             // Kubernetes has the shortest timeouts.
             (0, &[Pages, Compose, Release, Up, E2e, Down]),
@@ -135,7 +136,6 @@ const PHASES: [&[Lane]; 3] = {
                     Clippy,
                     Helm,
                     Conformance,
-                    Simulation,
                     Book,
                     Dependencies,
                     Workflows,

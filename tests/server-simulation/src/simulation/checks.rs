@@ -84,14 +84,14 @@ pub(super) fn check_service(plan: &Plan, nemesis: &Nemesis, writes: &[Write]) ->
             selected.filter(|it| it.ended_at > round.start).copied().collect()
         };
         // A leader that still reaches a quorum stays, and the other member's clients must move.
-        let leader_misses_member = round.minority.contains(&round.leader)
-            && faults.iter().any(|it| it.fault == Fault::CutLink);
+        let leader_misses_member =
+            !round.spares_leader && faults.iter().any(|it| it.fault == Fault::CutLink);
         let of_healthy = select(&|member| !round.minority.contains(&member));
         for member in 0..checked {
             let own = select(&|other| other == member);
             let is_healthy = !round.minority.contains(&member);
             let mut found = None;
-            if !round.minority.contains(&round.leader) {
+            if round.spares_leader {
                 let mut own_faults = faults.iter().filter(|it| it.member == member);
                 if own_faults.all(|it| matches!(it.fault, Fault::SlowDisk | Fault::HangDisk)) {
                     found = find_disturbed_write(round, &own, is_healthy);
@@ -133,14 +133,11 @@ fn find_outage(
     writes: &[Write],
 ) -> Option<String> {
     // Without a bound on the delay of a packet, there is none on the outage.
-    if round.minority.contains(&round.leader)
-        && faults.iter().any(|it| it.fault == Fault::LosePackets)
-    {
+    if !round.spares_leader && faults.iter().any(|it| it.fault == Fault::LosePackets) {
         return None;
     }
     let mut bound = plan.lease() + plan.tick * 4 + Duration::from_secs(1);
-    let cuts_leader =
-        |it: &Injection| it.fault.is_of_network() && round.minority.contains(&round.leader);
+    let cuts_leader = |it: &Injection| it.fault.is_of_network() && !round.spares_leader;
     if faults.iter().any(|it| cuts_leader(it)) {
         // Until an attempt to connect times out, or TCP's keepalive ends a dead connection.
         bound += Duration::from_secs(6);

@@ -76,6 +76,8 @@ enum Step {
     Inject(Fault),
     /// Ends all faults of the member, and starts it if it has ended.
     Repair,
+    /// Kills the leader, and starts it again at once.
+    RestartLeader,
 }
 
 /// A fault that was injected.
@@ -93,8 +95,8 @@ pub(super) struct MinorityRound {
     pub(super) start: Duration,
     pub(super) end: Duration,
     pub(super) minority: Vec<usize>,
-    /// At the start.
-    pub(super) leader: usize,
+    /// The leader was neither part of the minority nor restarted.
+    pub(super) spares_leader: bool,
 }
 
 pub(super) struct Nemesis {
@@ -142,7 +144,7 @@ impl Nemesis {
     fn run_minority_round(&mut self, ensemble: &mut Ensemble, leader: usize) -> Outcome {
         let mut minority: Vec<_> = (0..self.plan.voters).collect();
         self.random.shuffle(&mut minority);
-        if self.random.chance(40) {
+        if self.random.chance(20) {
             minority.sort_by_key(|member| *member != leader);
         }
         minority.truncate((self.plan.voters - 1) / 2);
@@ -160,8 +162,15 @@ impl Nemesis {
             let fault = self.random.pick(&self.plan.faults);
             self.plan_fault(fault, member, at, end);
         }
+        // A faulty member must not spoil an election either.
+        let restarts_leader = !minority.contains(&leader) && self.random.bool();
+        if restarts_leader {
+            let at = start + self.ticks(2, 8);
+            self.agenda.insert((at, leader), Step::RestartLeader);
+        }
         self.follow_agenda(ensemble, end)?;
-        self.minority_rounds.push(MinorityRound { start, end: now(), minority, leader });
+        let spares_leader = !minority.contains(&leader) && !restarts_leader;
+        self.minority_rounds.push(MinorityRound { start, end: now(), minority, spares_leader });
         self.repair_all(ensemble);
         Ok(())
     }
@@ -227,6 +236,10 @@ impl Nemesis {
             match step {
                 Step::Inject(fault) => self.inject(ensemble, member, fault)?,
                 Step::Repair => repair(ensemble, member),
+                Step::RestartLeader => {
+                    self.inject(ensemble, member, Fault::Kill)?;
+                    ensemble.members[member].ensure_running();
+                }
             }
         }
         sleep(until.saturating_sub(now()));
