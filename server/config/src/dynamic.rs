@@ -6,6 +6,7 @@ use crate::key::{path, section, text};
 use crate::settings::{RawSettings, Setting, read_file};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use zk_protocol::ids::Zxid;
 use zk_protocol::properties;
 use zk_protocol::server_list::{Ensemble, ServerListError};
 
@@ -66,8 +67,8 @@ type Result<T> = std::result::Result<T, ConfigError>;
 pub(crate) struct Listed {
     /// The newest ensemble.
     pub(crate) ensemble: Ensemble,
-    /// Newer ones that were proposed, oldest first.
-    pub(crate) proposed: Vec<Ensemble>,
+    /// Newer ones that were proposed, oldest first. An error matters only with `reconfigEnabled`.
+    pub(crate) proposed: Result<Vec<Ensemble>>,
     /// What zoo.cfg itself lists. It is the ensemble before the first reconfiguration.
     pub(crate) seed: Ensemble,
     pub(crate) dynamic: DynamicConfig,
@@ -106,7 +107,11 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
         let dynamic = DynamicConfig { stem };
         // A reconfiguration can be proposed before any configuration was activated and named. A
         // crash during its activation leaves its versioned file, which zoo.cfg does not name yet.
-        let proposed = read_proposed(&dynamic, &seed, multi)?;
+        let proposed = read_proposed(&dynamic, &seed, multi).map(|mut proposed| {
+            // An initial configuration with other members is from before an edit of zoo.cfg.
+            proposed.retain(|it| Zxid(it.version).counter() > 0 || it.members == seed.members);
+            proposed
+        });
         return Ok(Listed { ignored, ensemble: seed.clone(), proposed, seed, dynamic });
     };
     let exact = DynamicConfig::version_of(&named).is_some();
@@ -126,7 +131,7 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
         // Fails with the reason why the file cannot be read.
         (None, None) => read(dynamic.stem.as_deref().unwrap_or(Path::new("")), multi)?,
     };
-    let proposed = read_proposed(&dynamic, &ensemble, multi)?;
+    let proposed = read_proposed(&dynamic, &ensemble, multi);
     Ok(Listed { ignored: None, proposed, ensemble, seed, dynamic })
 }
 

@@ -160,7 +160,7 @@ fn build(mut settings: RawSettings, need: IdNeed, file: Option<&Path>) -> Result
     let listed = dynamic::ensemble(s, file, config.quorum.multi_address_enabled)?;
     config.ensemble = listed.ensemble;
     if config.reconfig_enabled {
-        config.proposed_ensembles = listed.proposed;
+        config.proposed_ensembles = listed.proposed?;
     }
     config.dynamic = listed.dynamic;
     if let Some(ignored) = listed.ignored.filter(|_| config.reconfig_enabled) {

@@ -496,6 +496,19 @@ fn a_crash_before_zoo_cfg_names_the_first_dynamic_file_keeps_the_proposed_config
 }
 
 #[test]
+fn a_stale_proposal_neither_replaces_the_members_of_zoo_cfg_nor_stops_a_static_ensemble() {
+    let dir = ConfigDir::new();
+    dir.write("myid", "1\n");
+    let lines = "dataDir=DIR\ninitLimit=1\nsyncLimit=1\n\
+                 server.1=a:2888:3888;2181\nserver.2=b:2888:3888;2181\n";
+    dir.write("zoo.cfg.dynamic.next", "server.1=old:2888:3888;2181\nversion=100000000\n");
+    let config = dir.read(&format!("{lines}reconfigEnabled=true\n")).unwrap();
+    assert!(config.proposed_ensembles.is_empty());
+    dir.write("zoo.cfg.dynamic.next", "server.1=");
+    dir.read(lines).unwrap();
+}
+
+#[test]
 fn throttle_keys_are_those_of_java_and_session_weights_multiply_the_tokens() {
     let dir = ConfigDir::new();
     let config = dir

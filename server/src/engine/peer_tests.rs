@@ -677,6 +677,28 @@ async fn a_follower_notices_sessions_that_move_between_its_observers() {
     assert_dropped(&mut leader, two);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_session_stays_with_its_newest_revalidation_and_a_local_one_does_not_move() {
+    let (session, local) = (SessionId(77), SessionId(78));
+    let creation = session_creation(session, 30_000);
+    let (follower, mut leader) = TestMember::following_with(Some(creation)).await;
+    let [one, two] = [4, 5].map(|id| Learner::join(&follower, ServerId(id), Role::Observer));
+    for (observer, session) in [(&one, session), (&two, session), (&two, local)] {
+        observer.send(FromLearner::Revalidate { session, timeout_ms: 30_000 });
+        leader.receive(|it| matches!(it, FromLearner::Revalidate { .. }).then_some(()));
+    }
+    let revalidated = FromLeader::Revalidated { session, valid: true };
+    leader.send(revalidated.clone());
+    while one.next() != revalidated {}
+    one.forward(session, create(1, "/late"));
+    one.forward(local, create(1, "/local"));
+    let forwarded = leader.receive(|message| match message {
+        FromLearner::Request { session, .. } => Some(*session),
+        _ => None,
+    });
+    assert_eq!(forwarded, local);
+}
+
 fn session_creation(session: SessionId, timeout_ms: i32) -> TxnEntry<'static> {
     TxnEntry {
         header: TxnHeader {

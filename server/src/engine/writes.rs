@@ -95,7 +95,9 @@ impl Engine {
 
     /// Processes a write or sync of one of this server's clients.
     pub(super) fn submit(&mut self, request: WriteRequest) -> Result<(), EngineError> {
-        if !self.serving || self.sessions.has_moved_from(request.request.session, None) {
+        let Request { session, op, .. } = request.request;
+        // The sync of a closed connection holds the permit of its pending writes.
+        if !self.serving || (op != OpCode::SYNC && self.sessions.has_moved_from(session, None)) {
             // The connection is being closed, or repeats its connect request.
             return Ok(());
         }

@@ -154,6 +154,7 @@ impl Sessions {
     pub(super) fn take_active_sessions(&mut self) -> Vec<Activity> {
         let mut active = self.keep_global(self.frontend.connections.drain_touched());
         if let Some(local) = &mut self.local {
+            local.unreported.extend(active.drain(..).map(|it| (it.session, it)));
             active.extend(local.unreported.drain().map(|(_, activity)| activity));
         }
         active

@@ -30,6 +30,8 @@ impl Sessions {
             // The client may have resumed its session at another member. It must not move back.
             return;
         }
+        // The client gets no longer timeout than its first one.
+        let timeout_ms = self.first_timeout_ms(session).map_or(timeout_ms, |ms| ms.min(timeout_ms));
         let now_ms = self.clock.now_ms();
         let local = self.local.as_mut();
         if local.is_some_and(|local| local.touch(session, timeout_ms, now_ms)) {
@@ -43,6 +45,11 @@ impl Sessions {
         }
     }
 
+    /// `None` unless the session is in this member's tree.
+    fn first_timeout_ms(&self, session: SessionId) -> Option<i32> {
+        self.frontend.replica.read().sessions().get(&session).copied()
+    }
+
     /// Asks the leader to revalidate a session.
     pub(super) fn forward_revalidation(
         &mut self,
@@ -52,8 +59,11 @@ impl Sessions {
         timeout_ms: i32,
     ) {
         if let Some(link) = mode.link() {
-            // The leader accepts whatever this member forwards after the revalidation.
-            self.move_session(mode, origin, session);
+            // The leader accepts whatever this member forwards after the revalidation. But a local
+            // session stays where it is, because the leader refuses it.
+            if self.first_timeout_ms(session).is_some() {
+                self.move_session(mode, origin, session);
+            }
             link.queue(FromLearner::Revalidate { session, timeout_ms });
             let forwarded = &mut self.forwarded_revalidations;
             forwarded.entry(session).or_default().push_back(origin);
@@ -70,7 +80,7 @@ impl Sessions {
         let Some(origins) = self.forwarded_revalidations.get_mut(&session) else {
             return;
         };
-        let origin = origins.pop_front();
+        let (origin, newest) = (origins.pop_front(), origins.back().copied());
         if origins.is_empty() {
             self.forwarded_revalidations.remove(&session);
         }
@@ -84,6 +94,9 @@ impl Sessions {
             self.session_observers.remove(&session);
         }
         self.answer_revalidation(mode, origin, session, valid);
+        if let Some(newest) = newest.filter(|_| valid) {
+            self.move_session(mode, newest, session);
+        }
     }
 
     /// From now on, only `origin` may send the session's requests through this member. The leader does

@@ -103,9 +103,7 @@ fn read(
         sync_and_evict_log(&directories.logs())?;
         sync_dir(&directories.snapshots())?;
     }
-    if config.is_distributed() {
-        take_over_from_java(directories)?;
-    }
+    take_over_from_java(directories, config.is_distributed())?;
     let mut recovered = recover(directories, config)?;
     let mut epochs = None;
     if config.is_distributed() {

@@ -378,10 +378,10 @@ fn a_log_that_java_truncated_below_the_watermark_is_complete() {
     let end = member.log.file_bytes();
     member.write([6]);
     truncate_log_file(&member.path("log.1"), end).unwrap();
-    take_over_from_java(&member.directories).unwrap();
+    take_over_from_java(&member.directories, true).unwrap();
     assert!(start(&member).unwrap().damage.is_some());
     fs::write(member.path("acceptedEpoch"), "1").unwrap();
-    take_over_from_java(&member.directories).unwrap();
+    take_over_from_java(&member.directories, true).unwrap();
     assert_eq!(state(&start(&member).unwrap()).0, Zxid(5));
 }
 
@@ -391,7 +391,7 @@ fn a_gap_before_intact_transactions_is_damage_after_java_was_the_member() {
     member.write(1..=60);
     inflict(&Damage::Zero(512), &member.path("log.1"), 1024);
     fs::write(member.path("acceptedEpoch"), "1").unwrap();
-    take_over_from_java(&member.directories).unwrap();
+    take_over_from_java(&member.directories, true).unwrap();
     let problem = start(&member).unwrap().damage.unwrap().problem.to_string();
     assert!(problem.contains("is intact"), "{problem}");
 }

@@ -211,21 +211,26 @@ pub fn inspect(data_dir: &Path, log_dir: &Path) -> Result<Option<Database>, Stor
 }
 
 /// If Apache's server has been the member since this one, deletes the watermark, because a leader
-/// may have truncated the log. Also records how far the logs may have unmarked gaps. Call it before
-/// [`recover_epochs`], which removes the evidence.
+/// may have truncated the log. Also records how far the logs may have unmarked gaps, if they
+/// are Apache's or were copied here. Call it before [`recover_epochs`], which removes the evidence.
 ///
 /// # Errors
 /// [`StorageError::Io`].
-pub(crate) fn take_over_from_java(directories: &Directories) -> Result<(), StorageError> {
+pub(crate) fn take_over_from_java(
+    directories: &Directories,
+    is_member: bool,
+) -> Result<(), StorageError> {
     let (snapshots, logs) = (directories.snapshots(), directories.logs());
-    if !epochs::has_file_of_java(&snapshots) {
+    let durable = watermark::read(&logs)?;
+    let newest_log = files::list_logs(&logs)?.pop().map(|(first, _)| first);
+    let is_copy = durable.is_none() && newest_log.is_some();
+    if !(is_copy || (is_member && epochs::has_file_of_java(&snapshots))) {
         return Ok(());
     }
-    if watermark::read(&logs)? != Some(watermark::UNTRUSTED) {
+    if durable != Some(watermark::UNTRUSTED) {
         files::remove(&logs.join(watermark::WATERMARK_FILE))?;
     }
     // Each gap is followed by a log, or still has the leader's snapshot.
-    let newest_log = files::list_logs(&logs)?.pop().map(|(first, _)| first);
     let newest_snapshot = list_snapshots(&snapshots)?.first().map(|file| file.zxid);
     mark_end_of_java(&snapshots, newest_log.max(newest_snapshot).unwrap_or_default())
 }

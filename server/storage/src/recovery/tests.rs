@@ -608,7 +608,7 @@ fn a_missing_log_is_damage_unless_it_is_marked_or_java_was_the_member() {
         member.snapshot();
         if zxid == 3 {
             fs::write(member.path("acceptedEpoch"), "0").unwrap();
-            super::take_over_from_java(&member.directories).unwrap();
+            super::take_over_from_java(&member.directories, true).unwrap();
             files::epochs::Epochs::open(&dir, Zxid(zxid)).unwrap();
         }
     }
@@ -624,6 +624,20 @@ fn a_missing_log_is_damage_unless_it_is_marked_or_java_was_the_member() {
     assert_eq!([0, 2].map(is_expected), [true, false]);
     member.snapshots.mark_gap(Zxid(5)).unwrap();
     assert!(is_expected(2));
+}
+
+#[test]
+fn logs_that_were_copied_without_the_other_files_may_have_unmarked_gaps() {
+    let mut member = TestDisk::new();
+    member.write(1..=3);
+    member.snapshot();
+    let marked_from = || {
+        super::take_over_from_java(&member.directories, false).unwrap();
+        gaps_marked_from(&member.directories.snapshots()).unwrap()
+    };
+    assert_eq!(marked_from(), Zxid::ZERO);
+    fs::remove_file(member.path("durableZxid")).unwrap();
+    assert_eq!(marked_from(), Zxid(3));
 }
 
 #[test]

@@ -153,7 +153,9 @@ impl Clients {
             return;
         };
         let session = connection.session.clone();
-        let resume = Connect { last_zxid: zxid, ..Connect::resume(&session) };
+        // Members do not grant the longer one.
+        let timeout_ms = session.timeout_ms * random.pick(&[1, 1, 10]);
+        let resume = Connect { last_zxid: zxid, timeout_ms, ..Connect::resume(&session) };
         let renew = |sent_at| self.records.lock().locks[lock].renewed_at = sent_at;
         while now() < end {
             sleep(timeout * random.pick(&[5, 33, 33, 33, 90]) / 100);
