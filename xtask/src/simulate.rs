@@ -23,13 +23,23 @@ pub(crate) fn simulate(
 ) -> Result<()> {
     ensure!(IS_SUPPORTED, "the simulation needs Linux with glibc");
     let log = project.logs().join("simulate.log");
-    let build = ["build", "--profile=simulation", "--locked", "--package", PROGRAM];
-    progress.step("Build the simulation", |step| {
-        cargo::build(&mut cargo::command(project, &build), &log, step)
-    })?;
-    let mut simulation = Command::new(project.target.join("simulation").join(PROGRAM));
+    let mut simulation = Command::new(build(project, progress, PROGRAM, &log)?);
     simulation.arg("--checker").arg(build_checker(project, progress, "simulation", &log)?);
     kubectl::exec(simulation, arguments)
+}
+
+/// Builds the simulation or the server: optimised, with assertions, and dynamically linked.
+pub(crate) fn build(
+    project: &Project,
+    progress: &Progress,
+    program: &str,
+    log: &Path,
+) -> Result<PathBuf> {
+    let mut build = cargo::command(project, &["build", "--profile=simulation", "--locked"]);
+    // With the same packages, both programs share the builds of their dependencies.
+    build.args(["--package", PROGRAM, "--package=zookeeper-server", "--bin", program]);
+    progress.step(&format!("Build {program}"), |step| cargo::build(&mut build, log, step))?;
+    Ok(project.target.join("simulation").join(program))
 }
 
 /// Builds the program that checks histories for linearizability. Each `user` has its own copy, because

@@ -41,13 +41,18 @@ pub type Outcome<T = ()> = Result<T, String>;
 /// How long a test waits for a server. Machines that run tests stall.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A new directory, in memory where the machine has `/dev/shm`: the disks of small machines stall.
+/// A new directory in `TMPDIR`. Without that variable, it is in memory where the machine has
+/// `/dev/shm`: the disks of small machines stall.
 ///
 /// # Errors
 /// The system can't create one.
 pub fn scratch() -> std::io::Result<TempDir> {
     let memory = Path::new("/dev/shm");
-    if memory.is_dir() { TempDir::new_in(memory) } else { TempDir::new() }
+    if memory.is_dir() && std::env::var_os("TMPDIR").is_none() {
+        TempDir::new_in(memory)
+    } else {
+        TempDir::new()
+    }
 }
 
 /// Creates a named pipe.

@@ -241,6 +241,13 @@ impl Session<'_> {
         tests
             .env("HISTORIES_SLOW_DISK", self.built("libslow_disk.so"))
             .env("HISTORIES_CHECKER", checker);
+        if self.form == Form::Long {
+            // The static program of a release would not load the library that stalls its disk.
+            let server = simulate::build(self.project, self.progress, "zookeeper-server", log)?;
+            let on_disk = self.project.target.join("tmp");
+            fs::create_dir_all(&on_disk)?;
+            tests.env("ZOOKEEPER_SERVER", server).env("TMPDIR", on_disk);
+        }
         Ok(tests)
     }
 
