@@ -88,9 +88,10 @@ pub(crate) fn rebootstrap(
         return None;
     }
     let may_run = |id: &&ServerId| {
-        let pod = cluster.member_with_id(**id).and_then(|m| observed.pods.get(&m.pod));
-        pod.is_some_and(|pod| {
-            pod.terminating || !matches!(pod.container, ContainerView::Stuck { .. })
+        cluster.member_with_id(**id).is_some_and(|member| match observed.pods.get(&member.pod) {
+            Some(pod) => pod.terminating || !matches!(pod.container, ContainerView::Stuck { .. }),
+            // An earlier pod may have served while no operator ran.
+            None => observed.has_bound_claim(&member.pod),
         })
     };
     let has_data = |id: &ServerId| match observed.reports.get(id) {

@@ -66,6 +66,12 @@ impl Observed {
         names.into_iter().find(|name| self.claims.get(name).is_some_and(|it| it.terminating))
     }
 
+    /// Whether the pod has a volume, which may hold data.
+    pub(crate) fn has_bound_claim(&self, pod: &str) -> bool {
+        let names = [DATA_VOLUME, LOG_VOLUME].map(|volume| claim_name(volume, pod));
+        names.iter().any(|name| self.claims.get(name).is_some_and(|it| !it.pending))
+    }
+
     /// A deleted claim that only this pod keeps. Kubernetes keeps claims for pods that have a node.
     pub(crate) fn claim_kept_by(&self, pod: &str) -> Option<String> {
         let view = self.pods.get(pod)?;

@@ -276,6 +276,15 @@ async fn the_simulation_checks_most_restarts() {
 }
 
 #[tokio::test]
+async fn an_ensemble_that_formed_unobserved_and_lost_its_pod_does_not_bootstrap_again() {
+    let mut events = vec![Event::StallController(5)];
+    events.extend(vec![Event::Reconcile { age: 0, writes: None }; 3]);
+    events.extend([Event::Tick(12), Event::Reconcile { age: 0, writes: None }, Event::Scale(1, 1)]);
+    events.extend([Event::Pod(PodEvent::Delete, 0), Event::StallController(3)]);
+    run_history(&mut new_cluster(1, 0), &events).await;
+}
+
+#[tokio::test]
 async fn a_roll_without_faults_restarts_each_member_once_and_the_leader_last() {
     for voters in 1..8 {
         let mut cluster = ready_cluster(voters).await;
