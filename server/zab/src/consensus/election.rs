@@ -92,7 +92,7 @@ pub(super) struct Election {
     /// The vote of a leader that proposed no epoch, and until when we don't join that leader.
     refused: Option<(Vote, NowMs)>,
     supports_other_until: Option<NowMs>,
-    /// Voters that sent a better vote, or one of a later round, since we won.
+    /// Voters that sent a better vote, one of a later round, or another leader, since we won.
     lost_supporters: BTreeSet<ServerId>,
     /// The last notifications of members that lost the leader before we did. They won't resend them
     /// soon.
@@ -309,11 +309,13 @@ impl Election {
                 if vote.round == self.round {
                     self.received.insert(from, (vote, state));
                     if self.is_leader_confirmed(core, &self.received, &vote) {
-                        self.accept_leader(vote);
+                        self.accept_leader(core, vote, out);
                         return;
                     }
                     // A follower of that leader voted for it in this round. Count that vote: the
                     // leader may need ours before it can lead.
+                    self.count_votes(core, now);
+                } else if self.received.remove(&from).is_some() {
                     self.count_votes(core, now);
                 }
                 self.out_of_election.insert(from, (vote, state));
@@ -321,7 +323,7 @@ impl Election {
                     || (from == vote.leader && self.completes_quorum_of(core, from))
                 {
                     self.round = vote.round;
-                    self.accept_leader(vote);
+                    self.accept_leader(core, vote, out);
                 }
             }
             PeerState::Observing => {}
@@ -375,9 +377,18 @@ impl Election {
             && core.configs.active().membership.is_quorum_of(joins)
     }
 
-    fn accept_leader(&mut self, vote: Vote) {
-        self.proposal = vote;
+    /// Joins a leader that others follow already. Unlike Java, withdraws a vote for another
+    /// candidate, which could win with that vote and then wait for initLimit.
+    fn accept_leader(&mut self, core: &Core, vote: Vote, out: &mut Vec<Output>) {
+        let candidate = std::mem::replace(&mut self.proposal, vote).leader;
         self.winner = Some(vote.leader);
+        let me = core.settings.me;
+        if is_active_voter(core) && ![me, candidate].contains(&vote.leader) {
+            let notification = Box::new(self.own_notification(core, PeerState::Following));
+            for to in core.configs.election_peers().into_iter().filter(|to| *to != me) {
+                out.push(Output::Notify { to, notification: notification.clone() });
+            }
+        }
     }
 
     fn count_votes(&mut self, core: &Core, now: NowMs) {
@@ -444,7 +455,9 @@ impl Election {
         let looks_beyond_us = notification.state == PeerState::Looking
             && vote.round == self.round
             && vote.rank() > self.proposal.rank();
-        if !looks_beyond_us && !self.looks_in_later_round(notification) {
+        let has_other_leader =
+            notification.state != PeerState::Looking && vote.leader != core.settings.me;
+        if !looks_beyond_us && !has_other_leader && !self.looks_in_later_round(notification) {
             self.lost_supporters.remove(&from);
             return false;
         }

@@ -784,6 +784,29 @@ fn the_messages_after_a_held_snapshot_are_limited() {
 }
 
 #[test]
+fn a_voter_that_joins_another_leader_withdraws_its_vote() {
+    let start = || Member::start(durable(1, vec![entry(1, 1)])).0;
+    let established = vote(LEADER, zxid(1, 1), 0);
+    let mut voter = start();
+    voter.notify(OTHER, PeerState::Following, established);
+    let withdraws = |it: &Output| matches!(it, Output::Notify { to: OTHER, notification } if notification.vote == established);
+    assert!(voter.notify(LEADER, PeerState::Leading, established).iter().any(withdraws));
+
+    for has_won in [false, true] {
+        let mut candidate = start();
+        let wait = |candidate: &mut Member| {
+            candidate.now = candidate.now.plus(200);
+            candidate.step(Input::Tick);
+            candidate.state()
+        };
+        candidate.notify(OTHER, PeerState::Looking, vote(ME, zxid(1, 1), 1));
+        assert!(!has_won || wait(&mut candidate) == ZabState::Leading { serving: false });
+        candidate.notify(OTHER, PeerState::Following, established);
+        assert_eq!(wait(&mut candidate), ZabState::Looking);
+    }
+}
+
+#[test]
 fn a_leader_that_proposed_no_epoch_is_refused_for_a_while_unless_its_vote_changes() {
     let hung = vote(LEADER, zxid(1, 1), 9);
     let rejoins = |after_ms, vote| {
