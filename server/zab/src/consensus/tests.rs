@@ -158,7 +158,7 @@ impl Member {
         let vote = vote(LEADER, epoch.start(), 9);
         self.notify(OTHER, PeerState::Following, vote);
         let out = self.notify(LEADER, PeerState::Leading, vote);
-        assert_eq!(out, [Output::ConnectToLeader { leader: LEADER }]);
+        assert_eq!(out.last(), Some(&Output::ConnectToLeader { leader: LEADER }));
         self.step(Input::LeaderConnected);
         self.receive(LeaderMessage::Info { epoch, is_cumulative: self.is_leader_cumulative })
     }

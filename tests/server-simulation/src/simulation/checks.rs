@@ -39,7 +39,7 @@ fn terms(plan: &Plan, writes: &[Write]) -> Vec<Term> {
 pub(super) fn check_locks(plan: &Plan, records: &Records, expiries: &Expiries) -> Vec<String> {
     let terms = terms(plan, &records.writes);
     let mut violations = Vec::new();
-    for Lock { session, process, renewed_at, refused_at } in &records.locks {
+    for Lock { session, process, renewed_at, resumed_at, refused_at } in &records.locks {
         let (id, timeout) = (session.id, Duration::from_millis(session.timeout_ms as u64));
         let since_start = |ms| Duration::from_millis(ms) - Duration::from_secs(START_SECONDS);
         // Rounded up.
@@ -53,15 +53,15 @@ pub(super) fn check_locks(plan: &Plan, records: &Records, expiries: &Expiries) -
             ));
         }
         let bound = timeout + plan.lease() + plan.tick;
+        let active_at = process.last_read_at().max(*resumed_at);
         // The leader allows for clocks that drift, and its own may be slow.
-        let due = |term: &Term| term.start.max(process.last_read_at()) + bound + bound / 50;
+        let due = |term: &Term| term.start.max(active_at) + bound + bound / 50;
         if let Some(term) = terms.iter().find(|term| due(term) < term.end)
             && expired_at.is_none_or(|at| at > due(term))
         {
             violations.push(format!(
-                "session {id:#x} expired at {expired_at:?}, but its last packet was read at {:?}, \
-                 its timeout is {timeout:?}, and there was a leader in {term:?}",
-                process.last_read_at()
+                "session {id:#x} expired at {expired_at:?}, but it was last active at {active_at:?}, \
+                 its timeout is {timeout:?}, and there was a leader in {term:?}"
             ));
         }
     }

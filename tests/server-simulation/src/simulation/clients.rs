@@ -35,6 +35,8 @@ pub(super) struct Lock {
     pub(super) process: Process,
     /// When its client sent the last packet that a member answered.
     pub(super) renewed_at: Duration,
+    /// When the client last received a connect response, which restarts the timeout.
+    pub(super) resumed_at: Duration,
     /// When a member answered that the session has expired.
     pub(super) refused_at: Option<Duration>,
 }
@@ -181,6 +183,7 @@ impl Clients {
                             session.id
                         ));
                         connection = resumed;
+                        self.records.lock().locks[lock].resumed_at = now();
                         renew(sent_at);
                         break;
                     }
@@ -210,7 +213,13 @@ impl Clients {
         let id = session.id;
         timeline::record(format_args!("session {id:#x} has a lock at {member} for {timeout:?}"));
         let locks = &mut self.records.lock().locks;
-        locks.push(Lock { session, process: Process::current(), renewed_at, refused_at: None });
+        locks.push(Lock {
+            session,
+            process: Process::current(),
+            renewed_at,
+            resumed_at: renewed_at,
+            refused_at: None,
+        });
         Ok((locks.len() - 1, client, reply.zxid))
     }
 }
