@@ -3,6 +3,7 @@
 //! [`protections`] that `spec.config` cannot disable, [`names`] of labels and annotations, and
 //! the [`reference`](fn@reference) of its fields.
 
+pub mod adoption;
 pub mod backup;
 pub mod common;
 pub mod names;

@@ -8,6 +8,7 @@
 // Clippy mistakes columns of the same type for a repeated attribute.
 #![allow(clippy::duplicated_attributes)]
 
+use super::adoption::Adopt;
 use super::backup::{Backup, RestoreFrom};
 use super::common::{Metadata, NameRef, SecretKeyRef, any_object};
 use super::rules;
@@ -185,6 +186,12 @@ pub struct ZooKeeperClusterSpec {
     /// at a time. Defaults to an empty ensemble.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore_from: Option<RestoreFrom>,
+
+    /// Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
+    /// you approve the plan in `status.adoption`. The source's volumes, settings and placement become
+    /// the defaults of this spec, so the field can be neither added nor removed. Defaults to none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub adopt: Option<Adopt>,
 
     /// Scheduling and resources of the members' pods. A change restarts the members one at a time,
     /// the leader last.

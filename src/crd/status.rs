@@ -1,5 +1,6 @@
 //! The `status` of a ZooKeeperCluster. The doc comments are what `kubectl explain` prints.
 
+use super::adoption::AdoptionStatus;
 use super::backup::{ArchiveStatus, RestoredFrom};
 use super::common::conditions;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -86,6 +87,9 @@ pub struct ZooKeeperClusterStatus {
     /// Result of `spec.restoreFrom`. It stays if that field is removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<RestoredFrom>,
+    /// Plan and progress of `spec.adopt`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub adoption: Option<AdoptionStatus>,
     /// Update of the members' pods that an upgrade of the operator brings. Unset if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub update: Option<UpdateStatus>,
