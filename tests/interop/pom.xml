@@ -10,11 +10,14 @@
   <artifactId>interop</artifactId>
   <version>0</version>
   <packaging>pom</packaging>
+  <properties>
+    <server.version>3.9.5</server.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper</artifactId>
-      <version>3.9.5</version>
+      <version>${server.version}</version>
     </dependency>
     <!-- The server needs these at run time, but its POM declares them as provided. -->
     <dependency>
@@ -43,7 +46,12 @@
       <artifactId>zookeeper-prometheus-metrics</artifactId>
       <version>3.9.4</version>
     </dependency>
-    <!-- The tests read the server's log. -->
+    <!-- The tests read the server's log. Older releases would bring an API that ignores this logger. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>2.0.13</version>
+    </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>

@@ -11,22 +11,43 @@ use local_cluster::prerequisites::{debian, ensure_installed};
 use local_cluster::progress::Progress;
 use local_cluster::project::Project;
 
+const SERVER_POM: &str = "tests/interop/pom.xml";
+
 /// The class path of Apache ZooKeeper's server.
 pub(crate) fn classpath(project: &Project, progress: &Progress) -> Result<OsString> {
-    let jars = jars(project, progress, "tests/interop/pom.xml", "Apache ZooKeeper")?;
+    let jars = jars(project, progress, SERVER_POM, &[], "Apache ZooKeeper")?;
     Ok(jars.join("*").into_os_string())
+}
+
+/// The class path of an older release of Apache ZooKeeper's server, such as `3.7.1`. Its provider
+/// for Prometheus is that of 3.9, and does not load before 3.8.
+pub(crate) fn release_classpath(
+    project: &Project,
+    progress: &Progress,
+    release: &str,
+) -> Result<OsString> {
+    let options = [format!("-Dserver.version={release}")];
+    let name = format!("Apache ZooKeeper {release}");
+    Ok(jars(project, progress, SERVER_POM, &options, &name)?.join("*").into_os_string())
 }
 
 /// The directory of Curator's jars.
 pub(crate) fn curator_jars(project: &Project, progress: &Progress) -> Result<PathBuf> {
-    jars(project, progress, "tests/applications/pom.xml", "Curator")
+    jars(project, progress, "tests/applications/pom.xml", &[], "Curator")
 }
 
 /// The directory of the jars in a POM. Downloads them unless they are in the cache.
-fn jars(project: &Project, progress: &Progress, pom: &str, name: &str) -> Result<PathBuf> {
+fn jars(
+    project: &Project,
+    progress: &Progress,
+    pom: &str,
+    options: &[String],
+    name: &str,
+) -> Result<PathBuf> {
     ensure_installed(project, progress, &[debian("java", "default-jre-headless")])?;
     let pom = project.root.join(pom);
-    project.cached("java", &fs::read(&pom)?, |jars| {
+    let inputs = fs::read_to_string(&pom)? + &options.concat();
+    project.cached("java", inputs.as_bytes(), |jars| {
         ensure_installed(project, progress, &[debian("mvn", "maven")])?;
         // Maven's repository is not safe for several processes.
         let _lock = project.lock("java.fetch")?;
@@ -35,6 +56,7 @@ fn jars(project: &Project, progress: &Progress, pom: &str, name: &str) -> Result
                 Command::new("mvn")
                     .args(["-q", "-B", "-f"])
                     .arg(&pom)
+                    .args(options)
                     .arg("dependency:copy-dependencies")
                     .arg(format!("-DoutputDirectory={}", jars.display())),
                 &project.logs().join("mvn.log"),
