@@ -17,6 +17,8 @@ pub struct DynamicConfig {
     /// The path without a version: that of `dynamicConfigFile`, or as in Java that of zoo.cfg with
     /// `.dynamic`. `None` without a zoo.cfg.
     pub stem: Option<PathBuf>,
+    /// The file that the ensemble was read from, unless that is zoo.cfg.
+    pub file: Option<PathBuf>,
 }
 
 impl DynamicConfig {
@@ -104,7 +106,7 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
     let Some(named) = named else {
         let stem = file.map(|file| with_suffix(file, "dynamic"));
         let ignored = stem.as_deref().and_then(|stem| newest(stem).ok()?);
-        let dynamic = DynamicConfig { stem };
+        let dynamic = DynamicConfig { stem, file: None };
         // A reconfiguration can be proposed before any configuration was activated and named. A
         // crash during its activation leaves its versioned file, which zoo.cfg does not name yet.
         let proposed = read_proposed(&dynamic, &seed, multi).map(|mut proposed| {
@@ -115,22 +117,25 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
         return Ok(Listed { ignored, ensemble: seed.clone(), proposed, seed, dynamic });
     };
     let exact = DynamicConfig::version_of(&named).is_some();
-    let dynamic =
-        DynamicConfig { stem: Some(if exact { named.with_extension("") } else { named.clone() }) };
-    let current = if exact {
-        Some(named)
+    let (stem, file) = if exact {
+        (named.with_extension(""), Some(named))
     } else {
-        newest(&named)?.or_else(|| named.exists().then(|| named.clone()))
+        // Without any list, reading the missing file reports the error.
+        let unversioned = (named.exists() || inline.is_empty()).then(|| named.clone());
+        let file = newest(&named)?.or(unversioned);
+        (named, file)
     };
-    let ensemble = match (current, inline.first()) {
-        (Some(path), Some((_, setting))) if exact || DynamicConfig::version_of(&path).is_none() => {
-            return Err(setting.wrong("belongs in the file that dynamicConfigFile names"));
+    let ensemble = match (&file, inline.first()) {
+        (Some(path), Some((_, setting))) if exact || *path == stem => {
+            return Err(setting.wrong(format!(
+                "{} lists members, too. An outdated list can elect a second leader: keep only the one that agrees with /zookeeper/config of the running members",
+                path.display()
+            )));
         }
-        (Some(path), _) => read(&path, multi)?,
-        (None, Some(_)) => seed.clone(),
-        // Fails with the reason why the file cannot be read.
-        (None, None) => read(dynamic.stem.as_deref().unwrap_or(Path::new("")), multi)?,
+        (Some(path), _) => read(path, multi)?,
+        (None, _) => seed.clone(),
     };
+    let dynamic = DynamicConfig { stem: Some(stem), file };
     let proposed = read_proposed(&dynamic, &ensemble, multi);
     Ok(Listed { ignored: None, proposed, ensemble, seed, dynamic })
 }

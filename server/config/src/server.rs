@@ -375,6 +375,14 @@ fn warn(s: &mut RawSettings, config: &ServerConfig) {
             warn(format!("server.{}: only the first of its addresses is used, {used}", member.id));
         }
     }
+    if let Some(local) = config.ensemble.voter_with_local_host().filter(|_| config.reconfig_enabled)
+    {
+        warn(format!(
+            "server.{}: other machines can't reach it at {}, so a `reconfig` must replace this host; to listen on all addresses, set quorumListenOnAllIPs=true",
+            local.id,
+            local.address().host
+        ));
+    }
     for id in config.ensemble.members.keys().chain(&config.server_id) {
         if id.0 > 255 {
             warn(format!("server id {id} is above 255; session ids of such servers can collide"));

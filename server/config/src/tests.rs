@@ -359,7 +359,8 @@ fn a_dynamic_file_lists_only_the_ensemble_and_has_the_version_in_its_name() {
     assert_eq!(config.client.address, Some(HostPort::new("0.0.0.0", 2181)));
     assert_eq!(
         dir.read_error(&format!("{cfg}server.9=a:1:2\n")),
-        "DIR/zoo.cfg:5: server.9: belongs in the file that dynamicConfigFile names"
+        "DIR/zoo.cfg:5: server.9: DIR/zoo.cfg.dynamic.10000000a lists members, too. An outdated list can elect a \
+         second leader: keep only the one that agrees with /zookeeper/config of the running members"
     );
     dir.write("zoo.cfg.dynamic.10000000a", &format!("{list}tickTime=5\n"));
     assert_eq!(

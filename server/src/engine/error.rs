@@ -1,6 +1,7 @@
 //! The errors of the engine.
 
 use std::io;
+use std::path::PathBuf;
 use zk_protocol::ids::{ServerId, Zxid};
 use zk_protocol::jute::JuteError;
 use zk_storage::StorageError;
@@ -64,6 +65,19 @@ pub enum EngineError {
     /// No `server.N` line has this member's id.
     #[error("server.{0} is not in the configuration")]
     NotConfigured(ServerId),
+    /// The dynamic file is older than the data.
+    #[error(
+        "{} is outdated, and its members could elect a second leader: the data has the configuration {version}. Replace the file's lines by these: {members}. Only if the data is a copy for a new ensemble, delete the file, and list that ensemble's members in zoo.cfg",
+        file.display()
+    )]
+    OutdatedMembers {
+        /// The dynamic file.
+        file: PathBuf,
+        /// The version in `/zookeeper/config`.
+        version: Zxid,
+        /// The other lines of that node.
+        members: String,
+    },
     /// The engine's thread, or one that it needs, has panicked.
     #[error("the server's engine has stopped unexpectedly")]
     EngineStopped,

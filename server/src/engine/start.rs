@@ -9,7 +9,7 @@ use super::held_messages::HeldMessages;
 use super::live_settings::{self, ConfigWatcher};
 use super::maintenance::{DiskMaintenance, MonitorLink};
 use super::measurements::{self, Measurements};
-use super::membership::start_peers;
+use super::membership::{check_list_against_data, start_peers};
 use super::memory_monitor::MemoryMonitor;
 use super::read_only::ReadOnly;
 use super::recovery::FullDiskBackoff;
@@ -300,6 +300,7 @@ pub(super) async fn prepare(
         ms = u64::try_from(load_started.elapsed().as_millis()).unwrap_or(u64::MAX),
         "database loaded"
     );
+    check_list_against_data(config, &database)?;
 
     let me = config.server_id.unwrap_or(ServerId(0));
     let frontend_config = FrontendConfig::new(me, config.client.clone(), config.auth.clone());

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::time::timeout;
 use zk_frontend::listen::{BACKLOG, listen_on};
-use zk_protocol::server_list::HostPort;
+use zk_protocol::server_list::{HostPort, HostScope};
 
 /// Timeout for a peer's recent IP address, before its name is resolved.
 const RECENT_IP_TIMEOUT: Duration = Duration::from_millis(300);
@@ -23,7 +23,9 @@ pub(super) async fn connect(
     limit: Duration,
 ) -> io::Result<TcpStream> {
     // A configured IP address is never stale, while `seen` may be that of a NAT gateway.
-    if let Some(address) = seen.filter(|_| to.host.parse::<IpAddr>().is_err())
+    let is_fixed =
+        to.host.parse::<IpAddr>().is_ok() && HostScope::of(&to.host) != HostScope::Wildcard;
+    if let Some(address) = seen.filter(|_| !is_fixed)
         && let Ok(stream) =
             connect_to_any(&[(address, to.port).into()], RECENT_IP_TIMEOUT.min(limit)).await
     {
@@ -107,6 +109,16 @@ pub async fn listen(bind: &BindAddress) -> io::Result<TcpListener> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_peer_with_a_wildcard_is_dialled_at_its_recent_ip() {
+        let listener = listen_on(([127, 0, 0, 2], 0).into(), BACKLOG).unwrap();
+        let peer = listener.local_addr().unwrap();
+        let listed = HostPort::new("0.0.0.0", peer.port());
+        let stream = connect(&listed, Some(peer.ip()), Duration::from_secs(4)).await;
+        assert_eq!(stream.unwrap().peer_addr().unwrap(), peer);
+    }
 
     #[tokio::test]
     async fn an_address_that_does_not_answer_leaves_time_for_the_next_one() {

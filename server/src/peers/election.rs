@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 use zk_protocol::ids::ServerId;
-use zk_protocol::server_list::HostPort;
+use zk_protocol::server_list::{HostPort, HostScope};
 use zk_tls::HandshakeError;
 use zk_zab::Notification;
 use zk_zab::wire::{ELECTION_FRAME_MAX, Hello, decode_notification, encode_notification};
@@ -373,7 +373,11 @@ impl ElectionNet {
         }
         let peer = self.get_or_add_peer(hello.id, None);
         // A peer in no configuration is dialled at the address that it announces.
-        if let Some(announced) = parse_address(&hello.addresses) {
+        if let Some(mut announced) = parse_address(&hello.addresses) {
+            let source = from.ip().to_canonical().to_string();
+            if HostScope::of(&announced.host) < HostScope::of(&source) {
+                announced.host = source;
+            }
             peer.state.lock().address.get_or_insert(announced);
         }
         if hello.id < self.shared.me {

@@ -90,6 +90,7 @@ impl Ensemble {
             version,
             membership: Membership::new(voters, observers),
             text: self.text(version),
+            has_local_address: false,
             leader_addresses: changes
                 .map(|(id, changes)| (server_id(*id), changes.to_string()))
                 .collect(),

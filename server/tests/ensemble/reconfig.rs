@@ -394,3 +394,70 @@ async fn a_reconfiguration_is_in_the_audit_log() {
     let line = r#""operation":"reconfig","znode":"/zookeeper/config","result":"success""#;
     leader.wait_for_line(&[line]).unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dynamic_file_from_before_a_reconfiguration_is_refused_but_a_list_in_zoo_cfg_is_not() {
+    let mut ensemble = configure("SS", RECONFIGURABLE);
+    (0..2).for_each(|index| configure_as_joiner(&ensemble, index));
+    let zoo_cfg = fs::read_to_string(ensemble.members[0].dir.join("zoo.cfg")).unwrap();
+    let [own, other] = [0, 1].map(|index| server_line(&ensemble.members[index], "participant"));
+    let both = format!("{own} {other}");
+    ensemble.start_all().unwrap();
+    reconfigure(&ensemble.connect_string(), &[other], &[]).await;
+    for name in ["stale", "older.100000000"] {
+        let member = &mut ensemble.members[0];
+        member.kill();
+        let file = member.dir.join(name);
+        fs::write(&file, &own).unwrap();
+        let named = format!("dynamicConfigFile={}", file.display());
+        member.edit_config(|_| zoo_cfg.replace(&own, &named)).unwrap();
+        member.start().unwrap();
+        member.wait_until_it_serves().unwrap_err();
+        member.wait_for_line(&[name, "is outdated", &both]).unwrap();
+        member.kill();
+        fs::write(&file, both.replace(' ', "\n")).unwrap();
+        ensemble.start_all().unwrap();
+    }
+    ensemble.members.iter_mut().for_each(Server::kill);
+    let copy = &mut ensemble.members[0];
+    copy.edit_config(|_| zoo_cfg).unwrap();
+    copy.start().unwrap();
+    copy.wait_for_mode("leader").unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_member_can_lead_while_a_rolling_restart_enables_reconfiguration() {
+    let mut ensemble = start("SSS", "skipACL=yes\n");
+    for index in 0..3 {
+        ensemble.members[index].stop().unwrap();
+        ensemble.members[index].edit_config(|text| text + RECONFIGURABLE).unwrap();
+        ensemble.start_all().unwrap();
+        for leader in [index, (index + 1) % 3] {
+            ensemble.elect(leader).unwrap();
+        }
+    }
+    let config = reconfigure(&ensemble.connect_string(), &[], &["3".to_owned()]).await;
+    assert_eq!(count_voters(&config), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_members_wildcard_for_itself_never_reaches_the_others() {
+    let mut ensemble = configure("SSS", RECONFIGURABLE);
+    ensemble.members.iter().try_for_each(Server::list_itself_by_wildcard).unwrap();
+    ensemble.start_all().unwrap();
+    let leader = &ensemble.members[ensemble.leader().unwrap()];
+    let update = EnsembleUpdate::Incremental {
+        joinings: [].iter().copied(),
+        leavings: ["9"].iter().copied(),
+    };
+    let refused = connect(leader.client).await.update_ensemble(update, None).await;
+    assert!(matches!(refused, Err(Error::BadArguments(_))), "{refused:?}");
+    for member in &ensemble.members {
+        let config = get_config(&connect(member.client).await).await;
+        assert!(config.ends_with("version=0"), "{member}: {config}");
+    }
+    let named = [server_line(leader, "participant")];
+    let config = reconfigure(&ensemble.connect_string(), &named, &[]).await;
+    assert!(!config.contains("0.0.0.0"), "{config}");
+    ensemble.wait_until_all_serve().unwrap();
+}

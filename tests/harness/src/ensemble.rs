@@ -1,6 +1,9 @@
 //! Ensembles on the loopback interface.
 
-use crate::{Context as _, Outcome, PATIENCE, Programs, Server, free_ports, scratch, wait_for};
+use crate::{
+    Client, Connect, Context as _, Outcome, PATIENCE, Programs, Server, free_ports, scratch,
+    wait_for,
+};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -108,6 +111,22 @@ impl Ensemble {
         self.start_all()
     }
 
+    /// Makes one of three running voters the leader, and waits until all serve. It wins because the
+    /// only other voter in the election has missed a transaction.
+    pub fn elect(&mut self, index: usize) -> Outcome {
+        let leader = self.leader()?;
+        if leader == index {
+            return Ok(());
+        }
+        let third = 3 - leader - index;
+        self.members[third].kill();
+        Client::connect(self.members[index].client, &Connect::default()).context("a session")?;
+        self.members[leader].kill();
+        self.members[third].start()?;
+        self.members[index].wait_for_mode("leader")?;
+        self.start_all()
+    }
+
     /// The directory of all servers.
     #[must_use]
     pub fn dir(&self) -> &Path {
@@ -178,6 +197,12 @@ impl Server {
         let path = self.dir.join("zoo.cfg");
         let text = fs::read_to_string(&path).context(path.display())?;
         fs::write(&path, edit(text)).context(path.display())
+    }
+
+    /// Puts `0.0.0.0` in its own `server.N`, as many configurations for containers do.
+    pub fn list_itself_by_wildcard(&self) -> Outcome {
+        let own = |host| format!("server.{}={host}:", self.id);
+        self.edit_config(|text| text.replace(&own("127.0.0.1"), &own("0.0.0.0")))
     }
 
     /// Writes `jaas.conf`, with which a member logs in to others by `password` and accepts `secret`.

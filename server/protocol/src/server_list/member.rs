@@ -3,6 +3,7 @@
 
 use super::ServerListError;
 use crate::ids::ServerId;
+use core::net::IpAddr;
 use std::fmt;
 
 /// A host name or IP address, and a port. Names are resolved at every use: in Kubernetes they
@@ -27,6 +28,30 @@ impl HostPort {
 impl fmt::Display for HostPort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", Bracketed(&self.host), self.port)
+    }
+}
+
+/// From where a host name or IP address leads to its machine, from the narrowest to the widest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HostScope {
+    /// `0.0.0.0` or `::`, which says only where to listen.
+    Wildcard,
+    /// From the same machine.
+    Loopback,
+    /// From other machines, too.
+    Network,
+}
+
+impl HostScope {
+    /// The scope of a host, without resolving it.
+    #[must_use]
+    pub fn of(host: &str) -> Self {
+        match host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+            Ok(ip) if ip.is_unspecified() => HostScope::Wildcard,
+            Ok(ip) if ip.is_loopback() => HostScope::Loopback,
+            _ if host.eq_ignore_ascii_case("localhost") => HostScope::Loopback,
+            _ => HostScope::Network,
+        }
     }
 }
 
@@ -108,23 +133,24 @@ pub struct Member {
     pub client: Option<HostPort>,
     /// Whether `client` comes from the member's own `clientPort`; it is not written out then.
     pub client_from_static: bool,
+    /// Its address for clients with TLS. Apache's server reads it from 3.10 on.
+    pub secure_client: Option<HostPort>,
 }
 
 impl Member {
-    /// Reads the value of a `server.N`: `host:2888:3888[:role][|host:…][;[host:]2181]`.
+    /// Reads the value of a `server.N`: `host:2888:3888[:role][|host:…][;[host:]2181[;[host:]2281]]`.
     pub fn parse(id: ServerId, text: &str, multi_address: bool) -> Result<Self, ServerListError> {
-        let mut halves = text.split(';');
-        let servers = halves.next().unwrap_or_default();
-        let client = halves.next();
-        if halves.next().is_some() || servers.trim().is_empty() {
+        let mut sections = text.split(';').map(str::trim);
+        let servers = sections.next().unwrap_or_default();
+        let mut next_client = || {
+            let section = sections.next().filter(|section| !section.is_empty());
+            section.map(|section| parse_client(text, section)).transpose()
+        };
+        let (client, secure_client) = (next_client()?, next_client()?);
+        // Java drops empty sections at the end.
+        if servers.is_empty() || sections.any(|section| !section.is_empty()) {
             return Err(ServerListError::InvalidForm(text.into()));
         }
-        let client = match client {
-            // Java drops trailing empty parts, so `host:1:2;` means no client address.
-            None => None,
-            Some(part) if part.trim().is_empty() => None,
-            Some(part) => Some(parse_client(text, part)?),
-        };
         let parts: Vec<&str> = servers.split('|').collect();
         if parts.len() > 1 && !multi_address {
             return Err(ServerListError::SeveralAddresses {
@@ -150,6 +176,7 @@ impl Member {
             role: role.unwrap_or(Role::Participant),
             client,
             client_from_static: false,
+            secure_client,
         })
     }
 
@@ -157,6 +184,10 @@ impl Member {
     #[must_use]
     pub fn address(&self) -> &PeerAddress {
         &self.addresses[0]
+    }
+
+    pub(super) fn scope(&self) -> HostScope {
+        HostScope::of(&self.address().host)
     }
 }
 
@@ -247,9 +278,11 @@ impl fmt::Display for Member {
             )?;
         }
         write!(f, ":{}", self.role)?;
-        match &self.client {
-            Some(client) if !self.client_from_static => write!(f, ";{client}"),
-            _ => Ok(()),
+        match (self.client.as_ref().filter(|_| !self.client_from_static), &self.secure_client) {
+            (Some(client), Some(secure)) => write!(f, ";{client};{secure}"),
+            (Some(client), None) => write!(f, ";{client}"),
+            (None, Some(secure)) => write!(f, ";;{secure}"),
+            (None, None) => Ok(()),
         }
     }
 }
@@ -269,6 +302,8 @@ mod tests {
             ("h:2888:3888:observer", "h:2888:3888:observer"),
             ("h:2888:3888:OBSERVER", "h:2888:3888:observer"),
             ("h:2888:3888;2181", "h:2888:3888:participant;0.0.0.0:2181"),
+            ("h:1:2;3;c:4", "h:1:2:participant;0.0.0.0:3;c:4"),
+            ("h:1:2;;4", "h:1:2:participant;;0.0.0.0:4"),
             ("h:2888:3888;", "h:2888:3888:participant"),
             ("h:2888:3888:participant;c:2181", "h:2888:3888:participant;c:2181"),
             ("[2001:db8::1]:2888:3888;[::]:2181", "[2001:db8::1]:2888:3888:participant;[::]:2181"),
@@ -286,7 +321,7 @@ mod tests {
             ("h:2888", format!("`h:2888` {FORM}")),
             (":1:2", format!("`:1:2` {FORM}")),
             ("h:1:2:observer:x", format!("`h:1:2:observer:x` {FORM}")),
-            ("h:1:2;3;4", format!("`h:1:2;3;4` {FORM}")),
+            ("h:1:2;3;4;5", format!("`h:1:2;3;4;5` {FORM}")),
             ("h:1:2;a:b:c", format!("`h:1:2;a:b:c` {FORM}")),
             ("[ ]:1:2", "` ` in `[ ]:1:2` is not a host name or an IP address".to_owned()),
             ("a b:1:2", "`a b` in `a b:1:2` is not a host name or an IP address".to_owned()),

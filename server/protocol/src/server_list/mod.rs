@@ -7,7 +7,7 @@ mod member;
 mod membership;
 
 pub use error::ServerListError;
-pub use member::{HostPort, Member, PeerAddress, Role};
+pub use member::{HostPort, HostScope, Member, PeerAddress, Role};
 pub use membership::Membership;
 
 use crate::ids::ServerId;
@@ -41,6 +41,25 @@ impl Ensemble {
     /// Members without a vote.
     pub fn observers(&self) -> impl Iterator<Item = &Member> {
         self.members.values().filter(|member| member.role == Role::Observer)
+    }
+
+    /// A voter whose host, such as `0.0.0.0` or `localhost`, would lead other voters to their own
+    /// machines. If all voters have such hosts, they share a machine, and there is none.
+    #[must_use]
+    pub fn voter_with_local_host(&self) -> Option<&Member> {
+        let widest = self.voters().map(Member::scope).max()?;
+        self.voters().find(|voter| voter.scope() < widest)
+    }
+
+    /// Replaces hosts with a local meaning by those in `known`, where these have a wider scope.
+    pub fn replace_local_hosts(&mut self, known: &Ensemble) {
+        for member in self.members.values_mut() {
+            if let Some(known) = known.members.get(&member.id)
+                && known.scope() > member.scope()
+            {
+                member.addresses[0].host.clone_from(&known.address().host);
+            }
+        }
     }
 
     /// Whether votes count by groups and weights.
@@ -178,6 +197,20 @@ mod tests {
         assert_eq!(Ensemble::parse(plain).unwrap().to_string(), plain);
         let groups = "server.1=a:1:2:participant\nserver.2=b:1:2:participant\ngroup.1=1:2\nweight.1=1\nweight.2=0\nversion=0";
         assert_eq!(Ensemble::parse(groups).unwrap().to_string(), groups);
+    }
+
+    #[test]
+    fn a_host_is_local_unless_all_voters_share_a_machine() {
+        let list = |one: &str, two: &str| {
+            Ensemble::parse(&format!("server.1={one}:1:2\nserver.2={two}:3:4")).unwrap()
+        };
+        for host in ["0.0.0.0", "[::]", "[0:0:0:0:0:0:0:0]", "localhost", "127.0.0.1", "[::1]"] {
+            assert_eq!(list(host, host).voter_with_local_host(), None);
+            let mut received = list(host, "b");
+            assert_eq!(received.voter_with_local_host().unwrap().id, ServerId(1));
+            received.replace_local_hosts(&list("a", host));
+            assert_eq!(received, list("a", "b"));
+        }
     }
 
     #[test]

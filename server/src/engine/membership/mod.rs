@@ -2,10 +2,12 @@
 //! connections. Source: `QuorumPeer.java` processReconfig.
 
 mod observer_masters;
+mod outdated;
 mod start;
 mod store;
 mod unanswered_links;
 
+pub(super) use outdated::check_list_against_data;
 pub(super) use start::start_peers;
 
 use crate::peers::{BindAddress, ElectionNet, LeaderLink, LearnerNet, LinkSettings, PeerSink};
@@ -65,6 +67,7 @@ pub(super) fn to_zab_config(ensemble: &Ensemble) -> Config {
         version: Zxid(ensemble.version),
         membership: ensemble.membership(),
         text: ensemble.to_string(),
+        has_local_address: ensemble.voter_with_local_host().is_some(),
         leader_addresses: members
             .map(|member| {
                 let addresses = member.addresses.iter();
@@ -99,7 +102,7 @@ pub(super) struct Peers {
     standalone_enabled: bool,
     /// Where this member listens for other members.
     own_address: PeerAddress,
-    /// `quorumListenOnAllIPs`.
+    /// `quorumListenOnAllIPs`, or a wildcard as this member's host at its start.
     listen_on_all_ips: bool,
     link_settings: LinkSettings,
     sink: PeerSink,
@@ -156,14 +159,16 @@ impl Peers {
         disk: &Disk,
     ) -> Result<(), StorageError> {
         info!(version = %config.version, members = ?config.membership.voters(), observers = ?config.membership.observers(), "the configuration is active");
+        self.proposed.take_if(|proposed| proposed.version <= config.version.0);
+        // Apache's leader sends its own list, even with `0.0.0.0` for itself.
+        let mut ensemble = parse_ensemble(config);
+        ensemble.replace_local_hosts(&self.active);
+        let config = to_zab_config(&ensemble);
         {
             let mut status = status.write();
             status.config_version = config.version.0;
             status.config_text.clone_from(&config.text);
         }
-        let obsolete = self.proposed.take_if(|proposed| proposed.version <= config.version.0);
-        let parsed = obsolete.filter(|proposed| proposed.version == config.version.0);
-        let ensemble = parsed.unwrap_or_else(|| parse_ensemble(config));
         let own = ensemble.members.get(&me);
         let has_client_address = own.is_some_and(|own| own.client.is_some());
         if let Some(own) = own {
@@ -181,7 +186,7 @@ impl Peers {
         }
         self.active = ensemble;
         self.update_peer_addresses();
-        let (store, config) = (self.store.clone(), Arc::clone(config));
+        let store = self.store.clone();
         disk.run_after_appends(move || store.write_active(&config, has_client_address))
     }
 

@@ -7,7 +7,7 @@ use zk_protocol::client::{ErrorCode, OpCode, Perms, record};
 use zk_protocol::ids::ServerId;
 use zk_protocol::jute::Record;
 use zk_protocol::paths::CONFIG_NODE;
-use zk_protocol::server_list::{Ensemble, HostPort, Member};
+use zk_protocol::server_list::{Ensemble, HostPort, HostScope, Member};
 use zk_protocol::txn::Txn;
 
 /// The longest request. Java has no limit; a thousand members with long names fit.
@@ -83,6 +83,9 @@ impl<'r> PrepareContext<'_, 'r> {
         if !view.is_quorum_synced(&next) {
             return Err(ErrorCode::NEW_CONFIG_NO_QUORUM);
         }
+        if next.voter_with_local_host().is_some() {
+            return Err(ErrorCode::BAD_ARGUMENTS);
+        }
         permission?;
         let data = next.to_string().into_bytes();
         node.set_data(CONFIG_NODE, Some(&data), -1, self.zxid, self.now);
@@ -125,7 +128,7 @@ fn apply_incremental(last: &Ensemble, request: &ReconfigRequest) -> Result<Ensem
     Ok(next)
 }
 
-/// `server.N=host:2888:3888[:role];[host:]2181`, where the client port is required.
+/// `server.N=host:2888:3888[:role];[host:]2181`, where a client port is required.
 fn parse_joiner(text: &str) -> Result<Member, ErrorCode> {
     let mut halves = text.split('=').filter(|half| !half.is_empty());
     let (Some(key), Some(value), None) = (halves.next(), halves.next(), halves.next()) else {
@@ -134,7 +137,8 @@ fn parse_joiner(text: &str) -> Result<Member, ErrorCode> {
     let id = key.rsplit('.').next().unwrap_or_default().trim();
     let id = id.parse().map_err(|_| ErrorCode::MARSHALLING_ERROR)?;
     let member = Member::parse(ServerId(id), value.trim(), true);
-    member.ok().filter(|member| member.client.is_some()).ok_or(ErrorCode::BAD_ARGUMENTS)
+    let has_client_port = |it: &Member| it.client.is_some() || it.secure_client.is_some();
+    member.ok().filter(has_client_port).ok_or(ErrorCode::BAD_ARGUMENTS)
 }
 
 /// The members' addresses, except those that every machine has. Source: `QuorumPeer.java`
@@ -182,12 +186,8 @@ impl Addresses {
 fn addresses_of(member: &Member) -> impl Iterator<Item = HostPort> {
     let peers = member.addresses.iter();
     let peers = peers.flat_map(|address| [address.quorum(), address.election()]);
-    peers.chain(member.client.clone()).filter(|address| !is_wildcard_or_loopback(&address.host))
-}
-
-fn is_wildcard_or_loopback(host: &str) -> bool {
-    let number = host.parse::<core::net::IpAddr>();
-    number.map_or(host == "localhost", |ip| ip.is_unspecified() || ip.is_loopback())
+    let all = peers.chain(member.client.clone()).chain(member.secure_client.clone());
+    all.filter(|address| HostScope::of(&address.host) == HostScope::Network)
 }
 
 #[cfg(test)]

@@ -21,6 +21,8 @@ pub struct Config {
     pub text: String,
     /// Each member's quorum address, opaque. A leader whose address changes hands over.
     pub leader_addresses: BTreeMap<ServerId, String>,
+    /// Whether an address in it, such as `0.0.0.0`, is wrong for other members.
+    pub has_local_address: bool,
 }
 
 impl Config {
@@ -32,6 +34,7 @@ impl Config {
             membership,
             text: String::new(),
             leader_addresses: BTreeMap::new(),
+            has_local_address: false,
         }
     }
 
@@ -100,6 +103,13 @@ impl Configs {
     /// it serves.
     pub(super) fn newest(&self) -> &Arc<Config> {
         self.proposed().unwrap_or(&self.active)
+    }
+
+    /// Whether a learner's active `version` is that of a later reconfiguration. The version of an
+    /// initial configuration says nothing: while `reconfigEnabled` differs between members, only some
+    /// of them store it. Java refuses such a learner, too. Source: `LearnerHandler.java` run.
+    pub(super) fn lacks_reconfiguration(&self, version: Zxid) -> bool {
+        version.counter() > 0 && version > self.active.version
     }
 
     /// Whether the servers selected by `counts` are a quorum of the active and of the proposed
@@ -286,9 +296,14 @@ impl Core {
     }
 
     /// Gives a configuration without a version the first zxid of the epoch, so that it is newer
-    /// than those of joining members (ZOOKEEPER-1783).
+    /// than those of joining members (ZOOKEEPER-1783). One with a local address gets no version, so
+    /// that each member keeps its own list.
     pub(super) fn set_initial_config_version(&mut self, version: Zxid, out: &mut Vec<Output>) {
-        if self.settings.reconfig_enabled && self.configs.newest().version == Zxid::ZERO {
+        let newest = self.configs.newest();
+        if self.settings.reconfig_enabled
+            && newest.version == Zxid::ZERO
+            && !newest.has_local_address
+        {
             let established = self.configs.active.with_version(version);
             self.set_proposed_config(established, out);
         }

@@ -46,7 +46,7 @@ impl ObserverMaster {
             LearnerMessage::Info { id, role, accepted_epoch, config_version, is_cumulative } => {
                 if role != Role::Observer {
                     Some(DisconnectReason::NotLeading)
-                } else if config_version > core.configs.active().version.0 {
+                } else if core.configs.lacks_reconfiguration(Zxid(config_version)) {
                     Some(DisconnectReason::NewerConfig)
                 } else if accepted_epoch > core.current_epoch {
                     Some(DisconnectReason::NewerEpoch)

@@ -9,6 +9,7 @@ mod metrics;
 mod migration;
 mod observer_master;
 mod reconfiguration;
+mod server_lists;
 mod tls;
 mod weighted_quorums;
 
@@ -56,6 +57,7 @@ pub(crate) fn all() -> Vec<Case> {
         leader_failures::cases(),
         migration::cases(),
         reconfiguration::cases(),
+        server_lists::cases(),
         weighted_quorums::cases(),
         observer_master::cases(),
         tls::cases(),

@@ -26,7 +26,7 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// A server's line in a dynamic configuration.
-fn server_line(server: &Server, role: &str) -> String {
+pub(super) fn server_line(server: &Server, role: &str) -> String {
     format!(
         "server.{}=127.0.0.1:{}:{}:{role};{}",
         server.id, server.quorum_port, server.election_port, server.client
@@ -43,7 +43,11 @@ fn remove_joiner(server: &Server) -> Outcome {
 }
 
 /// Changes the ensemble's members and returns the new configuration.
-async fn reconfigure(cluster: &str, joining: &[&str], leaving: &[&str]) -> Outcome<String> {
+pub(super) async fn reconfigure(
+    cluster: &str,
+    joining: &[&str],
+    leaving: &[&str],
+) -> Outcome<String> {
     let mut client = connect(cluster).await?;
     let deadline = Instant::now() + PATIENCE;
     loop {

@@ -133,11 +133,15 @@ impl Leader {
         self.learners.restart_timeout(now, conn);
         match message {
             LearnerMessage::Info { id, role, accepted_epoch, config_version, is_cumulative } => {
-                // It must not return to an older configuration. Source: `LearnerHandler.java` run.
-                if config_version > core.configs.active().version.0 {
-                    if !self.is_broadcasting() && core.configs.is_member(id) {
-                        return Next::Look(format!("member {id} has a newer configuration"));
-                    }
+                // The next election gives us that configuration.
+                if config_version > core.configs.active().version.0
+                    && core.settings.reconfig_enabled
+                    && !self.is_broadcasting()
+                    && core.configs.is_member(id)
+                {
+                    return Next::Look(format!("member {id} has a newer configuration"));
+                }
+                if core.configs.lacks_reconfiguration(Zxid(config_version)) {
                     return self.disconnect(conn, DisconnectReason::NewerConfig, out);
                 }
                 let mut learner = LearnerState::new(id, role, Stage::Registered, now);

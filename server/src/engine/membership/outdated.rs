@@ -1,0 +1,39 @@
+//! Compares the list of members that a server starts with to the one in its data.
+
+use super::read_config_node;
+use crate::engine::EngineError;
+use tracing::warn;
+use zk_config::ServerConfig;
+use zk_protocol::paths::CONFIG_NODE;
+use zk_tree::Database;
+
+/// Refuses a dynamic file from before the last reconfiguration in the data: its members could elect
+/// a second leader. A list in zoo.cfg is accepted, because a new ensemble starts like that on a copy
+/// of another's data.
+pub(crate) fn check_list_against_data(
+    config: &ServerConfig,
+    database: &Database,
+) -> Result<(), EngineError> {
+    let listed = config.ensemble.membership();
+    let newest = config.proposed_ensembles.last().unwrap_or(&config.ensemble);
+    let in_data = read_config_node(database);
+    let Some(in_data) =
+        in_data.filter(|it| it.version.0 > newest.version && it.membership != listed)
+    else {
+        return Ok(());
+    };
+    // After a crash, the log may end in a dropped reconfiguration. So a file with a version is used
+    // if the member needs others for a quorum: the election then gives it any newer configuration.
+    let is_unsafe = config.ensemble.version == 0 || listed.is_quorum(config.server_id);
+    let lines = in_data.text.lines().filter(|line| !line.starts_with("version="));
+    let members = lines.collect::<Vec<_>>().join(" ");
+    if let Some(file) = config.dynamic.file.clone().filter(|_| is_unsafe) {
+        return Err(EngineError::OutdatedMembers { file, version: in_data.version, members });
+    }
+    warn!(
+        version = %in_data.version,
+        members,
+        "{CONFIG_NODE} in the data has other members than the configuration; unless the data is a copy for a new ensemble, compare the members' lists"
+    );
+    Ok(())
+}
