@@ -1,7 +1,7 @@
 //! Carries out one action, reports it as an Event, and writes status. Nothing else writes.
 //!
 //! Every write names the object version that the decision is based on, and only the cluster's own
-//! objects are written.
+//! objects are written, and those of an approved adoption.
 
 mod archive;
 mod claims;
@@ -50,7 +50,7 @@ pub enum ApplyError {
         source: Box<kube::Error>,
     },
     /// A StatefulSet is not deleted, because the API server would refuse its successor.
-    #[error("cannot create the StatefulSet {0} again with new volume templates: {1}")]
+    #[error("cannot create the StatefulSet {0} again around its pods: {1}")]
     Recreation(String, String),
     /// The API server does not know a field of the status.
     #[error(
@@ -154,6 +154,7 @@ impl Writer {
             Action::ChangeCertificates(change) => self.change_certificates(cluster, change).await,
             Action::IssueCredentials(change) => self.issue_credentials(cluster, change).await,
             Action::Apply(objects) => self.write_objects(cluster, objects).await,
+            Action::PatchSource(patches) => self.patch_source(&cluster.namespace, patches).await,
             Action::ChangeClaims(changes) => self.change_claims(resource, changes).await,
             Action::RecreateStatefulSet(set) => self.orphan_pods(resource, cluster, set).await,
             Action::CreatePod(next) => self.create_pod(&cluster.namespace, next).await,

@@ -41,7 +41,7 @@ named_enum! {
         RenewingCertificates,
         /// Users get a password or a certificate.
         IssuingCredentials,
-        /// Volume claims, or the templates of new ones, are being changed.
+        /// Volume claims are being changed.
         ChangingVolumes,
         /// Running members have to apply changed settings.
         ApplyingSettings,
@@ -63,6 +63,14 @@ named_enum! {
         WaitingForSecret,
         /// Objects of a deleted cluster of the same name still exist.
         WaitingForDeletion,
+        /// A person has to approve the plan of an adoption.
+        AwaitingApproval,
+        /// The manager of an adoption's source has to be stopped.
+        WaitingForManager,
+        /// An adoption cannot reach its goal.
+        AdoptionRefused,
+        /// The source of an adoption runs without the operator again.
+        AdoptionReverted,
         /// A leader and a majority in sync with it serve.
         SyncedMajority,
         /// A majority passes its readiness probes; the operator cannot query any voter.

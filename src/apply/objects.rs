@@ -1,13 +1,14 @@
 //! Creates, applies and deletes the cluster's own objects.
 
 use super::pods::refusal_of;
-use super::{ApplyError, WriteOutcome, Writer, exactly, write_error, write_outcome};
+use super::{ApplyError, WriteOutcome, Writer, exactly, patch_params, write_error, write_outcome};
 use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{CREATION_MANAGER, OPERATOR};
 use crate::error_text::describe;
 use crate::objects::{DesiredObject, ObjectVersion};
 use crate::observe::{api, live_object};
 use crate::plan::admission::exceeded_quota;
+use crate::plan::adoption::SourcePatch;
 use crate::plan::own_objects::LiveObject;
 use crate::reasons::EventReason;
 use crate::spec::ValidCluster;
@@ -46,8 +47,27 @@ impl Writer {
         Ok(done)
     }
 
-    /// Deletes a StatefulSet without its pods. The next reconciliation creates it as `set`, with new
-    /// volume templates, and it adopts the pods.
+    /// Patches the objects of an adoption's source in order, until one has changed since the decision.
+    pub(super) async fn patch_source(
+        &self,
+        namespace: &str,
+        patches: &[SourcePatch],
+    ) -> Result<WriteOutcome, ApplyError> {
+        for SourcePatch { object, patch } in patches {
+            let objects: Api<DynamicObject> =
+                Api::namespaced_with(self.client.clone(), namespace, &object.0.resource());
+            let written = objects.patch(&object.1, &patch_params(), &Patch::Merge(patch)).await;
+            let failed = write_error(format!("change {object} in {namespace}"));
+            if write_outcome(written.map(drop)).map_err(failed)? == WriteOutcome::Outdated {
+                return Ok(WriteOutcome::Outdated);
+            }
+            tracing::info!(namespace, %object, "changed an object for an adoption");
+        }
+        Ok(WriteOutcome::Written)
+    }
+
+    /// Deletes a StatefulSet without its pods. The next reconciliation creates it as `set`, and it
+    /// adopts the pods.
     pub(super) async fn orphan_pods(
         &self,
         resource: &ZooKeeperCluster,
@@ -72,7 +92,7 @@ impl Writer {
             write_outcome(sets.delete(&set.name, &params).await.map(drop)).map_err(failed())?;
         if done == WriteOutcome::Written {
             let note = format!(
-                "StatefulSet {} is recreated around its running pods, with new volume templates",
+                "StatefulSet {} is recreated around its running pods, because immutable fields change",
                 set.name
             );
             let reason = EventReason::RecreatingStatefulSet;

@@ -16,13 +16,16 @@ use crate::crd::{ZooKeeperCluster, ZooKeeperClusterStatus};
 use crate::members::zookeeper::EnsembleAdmin;
 use crate::metrics::Metrics;
 use crate::objects::Kind;
-use crate::observe::{Clock, MemberReader, ObserveError, ZoneCache, observe, read_shared_users};
+use crate::observe::{
+    Clock, MemberReader, ObserveError, ZoneCache, observe, observe_adoption, read_shared_users,
+};
 use crate::other_operators::OtherOperators;
+use crate::plan::adoption::ObservedAdoption;
 use crate::plan::bootstrap::is_restoring;
 use crate::plan::update::update_state;
 use crate::plan::{Action, Observed, Plan, Stage, Waiting, admission, drift, plan};
 use crate::reasons::{EventReason, Reason};
-use crate::spec::{OperatorSettings, RequestedCluster};
+use crate::spec::{InvalidSpec, OperatorSettings, RequestedCluster};
 use crate::status::{Outcome, has_failed, is_worth_writing, status};
 use idle::{CHECK_INTERVAL, IdleCluster, differ_only_in_status};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -183,10 +186,10 @@ impl Operator {
         // If this reconciliation fails, the next one has to read everything.
         lock(&self.idle).remove(&key);
         let mut last = LastReport::from_resource(resource);
-        let result = match self.parse_with_backup(resource).await {
+        let result = match Box::pin(self.parse(resource)).await {
             // A pass has a large future, and most calls end before it.
-            Ok(Ok(cluster)) => {
-                Box::pin(self.reconcile_valid_cluster(resource, cluster, &mut last)).await
+            Ok(Ok((cluster, adoption))) => {
+                Box::pin(self.reconcile_valid_cluster(resource, cluster, adoption, &mut last)).await
             }
             Ok(Err(error)) => {
                 self.report_status(resource, &mut last, &Outcome::Invalid(&error)).await?;
@@ -216,6 +219,24 @@ impl Operator {
                 Err(error)
             }
         }
+    }
+
+    /// Parses a cluster, with what it gets from a backup or from the source of its adoption.
+    async fn parse(
+        &self,
+        resource: &ZooKeeperCluster,
+    ) -> Result<Result<(RequestedCluster, Option<ObservedAdoption>), InvalidSpec>, ObserveError>
+    {
+        Ok(match self.parse_with_backup(resource).await? {
+            Ok(cluster) if cluster.spec.adopt.is_some() => {
+                let adoption = observe_adoption(&self.client, &cluster).await?;
+                let inheritance = adoption.record.inheritance.clone();
+                let cluster =
+                    RequestedCluster::parse_adopted(resource, &self.settings, inheritance);
+                cluster.map(|cluster| (cluster, Some(adoption)))
+            }
+            parsed => parsed.map(|cluster| (cluster, None)),
+        })
     }
 
     /// Reports a resource that this release cannot read, by an Event: its status may contain fields
@@ -293,6 +314,7 @@ impl Operator {
         &self,
         resource: &ZooKeeperCluster,
         mut cluster: RequestedCluster,
+        adoption: Option<ObservedAdoption>,
         last: &mut LastReport,
     ) -> Result<Duration, ReconcileError> {
         let shared = read_shared_users(&self.client, &cluster).await?;
@@ -306,6 +328,7 @@ impl Operator {
             &self.clock,
         )
         .await?;
+        observed.adoption = adoption;
         observed.unreadable_namespaces = shared.unreadable_namespaces();
         observed.zones = self.zones.get(&self.client, &observed).await;
         let cluster = &cluster;
@@ -546,7 +569,10 @@ fn requeue_delay(plan: &Plan, degraded: bool) -> Option<Duration> {
     let pause = match &plan.action {
         Action::Nothing | Action::Paused => return None,
         Action::Wait(Waiting::StatefulSetNotObserved) => POLL_INTERVAL,
-        Action::Wait(Waiting::Settings(_) | Waiting::Stop(_)) => SLOW_POLL_INTERVAL,
+        Action::Wait(Waiting::Person) if !degraded => return None,
+        Action::Wait(Waiting::Settings(_) | Waiting::Stop(_) | Waiting::Managers(_)) => {
+            SLOW_POLL_INTERVAL
+        }
         Action::Wait(_) if degraded => SLOW_POLL_INTERVAL,
         // The pods cannot start before the next write.
         Action::GenerateSuperuserPassword => Duration::ZERO,
@@ -554,6 +580,7 @@ fn requeue_delay(plan: &Plan, degraded: bool) -> Option<Duration> {
         Action::Apply(_)
         | Action::ChangeCertificates(_)
         | Action::IssueCredentials(_)
+        | Action::PatchSource(_)
         | Action::ChangeClaims(_)
         | Action::RecreateStatefulSet(_)
         | Action::CreatePod(_)

@@ -99,19 +99,27 @@ impl MemberReader for SlotFreeingReader {
         ip: &'a str,
         tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<MemberReport, ReportError>> {
-        async move {
-            let mut report = self.0.read(member, ip, tls);
-            tokio::select! {
-                biased;
-                report = &mut report => report,
-                () = move_to_waiting_slot() => report.await,
-            }
-        }
-        .boxed()
+        free_slot_if_slow(self.0.read(member, ip, tls)).boxed()
+    }
+
+    fn four_letter_word<'a>(
+        &'a self,
+        ip: &'a str,
+        word: &'a str,
+    ) -> BoxFuture<'a, Result<String, ReportError>> {
+        free_slot_if_slow(self.0.four_letter_word(ip, word)).boxed()
     }
 
     fn resolves<'a>(&'a self, host: &'a str, ip: &'a str) -> BoxFuture<'a, bool> {
         self.0.resolves(host, ip)
+    }
+}
+
+async fn free_slot_if_slow<T>(mut answer: BoxFuture<'_, T>) -> T {
+    tokio::select! {
+        biased;
+        answer = &mut answer => answer,
+        () = move_to_waiting_slot() => answer.await,
     }
 }
 

@@ -58,6 +58,10 @@ pub const ANNOTATION_UPDATE: &str = "zookeeper.ensemble.dev/update";
 pub const ANNOTATION_OPERATOR: &str = "zookeeper.ensemble.dev/operator";
 /// On a cluster: a version, such as `0.3.0`, that may follow any running one.
 pub const ANNOTATION_ALLOW_VERSION: &str = "zookeeper.ensemble.dev/allow-version-change";
+/// On the StatefulSet of an adoption's source: when the operator has stopped its rolling updates.
+pub const ANNOTATION_FROZEN_AT: &str = "zookeeper.ensemble.dev/frozen-at";
+/// With the value `keep`, `helm upgrade` does not delete an object that the chart no longer has.
+pub const ANNOTATION_HELM_POLICY: &str = "helm.sh/resource-policy";
 /// Set on each pod by the StatefulSet controller: the pod's own name.
 pub const LABEL_POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 /// Set on each pod by the StatefulSet controller: the pod's ordinal.

@@ -355,6 +355,27 @@ pub(super) fn completed_restore_is_immutable() -> Rule {
     .field_path(".spec.restoreFrom")
 }
 
+pub(crate) const ADOPTION: &str = "give the resource the name of adopt.statefulSetRef, because the \
+    pods keep their names. With adopt, there can be no restoreFrom";
+
+pub(super) fn adoption_keeps_the_name() -> Rule {
+    rule(
+        "!has(self.spec.adopt) || \
+         (self.spec.adopt.statefulSetRef.name == self.metadata.name && !has(self.spec.restoreFrom))",
+        ADOPTION,
+    )
+    .field_path(".spec.adopt")
+}
+
+pub(super) fn adoption_stays() -> Rule {
+    rule(
+        "has(self.adopt) == has(oldSelf.adopt)",
+        "adopt can be neither added nor removed, because the layout of the volumes depends on it. To \
+         end an adoption, set adopt.goal to Revert or Finish",
+    )
+    .field_path(".adopt")
+}
+
 fn is_ephemeral(spec: &str) -> String {
     format!("({spec}.?storage.?type.orValue('') == 'Ephemeral')")
 }

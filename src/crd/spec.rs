@@ -104,11 +104,13 @@ use std::collections::BTreeMap;
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = rules::cluster_name_is_valid(),
+    validation = rules::adoption_keeps_the_name(),
     validation = rules::restore_is_not_added(),
     validation = rules::restore_is_not_abandoned(),
     validation = rules::completed_restore_is_immutable()
 )]
 #[x_kube(
+    validation = rules::adoption_stays(),
     validation = rules::server_ids_in_range(),
     validation = rules::first_server_id_is_immutable(),
     validation = rules::storage_type_is_immutable(),

@@ -108,10 +108,18 @@ pub fn zoo_cfg(cluster: &EffectiveCluster) -> String {
     line("quorumListenOnAllIPs", &true);
     // A single member runs as an ensemble of one, so that members can be added later.
     line("standaloneEnabled", &false);
-    line("reconfigEnabled", &true);
+    line("reconfigEnabled", &cluster.hold().is_none_or(|hold| hold.reconfig_enabled));
+    if cluster.hold().is_some() {
+        // Apache's server cannot check keyed passwords of sessions.
+        line("keyedPasswordsDelayMs", &-1);
+    }
+    if cluster.inheritance.iter().any(|source| source.skips_acl) {
+        line("skipACL", &"yes");
+    }
     // Members cannot write to the ConfigMap, so they store a changed membership next to their data.
     // The newest of these files counts. Before the first change, the servers listed here count.
-    line("dynamicConfigFile", &"/data/zoo.cfg.dynamic");
+    // The name is not the usual one, which a stale file has on the volumes of pravega's operator.
+    line("dynamicConfigFile", &"/data/membership.dynamic");
     // Only the superuser may change the membership.
     line(
         "DigestAuthenticationProvider.superDigestFile",

@@ -28,10 +28,13 @@ pub(crate) use config_map::{
 pub use config_map::{peer_tls_in, zoo_cfg};
 pub(crate) use hash::short_hash;
 pub(crate) use network_policy::NetworkAccess;
-pub(crate) use pod::{INIT_CONTAINER, READY_PATH};
+pub(crate) use pod::{INIT_CONTAINER, PORTS, READY_PATH};
 pub(crate) use rendered::RenderedConfig;
+pub(crate) use secrets::{
+    ADOPTION_FILE, adoption_secret, connection_entries, is_known_login, known_users,
+    superuser_secret,
+};
 pub use secrets::{ConnectionEntries, Password, text_files};
-pub(crate) use secrets::{connection_entries, is_known_login, known_users, superuser_secret};
 pub(crate) use services::expand_placeholders;
 pub(crate) use stateful_set::{claim_name, claim_templates, member_of_claim, request_text};
 pub use trust_store::trust_store;
@@ -94,6 +97,8 @@ pub enum Kind {
     StatefulSet(Role),
     /// Requests the certificate for connections of clients from cert-manager.
     Certificate,
+    /// What an adoption has found. A Secret, because the source's pod template may contain passwords.
+    AdoptionSecret,
 }
 
 impl Kind {
@@ -137,6 +142,7 @@ impl Kind {
             | Self::AuthoritySecret
             | Self::CertificateSecret
             | Self::BindingSecret
+            | Self::AdoptionSecret
             | Self::UserSecret => ("", "Secret", "secrets"),
             Self::ConfigMap | Self::DiscoveryConfigMap => ("", "ConfigMap", "configmaps"),
             Self::HeadlessService
@@ -174,6 +180,7 @@ impl Kind {
             Self::AuthoritySecret => format!("{cluster}-authorities"),
             Self::CertificateSecret => format!("{cluster}-certificates"),
             Self::BindingSecret => format!("{cluster}-binding"),
+            Self::AdoptionSecret => format!("{cluster}-adoption"),
             Self::UserSecret => user_secret_prefix(cluster),
             Self::Certificate => format!("{cluster}-tls"),
             // A name that nobody chooses for a policy for clients.
@@ -335,7 +342,10 @@ pub(crate) fn desired_objects(
             Kind::ClientService => Some(to_json(&services::client_service(cluster))),
             Kind::ObserverService => Some(to_json(&services::observer_service(cluster))),
             // Not in `Kind::SINGLE`. They are added below, or separate actions write them.
-            Kind::MemberService(..) | Kind::UserSecret | Kind::Certificate => continue,
+            Kind::MemberService(..)
+            | Kind::UserSecret
+            | Kind::Certificate
+            | Kind::AdoptionSecret => continue,
             Kind::BindingSecret => {
                 // The connect strings list these Services.
                 all.extend(listed().map(|member| {
@@ -389,7 +399,7 @@ fn labels_of<const N: usize>(labels: [(&str, &str); N]) -> Labels {
 }
 
 /// The labels that identify the cluster, or the members of one of its roles.
-fn selector_labels(cluster: &ValidCluster, role: Option<Role>) -> Labels {
+pub(crate) fn selector_labels(cluster: &ValidCluster, role: Option<Role>) -> Labels {
     let mut labels = labels_of([(LABEL_CLUSTER, &cluster.name)]);
     labels.extend(role.map(|role| (LABEL_ROLE.to_owned(), role_label(role).to_owned())));
     labels
@@ -418,7 +428,9 @@ fn labels(cluster: &ValidCluster) -> Labels {
 
 fn metadata(cluster: &ValidCluster, kind: Kind) -> ObjectMeta {
     let (mut labels, mut annotations) = (labels(cluster), cluster.metadata.annotations.clone());
-    let is_retained = kind.has_credentials() && cluster.when_deleted == Retention::Retain;
+    // A person who deletes the resource to cancel an adoption does not mean to stop the ensemble.
+    let is_retained = cluster.hold().is_some()
+        || (kind.has_credentials() && cluster.when_deleted == Retention::Retain);
     if is_retained {
         labels.remove(LABEL_INSTANCE);
         let annotations = annotations.get_or_insert_default();

@@ -4,7 +4,9 @@
 //! the operator writes a policy only where one is needed: a needless one would close other ports.
 
 use super::{BuildContext, Kind, metadata, selector};
-use crate::crd::names::{PORT_ADMIN, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT};
+use crate::crd::names::{
+    PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM, PORT_SECURE_CLIENT,
+};
 use crate::spec::ValidCluster;
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
@@ -49,8 +51,14 @@ pub(super) fn network_policy(
     if !restricts && !is_isolated && !needs_protection {
         return None;
     }
-    let members =
-        NetworkPolicyPeer { pod_selector: Some(selector(cluster, None)), ..Default::default() };
+    let mut members = selector(cluster, None);
+    let mut operator_ports = vec![i32::from(PORT_ADMIN), PORT_SECURE_CLIENT];
+    if let Some(hold) = cluster.hold() {
+        // Only these labels are on the pods of both servers.
+        members.match_labels = Some(hold.selector.clone());
+        operator_ports.push(PORT_CLIENT);
+    }
+    let members = NetworkPolicyPeer { pod_selector: Some(members), ..Default::default() };
     let others = |ports: &[i32], listed: &Option<Vec<NetworkPolicyPeer>>| match listed {
         // An empty `from` would allow everybody.
         Some(listed) if listed.is_empty() => None,
@@ -60,7 +68,7 @@ pub(super) fn network_policy(
     };
     let own = [
         ingress(&[PORT_QUORUM, PORT_ELECTION, i32::from(PORT_ADMIN)], Some(vec![members])),
-        ingress(&[i32::from(PORT_ADMIN), PORT_SECURE_CLIENT], operator(cluster)),
+        ingress(&operator_ports, operator(cluster)),
     ];
     let clients = others(cluster.client_ports(), &options.clients);
     let metrics = others(&[PORT_METRICS], &options.metrics);

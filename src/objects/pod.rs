@@ -1,4 +1,5 @@
-//! The members' pod template. It complies with Pod Security's level `restricted`.
+//! The members' pod template. It complies with Pod Security's level `restricted`, except while a source
+//! that runs as root is adopted.
 
 use super::merge::strategic_merge;
 use super::{archive, labels, labels_of, selector, selector_labels, to_json};
@@ -8,7 +9,7 @@ use crate::crd::names::{
 };
 use crate::crd::rules::OBSERVER_ID_OFFSET;
 use crate::crd::spec::{ImagePullPolicy, PodOptions};
-use crate::spec::{DATA_VOLUME, EffectiveCluster, LOG_VOLUME, MemberGroup, ValidCluster};
+use crate::spec::{DATA_VOLUME, EffectiveCluster, FileOwner, MemberGroup, ValidCluster};
 use k8s_openapi::api::core::v1::{
     Affinity, Capabilities, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource,
     ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler, PodAffinityTerm, PodAntiAffinity,
@@ -22,8 +23,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
 use zk_protocol::server_list::Role;
 
-/// User and group id of the server, unless Kubernetes assigns them.
-const USER: i64 = 10001;
+/// User and group id of the server, unless Kubernetes assigns them or an adoption keeps others.
+const OWNER: FileOwner = FileOwner { user: 10001, group: 10001, fs_group: 10001 };
 /// OpenShift's annotation for the security context constraints of a pod.
 const ANNOTATION_REQUIRED_CONSTRAINTS: &str = "openshift.io/required-scc";
 const CONFIG_VOLUME: &str = "config";
@@ -42,6 +43,15 @@ const SHUTDOWN_SECONDS: i64 = 10;
 pub(crate) const READY_PATH: &str = "/ready";
 /// The name of the init container.
 pub(crate) const INIT_CONTAINER: &str = "init";
+/// The names and numbers of the server's ports.
+pub(crate) const PORTS: [(&str, i32); 6] = [
+    ("client", PORT_CLIENT),
+    ("client-tls", PORT_SECURE_CLIENT),
+    ("quorum", PORT_QUORUM),
+    ("election", PORT_ELECTION),
+    ("admin", PORT_ADMIN as i32),
+    ("metrics", PORT_METRICS),
+];
 
 /// The pod template without the hashes that [`RenderedConfig`](super::RenderedConfig) adds.
 pub(super) fn template(cluster: &EffectiveCluster, role: Role) -> Value {
@@ -54,6 +64,7 @@ pub(super) fn template(cluster: &EffectiveCluster, role: Role) -> Value {
             pod_labels.insert(key, value);
         }
     }
+    pod_labels.extend(cluster.inheritance.iter().flat_map(|source| source.labels.clone()));
     pod_labels.extend(selector_labels(cluster, Some(role)));
     // Sidecars from overrides come first, and kubectl would choose them.
     let mut annotations =
@@ -93,7 +104,7 @@ pub(super) fn template(cluster: &EffectiveCluster, role: Role) -> Value {
 fn spec(cluster: &EffectiveCluster, role: Role) -> PodSpec {
     let group = cluster.group(role);
     let options = &group.pod;
-    let user = (!cluster.settings.assigns_user_ids).then_some(USER);
+    let owner = (!cluster.settings.assigns_user_ids).then(|| file_owner(cluster));
     let (mut init, mut server, mut volumes) =
         (init(cluster, role), server(cluster, group), volumes(cluster));
     volumes.extend(archive::attach(cluster, &mut init, &mut server));
@@ -103,9 +114,9 @@ fn spec(cluster: &EffectiveCluster, role: Role) -> PodSpec {
         enable_service_links: Some(false),
         security_context: Some(PodSecurityContext {
             run_as_non_root: Some(true),
-            run_as_user: user,
-            run_as_group: user,
-            fs_group: user,
+            run_as_user: owner.map(|it| it.user),
+            run_as_group: owner.map(|it| it.group),
+            fs_group: owner.map(|it| it.fs_group),
             // Changing the owner of all files at every start would take long on large volumes.
             fs_group_change_policy: Some("OnRootMismatch".to_owned()),
             seccomp_profile: Some(SeccompProfile {
@@ -127,6 +138,10 @@ fn spec(cluster: &EffectiveCluster, role: Role) -> PodSpec {
         volumes: Some(volumes),
         ..Default::default()
     }
+}
+
+fn file_owner(cluster: &ValidCluster) -> FileOwner {
+    cluster.inheritance.as_ref().map_or(OWNER, |source| source.owner)
 }
 
 fn volumes(cluster: &ValidCluster) -> Vec<Volume> {
@@ -179,23 +194,39 @@ fn init(cluster: &EffectiveCluster, role: Role) -> Container {
         "/conf/bootstrap",
     ];
     let group = cluster.group(role);
-    Container {
-        name: INIT_CONTAINER.to_owned(),
-        command: Some(command("init", group, &arguments)),
-        ..base_container(cluster, group)
+    let (mut base, mut command) =
+        (base_container(cluster, group), command("init", cluster, group, &arguments));
+    command.extend(cluster.hold().map(|hold| format!("--adopt={}", hold.plan_id)));
+    if cluster.hold().is_some_and(|hold| hold.runs_as_root) {
+        // `fsGroup` has no effect on some kinds of volumes, such as NFS.
+        let FileOwner { user, group, .. } = file_owner(cluster);
+        command.push(format!("--owner={user}:{group}"));
+        let context = base.security_context.get_or_insert_default();
+        (context.run_as_user, context.run_as_non_root) = (Some(0), Some(false));
+        context.capabilities.get_or_insert_default().add =
+            Some(["CHOWN", "DAC_OVERRIDE", "FOWNER"].map(str::to_owned).into());
     }
+    Container { name: INIT_CONTAINER.to_owned(), command: Some(command), ..base }
 }
 
 /// A command of the server that uses the disk. The log's directory is not in zoo.cfg, which pods
 /// with and without a log volume share.
-fn command(name: &str, group: &MemberGroup, arguments: &[&str]) -> Vec<String> {
+fn command(
+    name: &str,
+    cluster: &ValidCluster,
+    group: &MemberGroup,
+    arguments: &[&str],
+) -> Vec<String> {
     let log = group.log.iter().flat_map(|_| ["-D", "dataLogDir=/data-log"]);
     let words = ["/zookeeper-server", name, "/conf/zoo.cfg"].into_iter().chain(log);
-    words.chain(arguments.iter().copied()).map(str::to_owned).collect()
+    // Only as an option does the limit tell the server what Apache's members accept.
+    let limit = cluster.hold().and_then(|hold| hold.max_buffer.as_ref());
+    let limit = limit.into_iter().flat_map(|it| ["-D".to_owned(), format!("jute.maxbuffer={it}")]);
+    words.chain(arguments.iter().copied()).map(str::to_owned).chain(limit).collect()
 }
 
 fn server(cluster: &EffectiveCluster, group: &MemberGroup) -> Container {
-    let port = |name: &str, number: i32| ContainerPort {
+    let port = |(name, number): (&str, i32)| ContainerPort {
         name: Some(name.to_owned()),
         container_port: number,
         protocol: Some("TCP".to_owned()),
@@ -203,15 +234,8 @@ fn server(cluster: &EffectiveCluster, group: &MemberGroup) -> Container {
     };
     Container {
         name: SERVER_CONTAINER.to_owned(),
-        command: Some(command("run", group, &["--log-format", "json"])),
-        ports: Some(vec![
-            port("client", PORT_CLIENT),
-            port("client-tls", PORT_SECURE_CLIENT),
-            port("quorum", PORT_QUORUM),
-            port("election", PORT_ELECTION),
-            port("admin", i32::from(PORT_ADMIN)),
-            port("metrics", PORT_METRICS),
-        ]),
+        command: Some(command("run", cluster, group, &["--log-format", "json"])),
+        ports: Some(PORTS.map(port).into()),
         // Reading a large snapshot can take minutes.
         startup_probe: Some(probe("/live", 1, 600, 2)),
         // A restart does not bring back a lost quorum, so this probe does not check for one.
@@ -280,10 +304,13 @@ fn base_container(cluster: &EffectiveCluster, group: &MemberGroup) -> Container 
         mount(CONFIG_VOLUME, "/conf", true),
         mount(AUTH_VOLUME, AUTH_DIRECTORY, true),
         mount(CERTIFICATE_VOLUME, CERTIFICATE_DIRECTORY, true),
-        mount(DATA_VOLUME, "/data", false),
+        VolumeMount {
+            sub_path: cluster.inheritance.as_ref().and_then(|source| source.data_directory.clone()),
+            ..mount(DATA_VOLUME, "/data", false)
+        },
     ];
     if group.log.is_some() {
-        mounts.push(mount(LOG_VOLUME, "/data-log", false));
+        mounts.push(mount(group.log_name, "/data-log", false));
     }
     let policy = match cluster.image_pull_policy {
         ImagePullPolicy::Always => "Always",

@@ -10,7 +10,7 @@ use crate::crd::names::{ANNOTATION_CONFIG_HASH, ANNOTATION_TEMPLATE_HASH, SERVER
 use crate::crd::spec::{
     ClientTls, ObserverStorage, Observers, Plaintext, Storage, Tls, Volume, ZooKeeperClusterSpec,
 };
-use crate::spec::{EffectiveCluster, MemberGroup, ROLES, ValidCluster};
+use crate::spec::{EffectiveCluster, Inheritance, MemberGroup, ROLES, ValidCluster};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -41,6 +41,8 @@ struct Request {
     spec: ZooKeeperClusterSpec,
     bootstrap: bool,
     peer_tls: PeerTlsMode,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    inheritance: Option<Inheritance>,
 }
 
 impl Request {
@@ -80,12 +82,14 @@ impl Request {
             },
             bootstrap: cluster.bootstrap_allowed,
             peer_tls: cluster.peer_tls,
+            inheritance: cluster.inheritance.clone(),
         }
     }
 
     /// Renders this request with the current release. None if this release rejects the request.
     fn render(self, cluster: &ValidCluster) -> Option<RenderedConfig> {
-        let mut effective = EffectiveCluster::as_requested(cluster.with_spec(self.spec).ok()?);
+        let mut effective =
+            EffectiveCluster::as_requested(cluster.with_spec(self.spec, self.inheritance).ok()?);
         effective.valid.bootstrap_allowed = self.bootstrap;
         effective.peer_tls = self.peer_tls;
         Some(RenderedConfig::new(&effective))
@@ -153,6 +157,11 @@ impl RenderedConfig {
     /// The last value of `spec.restoreFrom`, with the archive of its backup.
     pub(crate) fn restore_from(&self) -> Option<&RestoreFrom> {
         self.request.spec.restore_from.as_ref()
+    }
+
+    /// What the pods keep of an adoption's source.
+    pub(crate) fn inheritance(&self) -> Option<&Inheritance> {
+        self.request.inheritance.as_ref()
     }
 
     /// Whether the pods were restarted for the annotation `bootstrap`.

@@ -123,6 +123,14 @@ pub(crate) fn superuser_secret(cluster: &ValidCluster, password: &Password) -> D
     generated_secret(cluster, Kind::SuperuserSecret, type_, data)
 }
 
+/// The file with the record of an adoption.
+pub(crate) const ADOPTION_FILE: &str = "adoption.json";
+
+/// The Secret with the record of an adoption.
+pub(crate) fn adoption_secret(cluster: &ValidCluster, record: String) -> DesiredObject {
+    generated_secret(cluster, Kind::AdoptionSecret, None, data(&[(ADOPTION_FILE, record)]))
+}
+
 /// A Secret whose content is random. It keeps that content when its metadata changes.
 pub(super) fn generated_secret(
     cluster: &ValidCluster,

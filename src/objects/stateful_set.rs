@@ -2,8 +2,8 @@
 
 use super::merge::strategic_merge;
 use super::{BuildContext, Kind, LABEL_INSTANCE, labels, metadata, selector, short_hash, to_json};
-use crate::crd::names::{ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH};
-use crate::spec::{ClusterMember, DATA_VOLUME, LOG_VOLUME, ValidCluster, ValidVolume};
+use crate::crd::names::{ANNOTATION_HELM_POLICY, ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH};
+use crate::spec::{ClusterMember, VOLUMES, ValidCluster, ValidVolume};
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
     StatefulSetUpdateStrategy,
@@ -24,7 +24,7 @@ pub(crate) fn claim_name(volume: &str, pod: &str) -> String {
 /// The member whose claim has this name.
 pub(crate) fn member_of_claim(cluster: &ValidCluster, claim: &str) -> Option<ClusterMember> {
     // `data` also matches claims of `data-log`, but what remains of those is no pod's name.
-    [DATA_VOLUME, LOG_VOLUME]
+    VOLUMES
         .iter()
         .find_map(|volume| cluster.member_of_pod(claim.strip_prefix(volume)?.strip_prefix('-')?))
 }
@@ -61,6 +61,10 @@ pub(super) fn stateful_set(
         ..Default::default()
     };
     let mut set = to_json(&set);
+    if cluster.inheritance.is_some() {
+        // Helm still lists a StatefulSet of this name in the source's release.
+        set["metadata"]["annotations"][ANNOTATION_HELM_POLICY] = "keep".into();
+    }
     set["spec"]["template"] = context.rendered.template(role).clone();
     if !cluster.is_ephemeral() {
         let current =

@@ -1,21 +1,27 @@
 //! The members' reports about themselves: `GET /member`.
 
-use crate::crd::names::PORT_ADMIN;
+use super::apache;
+use crate::crd::names::{PORT_ADMIN, PORT_CLIENT};
 use crate::members::http::send_request;
 use crate::members::tls::OperatorTls;
-use crate::plan::observed::ReportError;
+use crate::plan::observed::{PodView, ReportError};
 use crate::spec::{ClusterMember, ServerId, ValidCluster};
-use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
+use futures::{FutureExt, TryFutureExt};
+use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
-use tokio::net::lookup_host;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, lookup_host};
 use zk_admin_api::member::MemberReport;
 use zk_client::http::{Method, Response};
 
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 const MEMBER_BODY_BYTES_MAX: usize = 64 * 1024;
+/// `mntr` has several lines for each top-level node.
+const WORD_BYTES_MAX: u64 = 4 << 20;
 
 /// Queries members for their reports. Tests use a simulated ensemble.
 pub trait MemberReader: Send + Sync {
@@ -26,6 +32,13 @@ pub trait MemberReader: Send + Sync {
         ip: &'a str,
         tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<MemberReport, ReportError>>;
+
+    /// The answer of Apache's server at this address to a four-letter word.
+    fn four_letter_word<'a>(
+        &'a self,
+        ip: &'a str,
+        word: &'a str,
+    ) -> BoxFuture<'a, Result<String, ReportError>>;
 
     /// Whether a host name resolves to this address.
     fn resolves<'a>(&'a self, host: &'a str, ip: &'a str) -> BoxFuture<'a, bool>;
@@ -42,16 +55,17 @@ impl MemberReader for HttpMemberReader {
         ip: &'a str,
         tls: &'a OperatorTls,
     ) -> BoxFuture<'a, Result<MemberReport, ReportError>> {
-        async move {
-            let report = tokio::time::timeout(MEMBER_TIMEOUT, get_member(ip, tls));
-            report.await.unwrap_or_else(|_| {
-                Err(ReportError::Unreachable(format!(
-                    "no answer within {} s",
-                    MEMBER_TIMEOUT.as_secs()
-                )))
-            })
-        }
-        .boxed()
+        with_timeout(get_member(ip, tls)).boxed()
+    }
+
+    fn four_letter_word<'a>(
+        &'a self,
+        ip: &'a str,
+        word: &'a str,
+    ) -> BoxFuture<'a, Result<String, ReportError>> {
+        let failed =
+            move |error| ReportError::Unreachable(format!("{word} on port {PORT_CLIENT}: {error}"));
+        with_timeout(send_word(ip, word).map_err(failed)).boxed()
     }
 
     fn resolves<'a>(&'a self, host: &'a str, ip: &'a str) -> BoxFuture<'a, bool> {
@@ -65,6 +79,54 @@ impl MemberReader for HttpMemberReader {
         }
         .boxed()
     }
+}
+
+async fn with_timeout<T>(
+    request: impl Future<Output = Result<T, ReportError>>,
+) -> Result<T, ReportError> {
+    tokio::time::timeout(MEMBER_TIMEOUT, request).await.unwrap_or_else(|_| {
+        Err(ReportError::Unreachable(format!("no answer within {} s", MEMBER_TIMEOUT.as_secs())))
+    })
+}
+
+async fn send_word(ip: &str, word: &str) -> io::Result<String> {
+    let mut stream = TcpStream::connect((ip, PORT_CLIENT as u16)).await?;
+    stream.write_all(word.as_bytes()).await?;
+    let mut answer = Vec::new();
+    stream.take(WORD_BYTES_MAX).read_to_end(&mut answer).await?;
+    Ok(String::from_utf8_lossy(&answer).into_owned())
+}
+
+/// The reports of the members that the spec asks for, and of those that still have a pod.
+pub(super) async fn read_reports(
+    cluster: &ValidCluster,
+    members: &dyn MemberReader,
+    pods: &BTreeMap<String, PodView>,
+    tls: &OperatorTls,
+) -> BTreeMap<ServerId, Result<MemberReport, ReportError>> {
+    let with_pod = pods.keys().filter_map(|pod| cluster.member_of_pod(pod));
+    let asked: BTreeMap<_, _> =
+        with_pod.chain(cluster.members.clone()).map(|it| (it.id, it)).collect();
+    let address = |member: &ClusterMember| match pods.get(&member.pod) {
+        Some(pod) if pod.terminating => Err(ReportError::Terminating),
+        pod => pod.and_then(|pod| pod.ip.as_deref()).ok_or(ReportError::NoAddress),
+    };
+    let (of_source, own): (Vec<_>, Vec<_>) = asked.into_values().partition(|member| {
+        cluster.hold().is_some() && pods.get(&member.pod).is_some_and(PodView::runs_apache)
+    });
+    let (own, of_source) = futures::join!(
+        join_all(own.iter().map(|member| async move {
+            let report = async { members.read(member, address(member)?, tls).await };
+            (member.id, report.await.and_then(|it| check_identity(cluster, member, it)))
+        })),
+        join_all(of_source.iter().map(|member| async move {
+            let report = async { apache::read(cluster, members, member, address(member)?).await };
+            (member.id, report.await)
+        })),
+    );
+    let mut reports = own.into_iter().collect();
+    apache::add_reports(&mut reports, of_source);
+    reports
 }
 
 async fn get_member(ip: &str, tls: &OperatorTls) -> Result<MemberReport, ReportError> {
@@ -94,7 +156,7 @@ fn is_understood(report: &MemberReport) -> bool {
 }
 
 /// Checks that the report is this member's. Another pod may have taken over its address.
-pub(super) fn check_identity(
+fn check_identity(
     cluster: &ValidCluster,
     member: &ClusterMember,
     report: MemberReport,

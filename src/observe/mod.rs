@@ -4,6 +4,8 @@
 //! StatefulSets are read first. A restart is announced at the resourceVersion of the voters' one, and
 //! fails if that changed after this read.
 
+mod adoption;
+mod apache;
 mod guarded;
 mod members;
 mod own_objects;
@@ -12,6 +14,7 @@ mod secrets;
 mod shared_users;
 mod zones;
 
+pub(crate) use adoption::observe_adoption;
 pub use guarded::Guarded;
 pub use members::{HttpMemberReader, MemberReader};
 pub(crate) use own_objects::live_object;
@@ -30,9 +33,11 @@ use crate::plan::addresses::{RenamedMember, renamed_members, reported_membership
 use crate::plan::bootstrap::has_formed;
 use crate::plan::observed::{CertManager, ClaimView, Observed, PodView, ReportError};
 use crate::plan::own_objects::{LiveObject, OwnObjects};
-use crate::plan::ownership::{CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner};
+use crate::plan::ownership::{
+    CLAIM_KIND, ForeignOwner, foreign_claim_owner, foreign_owner_of_kind,
+};
 use crate::plan::storage::requested_size;
-use crate::spec::{ClusterMember, ROLES, ServerId, ValidCluster};
+use crate::spec::{ROLES, ServerId, ValidCluster};
 use futures::TryFutureExt;
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::NamespaceResourceScope;
@@ -43,7 +48,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, DynamicObject, ListParams};
 use kube::core::Selector;
 use kube::{Client, ResourceExt};
-use members::check_identity;
+use members::read_reports;
 use own_objects::{last_change, split_by_owner};
 use secrets::read_secrets_of_former_users;
 use serde::de::DeserializeOwned;
@@ -87,7 +92,9 @@ pub(crate) async fn observe(
     let latched = status.and_then(|status| status.cluster_id.clone());
     let sets = ROLES.map(|role| read_object(client, cluster, Kind::StatefulSet(role)));
     let sets: Vec<_> = try_join_all(sets).await?.into_iter().flatten().collect();
-    let own_sets = sets.iter().filter(|(_, set)| foreign_owner(cluster, &set.metadata).is_none());
+    let own_sets = sets
+        .iter()
+        .filter(|(kind, set)| foreign_owner_of_kind(cluster, *kind, &set.metadata).is_none());
     let set_uids: Vec<String> = own_sets.filter_map(|(_, set)| set.metadata.uid.clone()).collect();
     let others = Kind::SINGLE.into_iter();
     let others =
@@ -115,27 +122,8 @@ pub(crate) async fn observe(
     let all = others.into_iter().flatten().chain(services).chain(certificate).chain(sets);
     let (objects, foreign) = split_by_owner(cluster, all)?;
     let mut operator_tls = operator_tls(&objects, clock());
-    // Members that the spec asks for, and members that still have a pod.
-    let mut asked: BTreeMap<ServerId, ClusterMember> = pods
-        .keys()
-        .filter_map(|pod| cluster.member_of_pod(pod))
-        .map(|member| (member.id, member))
-        .collect();
-    asked.extend(cluster.members.iter().map(|m| (m.id, m.clone())));
-    let reports = join_all(asked.values().map(|member| async {
-        let pod = pods.get(&member.pod);
-        let report = match pod.and_then(|pod| pod.ip.as_deref()) {
-            _ if pod.is_some_and(|pod| pod.terminating) => Err(ReportError::Terminating),
-            Some(ip) => members
-                .read(member, ip, &operator_tls)
-                .await
-                .and_then(|report| check_identity(cluster, member, report)),
-            None => Err(ReportError::NoAddress),
-        };
-        (member.id, report)
-    }))
-    .await;
-    operator_tls.accept_reported(reports.iter().filter_map(|(_, report)| report.as_ref().ok()));
+    let reports = read_reports(cluster, members, &pods, &operator_tls).await;
+    operator_tls.accept_reported(reports.values().flatten());
     let resolved = resolve_names(cluster, members, &pods, &reports).await;
     if let Some(auth_secret) = &objects.auth_secret {
         let former = read_secrets_of_former_users(client, cluster, auth_secret).await?;
@@ -153,13 +141,14 @@ pub(crate) async fn observe(
         pods,
         claims,
         foreign_claims,
-        reports: reports.into_iter().collect(),
+        reports,
         resolved,
         secrets,
         cert_manager,
         unreadable_namespaces: Vec::new(),
         refusals: BTreeMap::new(),
         zones: Arc::default(),
+        adoption: None,
     };
     if observed.cluster_id.is_none() && has_formed(cluster, &observed) {
         observed.cluster_id = Some(cluster.cluster_id.clone());
@@ -177,9 +166,9 @@ async fn resolve_names(
     cluster: &ValidCluster,
     members: &dyn MemberReader,
     pods: &BTreeMap<String, PodView>,
-    reports: &[(ServerId, Result<MemberReport, ReportError>)],
+    reports: &BTreeMap<ServerId, Result<MemberReport, ReportError>>,
 ) -> BTreeSet<ServerId> {
-    let known = reported_membership(reports.iter().filter_map(|(_, report)| report.as_ref().ok()));
+    let known = reported_membership(reports.values().flatten());
     let renamed = known.iter().flat_map(|known| renamed_members(cluster, known));
     let asked = renamed.map(|RenamedMember { member, new_host, .. }| async move {
         let ip = pods.get(&member.pod)?.ip.as_ref()?;
@@ -288,14 +277,22 @@ async fn read_pods(
     set_uids: &[String],
     leaderless_since: Timestamp,
 ) -> Result<BTreeMap<String, PodView>, ObserveError> {
-    let pods: Vec<Pod> = list(client, cluster, &label_selection(cluster), "pods").await?;
+    let pods: Vec<Pod> = if cluster.hold().is_some() {
+        // Those of an adoption's source may lack the label.
+        let names: Vec<String> = cluster.members.iter().map(|it| it.pod.clone()).collect();
+        get_existing(client, cluster, &names, "Pod").await?
+    } else {
+        list(client, cluster, &label_selection(cluster), "pods").await?
+    };
     Ok(pods
         .into_iter()
         .filter(|pod| cluster.member_of_pod(&pod.name_any()).is_some())
         .filter(|pod| {
             let mut owners = pod.owner_references().iter();
             let controller = owners.find(|owner| owner.controller == Some(true));
-            controller.is_none_or(|controller| set_uids.contains(&controller.uid))
+            // An adoption must not overlook a pod while it replaces the StatefulSet.
+            cluster.hold().is_some()
+                || controller.is_none_or(|controller| set_uids.contains(&controller.uid))
         })
         .map(|pod| (pod.name_any(), pods::view(&pod, leaderless_since)))
         .collect())

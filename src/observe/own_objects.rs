@@ -14,7 +14,7 @@ use crate::plan::own_objects::{
     Announcement, CertificateView, LiveObject, OwnObjects, ServiceView, StatefulSetView,
     StoredConfig,
 };
-use crate::plan::ownership::{ForeignOwner, foreign_owner};
+use crate::plan::ownership::{ForeignOwner, foreign_owner_of_kind};
 use crate::plan::recovery::Recovery;
 use crate::spec::ValidCluster;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -37,7 +37,7 @@ pub(super) fn split_by_owner(
 ) -> Result<(OwnObjects, BTreeMap<Kind, ForeignOwner>), ObserveError> {
     let (mut own, mut foreign) = (OwnObjects::default(), BTreeMap::new());
     for (kind, object) in objects {
-        match foreign_owner(cluster, &object.metadata) {
+        match foreign_owner_of_kind(cluster, kind, &object.metadata) {
             Some(owner) => drop(foreign.insert(kind, owner)),
             None => add(&mut own, kind, object).map_err(|error| {
                 read_error(kind.describe(cluster))(kube::Error::SerdeError(error))
@@ -99,14 +99,15 @@ fn stateful_set(StatefulSet { metadata, spec, status }: StatefulSet) -> Stateful
         let (uid, at) = annotation(&metadata, key)?.split_once(' ')?;
         Some(Announcement { pod_uid: uid.to_owned(), at: at.parse().ok()? })
     };
+    let template_hash = annotation(&pod_metadata, ANNOTATION_TEMPLATE_HASH).cloned();
     StatefulSetView {
         changed: last_change(&metadata),
         replicas: spec.replicas.and_then(|count| u8::try_from(count).ok()),
         is_observed,
         update_revision: status.update_revision.filter(|_| is_observed),
         config_hash: annotation(&pod_metadata, ANNOTATION_CONFIG_HASH).cloned(),
-        template_hash: annotation(&pod_metadata, ANNOTATION_TEMPLATE_HASH).cloned(),
-        image: server.image,
+        image: server.image.filter(|_| template_hash.is_some()),
+        template_hash,
         has_operator_probe: probe_path.as_deref() == Some(READY_PATH),
         pod_template,
         claim_templates: spec.volume_claim_templates.unwrap_or_default(),

@@ -15,6 +15,7 @@ use zk_protocol::server_list::Role;
 /// reach the members, their readiness probe is proof, too: it passes only while they serve.
 pub(crate) fn has_formed(cluster: &ValidCluster, observed: &Observed) -> bool {
     observed.objects.config.had_quorum
+        || cluster.hold().is_some()
         || observed.objects.stateful_sets.values().any(|set| {
             observed.pods.iter().any(|(name, pod)| {
                 let is_ready = pod.container == ContainerView::Running { ready: true };

@@ -7,6 +7,7 @@
 
 pub(crate) mod addresses;
 pub(crate) mod admission;
+pub(crate) mod adoption;
 pub mod archive;
 pub(crate) mod bootstrap;
 pub mod certificates;
@@ -50,6 +51,7 @@ use crate::reasons::Predicate;
 use crate::spec::{
     ClusterMember, EffectiveCluster, ROLES, RequestedCluster, ServerId, ValidCluster, parse_restore,
 };
+use adoption::{Adoption, AdoptionState, SourcePatch};
 use client_certificate::{ProvidedCertificate, UnavailableCertificate};
 use observed::SuperuserPassword;
 use ownership::ForeignObject;
@@ -77,6 +79,8 @@ pub(crate) enum Action {
     IssueCredentials(CredentialChange),
     /// Create, update or delete these objects.
     Apply(Vec<DesiredObject>),
+    /// Change objects of an adoption's source.
+    PatchSource(Vec<SourcePatch>),
     /// Change the metadata of volume claims, expand them, or delete them.
     ChangeClaims(Vec<ClaimChange>),
     /// Delete a StatefulSet without its pods, so that it can be created again with this body.
@@ -105,6 +109,10 @@ impl Action {
 pub(crate) enum Waiting {
     /// Foreign objects have names that the cluster needs.
     ForeignObjects,
+    /// An adoption needs a person's decision.
+    Person,
+    /// These managers of an adoption's source have to be stopped.
+    Managers(Vec<String>),
     /// The StatefulSet controller has to process the newest StatefulSet.
     StatefulSetNotObserved,
     /// An ensemble that never had a quorum bootstraps with another size once its old pods are gone.
@@ -170,6 +178,8 @@ pub(crate) struct Plan {
     pub recovery: Option<Recovery>,
     /// The address of each member for clients outside Kubernetes.
     pub client_addresses: BTreeMap<ServerId, String>,
+    /// The state of `spec.adopt`.
+    pub adoption: Option<AdoptionState>,
 }
 
 impl Plan {
@@ -212,6 +222,7 @@ pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
     let (rendered, update) = update::choose(requested, &effective, observed, unsupported.as_ref());
     let mut plan = Plan {
         action: Action::Nothing,
+        adoption: None,
         archiving: archive::plan(requested, observed, &ensemble),
         blocked_by: Vec::new(),
         client_addresses: client_addresses(requested, observed, &roster),
@@ -232,6 +243,7 @@ pub(crate) fn plan(requested: &RequestedCluster, observed: &Observed) -> Plan {
         peer_tls_goal: changes_tls.then_some(requested.peer_tls),
         effective,
     };
+    plan.adoption = Adoption::new(requested, observed).map(|adoption| adoption.state(&plan));
     plan.action = decide(requested, observed, &mut plan);
     if is_update_complete(observed, &plan) {
         plan.update = None;
@@ -293,6 +305,9 @@ fn decide(requested: &RequestedCluster, observed: &Observed, plan: &mut Plan) ->
     }
     if requested.paused {
         return Action::Paused;
+    }
+    if let Some(action) = Adoption::new(requested, observed).and_then(|it| it.next(plan)) {
+        return action;
     }
     if !plan.foreign.is_empty() {
         return Action::Wait(Waiting::ForeignObjects);
@@ -405,7 +420,10 @@ fn change_members(
     let Plan { ensemble, roster, stale, replaced, recovery, blocked_by, .. } = plan;
     let next = rollout::next(
         RestartContext { observed, ensemble, roster, stale, replaced },
-        |member| !is_stopped || needs_repair(observed, recovery.as_ref(), member),
+        |member| {
+            (!is_stopped || needs_repair(observed, recovery.as_ref(), member))
+                && !adoption::endangers_data(requested, observed, ensemble, member)
+        },
         blocked_by,
     );
     if next.is_some() {

@@ -3,6 +3,7 @@
 //! The module `observe` reads it from the API server and the members; tests construct it.
 
 use super::admission::Usage;
+use super::adoption::ObservedAdoption;
 use super::membership::Membership;
 use super::own_objects::OwnObjects;
 use super::ownership::ForeignOwner;
@@ -11,7 +12,7 @@ use crate::crd::backup::{ArchiveStatus, RestoredFrom};
 use crate::crd::status::UpdateState;
 use crate::objects::{Kind, Password, claim_name};
 use crate::reasons::Reason;
-use crate::spec::{ClusterMember, DATA_VOLUME, LOG_VOLUME, ServerId, ValidCluster};
+use crate::spec::{ClusterMember, ServerId, VOLUMES, ValidCluster, is_log_volume};
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -64,6 +65,8 @@ pub(crate) struct Observed {
     pub refusals: BTreeMap<String, String>,
     /// The zone of each node. Empty if the operator may not list nodes.
     pub zones: Arc<Zones>,
+    /// The state of `spec.adopt`.
+    pub adoption: Option<ObservedAdoption>,
 }
 
 /// The zones of nodes, by the name of the node.
@@ -75,7 +78,7 @@ impl Observed {
         &self,
         pod: &str,
     ) -> impl Iterator<Item = (&'static str, &String, &ClaimView)> + use<'_> {
-        let found = [DATA_VOLUME, LOG_VOLUME].map(|volume| {
+        let found = VOLUMES.map(|volume| {
             let (name, claim) = self.claims.get_key_value(&claim_name(volume, pod))?;
             Some((volume, name, claim))
         });
@@ -329,6 +332,18 @@ pub(crate) struct PodView {
     pub node_unready_since: Option<Timestamp>,
 }
 
+impl PodView {
+    /// Whether the pod is that of an adoption's source.
+    pub(crate) fn runs_apache(&self) -> bool {
+        self.template_hash.is_none()
+    }
+
+    /// Whether it has a separate volume for the transaction log.
+    pub(crate) fn has_log_volume(&self) -> bool {
+        self.volumes.iter().any(|name| is_log_volume(name))
+    }
+}
+
 /// A run of the server that ended with an error or a signal.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Failure {
@@ -426,7 +441,7 @@ pub enum ReportError {
     #[error("its pod is being deleted")]
     Terminating,
     /// The request failed or timed out.
-    #[error("GET /member failed: {0}")]
+    #[error("the request for its state failed: {0}")]
     Unreachable(String),
     /// The server that answered has another member's id or another cluster's disk.
     #[error("{0}")]

@@ -4,7 +4,7 @@ use super::membership::Membership;
 use super::recovery::Recovery;
 use crate::certificates::CertificateFiles;
 use crate::objects::{Kind, ObjectVersion, RenderedConfig};
-use crate::spec::LOG_VOLUME;
+use crate::spec::is_log_volume;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, PodTemplateSpec, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
@@ -86,7 +86,7 @@ pub(crate) struct StatefulSetView {
     pub config_hash: Option<String>,
     /// The hash of the pod template.
     pub template_hash: Option<String>,
-    /// The server's image in the pod template.
+    /// The server's image in the pod template. None for Apache's server.
     pub image: Option<String>,
     /// Whether the readiness probe is the operator's. One from an override may pass without a quorum.
     pub has_operator_probe: bool,
@@ -101,9 +101,14 @@ pub(crate) struct StatefulSetView {
 }
 
 impl StatefulSetView {
+    /// Whether it is that of an adoption's source.
+    pub(crate) fn runs_apache(&self) -> bool {
+        self.template_hash.is_none()
+    }
+
     /// Whether new pods have a separate volume for the transaction log.
     pub(crate) fn has_log_volume(&self) -> bool {
-        self.claim_templates.iter().any(|it| it.metadata.name.as_deref() == Some(LOG_VOLUME))
+        self.claim_templates.iter().any(|it| it.metadata.name.as_deref().is_some_and(is_log_volume))
     }
 }
 

@@ -62,6 +62,30 @@ pub(crate) fn foreign_owner(cluster: &ValidCluster, meta: &ObjectMeta) -> Option
     }
 }
 
+/// As [`foreign_owner`], but an adoption makes some objects of its source the cluster's own. The
+/// StatefulSet counts from the beginning, and `plan::adoption` lets nothing write it before the approval.
+pub(crate) fn foreign_owner_of_kind(
+    cluster: &ValidCluster,
+    kind: Kind,
+    meta: &ObjectMeta,
+) -> Option<ForeignOwner> {
+    foreign_owner(cluster, meta).filter(|owner| match cluster.hold() {
+        Some(_) => kind != Kind::StatefulSet(Role::Participant),
+        None => *owner != ForeignOwner::Unknown || !is_inherited(cluster, kind),
+    })
+}
+
+/// Whether an object of the adoption's source serves in place of the cluster's own.
+fn is_inherited(cluster: &ValidCluster, kind: Kind) -> bool {
+    let has_same_purpose = match kind {
+        Kind::HeadlessService | Kind::ClientService | Kind::PodDisruptionBudget(_) => true,
+        Kind::ServiceAccount => cluster.uses_own_service_account(),
+        _ => false,
+    };
+    let object = || format!("{} {}", kind.resource().kind, kind.name(&cluster.name));
+    has_same_purpose && cluster.inheritance.iter().any(|it| it.objects.contains(&object()))
+}
+
 /// The foreign owner of a volume claim. None if the claim has the cluster's label, which the
 /// StatefulSet controller sets and which stays when the StatefulSet is deleted.
 pub(crate) fn foreign_claim_owner(
@@ -93,6 +117,7 @@ fn is_deleted_cluster(cluster: &ValidCluster, owner: &OwnerReference) -> bool {
 /// The foreign objects that keep the operator from writing the cluster's objects.
 pub(crate) fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<ForeignObject> {
     let is_needed = |kind: Kind, holder: &ForeignOwner| match kind {
+        _ if cluster.hold().is_some() && is_inherited(cluster, kind) => false,
         // An application may have a ConfigMap with this name. The cluster works without its own.
         Kind::DiscoveryConfigMap => *holder == ForeignOwner::DeletedCluster,
         Kind::NetworkPolicy => cluster.network_policy.is_some(),
@@ -114,7 +139,9 @@ pub(crate) fn foreign(cluster: &ValidCluster, observed: &Observed) -> Vec<Foreig
             owner: holder.clone(),
         },
     );
-    let claims = observed.foreign_claims.iter().map(|(name, holder)| ForeignObject {
+    // An adoption labels them.
+    let claims = observed.foreign_claims.iter().filter(|_| cluster.hold().is_none());
+    let claims = claims.map(|(name, holder)| ForeignObject {
         kind: CLAIM_KIND.to_owned(),
         name: name.clone(),
         owner: holder.clone(),

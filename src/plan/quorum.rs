@@ -66,7 +66,9 @@ impl Ensemble {
         };
         let voters: BTreeSet<ServerId> =
             leader_report.voters.iter().copied().filter_map(ServerId::from_report).collect();
-        let voters = if voters.is_empty() { expected() } else { voters };
+        // An adoption changes no membership, though pravega's pods do while they join.
+        let is_adopting = cluster.hold().is_some();
+        let voters = if voters.is_empty() || is_adopting { expected() } else { voters };
         let mut serving: BTreeSet<ServerId> = reports()
             .filter(|(id, report)| follows(*id, report, leader, leader_report))
             .map(|(id, _)| id)
@@ -84,7 +86,7 @@ impl Ensemble {
             .count();
         // A configuration that only the leader has may still be lost with it.
         let membership = Membership::parse(&leader_report.config)
-            .filter(|_| agreeing >= majority(voters.len()))
+            .filter(|_| agreeing >= majority(voters.len()) && !is_adopting)
             .filter(|membership| membership.voters() == voters);
         let terminating = leader_report
             .learners

@@ -11,7 +11,7 @@ use super::retention::ClaimChange;
 use super::rollout::{ANNOUNCEMENT_TTL, FailedPredicate, IDLE_GRACE};
 use super::stale::RestartReason;
 use crate::reasons::Predicate;
-use crate::spec::{ClusterMember, LOG_VOLUME};
+use crate::spec::{ClusterMember, is_log_volume};
 use zk_protocol::server_list::Role;
 
 /// Source: Kubernetes' `PodReasonUnschedulable`.
@@ -129,9 +129,9 @@ impl<'a> RestartContext<'a> {
     fn loses_log(self, candidate: Candidate<'_>) -> bool {
         let set = self.observed.objects.stateful_sets.get(&candidate.member.role);
         let mut claims = self.observed.claims_of(&candidate.member.pod);
-        candidate.pod.volumes.contains(LOG_VOLUME)
+        candidate.pod.has_log_volume()
             && set.is_some_and(|set| !set.has_log_volume())
-            && claims.any(|(volume, _, it)| volume == LOG_VOLUME && !it.pending && !it.terminating)
+            && claims.any(|(volume, _, it)| is_log_volume(volume) && !it.pending && !it.terminating)
     }
 
     /// The kubelet's report alone does not suffice, since another report may be newer.

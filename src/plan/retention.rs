@@ -112,7 +112,11 @@ pub(super) fn changes(
                 .then(|| ClaimChange::delete(claim, because))
         }
     };
-    members_claims(cluster, observed).filter_map(change).collect()
+    // The source of an adoption may get its claims back.
+    members_claims(cluster, observed)
+        .filter(|_| cluster.hold().is_none())
+        .filter_map(change)
+        .collect()
 }
 
 /// The metadata that a current member's claim lacks. Null if there is none.

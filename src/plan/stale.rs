@@ -12,6 +12,8 @@ use zk_admin_api::member::MemberState;
 /// Why a pod needs a restart.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum RestartReason {
+    /// An adoption replaces Apache's server, or brings it back.
+    ServerChanged,
     /// zoo.cfg has changed.
     ConfigChanged,
     /// The operator has changed the pod template, such as the image or the resources.
@@ -33,6 +35,7 @@ pub(crate) enum RestartReason {
 impl fmt::Display for RestartReason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
+            Self::ServerChanged => "the adoption replaces its server",
             Self::ConfigChanged => "a setting changed that needs a restart",
             Self::VolumesChanged => "it gets new volumes",
             Self::TemplateChanged => "its pod template changed",
@@ -59,7 +62,9 @@ pub(crate) fn stale_pods(
         // With the newest hash but another setting, it has read an outdated ConfigMap.
         let has_old_tls =
             observed.report(member.id).is_some_and(|report| report.peer_tls.known() != tls);
-        if pod.config_hash != set.config_hash || has_old_tls {
+        if pod.runs_apache() != set.runs_apache() {
+            Some(RestartReason::ServerChanged)
+        } else if pod.config_hash != set.config_hash || (has_old_tls && !pod.runs_apache()) {
             Some(RestartReason::ConfigChanged)
         } else if pod.template_hash != set.template_hash {
             Some(RestartReason::TemplateChanged)

@@ -9,7 +9,7 @@ use super::rollout::IDLE_GRACE;
 use crate::crd::names::{ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH};
 use crate::crd::spec::VolumeUpdatePolicy;
 use crate::objects::{claim_name, claim_templates, member_of_claim, request_text};
-use crate::spec::{ClusterMember, LOG_VOLUME, ValidCluster, ValidVolume};
+use crate::spec::{ClusterMember, ValidCluster, ValidVolume};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::jiff::SignedDuration;
 use kube::ResourceExt;
@@ -170,11 +170,11 @@ pub(super) fn kept_log_volume(
     let is_needed = |member: &ClusterMember| {
         observed.stored_membership().is_none_or(|stored| stored.roles.contains_key(&member.id))
             // Kubernetes creates the claim of a new volume before the pod that mounts it.
-            && observed.pods.get(&member.pod).is_none_or(|pod| pod.volumes.contains(LOG_VOLUME))
+            && observed.pods.get(&member.pod).is_none_or(|pod| pod.has_log_volume())
     };
     observed.claims.iter().find_map(|(name, claim)| {
         let member = member_of_claim(cluster, name)?;
-        let is_log = *name == claim_name(LOG_VOLUME, &member.pod);
+        let is_log = *name == claim_name(cluster.group(role).log_name, &member.pod);
         (is_log
             && member.role == role
             && is_needed(&member)
@@ -226,7 +226,8 @@ pub(super) fn unbound_replacements(
     unbound.filter_map(replacement).collect()
 }
 
-/// Whether a role's StatefulSet has to be created again, since its claim templates are immutable.
+/// Whether a role's StatefulSet has to be created again, since its claim templates and its selector
+/// are immutable.
 pub(super) fn has_outdated_templates(
     cluster: &ValidCluster,
     observed: &Observed,
@@ -238,8 +239,10 @@ pub(super) fn has_outdated_templates(
             current.map(|it| it.annotations().get(ANNOTATION_TEMPLATE_HASH).map(String::as_str));
         let wanted = claim_templates(cluster, role);
         let wanted = wanted.iter();
-        !current
-            .eq(wanted.map(|it| it["metadata"]["annotations"][ANNOTATION_TEMPLATE_HASH].as_str()))
+        set.runs_apache()
+            || !current
+                .eq(wanted
+                    .map(|it| it["metadata"]["annotations"][ANNOTATION_TEMPLATE_HASH].as_str()))
     })
 }
 

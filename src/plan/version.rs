@@ -103,7 +103,7 @@ pub(crate) fn unsupported(
         .reports
         .values()
         .flatten()
-        .filter_map(|report| parse(report.version.rsplit('-').next()?));
+        .filter_map(|report| parse(report.version.rsplit_once('-')?.1));
     // During a rolling restart, both running versions have to allow the change.
     let serving = running.clone().max_by_key(|from| (!is_supported(*from, to), *from));
     let from = serving.or_else(|| of_image(image))?;

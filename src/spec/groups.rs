@@ -14,7 +14,15 @@ pub const ROLES: [Role; 2] = [Role::Participant, Role::Observer];
 /// The volume for snapshots, mounted at /data.
 pub(crate) const DATA_VOLUME: &str = "data";
 /// The volume for the transaction log, mounted at /data-log.
-pub(crate) const LOG_VOLUME: &str = "data-log";
+const LOG_VOLUME: &str = "data-log";
+/// Its name in a cluster that was adopted from the official image. Claims cannot be renamed.
+pub(crate) const OFFICIAL_LOG_VOLUME: &str = "datalog";
+/// The names that a member's volumes can have.
+pub(crate) const VOLUMES: [&str; 3] = [DATA_VOLUME, LOG_VOLUME, OFFICIAL_LOG_VOLUME];
+
+pub(crate) fn is_log_volume(name: &str) -> bool {
+    [LOG_VOLUME, OFFICIAL_LOG_VOLUME].contains(&name)
+}
 
 /// One volume of each member.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -36,12 +44,14 @@ pub struct MemberGroup {
     pub data: Option<ValidVolume>,
     /// The volume for the transaction log, if it is separate.
     pub log: Option<ValidVolume>,
+    /// The name of that volume.
+    pub log_name: &'static str,
 }
 
 impl MemberGroup {
     /// The volumes of each member, by name.
     pub(crate) fn volumes(&self) -> impl Iterator<Item = (&'static str, &ValidVolume)> {
-        let all = [(DATA_VOLUME, &self.data), (LOG_VOLUME, &self.log)];
+        let all = [(DATA_VOLUME, &self.data), (self.log_name, &self.log)];
         all.into_iter().filter_map(|(name, volume)| Some((name, volume.as_ref()?)))
     }
 }
@@ -154,6 +164,7 @@ pub(super) fn parse(
         pod,
         data: (!is_ephemeral).then(|| volume(data.unwrap_or_default())),
         log: log.map(volume),
+        log_name: LOG_VOLUME,
     };
     let voters = group(voter_count, pod, volumes);
     Ok((ServerId(first), voters, group(observer_count, observer_pod, observer_volumes)))
@@ -166,7 +177,7 @@ fn volume(given: Volume) -> ValidVolume {
     }
 }
 
-fn with_defaults(own: PodOptions, defaults: PodOptions) -> PodOptions {
+pub(super) fn with_defaults(own: PodOptions, defaults: PodOptions) -> PodOptions {
     PodOptions {
         resources: own.resources.or(defaults.resources),
         affinity: own.affinity.or(defaults.affinity),

@@ -6,16 +6,21 @@
 //! The API server already rejects most invalid specs by the rules in `crd::rules`. What they cannot
 //! express, or an older CRD lets through, is an [`InvalidSpec`] here and becomes a condition.
 
+mod adoption;
 mod backup;
 mod effective;
 mod groups;
 mod overrides;
 mod schedule;
 
+pub(crate) use adoption::accepts_setting;
+pub use adoption::{FileOwner, Hold, Inheritance};
 pub use backup::{ValidBackup, ValidRestore};
 pub(crate) use backup::{parse_restore, parse_zxid};
 pub use effective::EffectiveCluster;
-pub(crate) use groups::{DATA_VOLUME, LOG_VOLUME, group_name, role_label};
+pub(crate) use groups::{
+    DATA_VOLUME, OFFICIAL_LOG_VOLUME, VOLUMES, group_name, is_log_volume, role_label,
+};
 pub use groups::{MemberGroup, ROLES, ValidVolume};
 pub use schedule::Schedule;
 
@@ -28,9 +33,9 @@ use crate::crd::names::{
 };
 use crate::crd::protections::disabled_protection;
 use crate::crd::rules::{
-    CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, LIFETIME_DAYS_MAX, NAME_LENGTH_MAX,
-    NUMBER_RANGES, ONE_CLIENT_CERTIFICATE, RESERVED_KEYS, RESERVED_PREFIXES, SECRET_PREFIXES,
-    TLS_KEYS, TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX,
+    ADOPTION, CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, LIFETIME_DAYS_MAX,
+    NAME_LENGTH_MAX, NUMBER_RANGES, ONE_CLIENT_CERTIFICATE, RESERVED_KEYS, RESERVED_PREFIXES,
+    SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX,
 };
 use crate::crd::spec::{
     Auth, ClientService, ClientTls, ImagePullPolicy, MemberServices, MemberTlsMode,
@@ -136,6 +141,11 @@ pub struct ValidUser {
 }
 
 impl ValidUser {
+    /// Whether a person has chosen the password.
+    pub(crate) fn has_named_password(&self) -> bool {
+        self.source == PasswordSource::Named
+    }
+
     /// The namespace and the name of the Secret.
     pub fn secret(&self) -> (&str, &str) {
         (&self.namespace, &self.secret)
@@ -260,6 +270,8 @@ pub struct ValidCluster {
     pub allowed_version: Option<String>,
     /// The ensemble's identity, the same for every cluster of this namespace and name.
     pub cluster_id: String,
+    /// What the cluster keeps of the source of `spec.adopt`. Only `parse_adopted` sets it.
+    pub inheritance: Option<Inheritance>,
     /// The operator's settings.
     pub settings: OperatorSettings,
 }
@@ -286,6 +298,11 @@ impl RequestedCluster {
         settings: &OperatorSettings,
     ) -> Result<Self, InvalidSpec> {
         let spec = &resource.spec;
+        if let Some(adopt) = &spec.adopt
+            && (adopt.stateful_set_ref.name != resource.name_any() || spec.restore_from.is_some())
+        {
+            return Err(invalid(ADOPTION));
+        }
         Ok(Self {
             valid: ValidCluster::parse(resource, settings)?,
             spec: spec.clone(),
@@ -370,6 +387,7 @@ impl ValidCluster {
             recovery_consent: annotation(ANNOTATION_RECOVER),
             allowed_version: annotation(ANNOTATION_ALLOW_VERSION),
             cluster_id: cluster_id(&namespace, &name),
+            inheritance: None,
             settings: settings.clone(),
             name,
             namespace,
@@ -380,11 +398,20 @@ impl ValidCluster {
     }
 
     /// The same cluster with another spec, and without annotations.
-    pub fn with_spec(&self, spec: ZooKeeperClusterSpec) -> Result<RequestedCluster, InvalidSpec> {
+    pub fn with_spec(
+        &self,
+        spec: ZooKeeperClusterSpec,
+        inheritance: Option<Inheritance>,
+    ) -> Result<RequestedCluster, InvalidSpec> {
         let mut resource = ZooKeeperCluster::new(&self.name, spec);
         resource.metadata.namespace = Some(self.namespace.clone());
         resource.metadata.uid = Some(self.owner.uid.clone());
-        RequestedCluster::parse(&resource, &self.settings)
+        match inheritance {
+            Some(inheritance) => {
+                RequestedCluster::parse_adopted(&resource, &self.settings, inheritance)
+            }
+            None => RequestedCluster::parse(&resource, &self.settings),
+        }
     }
 
     /// `<name>-headless`.

@@ -3,6 +3,7 @@
 //! The previous status provides only the cluster id, the transition times of conditions, and the
 //! last known data of members that do not answer. After a failure, the other fields stay.
 
+mod adoption;
 mod archive;
 mod certificates;
 mod disks;
@@ -249,6 +250,7 @@ fn observed_fields(
         disk_full_at: disks::full_at(observed, plan),
         backup: cluster.backup.is_some().then(|| archive::archive_status(cluster, observed, plan)),
         restored_from: archive::restored_from(cluster, observed),
+        adoption: plan.adoption.as_ref().map(|adoption| adoption.status.clone()),
         update: plan.update.as_ref().map(|update| update_status(cluster, plan, update)),
         warnings: Some(warnings::warnings(cluster, observed, plan)).filter(|all| !all.is_empty()),
         blocked_by: (!plan.blocked_by.is_empty()).then(|| {
@@ -418,7 +420,8 @@ fn evaluate_conditions(
         }
         _ => progress(plan),
     };
-    let is_progressing = !matches!(plan.action, Action::Nothing | Action::Paused);
+    let is_progressing =
+        !matches!(plan.action, Action::Nothing | Action::Paused | Action::Wait(Waiting::Person));
     let steady = match plan.action {
         Action::Nothing | Action::Wait(Waiting::Certificates(_)) => true,
         Action::Paused => {

@@ -1,6 +1,6 @@
 //! Problems that need a person, and what to do about them.
 
-use super::{archive, disks, last_known};
+use super::{adoption, archive, disks, last_known};
 use crate::crd::names::{
     ANNOTATION_ADOPT, ANNOTATION_BOOTSTRAP, ANNOTATION_RECOVER, LABEL_CLUSTER, PORT_ADMIN,
     PORT_SECURE_CLIENT,
@@ -36,7 +36,8 @@ pub(super) fn worst_problem(
     observed: &Observed,
     plan: &Plan,
 ) -> Option<Explanation> {
-    object_not_owned(cluster, observed, plan)
+    adoption::problem(plan)
+        .or_else(|| object_not_owned(cluster, observed, plan))
         .or_else(|| quorum_lost(cluster, observed, plan))
         .or_else(|| node_unresponsive(cluster, observed, plan))
         .or_else(|| pod_refused(observed))

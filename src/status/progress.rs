@@ -1,5 +1,6 @@
 //! The condition `Progressing`.
 
+use crate::plan::adoption::MANAGER_SILENCE;
 use crate::plan::ownership::ForeignOwner;
 use crate::plan::{Action, ClaimAction, ClaimChange, Plan, Waiting};
 use crate::reasons::{Explanation, Reason};
@@ -31,6 +32,8 @@ pub(super) fn progress(plan: &Plan) -> Explanation {
             let names = objects.iter().map(|it| format!("{} {}", it.kind.resource().kind, it.name));
             Reason::ApplyingObjects.with(format!("writing {}", list(names)))
         }
+        Action::PatchSource(patches) => Reason::ApplyingObjects
+            .with(format!("changing {}", list(patches.iter().map(|it| &it.object)))),
         Action::GenerateSuperuserPassword => {
             Reason::GeneratingSuperuserPassword.with("generating the superuser's password")
         }
@@ -40,10 +43,8 @@ pub(super) fn progress(plan: &Plan) -> Explanation {
             Reason::IssuingCredentials
                 .with(format!("issuing passwords and certificates for {users}"))
         }
-        Action::RecreateStatefulSet(set) => Reason::ChangingVolumes.with(format!(
-            "recreating the StatefulSet {} around its pods, with new volume templates",
-            set.name
-        )),
+        Action::RecreateStatefulSet(set) => Reason::ApplyingObjects
+            .with(format!("recreating the StatefulSet {} around its pods", set.name)),
         Action::ChangeClaims(changes) => {
             Reason::ChangingVolumes.with(list(changes.iter().map(describe_claim_change)))
         }
@@ -77,6 +78,12 @@ fn waiting_for(plan: &Plan, waiting: &Waiting) -> Explanation {
                 Reason::NameConflict.with(format!("waiting until these names are free: {names}"))
             }
         }
+        Waiting::Person => super::adoption::advice(plan),
+        Waiting::Managers(managers) => Reason::WaitingForManager.with(format!(
+            "waiting until no manager has set back the StatefulSet's updateStrategy for {} s{}",
+            MANAGER_SILENCE.as_secs(),
+            managers.iter().map(|manager| format!(". Stop {manager}")).collect::<String>()
+        )),
         Waiting::StatefulSetNotObserved => Reason::WaitingForStatefulSet
             .with("waiting for the StatefulSet controller to observe the newest template"),
         Waiting::Rebootstrap => Reason::FirstQuorumPending.with(

@@ -1,6 +1,7 @@
 //! The operator against an API server in memory.
 
 mod admission;
+mod adoption;
 mod api_errors;
 mod authentication;
 mod backup;

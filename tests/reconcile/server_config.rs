@@ -13,7 +13,7 @@ use zk_protocol::server_list::Role;
 use zookeeper_operator::crd::rules::KNOWN_KEYS;
 
 /// A directory with the volumes of a pod, which the server's configuration refers to.
-fn pod_volumes(cluster: &TestCluster, id: i64) -> TempDir {
+pub(super) fn pod_volumes(cluster: &TestCluster, id: i64) -> TempDir {
     let volumes = tempfile::tempdir().expect("a directory");
     let root = volumes.path().display();
     let write = |file: &str, content: &str| {
@@ -35,7 +35,7 @@ fn pod_volumes(cluster: &TestCluster, id: i64) -> TempDir {
     volumes
 }
 
-fn parse_config(volumes: &TempDir) -> ServerConfig {
+pub(super) fn parse_config(volumes: &TempDir) -> ServerConfig {
     let file = volumes.path().join("conf/zoo.cfg");
     read_config(&file, &[], IdNeed::Required).expect("a valid configuration")
 }

@@ -67,6 +67,56 @@ spec:
           spec:
             description: Desired state of the ensemble. Only `replicas` is required.
             properties:
+              adopt:
+                description: |-
+                  Takes over a running ensemble of Apache ZooKeeper, one pod at a time. Nothing changes before
+                  you approve the plan in `status.adoption`. The source's volumes, settings and placement become
+                  the defaults of this spec, so the field can be neither added nor removed. Defaults to none.
+                nullable: true
+                properties:
+                  accessLists:
+                    description: |-
+                      Required if the source has `skipACL=yes`, which stays until the adoption is finished. Enforce:
+                      access lists are checked from then on. Ignore: every client can still read and change every node,
+                      and the membership.
+                    enum:
+                    - Enforce
+                    - Ignore
+                    nullable: true
+                    type: string
+                  approvedPlan:
+                    description: |-
+                      The value of `status.adoption.planId`, as your consent to that plan. Removing it stops the
+                      adoption where it is. Defaults to none.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                  goal:
+                    description: |-
+                      How far the adoption goes. Hold: all members run this server, and can return. Revert: they return
+                      to Apache's server. Finish: reconfiguration and TLS are turned on, and there is no way back.
+                      Defaults to Hold.
+                    enum:
+                    - Hold
+                    - Revert
+                    - Finish
+                    nullable: true
+                    type: string
+                  statefulSetRef:
+                    description: The ensemble's StatefulSet. It has the name of this resource, because the pods keep theirs.
+                    properties:
+                      name:
+                        description: Name of the object.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                required:
+                - statefulSetRef
+                type: object
               auth:
                 description: Authentication of clients.
                 nullable: true
@@ -2538,6 +2588,9 @@ spec:
             - replicas
             type: object
             x-kubernetes-validations:
+            - fieldPath: .adopt
+              message: adopt can be neither added nor removed, because the layout of the volumes depends on it. To end an adoption, set adopt.goal to Revert or Finish
+              rule: has(self.adopt) == has(oldSelf.adopt)
             - fieldPath: .firstServerId
               message: 'server ids run from 1 to 255, and those of observers begin at firstServerId + 100: lower firstServerId'
               rule: 'self.?firstServerId.orValue(1) + (self.?observers.?replicas.orValue(0) > 0 ? 100 + self.?observers.?replicas.orValue(0) : self.replicas) <= 256'
@@ -2564,6 +2617,40 @@ spec:
               observedGeneration: -1
             description: Observed state of the ensemble.
             properties:
+              adoption:
+                description: Plan and progress of `spec.adopt`.
+                nullable: true
+                properties:
+                  movedMembers:
+                    description: Number of members whose pods run this server.
+                    format: int32
+                    type: integer
+                  phase:
+                    description: |-
+                      Refused: the plan lists obstacles. AwaitingApproval: `spec.adopt.approvedPlan` is not the
+                      plan's id. MovingIn and Reverting: members are being replaced. Holding, Reverted and
+                      Finished: the goal is reached.
+                    enum:
+                    - Refused
+                    - AwaitingApproval
+                    - MovingIn
+                    - Holding
+                    - Reverting
+                    - Reverted
+                    - Finished
+                    type: string
+                  plan:
+                    description: What the operator has found, and what it will change.
+                    type: string
+                  planId:
+                    description: Id of the plan, for `spec.adopt.approvedPlan`. Unset while the plan lists obstacles.
+                    nullable: true
+                    type: string
+                required:
+                - movedMembers
+                - phase
+                - plan
+                type: object
               backup:
                 description: State of the archive of `spec.backup`.
                 nullable: true
@@ -2944,6 +3031,9 @@ spec:
         x-kubernetes-validations:
         - message: 'choose a name of at most 40 lower-case letters, digits and ''-'' that begins with a letter: it becomes part of the names of pods and Services'
           rule: self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - fieldPath: .spec.adopt
+          message: give the resource the name of adopt.statefulSetRef, because the pods keep their names. With adopt, there can be no restoreFrom
+          rule: '!has(self.spec.adopt) || (self.spec.adopt.statefulSetRef.name == self.metadata.name && !has(self.spec.restoreFrom))'
         - fieldPath: .spec.restoreFrom
           message: 'restoreFrom cannot be added to an existing cluster: create another cluster with it, or restore nodes with `kubectl zk restore`'
           rule: '!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom)'

@@ -118,10 +118,17 @@ annotations: {{- toYaml . | nindent 2 }}
   verbs: [get, list, watch, create, patch, delete]
 # Before the operator deletes a member's pod or claim, a dry run shows whether Kubernetes would accept the new one. A
 # dry run needs the verb create. While a log volume is added, the operator also creates those that the StatefulSet
-# controller skips.
+# controller skips. An adoption labels the source's pods.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch, create, delete]
+  verbs: [get, list, watch, create, patch, delete]
+# An adoption removes the finalizer that would delete the volumes, and its revert restores the owner references.
+- apiGroups: [zookeeper.pravega.io]
+  resources: [zookeeperclusters]
+  verbs: [get, patch]
+- apiGroups: [zookeeper.pravega.io]
+  resources: [zookeeperclusters/finalizers]
+  verbs: [update]
 # The operator deletes claims as `storage.retention` and `storage.updatePolicy` say, and those that were never bound.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]

@@ -169,7 +169,9 @@ impl State {
             self.objects.keys().filter(|it| it.contains("/pods/")).map(|it| index_of(it)).collect();
         // Kubernetes keeps a deleted claim as long as its pod.
         self.objects.retain(|path, object| {
-            object["metadata"]["finalizers"].is_null() || pods.contains(&index_of(path))
+            !path.contains("claims/")
+                || object["metadata"]["finalizers"].is_null()
+                || pods.contains(&index_of(path))
         });
         self.run_stateful_set(STATEFUL_SET, 0);
         self.run_stateful_set(OBSERVER_SET, OBSERVERS);
@@ -183,7 +185,7 @@ impl State {
         let annotations = &set["spec"]["template"]["metadata"]["annotations"];
         set["status"] = json!({
             "observedGeneration": set["metadata"]["generation"],
-            "updateRevision": annotations[ANNOTATION_TEMPLATE_HASH],
+            "updateRevision": annotations[ANNOTATION_TEMPLATE_HASH].as_str().unwrap_or("apache"),
         });
         let set = set.clone();
         let replicas = set["spec"]["replicas"].as_u64().unwrap_or(0);
@@ -331,7 +333,8 @@ impl State {
         if self.refusal(&pod).is_some() {
             return;
         }
-        pod["spec"]["volumes"].as_array_mut().expect("volumes").extend(claim_volumes(set));
+        let volumes = template["spec"]["volumes"].as_array().into_iter().flatten().cloned();
+        pod["spec"]["volumes"] = volumes.chain(claim_volumes(set)).collect();
         // Tests find the server at index 0.
         let containers = pod["spec"]["containers"].as_array_mut().expect("containers");
         containers.sort_by_key(|container| container["name"] != "zookeeper");
@@ -562,6 +565,22 @@ impl State {
         })
     }
 
+    fn answer_as_apache(&self, ip: &str, word: &str) -> Result<String, ReportError> {
+        let id = self.running().into_iter().find(|id| pod_ip(*id) == ip);
+        let id = id.ok_or_else(|| ReportError::Unreachable("connection refused".to_owned()))?;
+        let (serving, leader) = self.serving();
+        let mode = if leader == Some(id) { "leader" } else { "follower" };
+        Ok(match word {
+            _ if !serving.contains(&id) => {
+                "This ZooKeeper instance is not currently serving requests".to_owned()
+            }
+            "mntr" => {
+                format!("zk_synced_followers\t{}", (&serving - &self.ensemble.lagging).len() - 1)
+            }
+            _ => format!("Zookeeper version: 3.9.3-c26634f\nZxid: 0x100000001\nMode: {mode}"),
+        })
+    }
+
     fn settings(&self, id: u8) -> SettingsReport {
         let current =
             self.data(CONFIG_MAP, "zoo.cfg").filter(|_| !self.old_config_maps.contains(&id));
@@ -732,6 +751,14 @@ impl MemberReader for FakeApi {
         let mut state = self.state();
         state.member_queries += 1;
         std::future::ready(state.as_read().report(member)).boxed()
+    }
+
+    fn four_letter_word<'a>(
+        &'a self,
+        ip: &'a str,
+        word: &'a str,
+    ) -> BoxFuture<'a, Result<String, ReportError>> {
+        std::future::ready(self.state().answer_as_apache(ip, word)).boxed()
     }
 
     fn resolves<'a>(&'a self, host: &'a str, _: &'a str) -> BoxFuture<'a, bool> {

@@ -375,6 +375,14 @@ impl MemberReader for Fleet {
         .boxed()
     }
 
+    fn four_letter_word<'a>(
+        &'a self,
+        address: &'a str,
+        word: &'a str,
+    ) -> BoxFuture<'a, Result<String, ReportError>> {
+        self.ask(address, |api, ip| api.four_letter_word(ip, word).now_or_never()).boxed()
+    }
+
     fn resolves<'a>(&'a self, host: &'a str, address: &'a str) -> BoxFuture<'a, bool> {
         self.ask(address, |api, ip| api.resolves(host, ip).now_or_never()).boxed()
     }

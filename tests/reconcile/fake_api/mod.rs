@@ -451,7 +451,7 @@ fn merge(into: &mut Value, patch: &Value) {
             for (key, value) in patch {
                 match value {
                     Value::Null => drop(into.remove(key)),
-                    value => merge(into.entry(key.clone()).or_insert(Value::Null), value),
+                    value => merge(into.entry(key.clone()).or_insert(json!({})), value),
                 }
             }
         }

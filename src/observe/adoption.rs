@@ -1,0 +1,104 @@
+//! Reads the record of an adoption, and the objects of its source.
+
+use super::own_objects::split_by_owner;
+use super::{ObserveError, get_existing, live_object, read_error, read_object};
+use crate::objects::{ADOPTION_FILE, Kind, claim_name, text_files};
+use crate::plan::adoption::{
+    ObservedAdoption, Record, SourceKind, SourceObjects, SourceRef, survey,
+};
+use crate::plan::own_objects::LiveObject;
+use crate::plan::ownership::foreign_owner;
+use crate::spec::{ValidCluster, is_object_name};
+use futures::future::try_join_all;
+use k8s_openapi::api::apps::v1::StatefulSetSpec;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{Api, DynamicObject, ListParams};
+use kube::{Client, ResourceExt};
+use serde::Deserialize;
+use serde_json::Value;
+
+/// Observes the adoption of a cluster that has `spec.adopt`.
+pub(crate) async fn observe_adoption(
+    client: &Client,
+    cluster: &ValidCluster,
+) -> Result<ObservedAdoption, ObserveError> {
+    let name = [Kind::AdoptionSecret.name(&cluster.name)];
+    let secret: Option<Secret> = get_existing(client, cluster, &name, "Secret").await?.pop();
+    let stored: Option<Record> = match &secret {
+        Some(secret) if foreign_owner(cluster, &secret.metadata).is_some() => None,
+        Some(secret) => {
+            text_files(secret).get(ADOPTION_FILE).and_then(|it| serde_json::from_str(it).ok())
+        }
+        // The ConfigMap has all that the pods need.
+        None => {
+            let config_map = read_object(client, cluster, Kind::ConfigMap).await?;
+            let rendered = split_by_owner(cluster, config_map)?.0.config.rendered;
+            rendered.and_then(|it| it.inheritance().cloned()).map(Record::new)
+        }
+    };
+    let objects = match &stored {
+        Some(record) if record.inheritance.hold.is_none() => SourceObjects::new(),
+        record => read_source(client, cluster, record.as_ref().map(|it| &it.stateful_set)).await?,
+    };
+    let has_begun = stored.is_some();
+    let (record, obstacles) = match stored {
+        Some(record) => (record, Vec::new()),
+        None if secret.is_some() => Record::refused(format!(
+            "the {} is damaged, or belongs to somebody else: delete it",
+            Kind::AdoptionSecret.describe(cluster)
+        )),
+        None => survey(cluster, &objects),
+    };
+    Ok(ObservedAdoption { record, has_begun, secret, obstacles, objects })
+}
+
+/// Reads the StatefulSet with the cluster's name, and the objects that belong to it. `recorded` is
+/// its earlier form.
+async fn read_source(
+    client: &Client,
+    cluster: &ValidCluster,
+    recorded: Option<&Value>,
+) -> Result<SourceObjects, ObserveError> {
+    let namespace = &cluster.namespace;
+    let api = |kind: SourceKind| {
+        Api::<DynamicObject>::namespaced_with(client.clone(), namespace, &kind.resource())
+    };
+    let read = |object: SourceRef| async move {
+        match api(object.0).get(&object.1).await {
+            Ok(found) => Ok(Some((object, live_object(&found)))),
+            // Also if the API server does not know the kind.
+            Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+            Err(error) => Err(read_error(format!("{object} in {namespace}"))(error)),
+        }
+    };
+    let named = |kind| SourceRef(kind, cluster.name.clone());
+    let live: Option<(_, LiveObject)> = read(named(SourceKind::StatefulSet)).await?;
+    let set = recorded.or(live.as_ref().map(|(_, it)| &it.json)).unwrap_or(&Value::Null);
+    let spec = StatefulSetSpec::deserialize(&set["spec"]).unwrap_or_default();
+    let pod = spec.template.spec.unwrap_or_default();
+    let mut wanted =
+        vec![named(SourceKind::PodDisruptionBudget), named(SourceKind::ZookeeperCluster)];
+    wanted.extend(pod.service_account_name.map(|it| SourceRef(SourceKind::ServiceAccount, it)));
+    let config_maps = pod.volumes.into_iter().flatten().filter_map(|it| it.config_map);
+    wanted.extend(config_maps.map(|it| SourceRef(SourceKind::ConfigMap, it.name)));
+    for member in &cluster.members {
+        wanted.push(SourceRef(SourceKind::Pod, member.pod.clone()));
+        wanted.extend(spec.volume_claim_templates.iter().flatten().map(|it| {
+            SourceRef(SourceKind::PersistentVolumeClaim, claim_name(&it.name_any(), &member.pod))
+        }));
+    }
+    wanted.retain(|it| is_object_name(&it.1));
+    let found = try_join_all(wanted.into_iter().map(read)).await?;
+    let mut objects: SourceObjects = found.into_iter().flatten().collect();
+    let services = api(SourceKind::Service).list(&ListParams::default()).await;
+    let labels = &set["spec"]["template"]["metadata"]["labels"];
+    for service in services.map_err(read_error(format!("the services in {namespace}")))? {
+        let selector = service.data["spec"]["selector"].as_object().filter(|it| !it.is_empty());
+        if selector.is_some_and(|it| it.iter().all(|(key, value)| labels[key] == *value)) {
+            objects
+                .insert(SourceRef(SourceKind::Service, service.name_any()), live_object(&service));
+        }
+    }
+    objects.extend(live);
+    Ok(objects)
+}

@@ -1,0 +1,430 @@
+//! Adopts a running ensemble of Apache ZooKeeper, the *source*, and gives it back.
+//!
+//! `survey` derives a [`Record`] from the source's objects. It is stored once a person approves it.
+//! Each further step follows from the record, the goal, and whose StatefulSet exists. In both
+//! directions the StatefulSet is replaced around its pods, and the usual rollout replaces the pods.
+
+mod edits;
+mod settings;
+mod survey;
+
+pub(crate) use edits::{SourceKind, SourceObjects, SourcePatch, SourceRef};
+pub(crate) use survey::survey;
+
+use super::drift::user_secret_differs;
+use super::observed::Observed;
+use super::quorum::Ensemble;
+use super::{Action, Plan, Waiting, change_members, pods_not_serving};
+use crate::crd::adoption::{AdoptionGoal, AdoptionPhase, AdoptionStatus};
+use crate::crd::names::{ANNOTATION_FROZEN_AT, CREATION_MANAGER};
+use crate::crd::spec::{Plaintext, StorageType};
+use crate::objects::{
+    DesiredObject, Kind, ObjectVersion, adoption_secret, selector_labels, to_json,
+};
+use crate::spec::{ClusterMember, Hold, Inheritance, RequestedCluster, ValidCluster};
+use edits::{Edit, freeze};
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use survey::section;
+use zk_protocol::server_list::Role;
+
+/// A manager counts as stopped once it has left a changed StatefulSet alone for this long. pravega's
+/// operator reconciles every 30 s.
+pub(crate) const MANAGER_SILENCE: SignedDuration = SignedDuration::from_secs(40);
+/// The time between two changes while a manager sets them back.
+const FREEZE_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
+
+const VOTERS: Kind = Kind::StatefulSet(Role::Participant);
+
+/// The content of the Secret `<name>-adoption`. Every later release must parse it.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Record {
+    pub inheritance: Inheritance,
+    /// The source's StatefulSet at the approval. Null: there is no way back.
+    pub stateful_set: Value,
+    /// The plan's text.
+    plan: String,
+    /// The managers that write by themselves, each with the way to stop it.
+    managers: Vec<String>,
+    edits: Vec<Edit>,
+}
+
+impl Record {
+    /// A record without a way back.
+    pub(crate) fn new(inheritance: Inheritance) -> Self {
+        Self { inheritance, ..Self::default() }
+    }
+
+    /// The result of a survey that has ended at an obstacle.
+    pub(crate) fn refused(obstacle: String) -> (Self, Vec<String>) {
+        let unfinished = Inheritance { hold: Some(Hold::default()), ..Inheritance::default() };
+        (Self::new(unfinished), vec![obstacle])
+    }
+}
+
+/// The observed state of an adoption.
+#[derive(Clone, Debug)]
+pub(crate) struct ObservedAdoption {
+    /// The stored record, or the result of a survey.
+    pub record: Record,
+    /// Whether the record has been approved and stored.
+    pub has_begun: bool,
+    /// The Secret with the record.
+    pub secret: Option<Secret>,
+    /// What the survey cannot take over.
+    pub obstacles: Vec<String>,
+    /// Empty once the adoption is finished.
+    pub objects: SourceObjects,
+}
+
+/// The state of an adoption, for the status.
+#[derive(Clone, Debug)]
+pub(crate) struct AdoptionState {
+    pub status: AdoptionStatus,
+    /// Why the goal cannot be reached.
+    pub obstacles: Vec<String>,
+}
+
+/// One observation of a cluster with `spec.adopt`.
+#[derive(Clone, Copy)]
+pub(super) struct Adoption<'a> {
+    cluster: &'a RequestedCluster,
+    observed: &'a Observed,
+    source: &'a ObservedAdoption,
+    record: &'a Record,
+    goal: AdoptionGoal,
+}
+
+impl<'a> Adoption<'a> {
+    pub(super) fn new(cluster: &'a RequestedCluster, observed: &'a Observed) -> Option<Self> {
+        let source = observed.adoption.as_ref()?;
+        let goal = cluster.spec.adopt.as_ref()?.goal.unwrap_or_default();
+        Some(Self { cluster, observed, source, record: &source.record, goal })
+    }
+
+    pub(super) fn state(self, plan: &Plan) -> AdoptionState {
+        let obstacles = self.obstacles(plan);
+        let plan_id = self.cluster.hold().map(|hold| hold.plan_id.clone());
+        let approved = self.cluster.spec.adopt.as_ref().and_then(|it| it.approved_plan.clone());
+        let was_holding = self.observed.status.iter().flat_map(|it| &it.adoption).any(|it| {
+            it.phase == AdoptionPhase::Holding && self.moved_members() == self.observed.pods.len()
+        });
+        let phase = match self.goal {
+            _ if plan_id.is_none() => AdoptionPhase::Finished,
+            _ if !obstacles.is_empty() => AdoptionPhase::Refused,
+            AdoptionGoal::Revert if self.source.has_begun => AdoptionPhase::Reverting,
+            AdoptionGoal::Revert => AdoptionPhase::Reverted,
+            _ if approved != plan_id => AdoptionPhase::AwaitingApproval,
+            _ if was_holding || self.has_moved_in(plan) => AdoptionPhase::Holding,
+            _ => AdoptionPhase::MovingIn,
+        };
+        let members = self.cluster.members.iter().filter(|_| plan_id.is_some()).filter_map(|it| {
+            let report = self.observed.report(it.id).filter(|report| report.serving)?;
+            Some(format!("{}: server {}, version {}", it.pod, it.id, report.version))
+        });
+        let members = section("Members", &members.collect::<Vec<_>>());
+        let status = AdoptionStatus {
+            phase,
+            plan_id: plan_id.filter(|_| obstacles.is_empty()),
+            plan: members + &self.record.plan + &section("Obstacles", &obstacles),
+            moved_members: self.moved_members().try_into().unwrap_or(i32::MAX),
+        };
+        AdoptionState { status, obstacles }
+    }
+
+    /// The next step. None: it is that of any other cluster.
+    pub(super) fn next(self, plan: &mut Plan) -> Option<Action> {
+        match plan.adoption.as_ref()?.status.phase {
+            // The pods are not left without a StatefulSet.
+            AdoptionPhase::AwaitingApproval if self.source.has_begun && self.set().is_null() => {
+                None
+            }
+            AdoptionPhase::Refused | AdoptionPhase::AwaitingApproval | AdoptionPhase::Reverted => {
+                Some(Action::Wait(Waiting::Person))
+            }
+            AdoptionPhase::Reverting => Some(self.revert(plan)),
+            AdoptionPhase::Holding
+                if self.goal == AdoptionGoal::Finish && self.has_moved_in(plan) =>
+            {
+                self.store(&Record::new(Inheritance {
+                    hold: None,
+                    ..self.record.inheritance.clone()
+                }))
+            }
+            AdoptionPhase::MovingIn | AdoptionPhase::Holding | AdoptionPhase::Finished => self
+                .store(self.record)
+                .or_else(|| self.release_source())
+                .or_else(|| patch_source(self.pod_labels(true))),
+        }
+    }
+
+    fn moved_members(self) -> usize {
+        self.observed.pods.values().filter(|pod| !pod.runs_apache()).count()
+    }
+
+    fn has_moved_in(self, plan: &Plan) -> bool {
+        self.moved_members() == self.cluster.members.len()
+            && self.observed.objects.voter_set().is_some_and(|set| !set.runs_apache())
+            && pods_not_serving(self.observed, plan).is_empty()
+    }
+
+    /// The StatefulSet with the cluster's name, whoever has created it. Null if there is none.
+    fn set(self) -> &'a Value {
+        self.observed.objects.live.get(&VOTERS).map_or(&Value::Null, |set| &set.json)
+    }
+
+    fn is_set_original(self) -> bool {
+        self.set()["metadata"]["uid"] == self.record.stateful_set["metadata"]["uid"]
+    }
+
+    fn frozen_at(self) -> Option<Timestamp> {
+        self.set()["metadata"]["annotations"][ANNOTATION_FROZEN_AT].as_str()?.parse().ok()
+    }
+
+    fn patch_set(self, patch: &Value) -> Option<SourcePatch> {
+        let set = SourceRef(SourceKind::StatefulSet, self.cluster.name.clone());
+        SourcePatch::new(&self.source.objects, &set, patch)
+    }
+
+    fn obstacles(self, plan: &Plan) -> Vec<String> {
+        let Self { cluster, source, record, .. } = self;
+        if self.goal == AdoptionGoal::Revert && source.has_begun && record.stateful_set.is_null() {
+            return vec![format!(
+                "set spec.adopt.goal to Finish: there is no way back after Finish, or after the loss \
+                 of the {}",
+                Kind::AdoptionSecret.describe(cluster)
+            )];
+        }
+        let mut obstacles = source.obstacles.clone();
+        if cluster.hold().is_none_or(|hold| hold.plan_id.is_empty()) {
+            return obstacles;
+        }
+        if self.goal == AdoptionGoal::Revert {
+            return if source.has_begun { conflicts(cluster) } else { Vec::new() };
+        }
+        obstacles.extend(conflicts(cluster));
+        if record.inheritance.skips_acl
+            && cluster.spec.adopt.iter().all(|it| it.access_lists.is_none())
+        {
+            obstacles.push(
+                "it checks no access lists (skipACL=yes): set spec.adopt.accessLists to Enforce to \
+                 check them from Finish on, or to Ignore if clients use nodes that their access \
+                 lists forbid"
+                    .to_owned(),
+            );
+        }
+        let differs =
+            |field: &&str| self.set()["spec"][field] != record.stateful_set["spec"][field];
+        if !source.has_begun {
+            obstacles.extend(
+                plan.foreign
+                    .iter()
+                    .map(|it| format!("the cluster needs the name of {it}: rename it")),
+            );
+            obstacles.extend(plan.unavailable_passwords.iter().map(|it| format!("provide {it}")));
+            obstacles
+                .extend(cluster.members.iter().filter_map(|it| self.absence(&plan.ensemble, it)));
+        } else if self.is_set_original() && ["template", "replicas"].iter().any(differs) {
+            obstacles.push(
+                "the StatefulSet has changed since the approval: set spec.adopt.goal to Revert, and \
+                 then to Hold for a new plan"
+                    .to_owned(),
+            );
+        }
+        obstacles
+    }
+
+    /// Why a member of the source is not fit to begin with.
+    fn absence(self, ensemble: &Ensemble, member: &ClusterMember) -> Option<String> {
+        let pod = &member.pod;
+        let revision = self.observed.objects.voter_set().and_then(|it| it.update_revision.as_ref());
+        Some(match self.observed.reports.get(&member.id)? {
+            Err(error) => format!("the state of {pod} is unknown: {error}"),
+            Ok(_) if !ensemble.serving.contains(&member.id) => {
+                format!("{pod} does not serve as a voter in sync with a leader")
+            }
+            Ok(_) if self.observed.pods.get(pod)?.revision.as_ref() != revision => {
+                format!(
+                    "{pod} does not run the StatefulSet's newest template: complete the rollout"
+                )
+            }
+            Ok(_) => return None,
+        })
+    }
+
+    fn store(self, record: &Record) -> Option<Action> {
+        let mut secret = adoption_secret(self.cluster, to_json(record).to_string());
+        let (body, live) = (secret.body.as_ref()?, self.source.secret.as_ref());
+        live.is_none_or(|live| user_secret_differs(body, live)).then(|| {
+            secret.existing = live.map(|live| ObjectVersion::of(&live.metadata));
+            Action::Apply(vec![secret])
+        })
+    }
+
+    /// Waits until the source's managers are stopped, and prepares its objects.
+    fn release_source(self) -> Option<Action> {
+        self.observed.objects.voter_set().filter(|set| set.runs_apache())?;
+        let now = self.observed.now;
+        let age = self.frozen_at().map(|time| now.duration_since(time));
+        let is_frozen = self.set()["spec"]["updateStrategy"]["type"] == "OnDelete";
+        let wait = Action::Wait(Waiting::Managers(self.record.managers.clone()));
+        if age.is_none_or(|age| !is_frozen && age >= FREEZE_INTERVAL) {
+            return patch_source(self.patch_set(&freeze(now))).or(Some(wait));
+        }
+        if !is_frozen || (!self.record.managers.is_empty() && age < Some(MANAGER_SILENCE)) {
+            return Some(wait);
+        }
+        let edits = self.record.edits.iter();
+        patch_source(
+            edits.filter_map(|it| SourcePatch::new(&self.source.objects, &it.object, &it.prepare)),
+        )
+    }
+
+    /// Adds or removes the labels by which the cluster's StatefulSet selects its pods.
+    fn pod_labels(self, are_wanted: bool) -> impl Iterator<Item = SourcePatch> {
+        let labels = selector_labels(self.cluster, Some(Role::Participant)).into_iter();
+        let labels: Value = labels.map(|(key, it)| (key, are_wanted.then_some(it))).collect();
+        let (objects, patch) = (&self.source.objects, json!({"metadata": {"labels": labels}}));
+        let pods = objects.keys().filter(|it| it.0 == SourceKind::Pod);
+        pods.filter_map(move |pod| SourcePatch::new(objects, pod, &patch))
+    }
+
+    fn revert(self, plan: &mut Plan) -> Action {
+        let observed = self.observed;
+        match observed.objects.voter_set() {
+            None => return Action::Apply(vec![self.source_set()]),
+            Some(set)
+                if !set.runs_apache() || !self.set()["metadata"]["deletionTimestamp"].is_null() =>
+            {
+                return Action::RecreateStatefulSet(self.source_set());
+            }
+            Some(set) if !set.is_observed => return Action::Wait(Waiting::StatefulSetNotObserved),
+            Some(_) => {}
+        }
+        let is_interim = !self.is_set_original() && self.frozen_at().is_some();
+        if !is_interim && self.moved_members() == 0 {
+            return self.undo_edits().unwrap_or_else(|| self.delete_own_objects());
+        }
+        let missing = pods_not_serving(observed, plan);
+        change_members(self.cluster, observed, plan).unwrap_or_else(|| {
+            if plan.stale.is_empty() && missing.is_empty() {
+                Action::RecreateStatefulSet(self.source_set())
+            } else {
+                Action::Wait(Waiting::Members(missing))
+            }
+        })
+    }
+
+    /// The source's StatefulSet without its owners. While members have to return, it is an interim
+    /// one that restarts no pod, and that creates a pod even if another one waits for a quorum.
+    fn source_set(self) -> DesiredObject {
+        let (recorded, name) = (&self.record.stateful_set, self.cluster.name.clone());
+        let (labels, annotations) =
+            (&recorded["metadata"]["labels"], &recorded["metadata"]["annotations"]);
+        let mut body = json!({
+            "metadata": {"name": name, "labels": labels, "annotations": annotations},
+            "spec": recorded["spec"],
+        });
+        if self.moved_members() > 0 {
+            body["metadata"]["annotations"][ANNOTATION_FROZEN_AT] =
+                json!(self.observed.now.to_string());
+            body["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+            body["spec"]["podManagementPolicy"] = json!("Parallel");
+        }
+        let existing = self.observed.objects.version(VOTERS);
+        DesiredObject { kind: VOTERS, name, body: Some(body), existing }
+    }
+
+    fn undo_edits(self) -> Option<Action> {
+        let objects = &self.source.objects;
+        let lasting = || objects.iter().filter(|(_, it)| it.metadata.deletion_timestamp.is_none());
+        let exists =
+            |owner: &Value| lasting().any(|(_, it)| it.json["metadata"]["uid"] == owner["uid"]);
+        let undo = |edit: &Edit| {
+            lasting().find(|(object, _)| **object == edit.object)?;
+            let mut undo = edit.undo.clone();
+            // Kubernetes deletes an object whose owners are gone.
+            if undo["metadata"]["ownerReferences"]
+                .as_array()
+                .is_some_and(|it| !it.iter().any(exists))
+            {
+                undo["metadata"].as_object_mut()?.remove("ownerReferences");
+            }
+            SourcePatch::new(objects, &edit.object, &undo)
+        };
+        // Otherwise the next server-side apply, such as Helm's, would conflict with the operator.
+        let restore_field_managers = || {
+            let mut current = self.set()["metadata"]["managedFields"].as_array()?.iter();
+            current.find(|entry| entry["manager"] == CREATION_MANAGER)?;
+            let recorded = self.record.stateful_set["metadata"]["managedFields"].as_array()?.iter();
+            let recorded: Vec<_> =
+                recorded.filter(|it| it["manager"] != CREATION_MANAGER).collect();
+            recorded.first()?;
+            self.patch_set(&json!({"metadata": {"managedFields": recorded}}))
+        };
+        patch_source(self.record.edits.iter().filter_map(undo).chain(self.pod_labels(false)))
+            .or_else(|| patch_source(restore_field_managers()))
+    }
+
+    /// The record comes last: without it, the adoption has not begun.
+    fn delete_own_objects(self) -> Action {
+        let own = self.observed.objects.live.iter().filter(|(kind, _)| **kind != VOTERS);
+        let record = self.source.secret.iter().map(|it| (Kind::AdoptionSecret, &it.metadata));
+        let deletion = |(kind, metadata): (Kind, _)| DesiredObject {
+            kind,
+            name: kind.name(&self.cluster.name),
+            body: None,
+            existing: Some(ObjectVersion::of(metadata)),
+        };
+        Action::Apply(
+            own.map(|(kind, it)| (*kind, &it.metadata)).chain(record).map(deletion).collect(),
+        )
+    }
+}
+
+fn patch_source(patches: impl IntoIterator<Item = SourcePatch>) -> Option<Action> {
+    let patches: Vec<_> = patches.into_iter().collect();
+    (!patches.is_empty()).then_some(Action::PatchSource(patches))
+}
+
+/// What the spec asks for, and Apache's pods could not return from.
+fn conflicts(cluster: &ValidCluster) -> Vec<String> {
+    let source = cluster.inheritance.clone().unwrap_or_default().defaults;
+    let storage = source.storage.unwrap_or_default();
+    let fields = [
+        (cluster.observers.count > 0, "observers"),
+        (cluster.backup.is_some(), "backup"),
+        (!cluster.user_namespaces.is_empty(), "auth.userNamespaces"),
+        (cluster.plaintext == Plaintext::Denied, "tls.clients.plaintext"),
+        (cluster.voters.log.is_some() && storage.log.is_none(), "storage.log"),
+    ];
+    let fields = fields.into_iter().filter(|(is_set, _)| *is_set);
+    let mut conflicts: Vec<String> =
+        fields.map(|(_, it)| format!("remove spec.{it} until the adoption is finished")).collect();
+    if i32::from(cluster.voters.count) != source.replicas {
+        let replicas = source.replicas;
+        conflicts.push(format!("set spec.replicas to {replicas} until the adoption is finished"));
+    }
+    if cluster.is_ephemeral() != (storage.type_ == Some(StorageType::Ephemeral)) {
+        conflicts.push("create this resource again without spec.storage.type".to_owned());
+    }
+    conflicts
+}
+
+/// Whether a restart of the member could lose data during an adoption. Its next pod would have no
+/// complete history, and Apache's server votes without one.
+pub(super) fn endangers_data(
+    cluster: &ValidCluster,
+    observed: &Observed,
+    ensemble: &Ensemble,
+    member: &ClusterMember,
+) -> bool {
+    let returns_to_apache = observed.objects.voter_set().is_some_and(|set| set.runs_apache());
+    let has_no_vote = observed.report(member.id).is_some_and(|report| report.has_no_vote());
+    cluster.hold().is_some()
+        && (cluster.is_ephemeral() || (returns_to_apache && has_no_vote))
+        && !ensemble.has_quorum_without(member.id)
+}

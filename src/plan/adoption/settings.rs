@@ -1,0 +1,229 @@
+//! Recognises a source by its pod template, and finds the settings that its servers run with.
+//!
+//! Sources: `libzookeeper.sh` of Bitnami's image, `docker-entrypoint.sh` of the official image, and
+//! `generators.go` and `zookeeperStart.sh` of pravega's operator.
+
+use super::edits::{SourceKind, SourceObjects, SourceRef};
+use k8s_openapi::api::core::v1::{Container, PodSpec, VolumeMount};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+use zk_protocol::properties;
+
+pub(super) const MAX_BUFFER: &str = "jute.maxbuffer";
+/// Apache's server reads these only from `-D` options, and without the prefix `zookeeper.`.
+const PLAIN_PROPERTIES: [&str; 4] =
+    [MAX_BUFFER, "readonlymode.enabled", "znode.container.", "java.security.auth.login.config"];
+
+/// The variables of Bitnami's image and of the official one that set one key each.
+const VARIABLES: [(&str, &str); 21] = [
+    ("ZOO_4LW_COMMANDS_WHITELIST", "4lw.commands.whitelist"),
+    ("ZOO_AUTOPURGE_INTERVAL", "autopurge.purgeInterval"),
+    ("ZOO_AUTOPURGE_PURGEINTERVAL", "autopurge.purgeInterval"),
+    ("ZOO_AUTOPURGE_RETAIN_COUNT", "autopurge.snapRetainCount"),
+    ("ZOO_AUTOPURGE_SNAPRETAINCOUNT", "autopurge.snapRetainCount"),
+    ("ZOO_DATA_DIR", "dataDir"),
+    ("ZOO_DATA_LOG_DIR", "dataLogDir"),
+    ("ZOO_ENABLE_QUORUM_AUTH", "quorum.auth.enableSasl"),
+    ("ZOO_INIT_LIMIT", "initLimit"),
+    ("ZOO_MAX_CLIENT_CNXNS", "maxClientCnxns"),
+    ("ZOO_MAX_CNXNS", "maxCnxns"),
+    ("ZOO_MAX_SESSION_TIMEOUT", "maxSessionTimeout"),
+    ("ZOO_PEER_TYPE", "peerType"),
+    ("ZOO_PORT_NUMBER", "clientPort"),
+    ("ZOO_PRE_ALLOC_SIZE", "preAllocSize"),
+    ("ZOO_RECONFIG_ENABLED", "reconfigEnabled"),
+    ("ZOO_SNAPCOUNT", "snapCount"),
+    ("ZOO_SYNC_LIMIT", "syncLimit"),
+    ("ZOO_TICK_TIME", "tickTime"),
+    ("ZOO_TLS_CLIENT_ENABLE", "secureClientPort"),
+    ("ZOO_TLS_QUORUM_ENABLE", "sslQuorum"),
+];
+
+/// Who has laid out the pods.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Vendor {
+    Bitnami,
+    Pravega,
+    Official,
+}
+
+impl fmt::Display for Vendor {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Bitnami => "Bitnami's chart",
+            Self::Pravega => "pravega's operator",
+            Self::Official => "the official image",
+        })
+    }
+}
+
+/// The settings of the source's servers.
+#[derive(Debug, Default)]
+pub(super) struct Settings {
+    /// By their keys in zoo.cfg.
+    pub values: BTreeMap<String, String>,
+    /// The users who log in by SASL.
+    pub users: Vec<String>,
+    /// The places with settings that the operator cannot read.
+    pub unreadable: Vec<String>,
+}
+
+/// The container with Apache's server.
+#[derive(Clone, Copy)]
+pub(super) struct Server<'a> {
+    pub pod: &'a PodSpec,
+    pub container: &'a Container,
+    pub objects: &'a SourceObjects,
+}
+
+pub(super) fn is_on(value: &str) -> bool {
+    !["", "no", "false", "0"].contains(&value.to_ascii_lowercase().as_str())
+}
+
+impl<'a> Server<'a> {
+    /// Names of images would not do, because people mirror and extend images.
+    pub(super) fn vendor(self) -> Option<Vendor> {
+        let Container { command, args, .. } = self.container;
+        let runs = |script| command.iter().chain(args).flatten().any(|it| it.contains(script));
+        if runs("zookeeperStart.sh") {
+            Some(Vendor::Pravega)
+        } else if self.mount_of("/bitnami/zookeeper").is_some() {
+            Some(Vendor::Bitnami)
+        } else {
+            (runs("/docker-entrypoint.sh") && runs("ZOO_MY_ID")).then_some(Vendor::Official)
+        }
+    }
+
+    /// The mount that contains a path, and the path on its volume.
+    pub(super) fn mount_of(self, path: &str) -> Option<(&'a VolumeMount, String)> {
+        let mounts = self.container.volume_mounts.iter().flatten();
+        let (mount, rest) = mounts
+            .filter_map(|it| Some((it, Path::new(path).strip_prefix(&it.mount_path).ok()?)))
+            .max_by_key(|(mount, _)| mount.mount_path.len())?;
+        let inner = Path::new(mount.sub_path.as_deref().unwrap_or_default()).join(rest);
+        Some((mount, inner.to_str()?.trim_end_matches('/').to_owned()))
+    }
+
+    /// The settings for a server list of these pods.
+    pub(super) fn settings(self, vendor: Vendor, pods: &[String]) -> Settings {
+        let mut settings = Settings::default();
+        let directory = match vendor {
+            Vendor::Bitnami => "/opt/bitnami/zookeeper/conf",
+            Vendor::Pravega | Vendor::Official => "/conf",
+        };
+        let mut text = self
+            .file(&format!("{directory}/zoo.cfg"), &mut settings)
+            .map_or_else(|| self.generated_file(vendor, &mut settings), str::to_owned);
+        if vendor == Vendor::Pravega {
+            text += &self.pravega_servers(pods, &mut settings);
+        }
+        let is_plain = |key: &str| PLAIN_PROPERTIES.iter().any(|it| key.starts_with(it));
+        let lines = properties::parse(text.as_bytes()).into_iter().filter(|it| !is_plain(&it.key));
+        let lines: Vec<_> = lines.map(|it| (it.key, it.value.trim().to_owned())).collect();
+        // Later ones win. zoo.cfg overwrites system properties (`QuorumPeerConfig.parseProperties`).
+        for name in ["SERVER_JVMFLAGS", "JVMFLAGS"] {
+            let flags = self.variable(name, &mut settings).unwrap_or_default().split_whitespace();
+            for (key, value) in flags.filter_map(|it| it.strip_prefix("-D")?.split_once('=')) {
+                let key = key.strip_prefix("zookeeper.").or(is_plain(key).then_some(key));
+                settings.values.extend(key.map(|key| (key.to_owned(), value.to_owned())));
+            }
+        }
+        settings.values.extend(lines);
+        if self.variable("ZOO_ENABLE_AUTH", &mut settings).is_some_and(is_on) {
+            let users = self.variable("ZOO_SERVER_USERS", &mut settings).unwrap_or_default();
+            settings.users = words(users).map(str::to_owned).collect();
+        }
+        for script in ["java.env", "zookeeper-env.sh"].map(|it| format!("{directory}/{it}")) {
+            if self.file(&script, &mut settings).is_some_and(|text| text.contains("-D")) {
+                settings.unreadable.push(script);
+            }
+        }
+        if self.container.env_from.iter().flatten().next().is_some() {
+            settings.unreadable.push("envFrom".to_owned());
+        }
+        settings
+    }
+
+    /// The value of a variable that is set and not empty.
+    fn variable(self, name: &str, settings: &mut Settings) -> Option<&'a str> {
+        let variable = self.container.env.iter().flatten().rfind(|it| it.name == name)?;
+        let value = variable.value.as_deref().unwrap_or_default().trim();
+        if variable.value_from.is_some() || value.contains("$(") {
+            settings.unreadable.push(format!("the variable {name}"));
+        }
+        (!value.is_empty()).then_some(value)
+    }
+
+    /// The content of a file that a ConfigMap provides.
+    fn file(self, path: &str, settings: &mut Settings) -> Option<&'a str> {
+        let (mount, inner) = self.mount_of(path)?;
+        let volume = self.pod.volumes.iter().flatten().find(|it| it.name == mount.name);
+        let Some(source) = volume.and_then(|it| it.config_map.as_ref()) else {
+            if volume.is_none_or(|it| it.empty_dir.is_none()) {
+                settings.unreadable.push(path.to_owned());
+            }
+            return None;
+        };
+        let key = match &source.items {
+            Some(items) => &items.iter().find(|item| item.path == inner)?.key,
+            None => &inner,
+        };
+        let config_map = self.objects.get(&SourceRef(SourceKind::ConfigMap, source.name.clone()));
+        if config_map.is_none() {
+            settings.unreadable.push(format!("the missing ConfigMap {}", source.name));
+        }
+        config_map?.json["data"][key].as_str()
+    }
+
+    /// The zoo.cfg that the image generates from its variables.
+    fn generated_file(self, vendor: Vendor, settings: &mut Settings) -> String {
+        let mut lines = vec![match vendor {
+            Vendor::Bitnami => "dataDir=/bitnami/zookeeper/data".to_owned(),
+            Vendor::Pravega | Vendor::Official => "dataDir=/data\ndataLogDir=/datalog".to_owned(),
+        }];
+        for (name, key) in VARIABLES {
+            lines.extend(self.variable(name, settings).map(|value| format!("{key}={value}")));
+        }
+        let servers = self.variable("ZOO_SERVERS", settings).unwrap_or_default();
+        if vendor == Vendor::Bitnami {
+            lines.extend(words(servers).zip(1..).map(
+                |(server, id)| match server.split_once("::") {
+                    Some((address, id)) => format!("server.{id}={address}"),
+                    None => format!("server.{id}={server}"),
+                },
+            ));
+            let names = self.container.env.iter().flatten().map(|it| &it.name);
+            let more = names.filter(|name| name.starts_with("ZOO_CFG_"));
+            settings.unreadable.extend(more.map(|name| format!("the variable {name}")));
+        } else {
+            let extra = self.variable("ZOO_CFG_EXTRA", settings).unwrap_or_default();
+            lines.extend(
+                [servers, extra].iter().flat_map(|it| it.split_whitespace()).map(Into::into),
+            );
+        }
+        lines.join("\n")
+    }
+
+    /// The lines with which pravega's pods have added themselves.
+    fn pravega_servers(self, pods: &[String], settings: &mut Settings) -> String {
+        // Adobe's fork has them for ensembles across Kubernetes clusters.
+        for name in ["OFFSET", "SEED_NODE", "FQDN_TEMPLATE"] {
+            if self.variable(name, settings).is_some() {
+                settings.unreadable.push(format!("the variable {name}"));
+            }
+        }
+        let script = self.file("/conf/env.sh", settings).unwrap_or_default();
+        let [domain, quorum, election, client] =
+            ["DOMAIN=", "QUORUM_PORT=", "LEADER_PORT=", "CLIENT_PORT="].map(|name| {
+                script.lines().find_map(|it| it.strip_prefix(name)).unwrap_or_default()
+            });
+        let line = |(pod, id)| format!("\nserver.{id}={pod}.{domain}:{quorum}:{election};{client}");
+        pods.iter().zip(1..).map(line).collect()
+    }
+}
+
+/// The items of a list in one of Bitnami's variables.
+fn words(list: &str) -> impl Iterator<Item = &str> {
+    list.split([',', ';', ' ', '\n']).filter(|word| !word.is_empty())
+}

@@ -1,0 +1,431 @@
+//! Derives the plan of an adoption from the source's objects.
+
+use super::Record;
+use super::edits::{HELM_RELEASE, PRAVEGA_GROUP, SourceKind, SourceObjects, SourceRef, edits};
+use super::settings::{MAX_BUFFER, Server, Settings, Vendor, is_on};
+use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM, SERVER_CONTAINER};
+use crate::crd::spec::{PodOptions, Storage, StorageType, Volume};
+use crate::objects::short_hash;
+use crate::plan::storage::requested_size;
+use crate::spec::{
+    DATA_VOLUME, FileOwner, Hold, Inheritance, OFFICIAL_LOG_VOLUME, ValidCluster, accepts_setting,
+    is_log_volume,
+};
+use k8s_openapi::api::apps::v1::{StatefulSet, StatefulSetSpec};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::ResourceExt;
+use serde::Deserialize;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+/// Prefixes of keys for what the members cannot do beside Apache's.
+const UNSUPPORTED: [(&str, &str); 9] = [
+    ("secureClientPort", "TLS for clients"),
+    ("client.portUnification", "TLS for clients"),
+    ("sslQuorum", "TLS between members"),
+    ("quorum.auth.enableSasl", "logins between members"),
+    ("java.security.auth.login.config", "a JAAS file"),
+    ("DigestAuthenticationProvider.digestAlg", "another hash for passwords"),
+    ("group.", "groups of voters"),
+    ("weight.", "weights of voters"),
+    ("peerType", "a role for all members"),
+];
+
+/// Labels and annotations that describe Apache's pods only.
+const OUTDATED_METADATA: [&str; 6] = [
+    "app.kubernetes.io/managed-by",
+    "app.kubernetes.io/version",
+    "checksum/",
+    "helm.sh/",
+    "kubectl.kubernetes.io/",
+    "prometheus.io/",
+];
+
+/// The plan in the making.
+struct Survey<'a> {
+    cluster: &'a ValidCluster,
+    set: &'a StatefulSetSpec,
+    server: Server<'a>,
+    vendor: Vendor,
+    inheritance: Inheritance,
+    hold: Hold,
+    /// Lines of the plan.
+    found: Vec<String>,
+    obstacles: Vec<String>,
+}
+
+/// The record to store once a person approves it, and the obstacles in the source.
+pub(crate) fn survey(cluster: &ValidCluster, objects: &SourceObjects) -> (Record, Vec<String>) {
+    let name = &cluster.name;
+    let live = objects.get(&SourceRef(SourceKind::StatefulSet, name.clone()));
+    let Some((live, set)) =
+        live.and_then(|it| Some((it, StatefulSet::deserialize(&it.json).ok()?)))
+    else {
+        return Record::refused(format!(
+            "there is no StatefulSet {name} in the namespace {}: create this resource beside the \
+             StatefulSet, and with its name",
+            cluster.namespace
+        ));
+    };
+    let spec = set.spec.clone().unwrap_or_default();
+    let server = spec.template.spec.as_ref().and_then(|pod| {
+        let container = pod.containers.iter().find(|it| it.name == SERVER_CONTAINER)?;
+        Some(Server { pod, container, objects })
+    });
+    let Some((server, vendor)) = server.and_then(|it| Some((it, it.vendor()?))) else {
+        return Record::refused(format!(
+            "the StatefulSet {name} has no container {SERVER_CONTAINER} as Bitnami's chart, pravega's \
+             operator or Pinot's chart lays it out, so the operator cannot find its data and \
+             settings: move the data by a backup"
+        ));
+    };
+    let (inheritance, hold, found, obstacles) = Default::default();
+    let mut survey =
+        Survey { cluster, set: &spec, server, vendor, inheritance, hold, found, obstacles };
+    let pods: Vec<String> = cluster.members.iter().map(|it| it.pod.clone()).collect();
+    let mut settings = server.settings(vendor, &pods);
+    survey.check_stateful_set(&set);
+    survey.check_members(&mut settings);
+    survey.inherit_volumes(&mut settings);
+    survey.inherit_pod();
+    survey.check_logins(&mut settings);
+    survey.inherit_settings(settings);
+    let Survey { mut inheritance, mut hold, found, obstacles, .. } = survey;
+    let shared = objects.keys().filter(|it| it.0 != SourceKind::Pod);
+    inheritance.objects = shared.map(SourceRef::to_string).collect();
+    let facts = json!([set.uid(), live.json["spec"], inheritance, hold]).to_string();
+    hold.plan_id = format!("p-{}", &short_hash(facts.as_bytes())[..8]);
+    let (active, passive) = managers(&set, objects);
+    let plan = [
+        section(&format!("StatefulSet {name}, laid out as by {vendor}"), &found),
+        section("What else manages it", &[&active[..], &passive].concat()),
+        changes(&inheritance, &hold, objects),
+    ];
+    let record = Record {
+        inheritance: Inheritance { hold: Some(hold), ..inheritance },
+        plan: plan.concat(),
+        stateful_set: live.json.clone(),
+        managers: active,
+        edits: edits(name, objects, server.container),
+    };
+    (record, obstacles)
+}
+
+/// A part of the plan's text. Empty without lines.
+pub(super) fn section(title: &str, lines: &[String]) -> String {
+    let items: String = lines.iter().map(|line| format!("  - {line}\n")).collect();
+    if lines.is_empty() { items } else { format!("{title}:\n{items}") }
+}
+
+impl Survey<'_> {
+    fn require(&mut self, holds: bool, obstacle: impl Into<String>) {
+        self.obstacles.extend((!holds).then(|| obstacle.into()));
+    }
+
+    fn list(&mut self, title: &str, items: impl IntoIterator<Item = String>) {
+        let items: Vec<String> = items.into_iter().collect();
+        self.found.extend((!items.is_empty()).then(|| format!("{title}: {}", items.join("; "))));
+    }
+
+    fn check_stateful_set(&mut self, set: &StatefulSet) {
+        let service = self.cluster.headless_service();
+        self.require(
+            self.set.service_name.as_ref() == Some(&service),
+            format!("its serviceName is not {service}, so the members' host names would change"),
+        );
+        self.require(
+            self.set.ordinals.iter().all(|it| it.start.unwrap_or(0) == 0)
+                && self.set.selector.match_expressions.is_none()
+                && self.server.pod.host_network != Some(true),
+            "it has ordinals.start, matchExpressions or hostNetwork, which the operator's pods lack",
+        );
+        self.require(set.metadata.deletion_timestamp.is_none(), "it is being deleted");
+        for owner in set.owner_references() {
+            let (kind, name) = (&owner.kind, &owner.name);
+            self.require(
+                owner.api_version.starts_with(PRAVEGA_GROUP),
+                format!("it belongs to {kind} {name}: stop that controller, and remove the owner"),
+            );
+        }
+    }
+
+    /// The operator's server list has to be the source's.
+    fn check_members(&mut self, settings: &mut Settings) {
+        let (cluster, replicas) = (self.cluster, self.set.replicas.unwrap_or(1));
+        self.inheritance.defaults.replicas = replicas;
+        self.require(replicas > 0, "it has no replicas: start the ensemble");
+        let port = settings.values.remove("clientPort").unwrap_or_else(|| PORT_CLIENT.to_string());
+        self.require(
+            port == PORT_CLIENT.to_string(),
+            format!("its clients use the port {port}, and the operator's members {PORT_CLIENT}"),
+        );
+        let listed: BTreeMap<String, String> =
+            settings.values.extract_if(.., |key, _| key.starts_with("server.")).collect();
+        // `conflicts` reports another number of members.
+        if usize::try_from(replicas) != Ok(cluster.members.len()) {
+            return;
+        }
+        let is_standalone = replicas == 1 && listed.is_empty();
+        let differing = cluster.members.iter().filter(|_| !is_standalone).find_map(|member| {
+            let host = cluster.host_in(&cluster.settings.cluster_domain, member);
+            let (key, ports) =
+                (format!("server.{}", member.id), format!(":{PORT_QUORUM}:{PORT_ELECTION}"));
+            let is_same = listed.get(&key).and_then(|it| it.split_once(&ports)).is_some_and(
+                // The pods' search domains complete a shorter name.
+                |(name, rest)| {
+                    format!("{host}.").starts_with(&format!("{name}."))
+                        && !rest.contains("observer")
+                },
+            );
+            (!is_same).then(|| format!("{key}={host}{ports}"))
+        });
+        if let Some(line) = differing {
+            self.obstacles.push(format!(
+                "its server list lacks the voter {line}. For other ids, create this resource again \
+                 with spec.firstServerId. For another domain, set the operator's clusterDomain"
+            ));
+        }
+        self.require(
+            listed.len() <= cluster.members.len(),
+            "its server list has members outside of the StatefulSet: remove them first",
+        );
+    }
+
+    fn inherit_volumes(&mut self, settings: &mut Settings) {
+        let (server, set) = (self.server, self.set);
+        let data_dir = settings.values.remove("dataDir").unwrap_or_default();
+        let log_dir = settings.values.remove("dataLogDir");
+        let log_dir = log_dir.filter(|it| !it.is_empty() && *it != data_dir);
+        let claimed = |directory: &str| {
+            let (mount, inner) = server.mount_of(directory)?;
+            let mut templates = set.volume_claim_templates.iter().flatten();
+            let template = templates.find(|it| it.name_any() == mount.name)?;
+            let volume = Volume {
+                size: Some(Quantity(requested_size(template)?.to_owned())),
+                storage_class_name: template.spec.as_ref()?.storage_class_name.clone(),
+            };
+            mount.sub_path_expr.is_none().then_some((mount.name.as_str(), inner, volume))
+        };
+        let is_in_pod = server.mount_of(&data_dir).is_none_or(|(mount, _)| {
+            let mut volumes = server.pod.volumes.iter().flatten();
+            volumes.any(|it| it.name == mount.name && it.empty_dir.is_some())
+        });
+        let mut storage = Storage::default();
+        let templates = set.volume_claim_templates.iter().flatten();
+        if let Some((DATA_VOLUME, inner, volume)) = claimed(&data_dir) {
+            storage.data = Some(volume);
+            self.inheritance.data_directory = Some(inner).filter(|it| !it.is_empty());
+            match log_dir.as_deref().map(claimed) {
+                None => {}
+                Some(Some((name, inner, log))) if is_log_volume(name) && inner.is_empty() => {
+                    self.inheritance.has_official_log_volume = name == OFFICIAL_LOG_VOLUME;
+                    storage.log = Some(log);
+                }
+                Some(_) => self.obstacles.push(
+                    "its dataLogDir is not the top of a claim template data-log or datalog, so a new \
+                     pod would lack the newest writes"
+                        .to_owned(),
+                ),
+            }
+        } else if is_in_pod {
+            storage.type_ = Some(StorageType::Ephemeral);
+            self.found.push("no volumes: each new pod copies the leader's data".to_owned());
+            self.require(
+                set.replicas >= Some(3),
+                "it has no volumes and fewer than three members, so replacing a pod would lose the \
+                 data or the quorum: scale it to three members first",
+            );
+        } else {
+            self.obstacles.push(format!("its dataDir {data_dir} is not on a claim template data"));
+        }
+        self.require(
+            templates.clone().count() <= 1 + usize::from(log_dir.is_some()),
+            "it has claim templates besides those for data and log",
+        );
+        let size = |claim| requested_size(claim).unwrap_or_default();
+        self.list("volumes", templates.map(|it| format!("{} of {}", it.name_any(), size(it))));
+        self.inheritance.defaults.storage = Some(storage);
+    }
+
+    fn inherit_pod(&mut self) {
+        let (pod, container) = (self.server.pod.clone(), self.server.container.clone());
+        let own = container.security_context.unwrap_or_default();
+        let shared = pod.security_context.unwrap_or_default();
+        // Only Bitnami's image has a `USER`. The others start as root, and have a user 1000.
+        let is_bitnami = self.vendor == Vendor::Bitnami;
+        let user = own.run_as_user.or(shared.run_as_user).or(is_bitnami.then_some(1001));
+        let user = user.filter(|user| *user != 0);
+        self.hold.runs_as_root = user.is_none() && !self.cluster.settings.assigns_user_ids;
+        let user = user.unwrap_or(if is_bitnami { 1001 } else { 1000 });
+        let group = own.run_as_group.or(shared.run_as_group);
+        let group = group.unwrap_or(if is_bitnami { 0 } else { user });
+        self.inheritance.owner =
+            FileOwner { user, group, fs_group: shared.fs_group.unwrap_or(user) };
+
+        let metadata = self.set.template.metadata.clone().unwrap_or_default();
+        let current = |all: Option<BTreeMap<String, String>>| {
+            let mut all = all.unwrap_or_default();
+            all.retain(|key, _| !OUTDATED_METADATA.iter().any(|it| key.starts_with(it)));
+            all
+        };
+        self.hold.selector = self.set.selector.match_labels.clone().unwrap_or_default();
+        self.inheritance.labels = current(metadata.labels);
+        self.inheritance.labels.extend(self.hold.selector.clone());
+        let defaults = &mut self.inheritance.defaults;
+        for (SourceRef(kind, name), object) in self.server.objects {
+            let spec = &object.json["spec"];
+            if *kind == SourceKind::Service {
+                let selector = BTreeMap::<String, String>::deserialize(&spec["selector"]);
+                self.inheritance.labels.extend(selector.unwrap_or_default());
+                if *name == self.cluster.client_service() {
+                    let services = json!({"client": {"type": spec["type"]}});
+                    defaults.services = serde_json::from_value(services).ok();
+                }
+            }
+        }
+        defaults.image_pull_secrets = pod.image_pull_secrets;
+        defaults.pod = Some(PodOptions {
+            resources: container.resources,
+            affinity: pod.affinity,
+            topology_spread_constraints: pod.topology_spread_constraints,
+            tolerations: pod.tolerations,
+            node_selector: pod.node_selector,
+            annotations: Some(current(metadata.annotations)),
+            // An account with the cluster's name becomes its own.
+            service_account_name: pod.service_account_name.filter(|it| *it != self.cluster.name),
+            priority_class_name: pod.priority_class_name,
+            ..PodOptions::default()
+        });
+        let others = pod.containers.into_iter().chain(pod.init_containers.into_iter().flatten());
+        self.list(
+            "containers that are dropped, unless spec.pod.overrides has them",
+            others.map(|it| it.name).filter(|name| name != SERVER_CONTAINER),
+        );
+    }
+
+    /// The operator reads no Secret that the spec does not name.
+    fn check_logins(&mut self, settings: &mut Settings) {
+        let cluster = self.cluster;
+        for name in &settings.users {
+            self.require(
+                cluster.users.iter().any(|it| it.name == *name && it.has_named_password()),
+                format!("add the user {name} to spec.auth.users, with a passwordSecretRef to its password"),
+            );
+        }
+        self.list("users", settings.users.clone());
+        let mut has = |key: &str| settings.values.remove(key).is_some_and(|it| is_on(&it));
+        self.require(
+            !has("DigestAuthenticationProvider.superDigest") || cluster.superuser_secret.is_some(),
+            "it has a superuser: name a Secret with its password in spec.auth.superuser",
+        );
+        let requires_login = has("sessionRequireClientSASLAuth") | has("enforce.auth.enabled");
+        self.require(
+            !requires_login || cluster.authentication_required,
+            "its clients have to log in: set spec.auth.requireAuthentication",
+        );
+    }
+
+    fn inherit_settings(&mut self, Settings { mut values, mut unreadable, .. }: Settings) {
+        unreadable.dedup();
+        for place in unreadable {
+            self.obstacles.push(format!(
+                "the operator cannot take over the settings in {place}: move them to zoo.cfg, or to \
+                 a plain value of JVMFLAGS"
+            ));
+        }
+        for (prefix, feature) in UNSUPPORTED {
+            let mut found = values.extract_if(.., |key, _| key.starts_with(prefix));
+            if let Some((key, _)) = found.find(|(_, value)| is_on(value)) {
+                self.obstacles.push(format!(
+                    "it has {feature} ({key}), which the operator cannot take over: turn that off \
+                     first, or move the data by a backup"
+                ));
+            }
+        }
+        // Source: `ZooKeeperServer.java`, which compares with exactly this word.
+        self.inheritance.skips_acl = values.remove("skipACL").is_some_and(|it| it == "yes");
+        self.hold.reconfig_enabled = values.remove("reconfigEnabled").is_some_and(|it| is_on(&it));
+        self.hold.max_buffer = values.get(MAX_BUFFER).cloned();
+        let (kept, dropped): (Vec<_>, Vec<_>) =
+            values.into_iter().partition(|(key, value)| accepts_setting(key, value));
+        let lines = kept.iter().map(|(key, value)| format!("{key}={value}"));
+        self.list("settings that stay, unless spec.config has them", lines);
+        // Their values may be passwords.
+        self.list("settings that the operator replaces", dropped.into_iter().map(|(key, _)| key));
+        let config = kept.into_iter().map(|(key, value)| (key, value.into()));
+        self.inheritance.defaults.config = Some(config.collect());
+    }
+}
+
+/// How to stop the source's managers: those that write by themselves, and those that a person runs.
+fn managers(set: &StatefulSet, objects: &SourceObjects) -> (Vec<String>, Vec<String>) {
+    let mut active = Vec::new();
+    if objects.keys().any(|it| it.0 == SourceKind::ZookeeperCluster) {
+        active.push(
+            "pravega's operator: scale its Deployment to 0 replicas. Do not uninstall its chart, \
+             which deletes its resources and their volumes"
+                .to_owned(),
+        );
+    }
+    for (group, kind) in [("helm", "helmrelease"), ("kustomize", "kustomization")] {
+        let label = |key| set.labels().get(&format!("{group}.toolkit.fluxcd.io/{key}"));
+        active.extend(label("name").zip(label("namespace")).map(|(name, namespace)| {
+            format!("Flux: run `flux suspend {kind} {name} --namespace {namespace}`")
+        }));
+    }
+    let tracked = set.annotations().get("argocd.argoproj.io/tracking-id");
+    let tracked = tracked.or(set.labels().get("argocd.argoproj.io/instance"));
+    active.extend(tracked.and_then(|id| id.split(':').next()).map(|application| {
+        format!("Argo CD: run `argocd app set {application} --sync-policy none`, and do not prune")
+    }));
+    let helm = set.annotations().get(HELM_RELEASE).map(|release| {
+        format!(
+            "Helm's release {release}: do not upgrade it during the adoption, and never uninstall it \
+             while it contains ZooKeeper: that deletes the Services and the pods"
+        )
+    });
+    (active, helm.into_iter().collect())
+}
+
+/// The steps of the adoption.
+fn changes(inheritance: &Inheritance, hold: &Hold, objects: &SourceObjects) -> String {
+    let names = |kind| {
+        let all = objects.keys().filter(|it| it.0 == kind).map(|it| it.1.as_str());
+        all.collect::<Vec<_>>().join(", ")
+    };
+    let (services, user) = (names(SourceKind::Service), inheritance.owner.user);
+    let steps = [
+        (
+            !names(SourceKind::ZookeeperCluster).is_empty(),
+            "pravega's resource loses its finalizer and its objects, so that deleting it keeps the volumes",
+        ),
+        (true, "the operator labels pods and claims, and replaces the StatefulSet around its pods"),
+        (true, "each pod is replaced under its own name, the leader last. Its clients reconnect"),
+        (
+            inheritance.defaults.replicas < 3,
+            "with fewer than three members, each replacement interrupts service",
+        ),
+        (true, &format!("these Services keep their addresses: {services}")),
+        (true, &format!("the server runs as user {user}, with the same resources and placement")),
+        (hold.runs_as_root, "an init container runs as root, and gives the files to that user"),
+        (true, "metrics are on port 7000, and the AdminServer is on port 8080. There is no JMX"),
+    ];
+    let ends = [
+        (true, "Revert: the source's StatefulSet and pods return, with all writes until then"),
+        (
+            true,
+            "Finish: reconfiguration and TLS between members are turned on, with up to three \
+             rolling restarts. This resource then owns the headless Service, and the source's other \
+             objects whose names it needs. There is no way back",
+        ),
+        (
+            inheritance.skips_acl,
+            "skipACL=yes stays until Finish. Then spec.adopt.accessLists applies",
+        ),
+    ];
+    let lines = |all: &[(bool, &str)]| -> Vec<String> {
+        all.iter().filter(|(applies, _)| *applies).map(|(_, line)| (*line).to_owned()).collect()
+    };
+    section("After your approval", &lines(&steps))
+        + &section("Then the adoption holds until you set spec.adopt.goal", &lines(&ends))
+}

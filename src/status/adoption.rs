@@ -1,0 +1,33 @@
+//! What the conditions say about an adoption.
+
+use crate::crd::adoption::AdoptionPhase;
+use crate::crd::names::GROUP;
+use crate::plan::Plan;
+use crate::reasons::{Explanation, Reason};
+
+/// Why the adoption cannot reach its goal.
+pub(super) fn problem(plan: &Plan) -> Option<Explanation> {
+    let obstacles = &plan.adoption.as_ref()?.obstacles;
+    (!obstacles.is_empty()).then(|| {
+        let (name, obstacles) = (&plan.effective.name, obstacles.join("; "));
+        Reason::AdoptionRefused.with(format!("the adoption of {name} cannot go on: {obstacles}"))
+    })
+}
+
+/// What a person has to do next.
+pub(super) fn advice(plan: &Plan) -> Explanation {
+    let (namespace, name) = (&plan.effective.namespace, &plan.effective.name);
+    let status = plan.adoption.as_ref().map(|it| &it.status);
+    let waiting = status.filter(|it| it.phase == AdoptionPhase::AwaitingApproval);
+    problem(plan).unwrap_or_else(|| match waiting.and_then(|it| it.plan_id.as_ref()) {
+        Some(id) => Reason::AwaitingApproval.with(format!(
+            "read status.adoption.plan, and approve it: kubectl patch --namespace {namespace} \
+             zookeeperclusters.{GROUP} {name} --type merge \
+             --patch '{{\"spec\":{{\"adopt\":{{\"approvedPlan\":\"{id}\"}}}}}}'"
+        )),
+        None => Reason::AdoptionReverted.with(format!(
+            "the operator does not manage the StatefulSet {name}: delete this resource, and start \
+             the source's manager again"
+        )),
+    })
+}

@@ -1,0 +1,418 @@
+//! The adoption of the ensembles in `tests/e2e/sources`, and their way back.
+
+use crate::reconcile::fake_api::{STATEFUL_SET, claim_path, path, pod_path};
+use crate::reconcile::server_config::{parse_config, pod_volumes};
+use crate::reconcile::test_cluster::{CLUSTER, TestCluster};
+use k8s_openapi::jiff::SignedDuration;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use zk_protocol::server_list::Role;
+use zookeeper_operator::crd::adoption::AdoptionPhase::*;
+use zookeeper_operator::crd::adoption::{AdoptionPhase, AdoptionStatus};
+
+/// The name of a StatefulSet, and the manifest with it.
+type Source = (&'static str, &'static str);
+
+const BITNAMI: Source = ("zookeeper", include_str!("../e2e/sources/bitnami.yaml"));
+const PRAVEGA: Source = ("events", include_str!("../e2e/sources/pravega.yaml"));
+const PINOT: Source = ("pinot-zookeeper", include_str!("../e2e/sources/pinot.yaml"));
+const PRAVEGA_RESOURCE: &str =
+    "/apis/zookeeper.pravega.io/v1beta1/namespaces/default/zookeeperclusters/demo";
+
+/// The source under the name `demo`, with a changed spec of its StatefulSet, and a planned adoption.
+async fn planned_with((name, manifest): Source, change: impl FnOnce(&mut Value)) -> TestCluster {
+    let adopt = json!({"statefulSetRef": {"name": "demo"}, "accessLists": "Enforce"});
+    let cluster = TestCluster::new(json!({"replicas": 3, "adopt": adopt}));
+    let manifest = manifest
+        .replace(&format!("{name}-"), "demo-")
+        .replace(&format!("\n  name: {name}\n"), "\n  name: demo\n")
+        .replace(&format!("serviceAccountName: {name}\n"), "serviceAccountName: demo\n")
+        .replace("NAMESPACE", "default");
+    for document in manifest.split("\n---\n") {
+        let owner = cluster.object(PRAVEGA_RESOURCE)["metadata"]["uid"].to_string();
+        let mut object: Value =
+            serde_norway::from_str(&document.replace("OWNER_UID", &owner)).expect("YAML");
+        object["metadata"]["generation"] = json!(1);
+        let [version, kind, name] =
+            [&object["apiVersion"], &object["kind"], &object["metadata"]["name"]]
+                .map(|it| it.as_str().expect("a text").to_lowercase());
+        let root = if version == "v1" { "api" } else { "apis" };
+        let plural = format!("{kind}s").replace("ys", "ies");
+        cluster
+            .state()
+            .insert(&format!("/{root}/{version}/namespaces/default/{plural}/{name}"), object);
+    }
+    cluster.edit_object(STATEFUL_SET, |set| change(&mut set["spec"]));
+    cluster.set("replicas", json!(cluster.pod_count()));
+    cluster.tick();
+    for id in 1..=cluster.pod_count() as u8 {
+        let ensemble = &mut cluster.state().ensemble;
+        ensemble.roles.insert(id, Role::Participant);
+        ensemble
+            .hosts
+            .insert(id, format!("demo-{}.demo-headless.default.svc.cluster.local", id - 1));
+    }
+    cluster.tick();
+    cluster.run(2).await;
+    cluster.assert_only_status_written_since(0);
+    cluster
+}
+
+async fn planned(source: Source) -> TestCluster {
+    planned_with(source, |_| {}).await
+}
+
+fn set_variable(spec: &mut Value, name: &str, value: &str) {
+    let variables = spec["template"]["spec"]["containers"][0]["env"].as_array_mut();
+    variables.expect("variables").push(json!({"name": name, "value": value}));
+}
+
+fn remove_volumes(spec: &mut Value) {
+    spec["volumeClaimTemplates"] = json!([]);
+    let volumes = spec["template"]["spec"]["volumes"].as_array_mut();
+    volumes.expect("volumes").push(json!({"name": "data", "emptyDir": {}}));
+}
+
+impl TestCluster {
+    fn adoption(&self) -> AdoptionStatus {
+        self.status().adoption.expect("the state of the adoption")
+    }
+
+    fn set_adopt(&self, field: &str, value: impl Into<Value>) {
+        self.edit(|resource| resource["spec"]["adopt"][field] = value.into());
+    }
+
+    fn approve(&self) {
+        let AdoptionStatus { phase, plan_id, plan, .. } = self.adoption();
+        assert_eq!(phase, AwaitingApproval, "{plan}");
+        self.set_adopt("approvedPlan", plan_id);
+    }
+
+    /// One pass, in which the operator may crash. Each Service and StatefulSet keeps its pods.
+    async fn step(&self) {
+        let result = self.reconcile().await;
+        assert!(result.is_ok() || self.state().writes_left == Some(0), "{result:?}");
+        self.state().now += SignedDuration::from_secs(9);
+        self.tick();
+        let state = self.state();
+        for (path, object) in &state.objects {
+            let selector = match object["kind"].as_str() {
+                Some("StatefulSet") => &object["spec"]["selector"]["matchLabels"],
+                Some("Service") if path.ends_with("/demo") || path.ends_with("-headless") => {
+                    &object["spec"]["selector"]
+                }
+                _ => continue,
+            };
+            for (_, pod) in state.objects.iter().filter(|(path, _)| path.contains("/pods/")) {
+                let mut labels = selector.as_object().expect("labels").iter();
+                assert!(
+                    labels.all(|(key, it)| pod["metadata"]["labels"][key] == *it),
+                    "{path}: {pod}"
+                );
+            }
+        }
+    }
+
+    async fn step_until(&self, is_reached: impl Fn(AdoptionStatus) -> bool) {
+        for _ in 0..60 {
+            self.step().await;
+            if is_reached(self.adoption()) {
+                return;
+            }
+        }
+        panic!("the adoption is stuck: {:#?}", self.status());
+    }
+
+    async fn reach(&self, goal: &str, phase: AdoptionPhase) {
+        self.set_adopt("goal", goal);
+        self.step_until(|status| status.phase == phase).await;
+    }
+
+    /// What people have written of all objects but the resource.
+    fn manifests(&self) -> BTreeMap<String, Value> {
+        let state = self.state();
+        let objects = state.objects.iter().filter(|(path, _)| *path != CLUSTER);
+        let written = |(path, object): (&String, &Value)| {
+            let metadata = ["labels", "annotations", "finalizers", "ownerReferences"].map(|key| {
+                let is_generated = key == "ownerReferences" && path.contains("/pods/");
+                object["metadata"].get(key).filter(|it| **it != json!({}) && !is_generated)
+            });
+            (path.clone(), json!([metadata, object["spec"], object["data"]]))
+        };
+        objects.map(written).collect()
+    }
+
+    #[track_caller]
+    fn assert_manifests(&self, before: &BTreeMap<String, Value>) {
+        let now = self.manifests();
+        for path in before.keys().chain(now.keys()) {
+            assert_eq!(
+                json!(now.get(path)).to_string(),
+                json!(before.get(path)).to_string(),
+                "{path}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_plans_are_as_recorded() {
+    let mut plans = Vec::new();
+    for source in [BITNAMI, PRAVEGA, PINOT] {
+        plans.push(planned(source).await.adoption().plan);
+    }
+    insta::assert_snapshot!(plans.join("\n"));
+}
+
+#[tokio::test]
+async fn each_source_moves_in_on_its_own_volumes_and_finishes_as_an_ordinary_cluster() {
+    for (source, user, directory) in
+        [(BITNAMI, 1001, Some("data")), (PRAVEGA, 1000, None), (PINOT, 1000, None)]
+    {
+        let mut cluster = planned(source).await;
+        let claims = |cluster: &TestCluster| {
+            cluster.manifests().into_keys().filter(|it| it.contains("claims/")).collect::<Vec<_>>()
+        };
+        let before = claims(&cluster);
+        cluster.approve();
+        cluster.reach("Hold", Holding).await;
+        cluster.settle_ready().await;
+        cluster.assert_restarts(3);
+        assert_eq!((cluster.warnings(), cluster.empty_disk_voters()), (vec![], "false".to_owned()));
+        let config = cluster.config_file("zoo.cfg");
+        for line in ["reconfigEnabled=true", "skipACL=yes"] {
+            assert_eq!(config.contains(line), source == PRAVEGA, "{config}");
+        }
+        parse_config(&pod_volumes(&cluster, 1));
+        let set = cluster.object(STATEFUL_SET);
+        assert_eq!(set.to_string().contains("jute.maxbuffer=4000000"), source == PINOT);
+        assert_eq!(set["metadata"]["ownerReferences"], Value::Null);
+
+        cluster.reach("Finish", Finished).await;
+        cluster.settle_ready().await;
+        assert_eq!(claims(&cluster), before);
+        let config = cluster.config_file("zoo.cfg");
+        assert!(config.contains("reconfigEnabled=true") && config.contains("sslQuorum=true"));
+        assert!(!config.contains("skipACL") && !config.contains("keyedPasswords"), "{config}");
+        let pod = &cluster.object(&pod_path(0))["spec"];
+        assert_eq!(pod["securityContext"]["runAsUser"], user);
+        assert_eq!(pod["initContainers"][0]["securityContext"]["runAsNonRoot"], true);
+        assert_eq!(pod["containers"][0]["volumeMounts"][3]["subPath"], json!(directory));
+        let headless = cluster.object(&path("services", "demo-headless"));
+        assert_eq!(headless["metadata"]["ownerReferences"][0]["kind"], "ZooKeeperCluster");
+
+        let restarts = cluster.restarts().len();
+        cluster.state().remove_objects("secrets/demo-adoption");
+        cluster.set("replicas", json!(5));
+        cluster.settle_ready().await;
+        cluster.set_adopt("goal", "Revert");
+        cluster.run(3).await;
+        assert!(cluster.assert_degraded("AdoptionRefused").contains("no way back"));
+        cluster.assert_restarts(restarts);
+    }
+}
+
+/// Crashes the operator before each write on the way to `phase`, and changes the goal there.
+async fn turn_back_after_each_write(
+    cluster: &TestCluster,
+    phase: AdoptionPhase,
+    check: impl AsyncFn(&TestCluster),
+) {
+    while cluster.adoption().phase != phase {
+        for writes in 1.. {
+            let crashed = cluster.fork();
+            crashed.state().writes_left = Some(writes);
+            crashed.step().await;
+            if crashed.state().writes_left.take() != Some(0) {
+                break;
+            }
+            check(&crashed.fork()).await;
+        }
+        cluster.step_until(|_| true).await;
+        assert!(cluster.state().reads < 10_000, "{:#?}", cluster.status());
+    }
+}
+
+async fn assert_revert_restores_all_objects(source: Source) {
+    let cluster = planned(source).await;
+    let before = cluster.manifests();
+    cluster.approve();
+    turn_back_after_each_write(&cluster, Holding, async |cluster| {
+        cluster.reach("Revert", Reverted).await;
+        cluster.assert_manifests(&before);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_revert_after_any_write_restores_the_objects_of_bitnami() {
+    assert_revert_restores_all_objects(BITNAMI).await;
+}
+
+#[tokio::test]
+async fn a_revert_after_any_write_restores_the_objects_of_pravega() {
+    assert_revert_restores_all_objects(PRAVEGA).await;
+}
+
+#[tokio::test]
+async fn a_revert_can_be_taken_back_after_any_write() {
+    let cluster = planned(PINOT).await;
+    cluster.approve();
+    cluster.reach("Hold", Holding).await;
+    cluster.reach("Revert", Reverting).await;
+    turn_back_after_each_write(&cluster, Reverted, async |cluster| {
+        cluster.set_adopt("goal", "Hold");
+        cluster.step().await;
+        if cluster.object(&path("secrets", "demo-adoption")).is_null() {
+            return assert_eq!(cluster.adoption().phase, AwaitingApproval);
+        }
+        cluster.reach("Hold", Holding).await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_withdrawn_approval_stops_the_adoption() {
+    let cluster = planned(BITNAMI).await;
+    cluster.approve();
+    cluster.step_until(|_| cluster.restarts().len() == 1).await;
+    cluster.set_adopt("approvedPlan", Value::Null);
+    let writes = cluster.state().writes.len();
+    cluster.run(3).await;
+    cluster.assert_only_status_written_since(writes);
+    assert_eq!(cluster.adoption().moved_members, 1);
+    cluster.approve();
+    cluster.reach("Hold", Holding).await;
+}
+
+#[tokio::test]
+async fn an_approval_does_not_cover_a_changed_source() {
+    for (passes, phase) in [(0, AwaitingApproval), (1, Refused)] {
+        let cluster = planned(BITNAMI).await;
+        cluster.approve();
+        cluster.run(passes).await;
+        let writes = cluster.state().writes.len();
+        cluster.edit_object(STATEFUL_SET, |set| {
+            set_variable(&mut set["spec"], "ZOO_TICK_TIME", "500")
+        });
+        cluster.run(3).await;
+        assert_eq!(cluster.adoption().phase, phase);
+        cluster.assert_only_status_written_since(writes);
+    }
+}
+
+#[tokio::test]
+async fn the_adoption_waits_for_pravegas_operator_and_then_protects_the_volumes_from_it() {
+    let cluster = planned(PRAVEGA).await;
+    cluster.set_adopt("accessLists", Value::Null);
+    cluster.run(1).await;
+    assert!(cluster.assert_degraded("AdoptionRefused").contains("skipACL"));
+    cluster.set_adopt("accessLists", "Ignore");
+    cluster.run(1).await;
+    cluster.approve();
+    for _ in 0..5 {
+        for _ in 0..3 {
+            cluster.step().await;
+        }
+        assert_eq!(cluster.condition("Progressing").reason, "WaitingForManager");
+        cluster.edit_object(STATEFUL_SET, |set| {
+            set["spec"]["updateStrategy"] = json!({"type": "RollingUpdate"})
+        });
+    }
+    cluster.reach("Hold", Holding).await;
+    let resource = &cluster.object(PRAVEGA_RESOURCE)["metadata"];
+    assert_eq!(resource["finalizers"], Value::Null);
+    assert_eq!(cluster.object(&claim_path(0))["metadata"]["labels"]["uid"], Value::Null);
+    let is_owner = |cluster: &TestCluster| {
+        let state = cluster.state();
+        state
+            .objects
+            .values()
+            .any(|it| it["metadata"]["ownerReferences"][0]["uid"] == resource["uid"])
+    };
+    assert!(!is_owner(&cluster));
+
+    let mut finished = cluster.fork();
+    finished.reach("Finish", Finished).await;
+    finished.settle_ready().await;
+    assert!(finished.config_file("zoo.cfg").contains("skipACL=yes"));
+
+    cluster.state().remove_objects(PRAVEGA_RESOURCE);
+    cluster.reach("Revert", Reverted).await;
+    assert!(!is_owner(&cluster), "Kubernetes would delete the objects");
+}
+
+#[tokio::test]
+async fn no_member_is_replaced_while_apaches_leader_lacks_a_follower() {
+    let cluster = planned(BITNAMI).await;
+    cluster.approve();
+    cluster.run(1).await;
+    cluster.state().ensemble.lagging.insert(1);
+    cluster.run(20).await;
+    cluster.assert_restarts(0);
+    assert_eq!(cluster.blocked_by(), ["OthersAreQuorum"]);
+}
+
+#[tokio::test]
+async fn without_a_quorum_no_pod_with_the_only_data_is_replaced() {
+    let cluster = planned_with(BITNAMI, remove_volumes).await;
+    cluster.approve();
+    cluster.run(1).await;
+    cluster.state().lose_quorum(&[1, 2]);
+    cluster.run(20).await;
+    cluster.assert_restarts(0);
+    cluster.state().ensemble.empty_disks.clear();
+    cluster.reach("Hold", Holding).await;
+}
+
+#[tokio::test]
+async fn the_plan_names_what_cannot_be_taken_over() {
+    type Change = fn(&mut Value);
+    let cases: [(Source, Change, &str); 12] = [
+        (
+            BITNAMI,
+            |it| {
+                remove_volumes(it);
+                it["replicas"] = json!(1);
+            },
+            "no volumes",
+        ),
+        (BITNAMI, |it| set_variable(it, "ZOO_TLS_QUORUM_ENABLE", "true"), "TLS between"),
+        (BITNAMI, |it| set_variable(it, "ZOO_ENABLE_QUORUM_AUTH", "yes"), "logins between"),
+        (BITNAMI, |it| set_variable(it, "ZOO_DATA_LOG_DIR", "/tmp/log"), "dataLogDir"),
+        (BITNAMI, |it| set_variable(it, "ZOO_SERVERS", "demo-0:2888:3888::5"), "firstServerId"),
+        (BITNAMI, |it| set_variable(it, "ZOO_PORT_NUMBER", "2182"), "port 2182"),
+        (
+            BITNAMI,
+            |it| {
+                set_variable(it, "ZOO_ENABLE_AUTH", "yes");
+                set_variable(it, "ZOO_SERVER_USERS", "kafka,solr");
+            },
+            "add the user solr",
+        ),
+        (PRAVEGA, |it| set_variable(it, "SEED_NODE", "elsewhere"), "SEED_NODE"),
+        (PINOT, |it| set_variable(it, "ZOO_CFG_EXTRA", "server.9=far:2888:3888"), "outside of"),
+        (PINOT, |it| set_variable(it, "JVMFLAGS", "$(FLAGS)"), "JVMFLAGS"),
+        (PINOT, |it| it["serviceName"] = json!("zk-hs"), "serviceName"),
+        (
+            PINOT,
+            |it| it["template"]["spec"]["containers"][0]["command"] = json!(["bin/pulsar"]),
+            "by a backup",
+        ),
+    ];
+    for (source, change, obstacle) in cases {
+        let cluster = planned_with(source, change).await;
+        let message = cluster.assert_degraded("AdoptionRefused");
+        assert!(message.contains(obstacle), "{message}");
+        assert_eq!(cluster.adoption().plan_id, None);
+    }
+}
+
+#[tokio::test]
+async fn without_the_source_no_empty_ensemble_starts() {
+    let adopt = json!({"statefulSetRef": {"name": "demo"}, "approvedPlan": ""});
+    let cluster = TestCluster::new(json!({"replicas": 3, "adopt": adopt}));
+    cluster.run(3).await;
+    assert!(cluster.assert_degraded("AdoptionRefused").contains("no StatefulSet demo"));
+    cluster.assert_only_status_written_since(0);
+}
