@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpListener;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::process::{Command, Output};
 use zk_protocol::ids::Zxid;
@@ -58,6 +58,59 @@ fn an_invalid_configuration_gives_one_line_and_exit_code_2() {
     assert_eq!(output.status.code(), Some(2));
     assert_eq!(stderr(&output).lines().count(), 1);
     assert_eq!(server(&["walk"]).status.code(), Some(2));
+}
+
+#[test]
+fn init_does_not_call_a_volume_empty_that_has_data_in_a_subdirectory() {
+    for nested in ["data/data", "data/zookeeper/data", "log/old"] {
+        let (dir, cfg) = member("");
+        let files = dir.path().join(nested).join("version-2");
+        fs::create_dir_all(&files).unwrap();
+        fs::write(files.join("log.1"), "").unwrap();
+        let output = server(&["init", &cfg, "--id=1", "--bootstrap=true"]);
+        assert!(stderr(&output).contains(&format!("{nested} has;")), "{output:?}");
+        assert!(!dir.path().join("data/version-2").exists());
+    }
+}
+
+#[test]
+fn only_a_later_adoption_discards_the_cluster_id_and_the_stored_membership() {
+    let line = "server.1=127.0.0.1:2888:3888\n";
+    let (dir, cfg) = member(&format!("initLimit=5\nsyncLimit=5\nstandaloneEnabled=false\n{line}"));
+    let dynamic = format!("-DdynamicConfigFile={}/data/members", dir.path().display());
+    let init = |cluster, adoption| {
+        let arguments =
+            ["init", &cfg, &dynamic, "--id=1", "--cluster-id", cluster, "--adopt", adoption];
+        server(&arguments).status.success()
+    };
+    assert!(init("a", "first"));
+    let stored = dir.path().join("data/members.100000000");
+    fs::write(&stored, line).unwrap();
+    assert!(init("a", "first") && !init("b", "first") && stored.exists());
+    assert!(init("b", "second") && !stored.exists());
+    assert!(!dir.path().join("data/version-2/adopted").exists());
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask test"]
+fn init_gives_the_files_to_an_owner_and_follows_no_link() {
+    let (dir, cfg) = member("");
+    fs::create_dir(dir.path().join("data")).unwrap();
+    std::os::unix::fs::symlink(dir.path(), dir.path().join("data/link")).unwrap();
+    for id in [1000, 1001] {
+        let mut init = Command::new("setpriv");
+        init.args([
+            "--bounding-set=-all,+chown,+dac_override,+fowner",
+            env!("CARGO_BIN_EXE_zookeeper-server"),
+        ]);
+        let output = init.args(["init", &cfg, "--id=1", &format!("--owner={id}:7")]).output();
+        assert!(output.as_ref().unwrap().status.success(), "{output:?}");
+        for path in ["data", "data/myid", "log/version-2", "log/zookeeper-server.lock"] {
+            let meta = fs::metadata(dir.path().join(path)).unwrap();
+            assert_eq!((meta.uid(), meta.gid()), (id, 7), "{path}");
+        }
+    }
+    assert_eq!(fs::metadata(&cfg).unwrap().uid(), 0);
 }
 
 #[test]

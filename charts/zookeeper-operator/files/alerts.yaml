@@ -200,7 +200,9 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.name }} has elected {{ $value }} leaders in 30 minutes"
           description: "Each election disconnects all clients. The log line `looking for a leader` has the reason."
       - alert: ZooKeeperDataDiffers
-        expr: max by (namespace, name, pod) (digest_mismatches_count{job="zookeeper-members"}) > 0
+        expr: |-
+          max by (namespace, name, pod) (digest_mismatches_count{job="zookeeper-members"}) > 0
+          or max by (namespace, name, pod) (increase(wrong_trees_replaced{job="zookeeper-members"}[1h])) > 0
         for: 1m
         labels:
           severity: warning

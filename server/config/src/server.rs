@@ -51,6 +51,8 @@ section! {
         own: Option<Member> = computed(None);
         /// The files of configurations that clients make.
         dynamic: DynamicConfig = computed(DynamicConfig::default());
+        /// Whether zoo.cfg itself lists members.
+        has_static_members: bool = computed(false);
         /// Runs a single server without an ensemble, so that it cannot grow by `reconfig`.
         standalone_enabled: bool = flag("standaloneEnabled", true);
         /// Allows the superuser to add and remove members by `reconfig`.
@@ -187,6 +189,7 @@ pub(crate) fn build(
         config.proposed_ensembles = listed.proposed?;
     }
     config.dynamic = listed.dynamic;
+    config.has_static_members = !listed.seed.members.is_empty();
     if let Some(ignored) = listed.ignored.filter(|_| config.reconfig_enabled) {
         let problem = format!(
             "zoo.cfg does not name {}, so this member forgets any `reconfig`; if zoo.cfg is \

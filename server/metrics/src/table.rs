@@ -355,6 +355,7 @@ metrics! {
         disk_check_age_seconds: Polled(Gauge)
             "Time since all old snapshots and logs were checked. Absent before the first check."
         disk_damaged_files: Number(Counter) "Damaged snapshots and logs that checks or a start found."
+        wrong_trees_replaced: Number(Counter) "Trees that differed from a quorum's, and that a leader's snapshot replaced."
         undo_range_seconds: Polled(Gauge) "How far back this member's snapshots and logs reach."
         certificate_expiry_timestamp_seconds: Polled(Gauge, "port")
             "When the certificate for `client` or `quorum` expires, since 1970."

@@ -14,9 +14,9 @@ use zk_protocol::ids::ServerId;
 use zk_protocol::moment::{InvalidMoment, format_time};
 use zk_storage::timeline::{RestoreError, Restored, restore};
 use zk_storage::{
-    Directories, StorageError, accept_any_loss, is_empty_disk, move_log, read_restore_record,
-    remove_initialize_marker, remove_restore_record, write_cluster_id, write_initialize_marker,
-    write_myid, write_restore_record,
+    Directories, StorageError, accept_any_loss, adopt, change_owner, check_no_nested_data,
+    is_empty_disk, move_log, read_restore_record, remove_initialize_marker, remove_restore_record,
+    write_cluster_id, write_initialize_marker, write_myid, write_restore_record,
 };
 
 /// Kubernetes truncates a termination message after 4096 bytes.
@@ -48,6 +48,13 @@ pub(super) struct Init {
     /// The cluster's id. The command fails if the disk belongs to another cluster.
     #[arg(long, value_name = "ID")]
     cluster_id: Option<String>,
+    /// The disk may have the files of Apache's server. Once for each ID, mark them: the member votes
+    /// with them, and replaces them by its next leader's snapshot unless it leads first.
+    #[arg(long, value_name = "ID", conflicts_with = "restore_from")]
+    adopt: Option<String>,
+    /// At the end, give dataDir and dataLogDir with all their files to this user and group.
+    #[arg(long, value_name = "UID:GID", value_parser = parse_owner)]
+    owner: Option<(u32, u32)>,
     /// Allow the member to vote with an empty disk. Use this only while the ensemble is created.
     #[arg(long, value_name = "true|false", default_value_t = false, action = clap::ArgAction::Set)]
     bootstrap: bool,
@@ -131,9 +138,13 @@ impl Init {
         let prepared = || -> Result<(), InitError> {
             let id = self.server_id()?;
             let may = self.read_bootstrap(id)?;
+            check_no_nested_data(&config.data_dir, &config.data_log_dir)?;
             let directories =
                 Directories::open_before_move(&config.data_dir, &config.data_log_dir, true)?;
             let (data, log) = (directories.data_dir(), directories.log_dir());
+            if let Some(adoption_id) = &self.adopt {
+                adopt(&directories, &config, adoption_id, self.cluster_id.as_deref())?;
+            }
             // First, so that nothing is written to the disk of another cluster.
             if let Some(cluster_id) = &self.cluster_id {
                 write_cluster_id(data, cluster_id)?;
@@ -182,10 +193,18 @@ impl Init {
             println!("server.{id} in {}: {may_vote}", data.display());
             Ok(())
         };
-        match prepared() {
+        match prepared().and_then(|()| self.change_owner(&config)) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => fail(FAILED, error),
         }
+    }
+
+    fn change_owner(&self, config: &ServerConfig) -> Result<(), InitError> {
+        if let Some((user, group)) = self.owner {
+            change_owner(&config.data_dir, user, group)?;
+            change_owner(&config.data_log_dir, user, group)?;
+        }
+        Ok(())
     }
 
     fn restore(
@@ -314,6 +333,12 @@ enum Bootstrap {
     /// Yes, even with an empty or damaged disk: a person has accepted the loss of a majority's
     /// data.
     Recovery,
+}
+
+fn parse_owner(text: &str) -> Result<(u32, u32), &'static str> {
+    let ids =
+        text.split_once(':').and_then(|(user, group)| user.parse().ok().zip(group.parse().ok()));
+    ids.ok_or("expected two numbers, such as 1000:1000")
 }
 
 /// Whether the list has this member's id, or `None` if it is not a list of ids.

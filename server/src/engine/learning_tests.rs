@@ -335,3 +335,49 @@ async fn digests_are_compared_only_after_the_transactions_in_a_fuzzy_snapshot() 
     let restarted = inspect(dir.path(), dir.path()).unwrap().unwrap();
     assert_eq!(restarted.digest_mismatches(), 1);
 }
+
+/// Otherwise Apache's server would not start on this disk.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_epoch_file_keeps_up_with_an_unfinished_synchronisation() {
+    for is_snapshot in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let (end, zxid) = (Zxid::new(Epoch(1), 5), EPOCH.start().next());
+        let (learner, engine) = start(dir.path(), end).await;
+        tokio::task::block_in_place(|| {
+            let mut leader = learner.join();
+            if is_snapshot {
+                let mut database = tree("/new", zxid);
+                database.set_config(CONFIG.as_bytes(), Zxid::new(Epoch(1), 9), WallMs(1));
+                write_snapshot(&mut leader, zxid, &database.freeze()).unwrap();
+            } else {
+                send(&mut leader, LeaderMessage::Diff { zxid });
+                send(&mut leader, create(&mut tree("/kept", end), "/new", zxid));
+            }
+            let read = || std::fs::read(dir.path().join("version-2/currentEpoch")).unwrap();
+            learner.wait("the epoch file", |_| read().starts_with(b"+2\n"));
+            assert_eq!(inspect(dir.path(), dir.path()).unwrap().unwrap().last_processed(), zxid);
+        });
+        assert!(learner.events.send(EngineEvent::Shutdown));
+        engine.join().unwrap().unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_tree_is_replaced_only_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let end = Zxid::new(Epoch(1), 5);
+    let (learner, engine) = start(dir.path(), end).await;
+    tokio::task::block_in_place(|| {
+        let differs = FromLeader::DigestResult { differs: true }.into_vec();
+        let mut leader = learner.join();
+        send(&mut leader, LeaderMessage::Diff { zxid: end });
+        leader.write_all(&differs).unwrap();
+        let mut leader = learner.join();
+        send_snapshot_with_config(&mut leader, "/new");
+        leader.write_all(&differs).unwrap();
+        leader.write_all(&FromLeader::DigestRequest.into_vec()).unwrap();
+        assert_eq!(receive(&mut leader), PacketType::DIGEST);
+    });
+    assert!(learner.events.send(EngineEvent::Shutdown));
+    engine.join().unwrap().unwrap();
+}

@@ -27,12 +27,14 @@
 //! 3. `outputs`: passes each output of the consensus to the disk, the peers or the tree.
 //! 4. `replace`: truncations, and snapshots that replace the tree.
 //! 5. `recovery`: a full or damaged disk.
+//! 6. `digests`: a tree that differs from the other members'.
 //!
 //! `live_settings` and `memory_monitor` are tasks beside the engine, which makes no file calls.
 
 mod clock;
 mod consensus;
 mod containers;
+mod digests;
 mod error;
 mod events;
 mod held_messages;

@@ -202,6 +202,7 @@ impl Engine {
         self.writes.preparer.reset();
         self.write_config_node(None);
         if matches!(serving, Serving::Leader | Serving::Standalone) {
+            self.disk.trust_tree()?;
             self.sessions.track_all(&self.mode);
             self.sessions.load_password_mode();
         }
@@ -282,6 +283,7 @@ impl Engine {
         self.writes.preparer.reset();
         self.sessions.clear();
         self.shortages.end_role();
+        self.digests.end_role();
         self.update_write_refusal();
     }
 

@@ -251,23 +251,54 @@ fn describe_damage(damage: &Damage, is_member: bool, data_dir: &Path) -> String 
         "`zookeeper-server accept-loss --after {last_intact} --data-dir {}`",
         data_dir.display()
     );
-    if is_member {
-        format!(
-            "{problem}. This member does not vote until a leader has synced it. If the other members can't \
-             elect a leader, {command} lets this member vote with its intact transactions. That loses \
-             {lost}, unless another voter has them"
+    let (state, condition, others) = if is_member {
+        (
+            "This member does not vote until a leader has synced it",
+            "the other members can't elect a leader",
+            ", unless another voter has them",
         )
     } else {
-        format!(
-            "{problem}. This server does not serve, because that would lose {lost}. Restore a backup, or \
-             accept the loss with {command}"
-        )
-    }
+        ("This server does not serve", "you have no backup", "")
+    };
+    // Advice must not give up data that may be intact.
+    let first = match problem {
+        StorageError::LogsWithoutSnapshot { .. } => return format!("{problem}. {state}"),
+        StorageError::Undecodable { .. } => {
+            return format!(
+                "{problem}. {state}. Run the server that wrote the file until it has taken a snapshot"
+            );
+        }
+        StorageError::LogDirChanged { .. } => "the log's volume is lost for good, and ",
+        StorageError::Io { .. } => "the device stays unreadable, and ",
+        StorageError::LogGap { .. } => {
+            return format!(
+                "{problem}. {state}. Put a missing file back. If there is none, and {condition}, one start with \
+                 snapshot.trust.empty=true keeps the transactions after the gap, though the tree may then be \
+                 inconsistent. In contrast, {command} loses {lost}{others}"
+            );
+        }
+        _ => "",
+    };
+    format!(
+        "{problem}. {state}. If {first}{condition}, {command} continues with the intact transactions. \
+         That loses {lost}{others}"
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_advice_gives_up_logs_that_only_lack_a_snapshot() {
+        let problem =
+            StorageError::LogsWithoutSnapshot { log_dir: "/a".into(), snap_dir: "/a".into() };
+        let damage = Damage { problem, last_intact: Default::default(), last_durable: None };
+        for is_member in [false, true] {
+            let advice = describe_damage(&damage, is_member, Path::new("/a"));
+            assert!(advice.contains("trust.empty") && !advice.contains("accept-loss"), "{advice}");
+        }
+    }
 
     #[test]
     fn a_disk_that_is_soon_full_again_is_checked_less_often() {

@@ -61,6 +61,7 @@ impl Engine {
         let was_damaged = self.disk.damage().is_some();
         self.disk.install_snapshot(zxid, file)?;
         self.held_messages.add_pending_file();
+        self.digests.record_installed_snapshot();
         self.set_tree(*database);
         self.counts_as_empty = false;
         if was_damaged {

@@ -3,6 +3,7 @@
 use super::clock::Clock;
 use super::consensus::Mode;
 use super::containers::Containers;
+use super::digests::Digests;
 use super::events::EventQueue;
 use super::held_messages::HeldMessages;
 use super::measurements::{Measurements, record_queue};
@@ -69,6 +70,7 @@ pub(super) struct Engine {
     /// The consensus treats the disk as empty until it installs the leader's snapshot, although the
     /// disk has data.
     pub(super) counts_as_empty: bool,
+    pub(super) digests: Digests,
     pub(super) writes: Writes,
     /// Requests that arrived during a handover of leadership, in order. If the handover fails, this
     /// member processes them. Otherwise [`Frontend::stop_serving`] interrupts their connections.
@@ -169,6 +171,9 @@ impl Engine {
         self.delete_unused_nodes()?;
         self.update_password_mode()?;
         self.flush()?;
+        if has_half_tick_passed {
+            self.compare_digests_if_due();
+        }
         self.update_sendable_end();
         self.publish_lease();
         if self.serving {
@@ -283,6 +288,9 @@ impl Engine {
                 self.status.write().leader_ip = ip;
                 // The leader's tree may be much larger than the one that was measured.
                 self.shortages.own.capacity_bytes = None;
+                if self.disk.wants_snapshot() {
+                    self.step(Input::SnapshotWanted)?;
+                }
                 self.step(Input::LeaderConnected)
             }
             PeerEvent::FromLeader { link, messages, read_ahead } => {
@@ -330,9 +338,9 @@ impl Engine {
             FromLearner::Request { .. } | FromLearner::Revalidate { .. } => {
                 self.receive_request(LeaderRequest::FromLearner { conn, message })
             }
-            FromLearner::Ping { .. } | FromLearner::RelayedPing { .. } => {
-                self.process_learner_message(conn, message)
-            }
+            FromLearner::Ping { .. }
+            | FromLearner::RelayedPing { .. }
+            | FromLearner::Digest { .. } => self.process_learner_message(conn, message),
         }
     }
 
@@ -380,6 +388,11 @@ impl Engine {
             FromLeader::Lease { length_ms, refused } => {
                 self.sessions.receive_lease(&self.mode, length_ms, refused);
             }
+            FromLeader::DigestRequest => {
+                self.flush()?;
+                self.report_digest();
+            }
+            FromLeader::DigestResult { differs } => self.receive_digest_result(differs)?,
             FromLeader::Zab(_) => {}
         }
         Ok(())

@@ -3,6 +3,7 @@
 use super::clock::Clock;
 use super::consensus::{Mode, ZabMember};
 use super::containers::Containers;
+use super::digests::Digests;
 use super::error::EngineError;
 use super::events::{EventQueue, EventSender};
 use super::held_messages::HeldMessages;
@@ -352,6 +353,7 @@ pub(super) async fn prepare(
         config_changes,
         full_disk_backoff: FullDiskBackoff::new(),
         is_tree_released: false,
+        digests: Digests::default(),
         counts_as_empty: false,
         writes: Writes::new(Preparer::new(settings::preparer_settings(config))),
         postponed: VecDeque::new(),

@@ -151,6 +151,9 @@ impl Engine {
                 self.sessions.record_answered_ping(&self.mode, owner, stamp);
                 self.sessions.apply_report(&self.mode, conn, None, stamp, touched);
             }
+            FromLearner::Digest { zxid, digest } => {
+                self.receive_digest(conn, owner, zxid, digest)?
+            }
             FromLearner::RelayedPing { observer, stamp, touched } => {
                 self.sessions.apply_report(&self.mode, conn, Some(observer), stamp, touched);
             }

@@ -4,6 +4,7 @@ use rustix::io::Errno;
 use std::io;
 use std::path::PathBuf;
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
+use zk_protocol::jute::JuteError;
 
 /// Why a file or directory can't be used.
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +45,14 @@ pub enum StorageError {
         path: PathBuf,
         /// What should not be in it.
         found: &'static str,
+    },
+    /// The directory has no data, but a subdirectory has.
+    #[error("{} has no ZooKeeper data, but {} has; use that as dataDir or dataLogDir (on Kubernetes: spec.adopt), or move it out of {} to start empty", path.display(), found.display(), path.display())]
+    NestedData {
+        /// dataDir or dataLogDir.
+        path: PathBuf,
+        /// The subdirectory.
+        found: PathBuf,
     },
     /// Another process uses the directory.
     #[error("{} is in use{}; stop the other server first", path.display(), .holder.map(|pid| format!(" by process {pid}")).unwrap_or_default())]
@@ -104,6 +113,16 @@ pub enum StorageError {
         /// What is wrong.
         problem: String,
     },
+    /// A record with a correct checksum that this server does not understand.
+    #[error("transaction {zxid} in {} is intact, but this server can't decode it: {source}", path.display())]
+    Undecodable {
+        /// The log file.
+        path: PathBuf,
+        /// The transaction.
+        zxid: Zxid,
+        /// What is wrong.
+        source: JuteError,
+    },
     /// Transactions are missing between two others.
     #[error("the transactions between {from} and {to} are missing before {}", path.display())]
     LogGap {
@@ -151,8 +170,8 @@ pub enum StorageError {
     },
     /// Logs without any snapshot. Source: `FileTxnSnapLog.java` restore, ZOOKEEPER-2325 and 3056.
     #[error(
-        "{} has transaction logs, but {} has no snapshot: the data is incomplete. \
-         Restore the snapshot; after an upgrade from 3.4, set snapshot.trust.empty=true for one start", log_dir.display(), snap_dir.display()
+        "{} has transaction logs, but {} has no snapshot. \
+         If ZooKeeper 3.4 wrote them, set snapshot.trust.empty=true for one start; otherwise check dataDir, or restore the snapshot", log_dir.display(), snap_dir.display()
     )]
     LogsWithoutSnapshot {
         /// Where the logs are.
@@ -226,6 +245,7 @@ impl StorageError {
             StorageError::InvalidFile { .. }
             | StorageError::LogDamaged { .. }
             | StorageError::LogGap { .. }
+            | StorageError::Undecodable { .. }
             | StorageError::LogEndMissing { .. }
             | StorageError::Untrusted { .. }
             | StorageError::LogDirChanged { .. }
@@ -242,6 +262,7 @@ impl StorageError {
             | StorageError::DirectoryMissing { .. }
             | StorageError::DirectoriesMixedUp { .. }
             | StorageError::InUse { .. }
+            | StorageError::NestedData { .. }
             | StorageError::DiskFull { .. }
             | StorageError::Poisoned { .. }
             | StorageError::NotAfterLast { .. }

@@ -46,6 +46,7 @@ pub use disk::{
     Disk, DiskContent, DiskEvent, DiskSink, LOG_TIMEOUT, LogRange, SnapshotJob, Truncation,
 };
 pub use error::StorageError;
+pub use files::adoption::{adopt, change_owner, check_no_nested_data};
 pub use files::directories::{Directories, LOCK_FILE, lock_directory_of};
 pub use files::dynamic_config::DynamicConfigFiles;
 pub use files::gaps::{gaps_marked_from, list_gaps};

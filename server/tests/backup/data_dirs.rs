@@ -154,7 +154,7 @@ fn a_gap_at_the_end_of_an_epoch_is_found_and_named() {
         damage(&snapshot);
         disk.refuses("old", "0x200000001", "is damaged");
         fs::remove_file(&snapshot).unwrap();
-        disk.refuses("old", "latest", "gap after transaction 0x100000003");
+        disk.refuses("old", "latest", "leader's after 0x100000003");
         let mark = snapshot.with_file_name("gap");
         fs::write(mark.with_extension(snapshot.extension().unwrap()), "").unwrap();
         assert!(!succeeds(disk.path(), "archive list old").contains("0x200000002"));

@@ -66,6 +66,7 @@ fn random_params(random: &mut Random) -> Params {
         counter_max: random.pick(&[Zxid::COUNTER_MAX, Zxid::COUNTER_MAX, 30, 5]),
         torn_writes: random.pick(&[0, 50]),
         stale_connections: random.pick(&[0, 0, 20]),
+        wanted_snapshots: random.pick(&[0, 0, 0, 30]),
     }
 }
 

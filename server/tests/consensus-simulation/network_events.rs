@@ -228,6 +228,10 @@ impl Simulation {
             if self.random.chance(self.params.stale_connections) {
                 self.add_stale_connection(id);
             }
+            if self.params.wanted_snapshots > 0 && self.random.chance(self.params.wanted_snapshots)
+            {
+                self.input(id, Input::SnapshotWanted);
+            }
             self.input(id, Input::LeaderConnected);
         } else if self.now >= deadline {
             self.input(id, Input::LeaderDisconnected);

@@ -44,6 +44,8 @@ pub(crate) struct Params {
     pub(crate) torn_writes: u64,
     /// Connections to a leader that are followed by a stale one.
     pub(crate) stale_connections: u64,
+    /// Connections to a leader on which the learner accepts only a snapshot.
+    pub(crate) wanted_snapshots: u64,
 }
 
 impl Params {
@@ -68,6 +70,7 @@ impl Params {
             notification_duplication: 0,
             torn_writes: 0,
             stale_connections: 0,
+            wanted_snapshots: 0,
         }
     }
 }

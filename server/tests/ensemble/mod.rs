@@ -17,6 +17,7 @@ mod passwords;
 mod read_only;
 mod reconfig;
 mod tls;
+mod wrong_trees;
 
 use clients::{PERSISTENT, SESSION_TIMEOUT, Writer, connect, create, has_node};
 use harness::wire::{code, create_mode};

@@ -21,7 +21,7 @@ use crate::{
 };
 
 // The filtersets of the stages that run ignored tests. `Stage::Interop` runs all other ignored tests.
-const DISKS: &str = "test(/^ensemble::full_disk::/)";
+const DISKS: &str = "test(/^ensemble::full_disk::|^cli::init_gives_the_files/)";
 const SESSIONS: &str = "test(/^many_sessions::/)";
 const BACKUP: &str = "binary(server) & test(/^backup::/)";
 const HISTORIES: &str = "package(histories)";

@@ -40,7 +40,7 @@ impl Sessions {
                     link.queue(message);
                 }
             }
-            FromLearner::Zab(_) | FromLearner::RelayedPing { .. } => {}
+            FromLearner::Zab(_) | FromLearner::RelayedPing { .. } | FromLearner::Digest { .. } => {}
         }
     }
 

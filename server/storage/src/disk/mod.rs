@@ -74,6 +74,10 @@ pub struct Disk {
     /// The last transaction that is committed and durable on this disk.
     sendable_end: Arc<AtomicI64>,
     damage: Option<Damage>,
+    /// See [`Disk::wants_snapshot`].
+    wants_snapshot: bool,
+    /// `currentEpoch` after the submitted jobs; `None` for a standalone server.
+    current_epoch: Option<Epoch>,
 }
 
 impl Disk {
@@ -128,7 +132,36 @@ impl Disk {
         let bytes = self.queued.iter().map(Batch::payload_bytes).sum();
         self.snapshots.schedule.count_logged(self.queued_count(), bytes);
         let guard = (!permits.is_empty()).then(|| Box::new(permits) as Guard);
-        self.log.append(mem::take(&mut self.queued), guard)
+        let mut batches = mem::take(&mut self.queued);
+        while let Some(at) = batches.iter().position(|it| self.is_in_later_epoch(it.first())) {
+            let first = batches[at].first();
+            let until_there = batches.drain(..=at).collect();
+            self.extend_history(first, |log| log.append(until_there, None))?;
+        }
+        self.log.append(batches, guard)
+    }
+
+    fn is_in_later_epoch(&self, zxid: Zxid) -> bool {
+        self.current_epoch.is_some_and(|current| current < zxid.epoch())
+    }
+
+    /// Submits a `write` that takes the history to the epoch of `zxid`, and keeps `currentEpoch` in
+    /// step: Apache's server does not start if that is behind the history (ZOOKEEPER-4269). No vote
+    /// changes, because the consensus uses the later of the two.
+    fn extend_history(
+        &mut self,
+        zxid: Zxid,
+        write: impl FnOnce(&mut LogThread) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        if !self.is_in_later_epoch(zxid) {
+            return write(&mut self.log);
+        }
+        self.current_epoch = Some(zxid.epoch());
+        let dir = self.directories.snapshots();
+        self.run_after_appends(move || epochs::prepare_current(&dir, zxid.epoch()))?;
+        write(&mut self.log)?;
+        let dir = self.directories.snapshots();
+        self.run_after_appends(move || epochs::commit_current(&dir))
     }
 
     /// Starts a new log file after the submitted transactions.
@@ -171,7 +204,8 @@ impl Disk {
     }
 
     /// Writes `currentEpoch` after the submitted transactions. [`DiskEvent::Written`] follows.
-    pub fn write_current_epoch(&self, epoch: Epoch) -> Result<(), StorageError> {
+    pub fn write_current_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
+        self.current_epoch = Some(epoch);
         let (dir, notify) = (self.directories.snapshots(), self.log.written_notifier());
         self.run_after_appends(move || epochs::write_current(&dir, epoch).map(|()| notify()))
     }

@@ -4,7 +4,7 @@ use super::log_thread::LogThread;
 use super::snapshots::Snapshots;
 use super::{Disk, DiskSink};
 use crate::files::identity::has_initialize_marker;
-use crate::files::sync_dir;
+use crate::files::{adoption, sync_dir};
 use crate::log::sync_and_evict_log;
 use crate::recovery::{recover_epochs, take_over_from_java};
 use crate::retention::log_step_bytes;
@@ -44,6 +44,8 @@ impl Disk {
             log: LogThread::start(log, Arc::clone(&sink), 0)?,
             queued: Vec::new(),
             snapshots: Snapshots::new(&directories, config),
+            wants_snapshot: adoption::marker_path(&directories).exists(),
+            current_epoch: content.durable.as_ref().map(|it| it.current_epoch),
             directories: Arc::new(directories),
             sink,
             sendable_end: Arc::default(),
@@ -59,6 +61,8 @@ impl Disk {
         let (content, log, damage) = read(&self.directories, &self.config)?;
         self.log = LogThread::start(log, Arc::clone(&self.sink), self.log.generation() + 1)?;
         self.damage = damage;
+        self.wants_snapshot |= adoption::marker_path(&self.directories).exists();
+        self.current_epoch = content.durable.as_ref().map(|it| it.current_epoch);
         Ok(content)
     }
 

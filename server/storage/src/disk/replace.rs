@@ -2,10 +2,14 @@
 //! server serves.
 
 use super::Disk;
-use crate::recovery::quarantine::quarantine_files;
-use crate::{Damage, StorageError, UnpublishedSnapshot};
+use crate::files::{self, adoption};
+use crate::recovery::quarantine::{
+    add_to_quarantine, link_into_quarantine, list_history_except, quarantine_files,
+};
+use crate::{Damage, StorageError, TxnLog, UnpublishedSnapshot};
+use std::mem;
 use std::sync::Arc;
-use tracing::warn;
+use tracing::{info, warn};
 use zk_protocol::ids::Zxid;
 use zk_tree::FrozenDatabase;
 
@@ -36,32 +40,66 @@ impl Disk {
         }
     }
 
+    /// Whether the next leader must send its snapshot, because this disk's tree is adopted or wrong.
+    /// The history is complete, so the member votes with it.
+    pub fn wants_snapshot(&self) -> bool {
+        self.wants_snapshot
+    }
+
+    /// Sets [`Disk::wants_snapshot`] for this process.
+    pub fn distrust_tree(&mut self) {
+        self.wants_snapshot = true;
+    }
+
+    /// Clears [`Disk::wants_snapshot`], because this server leads with its tree.
+    pub fn trust_tree(&mut self) -> Result<(), StorageError> {
+        if !mem::take(&mut self.wants_snapshot) {
+            return Ok(());
+        }
+        let marker = adoption::marker_path(&self.directories);
+        self.run_after_appends(move || files::remove(&marker).map(drop))
+    }
+
     /// Installs the leader's snapshot on the log thread. Transactions after the snapshot were never
-    /// committed, and are deleted once it is in place. The old files of a damaged disk are
-    /// quarantined. [`super::DiskEvent::Written`] follows.
+    /// committed, and are deleted once it is in place. The old files are quarantined if the disk is
+    /// damaged or [wants the snapshot](Disk::wants_snapshot). [`super::DiskEvent::Written`] follows.
     pub fn install_snapshot(
         &mut self,
         zxid: Zxid,
         snapshot: UnpublishedSnapshot,
     ) -> Result<(), StorageError> {
-        let damaged = self.damage.as_ref().map(|_| Arc::clone(&self.directories));
+        let is_damaged = self.damage.take().is_some();
+        let is_wanted = mem::take(&mut self.wants_snapshot);
+        let directories = Arc::clone(&self.directories);
         let (snapshots, notify) = (self.snapshots.dir.clone(), self.log.written_notifier());
-        self.log.start_replacing_end(move |log| {
+        let install = move |log: &mut TxnLog| {
             snapshots.mark_gap(zxid)?;
-            snapshot.publish()?;
-            if let Some(directories) = damaged {
-                quarantine_files(&directories, zxid)?;
+            if is_wanted {
+                // A snapshot of the old tree can have the same name.
+                snapshots.wait_for_writer();
+                link_into_quarantine(snapshot.path());
+            }
+            let installed = snapshot.publish()?;
+            if is_damaged {
+                quarantine_files(&directories, &installed)?;
             }
             if log.last_durable() > zxid {
                 log.truncate(zxid)?;
             }
             log.continue_after_snapshot(zxid)?;
+            if is_wanted {
+                // Only now: after a crash at any step, the history is complete and the member votes.
+                add_to_quarantine(&list_history_except(&directories, &installed)?)?;
+                files::remove(&adoption::marker_path(&directories))?;
+                info!(
+                    "the leader's snapshot has replaced this member's files; the old ones are in version-2/damaged, and you may delete them"
+                );
+            }
             snapshots.delete_newer(zxid)?;
             notify();
             Ok(())
-        })?;
-        self.damage = None;
-        Ok(())
+        };
+        self.extend_history(zxid, |log| log.start_replacing_end(install))
     }
 
     /// Continues the history with `tree`, whose zxid is after all logged ones.

@@ -47,10 +47,9 @@ impl Epochs {
                     write(dir, CURRENT, epoch)?;
                     current = epoch;
                 }
-                // The process ended while a leader synchronised it: transactions are logged as
-                // they arrive, before `currentEpoch` is written. This is no damage, because a
-                // leader sends them only to members that accepted its epoch. The consensus updates
-                // `currentEpoch` before anything else. Java refuses to start from such a disk.
+                // Apache's server ended while a leader synchronised it, and refuses to start from
+                // such a disk. This is no damage, because a leader sends its history only to members
+                // that accepted its epoch. The consensus updates `currentEpoch` before anything else.
                 _ if of_log <= accepted => {}
                 _ => {
                     return Err(StorageError::EpochBehindLog {
@@ -120,6 +119,17 @@ pub(crate) fn write_accepted(dir: &Path, epoch: Epoch) -> Result<(), StorageErro
 /// The epoch's initial history must be logged before.
 pub(crate) fn write_current(dir: &Path, epoch: Epoch) -> Result<(), StorageError> {
     write(dir, CURRENT, epoch)
+}
+
+/// Writes `currentEpoch.tmp`. Both servers use it only if the history is ahead of `currentEpoch`.
+pub(crate) fn prepare_current(dir: &Path, epoch: Epoch) -> Result<(), StorageError> {
+    files::write_temporary(&dir.join(CURRENT), with_checksum(epoch).as_bytes())?;
+    files::sync_dir(dir)
+}
+
+/// Completes [`prepare_current`], once the history has reached its epoch.
+pub(crate) fn commit_current(dir: &Path) -> Result<(), StorageError> {
+    files::rename_temporary(&dir.join(CURRENT))
 }
 
 /// Lowers `currentEpoch` to that of a history whose later part is given up. Votes compare this epoch

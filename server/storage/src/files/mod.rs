@@ -1,6 +1,7 @@
 //! A server's directories and the small files in them. This file has the names of logs, and durable
 //! changes of small files and directories.
 
+pub(crate) mod adoption;
 pub(crate) mod directories;
 pub(crate) mod dynamic_config;
 pub(crate) mod epochs;
@@ -100,11 +101,20 @@ pub fn remove(path: &Path) -> Result<bool, StorageError> {
 
 /// Replaces a small file atomically; durable on return.
 pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
-    let dir = path.parent().unwrap_or(Path::new("."));
+    write_temporary(path, content)?;
+    rename_temporary(path)
+}
+
+fn temporary_path(path: &Path) -> PathBuf {
     let mut temp = path.as_os_str().to_owned();
     // The suffix of `AtomicFileOutputStream.java`, so that Java cleans up or reads our leftovers.
     temp.push(".tmp");
-    let temp = PathBuf::from(temp);
+    temp.into()
+}
+
+/// The first half of [`replace`].
+fn write_temporary(path: &Path, content: &[u8]) -> Result<(), StorageError> {
+    let temp = temporary_path(path);
     // A zoo.cfg can contain passwords, so other users get no further permissions.
     let mode = fs::metadata(path).map_or(0o666, |old| old.mode() | 0o600);
     // A leftover would keep its own permissions.
@@ -122,8 +132,13 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
         let _ = fs::remove_file(&temp);
         return Err(StorageError::io("write", temp)(error));
     }
-    fs::rename(&temp, path).map_err(StorageError::io("replace", path))?;
-    sync_dir(dir)
+    Ok(())
+}
+
+/// The second half of [`replace`].
+fn rename_temporary(path: &Path) -> Result<(), StorageError> {
+    fs::rename(temporary_path(path), path).map_err(StorageError::io("replace", path))?;
+    sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 
 /// The trimmed content of a small text file; `None` if there is no file.

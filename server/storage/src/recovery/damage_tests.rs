@@ -303,8 +303,8 @@ fn quarantined_files_are_kept_until_the_next_damage() {
         member.write(last.0 - 2..=last.0);
         let frozen = member.database.freeze();
         // The tree that a leader sent.
-        member.snapshots.save(last, &frozen).unwrap();
-        quarantine_files(&member.directories, last).unwrap();
+        let sent = member.snapshots.save(last, &frozen).unwrap();
+        quarantine_files(&member.directories, &sent).unwrap();
         member.log = TxnLog::open_beside_damage(&member.directories.logs(), LOG).unwrap();
         member.log.continue_after_snapshot(last).unwrap();
         let snapshot = format!("snapshot.{last:x}", last = last.0);
@@ -334,8 +334,8 @@ fn a_member_with_a_damaged_epoch_file_has_no_vote_until_a_leader_has_synced_it()
         }
     }
     // The tree that a leader sent.
-    member.snapshots.save(Zxid(9), &member.database.freeze()).unwrap();
-    quarantine_files(&member.directories, Zxid(9)).unwrap();
+    let sent = member.snapshots.save(Zxid(9), &member.database.freeze()).unwrap();
+    quarantine_files(&member.directories, &sent).unwrap();
     member.log = TxnLog::open_beside_damage(&member.directories.logs(), LOG).unwrap();
     member.log.continue_after_snapshot(Zxid(9)).unwrap();
     assert!(open(&member).0.damage.is_none());

@@ -21,14 +21,14 @@ use crate::snapshot::{LoadedSnapshot, SnapshotOptions, list_snapshots, save_snap
 use bytes::Bytes;
 use quarantine::quarantine_files;
 use std::collections::VecDeque;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Instant;
 use zk_config::{ServerConfig, StorageConfig};
 use zk_metrics::METRICS;
 use zk_protocol::ids::Zxid;
 use zk_protocol::jute::Reader;
 use zk_protocol::txn::TxnEntry;
-use zk_tree::{Database, DigestCheck, Watches};
+use zk_tree::{Database, Watches};
 
 /// How a disk is read.
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +60,15 @@ impl RecoverOptions {
             snapshot: SnapshotOptions::of(config),
         }
     }
+
+    /// Returns the problem, unless `snapshot.trust.empty` overrides it.
+    fn tolerate(&self, problem: StorageError) -> Result<(), StorageError> {
+        if !(self.trust_empty_snapshot && problem.is_damage()) {
+            return Err(problem);
+        }
+        tracing::warn!(%problem, "continuing, because snapshot.trust.empty is set; remove it after this start");
+        Ok(())
+    }
 }
 
 /// The recovered state.
@@ -82,6 +91,8 @@ pub struct Recovered {
     pub damage: Option<Damage>,
     /// Torn records that power cuts left. They were never acknowledged.
     pub torn: Vec<TornTail>,
+    /// Only `snapshot.trust.empty` has made the history usable.
+    needs_trust: bool,
 }
 
 impl Recovered {
@@ -97,6 +108,7 @@ impl Recovered {
             initialized: false,
             damage,
             torn: Vec::new(),
+            needs_trust: false,
         }
     }
 
@@ -180,6 +192,12 @@ pub fn recover_with(
             } else {
                 Recovered::without_history(options.extended_types, Some(damage))
             }
+        }
+        Ok(Recovered { needs_trust: true, last_logged, database, .. }) => {
+            if watermark::read(&directories.logs())? > Some(last_logged) {
+                give_up_after(directories, last_logged)?;
+            }
+            restart_history(directories, options, last_logged, database)?
         }
         read => read?,
     };
@@ -293,26 +311,16 @@ fn read_existing_history(
     METRICS.startup_snap_load_time.add_ms_since(started);
     match snapshot {
         Some((loaded, at_least)) => {
-            let start = ReplayRange {
-                matched: loaded.digest_matches(),
-                snapshot: Some(loaded.info.zxid),
-                at_least,
-                end,
-            };
+            let start = ReplayRange { snapshot: Some(loaded.info.zxid), at_least, end };
             replay(directories, options, loaded.database, &start, whole_to).map(Some)
         }
         None if has_transactions(directories)? => {
-            if !options.trust_empty_snapshot {
-                return Err(StorageError::LogsWithoutSnapshot {
-                    log_dir: directories.logs(),
-                    snap_dir: directories.snapshots(),
-                });
-            }
-            tracing::warn!(
-                "found logs but no snapshot: using them, because snapshot.trust.empty is set; set it only for upgrades"
-            );
+            options.tolerate(StorageError::LogsWithoutSnapshot {
+                log_dir: directories.logs(),
+                snap_dir: directories.snapshots(),
+            })?;
             let database = Database::with_extended_types(options.extended_types);
-            let start = ReplayRange { matched: false, snapshot: None, at_least: Zxid::ZERO, end };
+            let start = ReplayRange { snapshot: None, at_least: Zxid::ZERO, end };
             replay(directories, options, database, &start, whole_to).map(Some)
         }
         None => Ok(None),
@@ -332,8 +340,19 @@ fn keep_intact_part(
     } else {
         read_history(directories, options, Some(end), &mut Zxid::default())?.database
     };
-    restart_history(directories, options, end, &database)?;
-    quarantine_files(directories, end)?;
+    give_up_after(directories, end)?;
+    restart_history(directories, options, end, database)
+}
+
+/// Replaces all files by a snapshot of the tree at `end`, so that the next start needs no override.
+fn restart_history(
+    directories: &Directories,
+    options: &RecoverOptions,
+    end: Zxid,
+    database: Database,
+) -> Result<Recovered, StorageError> {
+    let saved = save_snapshot(&directories.snapshots(), end, &database.freeze(), options.snapshot)?;
+    quarantine_files(directories, &saved)?;
     watermark::write(&directories.logs(), end)?;
     Ok(Recovered {
         last_logged: end,
@@ -343,6 +362,7 @@ fn keep_intact_part(
         initialized: true,
         damage: None,
         torn: Vec::new(),
+        needs_trust: false,
     })
 }
 
@@ -367,29 +387,22 @@ fn start_empty(
         return Ok(Recovered::without_history(options.extended_types, None));
     }
     let database = Database::with_extended_types(options.extended_types);
-    restart_history(directories, options, Zxid::ZERO, &database)?;
+    give_up_after(directories, Zxid::ZERO)?;
+    save_snapshot(&directories.snapshots(), Zxid::ZERO, &database.freeze(), options.snapshot)?;
     if durable > Zxid::ZERO {
         watermark::write(&directories.logs(), Zxid::ZERO)?;
     }
     // A log file can still have the torn start of a first batch.
-    let start =
-        ReplayRange { matched: true, snapshot: Some(Zxid::ZERO), at_least: Zxid::ZERO, end: None };
+    let start = ReplayRange { snapshot: Some(Zxid::ZERO), at_least: Zxid::ZERO, end: None };
     replay(directories, options, database, &start, whole_to)
 }
 
-/// Saves the tree at `end` as the start of a history that lacks any later transactions of this disk.
-fn restart_history(
-    directories: &Directories,
-    options: &RecoverOptions,
-    end: Zxid,
-    database: &Database,
-) -> Result<(), StorageError> {
+/// To be called before the history restarts without this disk's transactions after `end`.
+fn give_up_after(directories: &Directories, end: Zxid) -> Result<(), StorageError> {
     let dir = directories.snapshots();
     epochs::lower_current(&dir, end)?;
     // The archive may end in lost transactions, and without its logs the member could not tell.
-    files::remove(&dir.join(identity::ARCHIVE_ID_FILE))?;
-    save_snapshot(&dir, end, &database.freeze(), options.snapshot)?;
-    Ok(())
+    files::remove(&dir.join(identity::ARCHIVE_ID_FILE)).map(drop)
 }
 
 fn has_transactions(directories: &Directories) -> Result<bool, StorageError> {
@@ -434,8 +447,6 @@ fn load_newest_snapshot(
 struct ReplayRange {
     /// The zxid of the snapshot, if there is one.
     snapshot: Option<Zxid>,
-    /// Whether the tree matches the snapshot's digest.
-    matched: bool,
     /// The log must reach at least this transaction.
     at_least: Zxid,
     /// Stop here and ignore what follows.
@@ -469,7 +480,7 @@ fn replay(
     begin: &ReplayRange,
     whole_to: &mut Zxid,
 ) -> Result<Recovered, StorageError> {
-    let ReplayRange { snapshot, mut matched, at_least, end } = *begin;
+    let ReplayRange { snapshot, at_least, end } = *begin;
     let start = snapshot.unwrap_or(Zxid::ZERO);
     let mut last = start;
     let mut log_from = start;
@@ -477,9 +488,7 @@ fn replay(
     let (started, mut replayed) = (Instant::now(), 0_u64);
     let mut recent = CommitLog::default();
     let (mut fired, mut watches) = (Vec::new(), Watches::new());
-    // The last change of epochs since the tree's digest last matched. Java's files have no links,
-    // so only the next digest reveals that they lack the end of an epoch.
-    let mut changed_epoch: Option<(Zxid, Zxid, PathBuf)> = None;
+    let mut needs_trust = snapshot.is_none();
     // Positions that damaged snapshots had. If a leader sent one, the log skips it. The start of an
     // epoch is in no log, so it counts only if it is marked as a gap.
     let mut required = list_gaps(&directories.snapshots())?;
@@ -490,43 +499,21 @@ fn replay(
         && let Some(entry) = reader.next()
     {
         let (zxid, payload) = entry?;
-        let (path, offset) =
-            reader.position().map(|(path, end)| (path.to_owned(), end)).unwrap_or_default();
+        let path = || reader.position().map(|(path, _)| path.to_owned()).unwrap_or_default();
         let nothing_before = replayed == 0 && snapshot.is_none();
         let is_next = reader.is_next(last, &required);
         if nothing_before || !is_next {
             log_from = zxid;
         }
         if !nothing_before && !is_next {
-            if !options.trust_empty_snapshot {
-                return Err(StorageError::LogGap { from: last, to: zxid, path });
-            }
-            tracing::warn!(from = %last, to = %zxid, "transactions are missing in the log; continuing, because snapshot.trust.empty is set");
+            options.tolerate(StorageError::LogGap { from: last, to: zxid, path: path() })?;
+            needs_trust = true;
         }
-        if zxid.epoch() > last.epoch() && !nothing_before {
-            changed_epoch = Some((last, zxid, path.clone()));
-        }
-        let entry = TxnEntry::read_borrowed(&mut Reader::new(&payload)).map_err(|error| {
-            StorageError::LogDamaged {
-                path,
-                offset,
-                problem: format!("the transaction that ends here can't be decoded: {error}"),
-            }
-        })?;
-        match database.apply(&entry, &mut fired, &mut watches).digest {
-            DigestCheck::NotCompared => {}
-            DigestCheck::Match => (matched, changed_epoch) = (true, None),
-            DigestCheck::Mismatch { .. } => {
-                if let Some((from, to, path)) = changed_epoch.take()
-                    && matched
-                    && !options.trust_empty_snapshot
-                {
-                    *whole_to = from;
-                    return Err(StorageError::LogGap { from, to, path });
-                }
-                matched = false;
-            }
-        }
+        let entry = TxnEntry::read_borrowed(&mut Reader::new(&payload))
+            .map_err(|source| StorageError::Undecodable { path: path(), zxid, source })?;
+        // Another digest proves no damage: Java's depends on its default charset (`DigestCalculator.java`
+        // calculateDigest, ZOOKEEPER-3915). The tree counts it, and the members then compare their trees.
+        database.apply(&entry, &mut fired, &mut watches);
         fired.clear();
         last = zxid;
         *whole_to = zxid;
@@ -542,7 +529,14 @@ fn replay(
                 ),
             });
         }
-        check_end(directories, options, last, reader.torn())?;
+        match check_end(directories, last, reader.torn()) {
+            Ok(()) => {}
+            Err(problem @ StorageError::Untrusted { .. }) => return Err(problem),
+            Err(problem) => {
+                options.tolerate(problem)?;
+                needs_trust = true;
+            }
+        }
     }
     for tail in reader.torn() {
         tracing::info!(file = %tail.path.display(), offset = tail.offset, reason = tail.reason, "a transaction log ends in an unfinished record");
@@ -558,28 +552,18 @@ fn replay(
         initialized: true,
         damage: None,
         torn: reader.torn().to_vec(),
+        needs_trust,
     })
 }
 
 /// Checks that a history that ends at `last`, followed by `torn` records, has all that was durable.
-fn check_end(
-    directories: &Directories,
-    options: &RecoverOptions,
-    last: Zxid,
-    torn: &[TornTail],
-) -> Result<(), StorageError> {
+fn check_end(directories: &Directories, last: Zxid, torn: &[TornTail]) -> Result<(), StorageError> {
     let path = directories.logs();
     match watermark::read(&path)? {
         Some(watermark::UNTRUSTED) => Err(StorageError::Untrusted { path }),
-        Some(durable) if last < durable && options.trust_empty_snapshot => {
-            tracing::warn!(%last, %durable, "transactions are missing at the end of the log; continuing, because snapshot.trust.empty is set");
-            epochs::lower_current(&directories.snapshots(), last)?;
-            watermark::write(&path, last)
-        }
         Some(durable) if last < durable => {
             Err(StorageError::LogEndMissing { path, found: last, durable })
         }
-        _ if options.trust_empty_snapshot => Ok(()),
         // If the watermark does not cover the file, the start of the last batch is unknown: intact
         // records after the torn one may have been durable.
         _ => torn.iter().try_for_each(|tail| match tail.later_intact {

@@ -178,7 +178,11 @@ mod tests {
         fn install_snapshot(&self, log: &str, zxid: i64) {
             let (directories, tree) = (self.open(log), Database::new().freeze());
             save_snapshot(&directories.snapshots(), Zxid(zxid), &tree, RECOVER.snapshot).unwrap();
-            quarantine_files(&directories, Zxid(zxid)).unwrap();
+            quarantine_files(
+                &directories,
+                &directories.snapshots().join(format!("snapshot.{zxid:x}")),
+            )
+            .unwrap();
         }
 
         /// The last transaction of the history that a server votes with.

@@ -1,5 +1,5 @@
-//! Keeps damaged files that the member no longer uses: an administrator can look for lost data in
-//! them. They are deleted when space is short, or when the whole disk is replaced again.
+//! Keeps damaged and replaced files: an administrator can look for lost data in them. They are
+//! deleted when space is short, or when a damaged disk is replaced.
 
 use crate::error::StorageError;
 use crate::files;
@@ -9,7 +9,6 @@ use crate::snapshot::list_snapshots;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use zk_protocol::ids::Zxid;
 
 /// The directory of these files, in each `version-2` directory.
 pub(crate) const QUARANTINE_DIR: &str = "damaged";
@@ -22,14 +21,8 @@ const STAGING_DIR: &str = "damaged.new";
 ///
 /// # Errors
 /// [`StorageError::Io`].
-pub(crate) fn quarantine_files(directories: &Directories, kept: Zxid) -> Result<(), StorageError> {
-    // Snapshots first: with one that is newer than `kept`, the history would look complete without
-    // its logs. Then the newest log first, so that no remaining log seems to follow an earlier one.
-    let snapshots = list_snapshots(&directories.snapshots())?.into_iter();
-    let snapshots = snapshots.filter(|file| file.zxid != kept);
-    move_into(STAGING_DIR, snapshots.map(|file| file.path))?;
-    let logs = files::list_logs(&directories.logs())?.into_iter().rev();
-    move_into(STAGING_DIR, logs.map(|(_, path)| path))?;
+pub(crate) fn quarantine_files(directories: &Directories, kept: &Path) -> Result<(), StorageError> {
+    move_into(STAGING_DIR, list_history_except(directories, kept)?.into_iter())?;
     for dir in [directories.logs(), directories.snapshots()] {
         let gathered = dir.join(STAGING_DIR);
         if gathered.is_dir() {
@@ -41,6 +34,25 @@ pub(crate) fn quarantine_files(directories: &Directories, kept: Zxid) -> Result<
         }
     }
     log_dir_id::record(directories)
+}
+
+/// All snapshots and logs but one, in the order in which to move them away.
+pub(crate) fn list_history_except(
+    directories: &Directories,
+    kept: &Path,
+) -> Result<Vec<PathBuf>, StorageError> {
+    // Snapshots first: with one that is newer than `kept`, the history would look complete without
+    // its logs. Then the newest log first, so that no remaining log seems to follow an earlier one.
+    let snapshots = list_snapshots(&directories.snapshots())?.into_iter().map(|file| file.path);
+    let logs = files::list_logs(&directories.logs())?.into_iter().rev().map(|(_, path)| path);
+    Ok(snapshots.filter(|path| path != kept).chain(logs).collect())
+}
+
+/// Keeps a file that is about to be overwritten, if it exists and its file system has hard links.
+pub(crate) fn link_into_quarantine(path: &Path) {
+    let dir = path.with_file_name(QUARANTINE_DIR);
+    let link = dir.join(path.file_name().unwrap_or_default());
+    let _only_a_copy = fs::create_dir_all(dir).and_then(|()| fs::hard_link(path, link));
 }
 
 /// Moves files into quarantine, in this order, beside those that are there.

@@ -322,15 +322,27 @@ fn an_incomplete_first_snapshot_is_rewritten() {
 }
 
 #[test]
-fn logs_without_a_snapshot_are_refused_unless_trusted() {
-    let mut member = TestDisk::new();
-    member.write(1..=3);
-    fs::remove_file(member.path("snapshot.0")).unwrap();
-    let refused = member.recover().unwrap_err();
-    assert!(matches!(refused, StorageError::LogsWithoutSnapshot { .. }), "{refused}");
-    let trusting = RecoverOptions { trust_empty_snapshot: true, ..RECOVER };
-    let recovered = recover_with(&member.directories, &trusting).unwrap();
-    assert_eq!(recovered.last_logged, Zxid(3));
+fn an_override_is_needed_for_one_start_only() {
+    // The file that is lost, the end with snapshot.trust.empty, and the intact end.
+    for (lost, trusted, intact) in [("snapshot.0", 3, 0), ("log.2", 3, 1), ("log.3", 2, 2)] {
+        for (trust_empty_snapshot, end) in [(true, trusted), (false, intact)] {
+            let mut member = TestDisk::new();
+            for zxid in 1..=3 {
+                member.write([zxid]);
+                member.log.roll().unwrap();
+            }
+            fs::remove_file(member.path(lost)).unwrap();
+            assert!(member.recover().unwrap_err().is_damage());
+            if !trust_empty_snapshot {
+                accept_loss_after(member.directories.data_dir(), Zxid(intact)).unwrap();
+            }
+            let options = RecoverOptions { trust_empty_snapshot, ..RECOVER };
+            let first = recover_with(&member.directories, &options).unwrap();
+            let second = member.recover().unwrap();
+            assert_eq!([first.last_logged, second.last_logged], [Zxid(end); 2], "{lost}");
+            assert_eq!(first.database.digest(), second.database.digest());
+        }
+    }
 }
 
 #[test]
@@ -358,9 +370,9 @@ fn a_new_epoch_is_no_gap() {
     assert_eq!(recovered.database.digest(), member.database.digest());
 }
 
-/// The epoch that lost them is over, so no zxid is missing: only the digests show it.
+/// No zxid is missing, and a digest proves nothing. Its count makes the members compare their trees.
 #[test]
-fn transactions_missing_before_a_file_of_java_are_noticed_by_the_next_epochs_digest() {
+fn transactions_missing_before_a_file_of_java_count_as_digest_mismatches() {
     let mut member = TestDisk::new();
     member.write(1..=3);
     let end = member.log.file_bytes();
@@ -370,8 +382,7 @@ fn transactions_missing_before_a_file_of_java_are_noticed_by_the_next_epochs_dig
     remove_link(&member.path("log.200000001"));
     let log = member.path("log.1");
     fs::OpenOptions::new().write(true).open(&log).unwrap().set_len(end).unwrap();
-    let refused = member.recover().unwrap_err();
-    assert!(matches!(refused, StorageError::LogGap { from: Zxid(3), .. }), "{refused}");
+    assert_eq!(member.recover().unwrap().database.digest_mismatches(), 3);
 }
 
 #[test]

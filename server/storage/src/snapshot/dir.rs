@@ -10,7 +10,7 @@ use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Instant, SystemTime};
 use zk_config::Compression;
 use zk_metrics::{METRICS, Report};
@@ -63,6 +63,9 @@ impl SnapshotDir {
         cancel: Arc<AtomicBool>,
     ) -> Result<PathBuf, StorageError> {
         let _alone = self.write_lock.lock();
+        if cancel.load(Ordering::Relaxed) {
+            return Err(StorageError::SnapshotCancelled);
+        }
         let wanted = self.estimate_bytes(frozen) + self.log_reserve_bytes;
         let free = free_space::available_bytes(&self.snapshots)
             .map_err(StorageError::io("inspect", &self.snapshots))?;
@@ -72,6 +75,11 @@ impl SnapshotDir {
         }
         let file = self.create(frozen.last_processed())?;
         Self::write(file.sync_in_small_steps(cancel), frozen)
+    }
+
+    /// After this, no cancelled snapshot is published.
+    pub(crate) fn wait_for_writer(&self) {
+        drop(self.write_lock.lock());
     }
 
     pub(crate) fn estimate_bytes(&self, frozen: &FrozenDatabase) -> u64 {

@@ -201,6 +201,11 @@ impl Write for SnapshotWriter {
 }
 
 impl UnpublishedSnapshot {
+    /// The file's final path.
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// Renames the file to its final name; durable on return.
     ///
     /// # Errors

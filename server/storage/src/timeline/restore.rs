@@ -74,7 +74,7 @@ pub enum RestoreError {
     NoTransaction(Zxid, Zxid),
     /// The digests matched up to this transaction, and not at the moment.
     #[error(
-        "the tree's digest differs from the leader's after {0}, so later data would be wrong; restore that zxid, or accept the data with `archive restore --ignore-digest`"
+        "the tree's digest differs from the leader's after {0}, so later data may be wrong, unless Apache's server computed the digest; restore with `archive restore --ignore-digest` and check the data, or restore that zxid"
     )]
     WrongDigest(Zxid),
     /// A zxid has no bits for a higher epoch.
@@ -202,10 +202,6 @@ impl Restore<'_> {
             match applied.digest {
                 DigestCheck::NotCompared => {}
                 DigestCheck::Match => (matched, last_match) = (true, Some(transaction.zxid)),
-                // Only the digest reveals transactions that are missing at the end of an epoch.
-                DigestCheck::Mismatch { .. } if matched && transaction.zxid != last.zxid.next() => {
-                    return Err(HistoryError::Gap { after: last.zxid }.into());
-                }
                 DigestCheck::Mismatch { .. } => matched = false,
             }
             last = transaction.position();

@@ -248,7 +248,6 @@ impl Core {
         let old = self.configs.proposed.iter().filter(|old| !is_lost(old));
         self.set_proposed_configs(old.chain([config]).cloned().collect(), out);
         self.history.reset(zxid);
-        self.wants_snapshot = false;
         out.push(Output::InstallSnapshot { zxid });
         self.set_proposed_configs(vec![Arc::clone(config)], out);
     }

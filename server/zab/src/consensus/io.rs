@@ -54,6 +54,9 @@ pub enum Input {
         /// rest is too large compared with a snapshot, or if the disk is too slow.
         found: Option<Zxid>,
     },
+    /// Accept only a snapshot from this leader. The history still counts for the leader's epoch.
+    /// Report this before [`Input::LeaderConnected`].
+    SnapshotWanted,
     /// [`Output::ConnectToLeader`] succeeded.
     LeaderConnected,
     /// A message from the leader, other than SNAP.

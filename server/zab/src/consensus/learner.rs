@@ -60,6 +60,8 @@ pub(super) struct Learner {
     /// snapshot, so the first ones may be in it.
     snapshot_end: Option<Zxid>,
     held_snapshot: Option<HeldSnapshot>,
+    /// Neither DIFF nor TRUNC can continue this member's history.
+    pub(super) wants_snapshot: bool,
     /// The configuration that NEWLEADER contained. UPTODATE activates it.
     new_leader_config: Option<Arc<Config>>,
     observer_master: ObserverMaster,
@@ -77,6 +79,7 @@ impl Learner {
             unacked: VecDeque::new(),
             snapshot_end: None,
             held_snapshot: None,
+            wants_snapshot: false,
             new_leader_config: None,
             observer_master: ObserverMaster::new(leader),
             last_activity: now,
@@ -188,6 +191,12 @@ impl Learner {
                 self.is_leader_cumulative = is_cumulative;
                 self.acknowledge_epoch(core, epoch, out)
             }
+            (Stage::AwaitingSync, LeaderMessage::Diff { .. } | LeaderMessage::Trunc { .. })
+                if self.wants_snapshot =>
+            {
+                self.request_snapshot(out);
+                Next::Stay
+            }
             (Stage::AwaitingSync, LeaderMessage::Diff { .. }) => {
                 // The leader has found the end of our log in its own history, so all of our log is
                 // committed.
@@ -198,7 +207,7 @@ impl Learner {
             (Stage::AwaitingSync, LeaderMessage::Trunc { zxid })
                 if zxid < core.history.log_from() =>
             {
-                self.request_snapshot(core, out);
+                self.request_snapshot(out);
                 Next::Stay
             }
             (Stage::AwaitingSync, LeaderMessage::Trunc { zxid }) => {
@@ -323,8 +332,8 @@ impl Learner {
 
     /// Reconnects to the same leader to receive a snapshot. An election instead would discard our
     /// first ACKEPOCH, which the leader may need for its quorum.
-    pub(super) fn request_snapshot(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        core.wants_snapshot = true;
+    pub(super) fn request_snapshot(&mut self, out: &mut Vec<Output>) {
+        self.wants_snapshot = true;
         self.stage = Stage::Connecting;
         out.push(Output::ConnectToLeader { leader: self.leader });
     }
@@ -345,7 +354,7 @@ impl Learner {
         self.stage = Stage::AwaitingSync;
         // A learner without a log gets a snapshot. Pretend to have none only after the leader has
         // counted our true answer.
-        let pretends = core.wants_snapshot && current_epoch.is_none();
+        let pretends = self.wants_snapshot && current_epoch.is_none();
         let last_logged = core.history.last_logged().filter(|_| !pretends);
         out.push(Output::ToLeader(LearnerMessage::AckEpoch { last_logged, current_epoch }));
         Next::Stay

@@ -96,8 +96,6 @@ struct Core {
     history: History,
     accepted_epoch: Epoch,
     current_epoch: Epoch,
-    /// The log can't be truncated as the leader asked: request a snapshot instead.
-    wants_snapshot: bool,
 }
 
 impl Core {
@@ -160,7 +158,6 @@ impl Zab {
             current_epoch: durable.current_epoch,
             history: History::new(durable, settings.recent_max, settings.recent_bytes_max),
             settings,
-            wants_snapshot: false,
         };
         core.match_proposed_config_to_history(out);
         // After a crash, the epoch files may be behind the log. Java refuses to start from such a
@@ -255,6 +252,12 @@ impl Zab {
                 self.core.deliver_pending(out);
                 Next::Stay
             }
+            Input::SnapshotWanted => {
+                if let Phase::Learning(learner) = &mut self.phase {
+                    learner.wants_snapshot = true;
+                }
+                Next::Stay
+            }
             Input::HistoryUnusable => self.discard_history(out),
             Input::StepDown { reason } => match &self.phase {
                 Phase::Looking => Next::Stay,
@@ -324,7 +327,7 @@ impl Zab {
         self.core.history.mark_uninitialized();
         match &mut self.phase {
             Phase::Learning(learner) => {
-                learner.request_snapshot(&mut self.core, out);
+                learner.request_snapshot(out);
                 Next::Stay
             }
             Phase::Looking | Phase::Leading(_) => {

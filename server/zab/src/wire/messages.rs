@@ -49,6 +49,14 @@ pub enum FromLearner {
         /// The sessions.
         touched: Vec<(SessionId, i32)>,
     },
+    /// The digest of the learner's tree: the answer to [`FromLeader::DigestRequest`], or a request
+    /// for a comparison. Apache has no such message, and is never sent one.
+    Digest {
+        /// The last transaction in the tree.
+        zxid: Zxid,
+        /// The tree's digest.
+        digest: i64,
+    },
     /// REVALIDATE: asks whether a session is alive.
     Revalidate {
         /// The session.
@@ -91,6 +99,14 @@ pub enum FromLeader {
     SessionMoved {
         /// The session.
         session: SessionId,
+    },
+    /// Asks for the digest after all earlier commits. Apache has no such message, and is never sent
+    /// one.
+    DigestRequest,
+    /// A quorum has the leader's digest. Sent only after a [`FromLearner::Digest`].
+    DigestResult {
+        /// Whether the learner had another one.
+        differs: bool,
     },
     /// The answer to the oldest unanswered [`FromLearner::Ping`] or [`FromLearner::RelayedPing`].
     /// Apache has no such message, and is never sent one.
@@ -194,6 +210,9 @@ impl FromLearner {
                 data.long(observer.0.cast_signed());
                 packet(PacketType::RELAYED_PING, stamp, Some(write_touched(&touched, data)))
             }
+            FromLearner::Digest { zxid, digest } => {
+                packet(PacketType::DIGEST, zxid.0, Some(digest.to_be_bytes().to_vec()))
+            }
             FromLearner::Revalidate { session, timeout_ms } => {
                 let mut data = Writer::new();
                 data.long(session.0);
@@ -260,6 +279,9 @@ impl FromLearner {
             PacketType::PING => {
                 FromLearner::Ping { stamp: packet.zxid, touched: read_touched(&mut input)? }
             }
+            PacketType::DIGEST => {
+                FromLearner::Digest { zxid: Zxid(packet.zxid), digest: input.long()? }
+            }
             PacketType::RELAYED_PING => FromLearner::RelayedPing {
                 observer: LearnerConn(input.long()?.cast_unsigned()),
                 stamp: packet.zxid,
@@ -311,6 +333,10 @@ impl FromLeader {
             FromLeader::SessionMoved { session } => {
                 let data = session.0.to_be_bytes().to_vec();
                 packet(PacketType::PING, 0, Some(data))
+            }
+            FromLeader::DigestRequest => packet(PacketType::DIGEST, 0, None),
+            FromLeader::DigestResult { differs } => {
+                packet(PacketType::DIGEST_RESULT, differs.into(), None)
             }
             FromLeader::Lease { length_ms, refused } => {
                 // Packets without data don't wait for a learner's log.
@@ -375,6 +401,10 @@ impl FromLeader {
                 }));
             }
             PacketType::SYNC => return Ok(Some(FromLeader::Sync)),
+            PacketType::DIGEST => return Ok(Some(FromLeader::DigestRequest)),
+            PacketType::DIGEST_RESULT => {
+                return Ok(Some(FromLeader::DigestResult { differs: zxid.0 != 0 }));
+            }
             PacketType::LEASE => {
                 let mut refused = Vec::new();
                 while !input.is_empty() {
@@ -527,6 +557,8 @@ mod tests {
             FromLeader::Zab(LeaderMessage::Ping { stamp: 9 }),
             FromLeader::Revalidated { session: SessionId(5), valid: true },
             FromLeader::Sync,
+            FromLeader::DigestRequest,
+            FromLeader::DigestResult { differs: true },
             FromLeader::Lease { length_ms: 9, refused: Vec::new() },
             FromLeader::Lease { length_ms: 0, refused: vec![SessionId(5), SessionId(-6)] },
             FromLeader::SessionMoved { session: SessionId(5) },

@@ -34,6 +34,8 @@ impl PacketType {
     // Only between members that run this server.
     pub const RELAYED_PING: PacketType = PacketType(100);
     pub const LEASE: PacketType = PacketType(101);
+    pub const DIGEST: PacketType = PacketType(102);
+    pub const DIGEST_RESULT: PacketType = PacketType(103);
 }
 
 /// A packet. It has no length prefix: its end follows from its fields.

@@ -1,0 +1,163 @@
+//! Finds out whose tree is wrong after a digest mismatch, and replaces that tree.
+//!
+//! A mismatch alone proves nothing: the leader may be wrong, or Apache's server may have computed the
+//! digest. So the learner reports it, and the leader asks all learners that run this server for their
+//! digests. The request follows the same commit on every connection, so the answers are comparable.
+//! A member that differs from a quorum takes its leader's snapshot. A leader first hands over.
+
+use super::EngineError;
+use super::run_loop::Engine;
+use std::collections::BTreeMap;
+use std::mem;
+use tracing::{debug, error, info};
+use zk_metrics::METRICS;
+use zk_protocol::ids::{ServerId, Zxid};
+use zk_zab::wire::{FromLeader, FromLearner};
+use zk_zab::{Input, LearnerConn, NowMs};
+
+/// The shortest time between two reports of a learner, or two comparisons of a leader.
+const INTERVAL_TICKS: u64 = 5;
+
+/// Whether this process has replaced a wrong tree. It does so once: a tree that goes wrong again has
+/// a cause that no snapshot removes.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Repair {
+    #[default]
+    Unused,
+    Requested,
+    Done,
+}
+
+/// The digests of the members at one transaction.
+struct Comparison {
+    zxid: Zxid,
+    own: i64,
+    digests: BTreeMap<ServerId, i64>,
+    /// Learners that wait for the result, with their digests.
+    waiting: BTreeMap<LearnerConn, i64>,
+}
+
+/// The state of the comparisons.
+#[derive(Default)]
+pub(super) struct Digests {
+    repair: Repair,
+    /// The tree's count of mismatches at this learner's last report.
+    reported_mismatches: u64,
+    /// The same for the last report that got a result.
+    settled_mismatches: u64,
+    /// A learner has asked this leader for a comparison.
+    is_requested: bool,
+    comparison: Option<Comparison>,
+    next_start: NowMs,
+}
+
+impl Digests {
+    pub(super) fn end_role(&mut self) {
+        *self = Digests { repair: self.repair, ..Digests::default() };
+    }
+
+    pub(super) fn record_installed_snapshot(&mut self) {
+        if self.repair == Repair::Requested {
+            self.repair = Repair::Done;
+            METRICS.wrong_trees_replaced.add(1);
+        }
+    }
+}
+
+impl Engine {
+    /// Reports a learner's new mismatches, or starts a leader's comparison. All commits must be applied.
+    pub(super) fn compare_digests_if_due(&mut self) {
+        let now = self.clock.now();
+        let Some(zab) = self.mode.zab().filter(|_| self.serving && now >= self.digests.next_start)
+        else {
+            return;
+        };
+        let next_start = NowMs(now.0 + INTERVAL_TICKS * zab.tick_ms());
+        let database = self.frontend.replica.read();
+        let (zxid, own) = (database.last_processed(), database.digest());
+        let has_new_mismatch = database.digest_mismatches() > self.digests.settled_mismatches;
+        drop(database);
+        if mem::take(&mut self.digests.is_requested) {
+            let (digests, waiting) = (BTreeMap::from([(self.me, own)]), BTreeMap::new());
+            self.digests.comparison = Some(Comparison { zxid, own, digests, waiting });
+            for learner in zab.learners().filter(|it| it.synced && zab.is_learner_ours(it.conn)) {
+                self.mode.send_to_learner(learner.conn, FromLeader::DigestRequest);
+            }
+        } else if has_new_mismatch && zab.is_leader_ours() {
+            self.report_digest();
+        } else {
+            return;
+        }
+        self.digests.next_start = next_start;
+        self.mode.send_queued();
+    }
+
+    /// Sends this learner's digest to the leader.
+    pub(super) fn report_digest(&mut self) {
+        let database = self.frontend.replica.read();
+        if let (Some(link), None) = (self.mode.link(), database.fuzzy_until()) {
+            self.digests.reported_mismatches = database.digest_mismatches();
+            let (zxid, digest) = (database.last_processed(), database.digest());
+            link.queue(FromLearner::Digest { zxid, digest });
+        }
+    }
+
+    /// Adds a learner's digest to this leader's comparison, and acts once a quorum agrees.
+    pub(super) fn receive_digest(
+        &mut self,
+        conn: LearnerConn,
+        from: ServerId,
+        zxid: Zxid,
+        digest: i64,
+    ) -> Result<(), EngineError> {
+        let comparison = self.digests.comparison.as_mut().filter(|it| it.zxid == zxid);
+        let (Some(zab), Some(Comparison { own, digests, waiting, .. })) =
+            (self.mode.zab(), comparison)
+        else {
+            self.digests.is_requested = true;
+            return Ok(());
+        };
+        let is_repeated = digests.insert(from, digest).is_some();
+        waiting.insert(conn, digest);
+        let membership = &zab.config().membership;
+        let has_quorum = |digest| membership.is_quorum_of(|id| digests.get(&id) == Some(&digest));
+        if has_quorum(*own) {
+            for (conn, digest) in mem::take(waiting) {
+                let differs = digest != *own;
+                self.mode.send_to_learner(conn, FromLeader::DigestResult { differs });
+            }
+        } else if has_quorum(digest) {
+            return self.replace_wrong_tree(Input::HandOver);
+        } else {
+            debug!(%zxid, ?digests, "no quorum agrees on a digest yet");
+            // Other learners may have joined since.
+            self.digests.is_requested |= is_repeated;
+        }
+        Ok(())
+    }
+
+    /// Processes the result for this learner's last report.
+    pub(super) fn receive_digest_result(&mut self, differs: bool) -> Result<(), EngineError> {
+        self.digests.settled_mismatches = self.digests.reported_mismatches;
+        if !differs {
+            info!("compared digests after a mismatch: this member's tree equals that of a quorum");
+            return Ok(());
+        }
+        self.replace_wrong_tree(Input::StepDown { reason: "this member's tree is wrong" })
+    }
+
+    fn replace_wrong_tree(&mut self, end_role: Input) -> Result<(), EngineError> {
+        if self.digests.repair == Repair::Done {
+            error!(
+                "this member's tree differs from that of a quorum again: it keeps serving; check its memory and disk, and restart it to replace the tree"
+            );
+            return Ok(());
+        }
+        error!(
+            "this member's tree differs from that of a quorum: it keeps its files aside and takes a leader's snapshot"
+        );
+        self.digests.repair = Repair::Requested;
+        self.disk.distrust_tree();
+        self.step(end_role)
+    }
+}

@@ -1,0 +1,102 @@
+//! Takes over a disk that Apache's server has used.
+//!
+//! Its tree may differ from the leader's without any sign in the files: old releases write faulty
+//! snapshots, and have no digests. So the member replaces it at its next synchronisation.
+
+use crate::error::StorageError;
+use crate::files::directories::Directories;
+use crate::files::identity::{CLUSTER_ID_FILE, is_empty_disk, write_cluster_id};
+use crate::files::{self, VERSION_DIR};
+use std::fs;
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+use zk_config::ServerConfig;
+
+/// Beside `myid`: the id of the last adoption.
+const ADOPTION_ID_FILE: &str = "adoption-id";
+
+/// An empty file that exists until a leader's snapshot has replaced the adopted files, or the member
+/// has led with them. Java ignores it.
+pub(crate) fn marker_path(directories: &Directories) -> PathBuf {
+    directories.snapshots().join("adopted")
+}
+
+/// Once for each `id`, marks the files to be replaced by the leader's snapshot, and deletes what an
+/// earlier, reverted adoption has left.
+pub fn adopt(
+    directories: &Directories,
+    config: &ServerConfig,
+    id: &str,
+    cluster_id: Option<&str>,
+) -> Result<(), StorageError> {
+    let data_dir = directories.data_dir();
+    let record = data_dir.join(ADOPTION_ID_FILE);
+    match files::read_text(&record)? {
+        Some(earlier) if earlier == id.trim() => return Ok(()),
+        Some(_) => {
+            files::remove(&data_dir.join(CLUSTER_ID_FILE))?;
+            remove_stored_membership(config)?;
+        }
+        // Without a record, a cluster id shows that this is not Apache's disk.
+        None => cluster_id.map_or(Ok(()), |it| write_cluster_id(data_dir, it))?,
+    }
+    if !is_empty_disk(data_dir, directories.log_dir())? {
+        files::replace(&marker_path(directories), b"")?;
+    }
+    // Last, so that the next attempt completes an interrupted one.
+    files::replace(&record, id.as_bytes())
+}
+
+/// If zoo.cfg lists the members, Apache's server has not kept these files up to date.
+fn remove_stored_membership(config: &ServerConfig) -> Result<(), StorageError> {
+    let Some(next) = config.dynamic.next().filter(|_| config.has_static_members) else {
+        return Ok(());
+    };
+    let prefix = format!("{}.", next.file_stem().unwrap_or_default().display());
+    let dir = Path::new(".").join(next.with_file_name(""));
+    files::list_with_prefix(&dir, &prefix)?.iter().try_for_each(|it| files::remove(it).map(drop))
+}
+
+/// Fails if the disk only looks empty, because its data is in a subdirectory.
+pub fn check_no_nested_data(data_dir: &Path, log_dir: &Path) -> Result<(), StorageError> {
+    /// Enough for `zookeeper/data`.
+    const DEPTH_MAX: usize = 2;
+    if !is_empty_disk(data_dir, log_dir)? {
+        return Ok(());
+    }
+    for root in [data_dir, log_dir] {
+        if let Some(found) = find_data_below(root, DEPTH_MAX) {
+            return Err(StorageError::NestedData { path: root.to_owned(), found });
+        }
+    }
+    Ok(())
+}
+
+/// Skips unreadable directories such as `lost+found`, and hidden ones such as a filer's `.snapshot`.
+fn find_data_below(dir: &Path, depth: usize) -> Option<PathBuf> {
+    let depth = depth.checked_sub(1)?;
+    let entries = fs::read_dir(dir).ok()?.flatten();
+    let visible = entries.filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
+    visible.map(|it| it.path()).filter(|it| !it.ends_with(VERSION_DIR)).find_map(|path| {
+        match is_empty_disk(&path, &path) {
+            Ok(false) => Some(path),
+            _ => find_data_below(&path, depth),
+        }
+    })
+}
+
+/// Gives a directory and everything in it to an owner. Follows no symbolic link within it.
+pub fn change_owner(dir: &Path, user: u32, group: u32) -> Result<(), StorageError> {
+    let mut remaining = vec![dir.join(".")];
+    while let Some(path) = remaining.pop() {
+        let meta = fs::symlink_metadata(&path).map_err(StorageError::io("inspect", &path))?;
+        if meta.is_dir() {
+            remaining.extend(files::list_with_prefix(&path, "")?);
+        }
+        if (meta.uid(), meta.gid()) != (user, group) {
+            lchown(&path, Some(user), Some(group))
+                .map_err(StorageError::io("change the owner of", &path))?;
+        }
+    }
+    Ok(())
+}
