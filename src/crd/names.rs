@@ -60,8 +60,12 @@ pub const ANNOTATION_OPERATOR: &str = "zookeeper.ensemble.dev/operator";
 pub const ANNOTATION_ALLOW_VERSION: &str = "zookeeper.ensemble.dev/allow-version-change";
 /// On the StatefulSet of an adoption's source: when the operator has stopped its rolling updates.
 pub const ANNOTATION_FROZEN_AT: &str = "zookeeper.ensemble.dev/frozen-at";
-/// With the value `keep`, `helm upgrade` does not delete an object that the chart no longer has.
-pub const ANNOTATION_HELM_POLICY: &str = "helm.sh/resource-policy";
+/// With these, Helm, Argo CD and Flux keep an object that is removed from their manifests.
+pub const KEEP_ANNOTATIONS: [(&str, &str); 3] = [
+    ("helm.sh/resource-policy", "keep"),
+    ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
+    ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
+];
 /// Set on each pod by the StatefulSet controller: the pod's own name.
 pub const LABEL_POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 /// Set on each pod by the StatefulSet controller: the pod's ordinal.

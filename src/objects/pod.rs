@@ -220,7 +220,7 @@ fn command(
     let log = group.log.iter().flat_map(|_| ["-D", "dataLogDir=/data-log"]);
     let words = ["/zookeeper-server", name, "/conf/zoo.cfg"].into_iter().chain(log);
     // Only as an option does the limit tell the server what Apache's members accept.
-    let limit = cluster.hold().and_then(|hold| hold.max_buffer.as_ref());
+    let limit = cluster.hold().map(|hold| &hold.max_buffer);
     let limit = limit.into_iter().flat_map(|it| ["-D".to_owned(), format!("jute.maxbuffer={it}")]);
     words.chain(arguments.iter().copied()).map(str::to_owned).chain(limit).collect()
 }

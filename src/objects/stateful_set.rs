@@ -2,7 +2,7 @@
 
 use super::merge::strategic_merge;
 use super::{BuildContext, Kind, LABEL_INSTANCE, labels, metadata, selector, short_hash, to_json};
-use crate::crd::names::{ANNOTATION_HELM_POLICY, ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH};
+use crate::crd::names::{ANNOTATION_REQUESTED, ANNOTATION_TEMPLATE_HASH, KEEP_ANNOTATIONS};
 use crate::spec::{ClusterMember, VOLUMES, ValidCluster, ValidVolume};
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
@@ -62,8 +62,10 @@ pub(super) fn stateful_set(
     };
     let mut set = to_json(&set);
     if cluster.inheritance.is_some() {
-        // Helm still lists a StatefulSet of this name in the source's release.
-        set["metadata"]["annotations"][ANNOTATION_HELM_POLICY] = "keep".into();
+        // The source's manager still lists a StatefulSet of this name.
+        for (key, value) in KEEP_ANNOTATIONS {
+            set["metadata"]["annotations"][key] = value.into();
+        }
     }
     set["spec"]["template"] = context.rendered.template(role).clone();
     if !cluster.is_ephemeral() {

@@ -90,13 +90,18 @@ async fn read_source(
     wanted.retain(|it| is_object_name(&it.1));
     let found = try_join_all(wanted.into_iter().map(read)).await?;
     let mut objects: SourceObjects = found.into_iter().flatten().collect();
-    let services = api(SourceKind::Service).list(&ListParams::default()).await;
     let labels = &set["spec"]["template"]["metadata"]["labels"];
-    for service in services.map_err(read_error(format!("the services in {namespace}")))? {
-        let selector = service.data["spec"]["selector"].as_object().filter(|it| !it.is_empty());
-        if selector.is_some_and(|it| it.iter().all(|(key, value)| labels[key] == *value)) {
-            objects
-                .insert(SourceRef(SourceKind::Service, service.name_any()), live_object(&service));
+    for (kind, field) in [
+        (SourceKind::Service, "/spec/selector"),
+        (SourceKind::NetworkPolicy, "/spec/podSelector/matchLabels"),
+    ] {
+        let all = api(kind).list(&ListParams::default()).await;
+        for object in all.map_err(read_error(format!("each {kind:?} in {namespace}")))? {
+            let selector = object.data.pointer(field).and_then(Value::as_object);
+            let selector = selector.filter(|it| !it.is_empty());
+            if selector.is_some_and(|it| it.iter().all(|(key, value)| labels[key] == *value)) {
+                objects.insert(SourceRef(kind, object.name_any()), live_object(&object));
+            }
         }
     }
     objects.extend(live);

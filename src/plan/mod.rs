@@ -418,16 +418,22 @@ fn change_members(
     }
     let is_stopped = plan.unsupported.as_ref().is_some_and(|it| it.stops_rollout);
     let Plan { ensemble, roster, stale, replaced, recovery, blocked_by, .. } = plan;
+    let endangers_data =
+        |it: &ClusterMember| adoption::endangers_data(requested, observed, ensemble, it);
     let next = rollout::next(
         RestartContext { observed, ensemble, roster, stale, replaced },
         |member| {
             (!is_stopped || needs_repair(observed, recovery.as_ref(), member))
-                && !adoption::endangers_data(requested, observed, ensemble, member)
+                && !endangers_data(member)
         },
         blocked_by,
     );
     if next.is_some() {
         return next;
+    }
+    if blocked_by.is_empty() && !stale.is_empty() {
+        let needed = roster.members.iter().find(|member| endangers_data(member));
+        blocked_by.extend(needed.map(|it| restart_permit::no_quorum_without(ensemble, it)));
     }
     let rolling = restarts_come_first(requested, plan);
     let step = scale::next(

@@ -54,7 +54,7 @@ pub struct Hold {
     /// The source's `reconfigEnabled`.
     pub reconfig_enabled: bool,
     /// The source's `jute.maxbuffer`.
-    pub max_buffer: Option<String>,
+    pub max_buffer: String,
     /// Whether files may belong to root.
     pub runs_as_root: bool,
 }

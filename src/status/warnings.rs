@@ -159,8 +159,10 @@ fn replaced_credentials(
     plan: &Plan,
 ) -> Vec<Warning> {
     let had_clients = observed.cluster_id.is_some() || !older_claims(cluster, observed).is_empty();
+    // An adopted ensemble is older than its credentials.
+    let is_first = cluster.hold().is_some() && !observed.objects.contains(Kind::BindingSecret);
     let lost = match &plan.action {
-        _ if !had_clients => Vec::new(),
+        _ if !had_clients || is_first => Vec::new(),
         Action::GenerateSuperuserPassword => vec![Kind::SuperuserSecret.name(&cluster.name)],
         Action::ChangeCertificates(change)
             if change.renewals.contains(&Renewal::CreateAuthority(CertificateUse::Clients))

@@ -185,7 +185,8 @@ async fn each_source_moves_in_on_its_own_volumes_and_finishes_as_an_ordinary_clu
         }
         parse_config(&pod_volumes(&cluster, 1));
         let set = cluster.object(STATEFUL_SET);
-        assert_eq!(set.to_string().contains("jute.maxbuffer=4000000"), source == PINOT);
+        let limit = if source == PINOT { 4_000_000 } else { 1_048_575 };
+        assert!(set.to_string().contains(&format!("jute.maxbuffer={limit}")));
         assert_eq!(set["metadata"]["ownerReferences"], Value::Null);
 
         cluster.reach("Finish", Finished).await;
@@ -287,13 +288,18 @@ async fn a_withdrawn_approval_stops_the_adoption() {
 
 #[tokio::test]
 async fn an_approval_does_not_cover_a_changed_source() {
-    for (passes, phase) in [(0, AwaitingApproval), (1, Refused)] {
+    for (passes, is_recreated, phase) in
+        [(0, false, AwaitingApproval), (1, false, Refused), (1, true, Refused)]
+    {
         let cluster = planned(BITNAMI).await;
         cluster.approve();
         cluster.run(passes).await;
         let writes = cluster.state().writes.len();
         cluster.edit_object(STATEFUL_SET, |set| {
-            set_variable(&mut set["spec"], "ZOO_TICK_TIME", "500")
+            set_variable(&mut set["spec"], "ZOO_TICK_TIME", "500");
+            if is_recreated {
+                set["metadata"]["uid"] = json!("another");
+            }
         });
         cluster.run(3).await;
         assert_eq!(cluster.adoption().phase, phase);
@@ -361,8 +367,40 @@ async fn without_a_quorum_no_pod_with_the_only_data_is_replaced() {
     cluster.state().lose_quorum(&[1, 2]);
     cluster.run(20).await;
     cluster.assert_restarts(0);
+    assert_eq!(cluster.blocked_by(), ["OthersAreQuorum"]);
     cluster.state().ensemble.empty_disks.clear();
     cluster.reach("Hold", Holding).await;
+
+    cluster.state().lose_quorum(&[1, 2]);
+    cluster.state().consents_to_data_loss = true;
+    cluster.touch();
+    cluster.step_until(|_| cluster.is_true("QuorumAvailable")).await;
+}
+
+#[tokio::test]
+async fn an_abandoned_adoption_starts_no_pod_without_approval() {
+    let cluster = planned(BITNAMI).await;
+    cluster.approve();
+    cluster.run(4).await;
+    cluster.set_adopt("approvedPlan", Value::Null);
+    cluster.state().delete_stateful_set();
+    let writes = cluster.state().writes.len();
+    cluster.run(3).await;
+    cluster.assert_only_status_written_since(writes);
+}
+
+#[tokio::test]
+async fn a_revert_does_not_begin_without_the_objects_that_apaches_pods_need() {
+    let holding = planned(BITNAMI).await;
+    holding.approve();
+    holding.reach("Hold", Holding).await;
+    for name in ["demo-headless", "demo-scripts"] {
+        let cluster = holding.fork();
+        cluster.state().remove_objects(name);
+        cluster.run(2).await;
+        cluster.reach("Revert", Refused).await;
+        assert!(cluster.assert_degraded("AdoptionRefused").contains(name));
+    }
 }
 
 #[tokio::test]

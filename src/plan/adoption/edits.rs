@@ -1,6 +1,6 @@
 //! The changes to the source's objects, each with its inverse.
 
-use crate::crd::names::{ANNOTATION_FROZEN_AT, ANNOTATION_HELM_POLICY, LABEL_CLUSTER};
+use crate::crd::names::{ANNOTATION_FROZEN_AT, KEEP_ANNOTATIONS, LABEL_CLUSTER};
 use crate::objects::{Kind, PORTS};
 use crate::plan::own_objects::LiveObject;
 use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod};
@@ -16,7 +16,6 @@ use zk_protocol::server_list::Role;
 /// Source: `reconcileFinalizers` in pravega's controller.
 const PRAVEGA_FINALIZER: &str = "cleanUpZookeeperPVC";
 pub(super) const PRAVEGA_GROUP: &str = "zookeeper.pravega.io";
-pub(super) const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 
 /// The kinds of the source's objects, in the order of their changes. pravega's resource is last: if it
 /// is being deleted, the end of its finalizer deletes all that it still owns.
@@ -28,6 +27,7 @@ pub(crate) enum SourceKind {
     ConfigMap,
     ServiceAccount,
     PodDisruptionBudget,
+    NetworkPolicy,
     Pod,
     ZookeeperCluster,
 }
@@ -42,6 +42,7 @@ impl SourceKind {
             Self::ConfigMap => Kind::ConfigMap.resource(),
             Self::ServiceAccount => Kind::ServiceAccount.resource(),
             Self::PodDisruptionBudget => Kind::PodDisruptionBudget(Role::Participant).resource(),
+            Self::NetworkPolicy => Kind::NetworkPolicy.resource(),
             Self::Pod => ApiResource::erase::<Pod>(&()),
             Self::ZookeeperCluster => {
                 let kind = GroupVersionKind::gvk(PRAVEGA_GROUP, "v1beta1", "ZookeeperCluster");
@@ -122,8 +123,8 @@ pub(super) fn edits(name: &str, objects: &SourceObjects, container: &Container) 
         };
         remove_from("ownerReferences", &|owner| owner["uid"].as_str() == pravega);
         remove_from("finalizers", &|finalizer| finalizer == PRAVEGA_FINALIZER);
-        if live["metadata"]["annotations"][HELM_RELEASE].is_string() {
-            prepare["metadata"]["annotations"][ANNOTATION_HELM_POLICY] = json!("keep");
+        if pravega.is_none() {
+            prepare["metadata"]["annotations"] = KEEP_ANNOTATIONS.into_iter().collect();
         }
         match object.0 {
             SourceKind::Pod => continue,

@@ -13,6 +13,7 @@ pub(crate) use survey::survey;
 
 use super::drift::user_secret_differs;
 use super::observed::Observed;
+use super::ownership::foreign_owner;
 use super::quorum::Ensemble;
 use super::{Action, Plan, Waiting, change_members, pods_not_serving};
 use crate::crd::adoption::{AdoptionGoal, AdoptionPhase, AdoptionStatus};
@@ -139,9 +140,7 @@ impl<'a> Adoption<'a> {
     pub(super) fn next(self, plan: &mut Plan) -> Option<Action> {
         match plan.adoption.as_ref()?.status.phase {
             // The pods are not left without a StatefulSet.
-            AdoptionPhase::AwaitingApproval if self.source.has_begun && self.set().is_null() => {
-                None
-            }
+            AdoptionPhase::AwaitingApproval if self.is_replacing_set() => None,
             AdoptionPhase::Refused | AdoptionPhase::AwaitingApproval | AdoptionPhase::Reverted => {
                 Some(Action::Wait(Waiting::Person))
             }
@@ -156,7 +155,8 @@ impl<'a> Adoption<'a> {
             }
             AdoptionPhase::MovingIn | AdoptionPhase::Holding | AdoptionPhase::Finished => self
                 .store(self.record)
-                .or_else(|| self.release_source())
+                .or_else(|| self.wait_for_managers())
+                .or_else(|| self.prepare_objects())
                 .or_else(|| patch_source(self.pod_labels(true))),
         }
     }
@@ -167,7 +167,7 @@ impl<'a> Adoption<'a> {
 
     fn has_moved_in(self, plan: &Plan) -> bool {
         self.moved_members() == self.cluster.members.len()
-            && self.observed.objects.voter_set().is_some_and(|set| !set.runs_apache())
+            && self.has_own_set()
             && pods_not_serving(self.observed, plan).is_empty()
     }
 
@@ -176,8 +176,43 @@ impl<'a> Adoption<'a> {
         self.observed.objects.live.get(&VOTERS).map_or(&Value::Null, |set| &set.json)
     }
 
-    fn is_set_original(self) -> bool {
-        self.set()["metadata"]["uid"] == self.record.stateful_set["metadata"]["uid"]
+    /// Whether the StatefulSet was deleted to be replaced by the cluster's.
+    fn is_replacing_set(self) -> bool {
+        let are_labelled = !self.observed.pods.is_empty() && self.pod_labels(true).next().is_none();
+        self.source.has_begun && self.set().is_null() && are_labelled
+    }
+
+    /// Whether the StatefulSet is the one under which the members return to Apache's server.
+    fn is_set_interim(self) -> bool {
+        let is_original =
+            self.set()["metadata"]["uid"] == self.record.stateful_set["metadata"]["uid"];
+        !is_original && self.frozen_at().is_some()
+    }
+
+    fn has_own_set(self) -> bool {
+        self.observed.objects.voter_set().is_some_and(|set| !set.runs_apache())
+    }
+
+    /// Whether somebody has changed or replaced the source's StatefulSet since the approval.
+    fn has_source_changed(self) -> bool {
+        let differs =
+            |field: &&str| self.set()["spec"][field] != self.record.stateful_set["spec"][field];
+        let is_of_source = !(self.set().is_null() || self.has_own_set() || self.is_set_interim());
+        is_of_source && ["template", "replicas", "volumeClaimTemplates"].iter().any(differs)
+    }
+
+    /// The objects that Apache's pods need, and that were deleted during the adoption.
+    fn lost_objects(self) -> impl Iterator<Item = &'a SourceRef> {
+        let recorded = self.record.edits.iter().map(|edit| &edit.object);
+        recorded.filter(move |object| {
+            let is_needed = match object.0 {
+                SourceKind::ConfigMap | SourceKind::ServiceAccount => true,
+                SourceKind::Service => object.1 == self.cluster.headless_service(),
+                _ => false,
+            };
+            let live = self.source.objects.get(object);
+            is_needed && live.is_none_or(|it| foreign_owner(self.cluster, &it.metadata).is_none())
+        })
     }
 
     fn frozen_at(self) -> Option<Timestamp> {
@@ -203,7 +238,9 @@ impl<'a> Adoption<'a> {
             return obstacles;
         }
         if self.goal == AdoptionGoal::Revert {
-            return if source.has_begun { conflicts(cluster) } else { Vec::new() };
+            let lost = self.lost_objects().filter(|_| self.has_own_set());
+            let lost = lost.map(|it| format!("restore the source's {it}, or set another goal"));
+            return lost.chain(conflicts(cluster)).filter(|_| source.has_begun).collect();
         }
         obstacles.extend(conflicts(cluster));
         if record.inheritance.skips_acl
@@ -216,8 +253,6 @@ impl<'a> Adoption<'a> {
                     .to_owned(),
             );
         }
-        let differs =
-            |field: &&str| self.set()["spec"][field] != record.stateful_set["spec"][field];
         if !source.has_begun {
             obstacles.extend(
                 plan.foreign
@@ -227,7 +262,7 @@ impl<'a> Adoption<'a> {
             obstacles.extend(plan.unavailable_passwords.iter().map(|it| format!("provide {it}")));
             obstacles
                 .extend(cluster.members.iter().filter_map(|it| self.absence(&plan.ensemble, it)));
-        } else if self.is_set_original() && ["template", "replicas"].iter().any(differs) {
+        } else if self.has_source_changed() {
             obstacles.push(
                 "the StatefulSet has changed since the approval: set spec.adopt.goal to Revert, and \
                  then to Hold for a new plan"
@@ -264,8 +299,8 @@ impl<'a> Adoption<'a> {
         })
     }
 
-    /// Waits until the source's managers are stopped, and prepares its objects.
-    fn release_source(self) -> Option<Action> {
+    /// Waits until the source's managers are stopped.
+    fn wait_for_managers(self) -> Option<Action> {
         self.observed.objects.voter_set().filter(|set| set.runs_apache())?;
         let now = self.observed.now;
         let age = self.frozen_at().map(|time| now.duration_since(time));
@@ -274,10 +309,13 @@ impl<'a> Adoption<'a> {
         if age.is_none_or(|age| !is_frozen && age >= FREEZE_INTERVAL) {
             return patch_source(self.patch_set(&freeze(now))).or(Some(wait));
         }
-        if !is_frozen || (!self.record.managers.is_empty() && age < Some(MANAGER_SILENCE)) {
-            return Some(wait);
-        }
-        let edits = self.record.edits.iter();
+        let may_run = !self.record.managers.is_empty() && age < Some(MANAGER_SILENCE);
+        (!is_frozen || may_run).then_some(wait)
+    }
+
+    /// Once the cluster has its StatefulSet, people may change these objects again.
+    fn prepare_objects(self) -> Option<Action> {
+        let edits = self.record.edits.iter().filter(|_| !self.has_own_set());
         patch_source(
             edits.filter_map(|it| SourcePatch::new(&self.source.objects, &it.object, &it.prepare)),
         )
@@ -304,8 +342,7 @@ impl<'a> Adoption<'a> {
             Some(set) if !set.is_observed => return Action::Wait(Waiting::StatefulSetNotObserved),
             Some(_) => {}
         }
-        let is_interim = !self.is_set_original() && self.frozen_at().is_some();
-        if !is_interim && self.moved_members() == 0 {
+        if !self.is_set_interim() && self.moved_members() == 0 {
             return self.undo_edits().unwrap_or_else(|| self.delete_own_objects());
         }
         let missing = pods_not_serving(observed, plan);
@@ -414,17 +451,18 @@ fn conflicts(cluster: &ValidCluster) -> Vec<String> {
     conflicts
 }
 
-/// Whether a restart of the member could lose data during an adoption. Its next pod would have no
-/// complete history, and Apache's server votes without one.
+/// Whether a restart of the member could lose data during an adoption: its data would end with its
+/// pod, or Apache's server would vote without a complete history.
 pub(super) fn endangers_data(
     cluster: &ValidCluster,
     observed: &Observed,
     ensemble: &Ensemble,
     member: &ClusterMember,
 ) -> bool {
-    let returns_to_apache = observed.objects.voter_set().is_some_and(|set| set.runs_apache());
-    let has_no_vote = observed.report(member.id).is_some_and(|report| report.has_no_vote());
-    cluster.hold().is_some()
-        && (cluster.is_ephemeral() || (returns_to_apache && has_no_vote))
-        && !ensemble.has_quorum_without(member.id)
+    let needs_others = if observed.report(member.id).is_some_and(|report| report.has_no_vote()) {
+        observed.objects.voter_set().is_some_and(|set| set.runs_apache())
+    } else {
+        cluster.is_ephemeral()
+    };
+    cluster.hold().is_some() && needs_others && !ensemble.has_quorum_without(member.id)
 }

@@ -1,7 +1,7 @@
 //! Derives the plan of an adoption from the source's objects.
 
 use super::Record;
-use super::edits::{HELM_RELEASE, PRAVEGA_GROUP, SourceKind, SourceObjects, SourceRef, edits};
+use super::edits::{PRAVEGA_GROUP, SourceKind, SourceObjects, SourceRef, edits};
 use super::settings::{MAX_BUFFER, Server, Settings, Vendor, is_on};
 use crate::crd::names::{PORT_CLIENT, PORT_ELECTION, PORT_QUORUM, SERVER_CONTAINER};
 use crate::crd::spec::{PodOptions, Storage, StorageType, Volume};
@@ -17,6 +17,8 @@ use kube::ResourceExt;
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeMap;
+
+const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 
 /// Prefixes of keys for what the members cannot do beside Apache's.
 const UNSUPPORTED: [(&str, &str); 9] = [
@@ -309,7 +311,10 @@ impl Survey<'_> {
         for name in &settings.users {
             self.require(
                 cluster.users.iter().any(|it| it.name == *name && it.has_named_password()),
-                format!("add the user {name} to spec.auth.users, with a passwordSecretRef to its password"),
+                format!(
+                    "add the user {name} to spec.auth.users, with a passwordSecretRef to a copy of \
+                     its password"
+                ),
             );
         }
         self.list("users", settings.users.clone());
@@ -345,7 +350,8 @@ impl Survey<'_> {
         // Source: `ZooKeeperServer.java`, which compares with exactly this word.
         self.inheritance.skips_acl = values.remove("skipACL").is_some_and(|it| it == "yes");
         self.hold.reconfig_enabled = values.remove("reconfigEnabled").is_some_and(|it| is_on(&it));
-        self.hold.max_buffer = values.get(MAX_BUFFER).cloned();
+        // Source of the default: `BinaryInputArchive.java`.
+        self.hold.max_buffer = values.get(MAX_BUFFER).map_or("1048575", String::as_str).to_owned();
         let (kept, dropped): (Vec<_>, Vec<_>) =
             values.into_iter().partition(|(key, value)| accepts_setting(key, value));
         let lines = kept.iter().map(|(key, value)| format!("{key}={value}"));
@@ -384,6 +390,12 @@ fn managers(set: &StatefulSet, objects: &SourceObjects) -> (Vec<String>, Vec<Str
              while it contains ZooKeeper: that deletes the Services and the pods"
         )
     });
+    // Before version 3, Argo CD marks its objects only with a label that charts set, too.
+    let is_from_chart =
+        set.labels().get("app.kubernetes.io/managed-by").is_some_and(|it| it == "Helm");
+    if is_from_chart && helm.is_none() && active.is_empty() {
+        active.push("the tool that applies the chart, such as Argo CD: suspend it".to_owned());
+    }
     (active, helm.into_iter().collect())
 }
 
@@ -409,6 +421,10 @@ fn changes(inheritance: &Inheritance, hold: &Hold, objects: &SourceObjects) -> S
         (true, &format!("the server runs as user {user}, with the same resources and placement")),
         (hold.runs_as_root, "an init container runs as root, and gives the files to that user"),
         (true, "metrics are on port 7000, and the AdminServer is on port 8080. There is no JMX"),
+        (
+            !names(SourceKind::NetworkPolicy).is_empty(),
+            "the NetworkPolicies stay. If they close port 7000, set spec.networkPolicy.metrics",
+        ),
     ];
     let ends = [
         (true, "Revert: the source's StatefulSet and pods return, with all writes until then"),

@@ -13,6 +13,7 @@ const INVALID: &str = r#"
 {"replicas": -3} => spec.replicas in body should be greater than or equal to 0
 {"replicas": 1000} => spec.replicas in body should be less than or equal to 15
 {"replicas": 0, "storage": {"type": "Ephemeral"}} => 0 replicas would delete all data
+{"replicas": 3, "adopt": {"statefulSetRef": {"name": "other"}}} => give the resource the name of adopt.statefulSetRef
 {"replicas": 3, "firstServerId": 0} => spec.firstServerId in body should be greater than or equal to 1
 {"replicas": 3, "firstServerId": 254} => lower firstServerId
 {"replicas": 3, "observers": {"replicas": 3}, "firstServerId": 154} => lower firstServerId
