@@ -12,6 +12,7 @@
 //! | `top` | shows the load |
 //! | [`doctor`] | finds problems |
 //! | `undo` | `history` and `restore` |
+//! | `adopt` | only in the plugin: the manifest that takes over a StatefulSet |
 //! | `manuals` | completions and man pages |
 //! | [`arguments`], [`process`], [`state_dir`], [`text`] | what the server's own commands use, too |
 //!
@@ -30,6 +31,7 @@
 //! assert!(failure.message.starts_with("can't read missing.yaml"));
 //! ```
 
+mod adopt;
 pub mod arguments;
 pub mod doctor;
 mod manuals;

@@ -1,5 +1,6 @@
 //! The program `kubectl-zk`, which kubectl runs for `kubectl zk`.
 
+use crate::adopt::Adopt;
 use crate::doctor::NoDataDirectory;
 use crate::manuals::candidates;
 use crate::process::{FAILED, Failure, print};
@@ -19,9 +20,13 @@ const COMPLETION_NAME: &str = "kubectl_complete-zk";
 /// Inspect a ZooKeeperCluster. Finds its members, forwards their ports and logs in by running kubectl.
 #[derive(Parser)]
 #[command(name = "kubectl-zk", bin_name = "kubectl zk", version = VERSION)]
-struct Plugin {
-    #[command(subcommand)]
-    tool: Tool<ClusterOptions, NoDataDirectory>,
+enum Plugin {
+    /// Print the ZooKeeperCluster that takes over a running ensemble of Apache ZooKeeper.
+    ///
+    /// Changes nothing. Apply the manifest, and approve the plan in its status.
+    Adopt(Adopt),
+    #[command(flatten)]
+    Tool(Tool<ClusterOptions, NoDataDirectory>),
 }
 
 /// Runs the command line of this process.
@@ -31,7 +36,10 @@ pub fn main() -> ExitCode {
     let result = if Path::new(&program).ends_with(COMPLETION_NAME) {
         complete().map(|()| ExitCode::SUCCESS)
     } else {
-        Plugin::parse_from(with_long_options(env::args_os())).tool.execute(Plugin::command)
+        match Plugin::parse_from(with_long_options(env::args_os())) {
+            Plugin::Adopt(adopt) => adopt.execute().map(|()| ExitCode::SUCCESS),
+            Plugin::Tool(tool) => tool.execute(Plugin::command),
+        }
     };
     result.unwrap_or_else(|Failure { exit_code, message }| {
         let _closed = writeln!(io::stderr(), "kubectl zk: {message}");

@@ -22,13 +22,11 @@ use zk_auth::Credentials;
 use zk_client::{Login, within};
 use zk_protocol::server_list::HostPort;
 
-const CLUSTERS: &str = "zookeeperclusters.zookeeper.ensemble.dev";
+pub(crate) const CLUSTERS: &str = "zookeeperclusters.zookeeper.ensemble.dev";
 
-/// Selects a ZooKeeperCluster and a login.
+/// Selects a Kubernetes and a namespace.
 #[derive(Args)]
-pub struct ClusterOptions {
-    /// The ZooKeeperCluster, as NAME or zk/NAME. Default: the only one in the namespace.
-    cluster: Option<String>,
+pub(crate) struct KubectlOptions {
     /// The cluster's namespace. Default: that of the context.
     #[arg(short, long)]
     namespace: Option<String>,
@@ -38,6 +36,36 @@ pub struct ClusterOptions {
     /// The kubeconfig file to use.
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<String>,
+}
+
+impl KubectlOptions {
+    async fn resolve(&self) -> Kubectl {
+        let mut kubectl = Kubectl::default();
+        kubectl.set("kubeconfig", self.kubeconfig.as_deref());
+        kubectl.set("namespace", self.namespace.as_deref());
+        // The context and the namespace are fixed now: a later `kubectl config use-context` must not
+        // move a running shell to another cluster. In a pod, there is no context.
+        let context = match &self.context {
+            Some(context) => Some(context.clone()),
+            None => kubectl.run(&["config", "current-context"]).await.ok(),
+        };
+        kubectl.set("context", context.as_deref().map(str::trim));
+        kubectl
+    }
+
+    /// Reads the object `KIND/NAME`.
+    pub(crate) async fn get(&self, object: &str) -> Result<Value, TargetError> {
+        self.resolve().await.get(&[object]).await
+    }
+}
+
+/// Selects a ZooKeeperCluster and a login.
+#[derive(Args)]
+pub struct ClusterOptions {
+    /// The ZooKeeperCluster, as NAME or zk/NAME. Default: the only one in the namespace.
+    cluster: Option<String>,
+    #[command(flatten)]
+    kubectl: KubectlOptions,
     /// Log in as this user of spec.auth.users. Default: the superuser, if you may read its Secret.
     #[arg(short, long, value_name = "NAME")]
     user: Option<String>,
@@ -56,21 +84,12 @@ impl Location for ClusterOptions {
 
 impl ClusterOptions {
     async fn find(&self, timeout: Duration) -> Result<Kubernetes, TargetError> {
-        let mut kubectl = Kubectl::default();
-        kubectl.set("kubeconfig", self.kubeconfig.as_deref());
-        kubectl.set("namespace", self.namespace.as_deref());
-        // The context and the namespace are fixed now: a later `kubectl config use-context` must not
-        // move a running shell to another cluster. In a pod, there is no context.
-        let context = match &self.context {
-            Some(context) => Some(context.clone()),
-            None => kubectl.run(&["config", "current-context"]).await.ok(),
-        };
-        kubectl.set("context", context.as_deref().map(str::trim));
+        let mut kubectl = self.kubectl.resolve().await;
         let resource = match &self.cluster {
             Some(name) => kubectl.get(&[CLUSTERS, name.trim_start_matches("zk/")]).await?,
             None => only_cluster(&kubectl.get(&[CLUSTERS]).await?)?,
         };
-        if self.namespace.is_none() {
+        if self.kubectl.namespace.is_none() {
             kubectl.set("namespace", resource["metadata"]["namespace"].as_str());
         }
         kubectl.timeout = Some(timeout);

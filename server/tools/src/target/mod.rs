@@ -10,6 +10,7 @@ mod tls;
 
 pub use dev::{DevEnsemble, DevMember};
 pub use kubernetes::ClusterOptions;
+pub(crate) use kubernetes::{CLUSTERS, KubectlOptions};
 pub use options::{AddressOptions, Location};
 pub(crate) use options::{ConnectString, TargetOptions};
 pub use tls::{ClientTls, Connection};
