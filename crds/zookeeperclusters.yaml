@@ -1353,7 +1353,9 @@ spec:
                         type: array
                     type: object
                   replicas:
-                    description: Number of observers. The Service `<name>-observer` routes to them only.
+                    description: |-
+                      Number of observers. The Service `<name>-observer` routes to them only. Observers need a name of
+                      at most 43 characters.
                     format: int32
                     maximum: 50.0
                     minimum: 0.0
@@ -3029,8 +3031,10 @@ spec:
         title: ZooKeeperCluster
         type: object
         x-kubernetes-validations:
-        - message: 'choose a name of at most 40 lower-case letters, digits and ''-'' that begins with a letter: it becomes part of the names of pods and Services'
-          rule: self.metadata.name.size() <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: 'choose a name of at most 52 lower-case letters, digits and ''-'' that begins with a letter: it becomes part of the names of pods and Services'
+          rule: self.metadata.name.size() <= 52 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: 'remove observers, or choose a name of at most 43 characters: the name of their StatefulSet would be too long'
+          rule: self.metadata.name.size() <= 43 || self.spec.?observers.?replicas.orValue(0) == 0
         - fieldPath: .spec.adopt
           message: give the resource the name of adopt.statefulSetRef, because the pods keep their names. With adopt, there can be no restoreFrom
           rule: '!has(self.spec.adopt) || (self.spec.adopt.statefulSetRef.name == self.metadata.name && !has(self.spec.restoreFrom))'

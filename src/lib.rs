@@ -17,6 +17,7 @@ pub mod spec;
 pub mod certificates;
 pub mod objects;
 pub mod plan;
+mod pravega;
 mod status;
 
 // Reads and writes.

@@ -54,6 +54,9 @@ struct Run {
     /// automatic updates off.
     #[arg(long, env = "MAX_CONCURRENT_UPDATES", default_value_t = 1)]
     max_concurrent_updates: usize,
+    /// Serve each ZookeeperCluster of zookeeper.pravega.io by a ZooKeeperCluster of the same name.
+    #[arg(long, env = "SERVE_PRAVEGA")]
+    serve_pravega: bool,
     /// Namespace of this operator. It holds the Lease for leader election. Unset: no election.
     #[arg(long, env = "POD_NAMESPACE")]
     operator_namespace: Option<String>,
@@ -173,6 +176,7 @@ async fn run_operator(run: Run) -> Result<(), Failure> {
         operator_app_name: run.app_name.clone().filter(|name| !name.is_empty()),
         max_concurrent_updates: run.max_concurrent_updates,
         assigns_user_ids,
+        serves_pravega: run.serve_pravega,
     };
     let operator = Arc::new(Operator::new(
         client.clone(),

@@ -34,6 +34,7 @@ fn cluster() -> EffectiveCluster {
         operator_app_name: None,
         max_concurrent_updates: 1,
         assigns_user_ids: false,
+        serves_pravega: false,
     };
     EffectiveCluster::as_requested(
         RequestedCluster::parse(&resource, &settings).expect("a valid spec"),

@@ -56,6 +56,11 @@ updates:
 # The DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
+pravega:
+  # Whether the operator takes the place of pravega's, for example for the Solr operator. It then serves each
+  # ZookeeperCluster of zookeeper.pravega.io by a ZooKeeperCluster. The chart does not install that definition.
+  enabled: false
+
 crds:
   # Whether the chart installs and upgrades the CustomResourceDefinitions and their admission policy. `helm uninstall`
   # does not delete them, because that would delete all ensembles.

@@ -13,7 +13,7 @@ use crate::plan::own_objects::LiveObject;
 use crate::reasons::EventReason;
 use crate::spec::ValidCluster;
 use kube::ResourceExt;
-use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
+use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 impl Writer {
@@ -45,6 +45,26 @@ impl Writer {
             tracing::info!(namespace, name, kind, verb, "wrote an object");
         }
         Ok(done)
+    }
+
+    /// Creates a ZooKeeperCluster, or applies it over the version `seen`. Others' fields stay.
+    pub(crate) async fn write_cluster(
+        &self,
+        namespace: &str,
+        name: &str,
+        body: Value,
+        seen: Option<ObjectVersion>,
+    ) -> Result<WriteOutcome, ApplyError> {
+        let resource = ApiResource::erase::<ZooKeeperCluster>(&());
+        let clusters = Api::namespaced_with(self.client.clone(), namespace, &resource);
+        let written = match &seen {
+            Some(seen) => apply(&clusters, name, body, seen).await,
+            None => create(&clusters, body).await,
+        };
+        write_outcome(
+            written.inspect(|()| tracing::info!(namespace, name, "wrote a ZooKeeperCluster")),
+        )
+        .map_err(write_error(format!("write the ZooKeeperCluster {namespace}/{name}")))
     }
 
     /// Patches the objects of an adoption's source in order, until one has changed since the decision.

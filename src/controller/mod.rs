@@ -2,6 +2,7 @@
 
 mod backups;
 mod idle;
+mod pravega;
 mod queue;
 mod shared_users;
 mod update_limiter;

@@ -4,12 +4,13 @@ use super::idle::CHECK_INTERVAL;
 use super::queue::Queue;
 use super::{Operator, RETRY_DELAY_MAX, ReconcileError};
 use crate::apply::ApplyError;
-use crate::crd::names::LABEL_CLUSTER;
+use crate::crd::names::{LABEL_CLUSTER, LABEL_SERVES};
 use crate::crd::{ZooKeeperBackup, ZooKeeperCluster, ZooKeeperUser};
 use crate::error_text::describe;
 use crate::observe::Guarded;
 use crate::plan::shared_users::requested_cluster;
-use futures::future::{join_all, join3};
+use crate::pravega::PravegaCluster;
+use futures::future::{join_all, join4};
 use futures::{FutureExt, StreamExt, stream};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount};
@@ -28,8 +29,8 @@ use std::time::Duration;
 use std::time::Instant;
 use tokio::sync::Notify;
 
-/// How many ZooKeeperUsers, and how many ZooKeeperBackups, of a watched namespace are reconciled at the
-/// same time. A team can create many.
+/// How many resources of each kind but ZooKeeperCluster are reconciled at the same time in a watched
+/// namespace. A team can create many.
 const USER_CONCURRENCY: u16 = 4;
 
 /// A watched cluster. All clusters share a watch, so one that this release cannot read must not stop it.
@@ -94,7 +95,51 @@ pub async fn run(
     });
     let backups =
         scopes.iter().map(|namespace| run_backup_controller(&operator, *namespace, stop.clone()));
-    join3(join_all(clusters), join_all(users), join_all(backups)).await;
+    let pravega = scopes.iter().filter(|_| operator.settings.serves_pravega);
+    let pravega =
+        pravega.map(|namespace| run_pravega_controller(&operator, *namespace, stop.clone()));
+    join4(join_all(clusters), join_all(users), join_all(backups), join_all(pravega)).await;
+}
+
+/// Without the resource's definition, only this controller's watch fails and retries.
+async fn run_pravega_controller(
+    operator: &Arc<Operator>,
+    namespace: Option<&String>,
+    stop: impl Future<Output = ()>,
+) {
+    Controller::new(api_in(&operator.client, namespace), watch_config())
+        .with_config(controller::Config::default().concurrency(USER_CONCURRENCY))
+        .watches(
+            api_in::<WatchedCluster>(&operator.client, namespace),
+            watch_config().labels(LABEL_SERVES),
+            |cluster| Some(ObjectRef::new(&cluster.name_any()).within(&cluster.namespace()?)),
+        )
+        .run(
+            async |resource: Arc<Guarded<PravegaCluster>>, operator: Arc<Operator>| {
+                let Some(resource) = readable_or_warn(&resource) else {
+                    return Ok(controller::Action::await_change());
+                };
+                catch_panic(resource, operator.reconcile_pravega(resource)).await.transpose()?;
+                // No watch reports that a name is free again, or that a write would now succeed.
+                Ok(controller::Action::requeue(RETRY_DELAY_MAX))
+            },
+            |_, error: &ReconcileError, _| {
+                tracing::warn!(%error, "reconciliation of pravega's ZookeeperCluster failed; retrying");
+                controller::Action::requeue(RETRY_DELAY_MAX)
+            },
+            operator.clone(),
+        )
+        .take_until(stop)
+        .for_each(|result| async move {
+            if let Err(controller::Error::QueueError(error)) = result {
+                tracing::warn!(
+                    error = describe(&error),
+                    "cannot watch pravega's ZookeeperClusters; retrying. If their definition is missing, \
+                     apply deploy/pravega-crd.yaml"
+                );
+            }
+        })
+        .await;
 }
 
 /// Without the resource's definition, only this controller's watch fails and retries.

@@ -15,6 +15,8 @@ pub const CREATION_MANAGER: &str = "zookeeper-operator-create";
 pub const LABEL_CLUSTER: &str = "zookeeper.ensemble.dev/cluster";
 /// On a pod: `voter` or `observer`.
 pub const LABEL_ROLE: &str = "zookeeper.ensemble.dev/role";
+/// On a cluster: `pravega` makes its spec follow pravega's ZookeeperCluster of the same name.
+pub const LABEL_SERVES: &str = "zookeeper.ensemble.dev/serves";
 
 /// On a pod template: the archive that the server writes.
 pub const ANNOTATION_DESTINATION: &str = "zookeeper.ensemble.dev/backup-destination";

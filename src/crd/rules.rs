@@ -152,9 +152,11 @@ pub const CONFIG_KEYS_MAX: u32 = 64;
 /// The longest zoo.cfg value. It limits the cost of rules, too.
 pub const CONFIG_VALUE_LENGTH_MAX: u32 = 1024;
 
-/// The longest cluster name. It leaves a margin: the longest revision label
-/// (`<name>-observer-<10 characters>`) is limited to 63 characters.
-pub const NAME_LENGTH_MAX: usize = 40;
+/// The longest cluster name. A pod's revision label (`<StatefulSet>-<10 characters>`) is limited
+/// to 63 characters. The names of Services and pods have that limit, too, but shorter suffixes.
+pub const NAME_LENGTH_MAX: usize = 52;
+/// The longest name of a cluster with observers.
+pub(crate) const NAME_WITH_OBSERVERS_LENGTH_MAX: usize = NAME_LENGTH_MAX - "-observer".len();
 
 /// The most voting members. More would only make writes slower.
 pub const REPLICAS_MAX: i32 = 15;
@@ -182,6 +184,23 @@ pub(super) fn cluster_name_is_valid() -> Rule {
             "choose a name of at most {NAME_LENGTH_MAX} lower-case letters, digits and '-' that \
              begins with a letter: it becomes part of the names of pods and Services"
         ),
+    )
+}
+
+pub(crate) fn name_too_long_for_observers() -> String {
+    format!(
+        "remove observers, or choose a name of at most {NAME_WITH_OBSERVERS_LENGTH_MAX} characters: \
+         the name of their StatefulSet would be too long"
+    )
+}
+
+pub(super) fn observers_can_be_named() -> Rule {
+    rule(
+        format!(
+            "self.metadata.name.size() <= {NAME_WITH_OBSERVERS_LENGTH_MAX} || \
+             self.spec.?observers.?replicas.orValue(0) == 0"
+        ),
+        name_too_long_for_observers(),
     )
 }
 

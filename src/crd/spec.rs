@@ -104,6 +104,7 @@ use std::collections::BTreeMap;
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = rules::cluster_name_is_valid(),
+    validation = rules::observers_can_be_named(),
     validation = rules::adoption_keeps_the_name(),
     validation = rules::restore_is_not_added(),
     validation = rules::restore_is_not_abandoned(),
@@ -251,7 +252,8 @@ pub enum DryRunPolicy {
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Observers {
-    /// Number of observers. The Service `<name>-observer` routes to them only.
+    /// Number of observers. The Service `<name>-observer` routes to them only. Observers need a name of
+    /// at most 43 characters.
     #[schemars(range(min = 0, max = rules::OBSERVERS_MAX))]
     pub replicas: i32,
     /// Scheduling and resources of the observers' pods. Each field defaults to that of `spec.pod`.

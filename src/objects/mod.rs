@@ -375,7 +375,7 @@ pub(crate) fn to_json(object: &impl Serialize) -> Value {
     serde_json::to_value(object).expect("Kubernetes types have string keys only, so they serialize")
 }
 
-fn with_applied_hash(mut body: Value) -> Value {
+pub(crate) fn with_applied_hash(mut body: Value) -> Value {
     let hash = short_hash(body.to_string().as_bytes());
     body["metadata"]["annotations"][ANNOTATION_APPLIED_HASH] = Value::String(hash);
     body

@@ -45,7 +45,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::networking::v1::{NetworkPolicy, NetworkPolicySpec};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{Api, DynamicObject, ListParams};
+use kube::api::{Api, DynamicObject, ListParams, ObjectMeta};
 use kube::core::Selector;
 use kube::{Client, ResourceExt};
 use members::read_reports;
@@ -56,6 +56,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use zk_admin_api::member::MemberReport;
+use zk_protocol::server_list::Role;
 
 /// The Services besides those of single members. One request lists them all.
 const SERVICES: [Kind; 3] = [Kind::HeadlessService, Kind::ClientService, Kind::ObserverService];
@@ -180,6 +181,16 @@ async fn resolve_names(
 
 fn read_error(what: String) -> impl FnOnce(kube::Error) -> ObserveError {
     move |source| ObserveError::Read { what, source: Box::new(source) }
+}
+
+/// Reads the metadata of anybody's StatefulSet. None if there is none.
+pub(crate) async fn read_stateful_set_metadata(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<ObjectMeta>, ObserveError> {
+    let set = api(client, namespace, Kind::StatefulSet(Role::Participant)).get_opt(name).await;
+    Ok(set.map_err(read_error(format!("StatefulSet {namespace}/{name}")))?.map(|set| set.metadata))
 }
 
 async fn read_object(

@@ -24,7 +24,7 @@ pub(super) fn differing(desired: Vec<DesiredObject>, observed: &Observed) -> Vec
 
 /// The hash of the last applied object detects a field that is no longer desired. Comparing the
 /// fields detects one that somebody else changed.
-fn differs(body: &Value, live: &Value) -> bool {
+pub(crate) fn differs(body: &Value, live: &Value) -> bool {
     !was_applied(body, live) || !covers(live, body)
 }
 

@@ -22,6 +22,7 @@ pub(crate) use groups::{
     DATA_VOLUME, OFFICIAL_LOG_VOLUME, VOLUMES, group_name, is_log_volume, role_label,
 };
 pub use groups::{MemberGroup, ROLES, ValidVolume};
+pub(crate) use overrides::is_operator_key;
 pub use schedule::Schedule;
 
 use crate::crd::ZooKeeperCluster;
@@ -34,8 +35,9 @@ use crate::crd::names::{
 use crate::crd::protections::disabled_protection;
 use crate::crd::rules::{
     ADOPTION, CERT_MANAGER, CONFIG_KEYS_MAX, CONFIG_VALUE_LENGTH_MAX, LIFETIME_DAYS_MAX,
-    NAME_LENGTH_MAX, NUMBER_RANGES, ONE_CLIENT_CERTIFICATE, RESERVED_KEYS, RESERVED_PREFIXES,
-    SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES, USER_NAME_LENGTH_MAX, USERS_MAX,
+    NAME_LENGTH_MAX, NAME_WITH_OBSERVERS_LENGTH_MAX, NUMBER_RANGES, ONE_CLIENT_CERTIFICATE,
+    RESERVED_KEYS, RESERVED_PREFIXES, SECRET_PREFIXES, TLS_KEYS, TLS_PREFIXES,
+    USER_NAME_LENGTH_MAX, USERS_MAX, name_too_long_for_observers,
 };
 use crate::crd::spec::{
     Auth, ClientService, ClientTls, ImagePullPolicy, MemberServices, MemberTlsMode,
@@ -74,6 +76,8 @@ pub struct OperatorSettings {
     pub max_concurrent_updates: usize,
     /// Whether Kubernetes assigns the pods' user ids: see [`platform`](crate::platform).
     pub assigns_user_ids: bool,
+    /// Whether the operator serves the resources of pravega's operator.
+    pub serves_pravega: bool,
 }
 
 /// A ZooKeeper server id (`myid`), from 1 to 255. `QuorumPeerConfig.java` accepts any number, but a
@@ -333,6 +337,9 @@ impl ValidCluster {
         })?;
         let spec = &cluster.spec;
         let (first_server_id, voters, observers) = groups::parse(spec)?;
+        if observers.count > 0 && name.len() > NAME_WITH_OBSERVERS_LENGTH_MAX {
+            return Err(invalid(name_too_long_for_observers()));
+        }
         let storage = spec.storage.clone().unwrap_or_default();
         let retention = storage.retention.unwrap_or_default();
         let services = spec.services.clone().unwrap_or_default();

@@ -27,12 +27,14 @@ pub(super) fn check_pod(field: &str, options: &PodOptions) -> Result<(), Invalid
     }
 }
 
+/// Whether only the operator may set this label or annotation.
+pub(crate) fn is_operator_key(key: &str) -> bool {
+    SELECTED_LABELS.contains(&key) || key.split_once('/').unzip().0 == Some(GROUP)
+}
+
 pub(super) fn check_metadata(field: &str, metadata: &Metadata) -> Result<(), InvalidSpec> {
     let maps = metadata.labels.iter().chain(&metadata.annotations);
-    let is_own = |key: &&String| {
-        SELECTED_LABELS.contains(&key.as_str()) || key.split_once('/').unzip().0 == Some(GROUP)
-    };
-    match maps.flat_map(|map| map.keys()).find(is_own) {
+    match maps.flat_map(|map| map.keys()).find(|key| is_operator_key(key)) {
         Some(key) => Err(invalid(format!("remove {key} from {field}: the operator sets it"))),
         None => Ok(()),
     }

@@ -66,6 +66,7 @@ impl TestCluster {
             operator_app_name: Some("zookeeper-operator".to_owned()),
             max_concurrent_updates: 1,
             assigns_user_ids: false,
+            serves_pravega: false,
         };
         Self::with_new_operator(api, settings)
     }

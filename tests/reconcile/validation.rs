@@ -2,6 +2,7 @@
 
 use crate::reconcile::test_cluster::{TestCluster, size};
 use serde_json::{Value, json};
+use zookeeper_operator::spec::RequestedCluster;
 
 /// Reconciles a cluster of three whose spec has this field. Returns why the spec is invalid.
 async fn validation_error(field: &str, value: &Value) -> Option<String> {
@@ -132,5 +133,18 @@ async fn archives_that_cannot_work_or_would_inject_settings_are_refused() {
         cluster.run(1).await;
         let message = cluster.assert_degraded("InvalidSpec");
         assert!(message.contains(advice), "{value}: {message}");
+    }
+}
+
+#[tokio::test]
+async fn a_name_may_be_as_long_as_its_stateful_sets_allow() {
+    for (observers, longest) in [(0, 52), (1, 43)] {
+        let cluster = TestCluster::new(size(3, observers));
+        let is_valid = [longest, longest + 1].map(|length| {
+            let mut resource = cluster.resource();
+            resource.metadata.name = Some("n".repeat(length));
+            RequestedCluster::parse(&resource, &cluster.settings).is_ok()
+        });
+        assert_eq!(is_valid, [true, false], "{observers} observers");
     }
 }

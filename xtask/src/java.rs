@@ -1,4 +1,4 @@
-//! Downloads the jars of Apache ZooKeeper and Curator for tests.
+//! Downloads the jars of Apache ZooKeeper, Curator and Solr for tests.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -34,6 +34,11 @@ pub(crate) fn release_classpath(
 /// The directory of Curator's jars.
 pub(crate) fn curator_jars(project: &Project, progress: &Progress) -> Result<PathBuf> {
     jars(project, progress, "tests/applications/pom.xml", &[], "Curator")
+}
+
+/// The class path of Solr.
+pub(crate) fn solr_classpath(project: &Project, progress: &Progress) -> Result<PathBuf> {
+    Ok(jars(project, progress, "tests/applications/solr/pom.xml", &[], "Solr")?.join("*"))
 }
 
 /// The directory of the jars in a POM. Downloads them unless they are in the cache.

@@ -144,6 +144,18 @@ annotations: {{- toYaml . | nindent 2 }}
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
+{{- if .Values.pravega.enabled }}
+- apiGroups: [zookeeper.pravega.io]
+  resources: [zookeeperclusters]
+  verbs: [list, watch]
+- apiGroups: [zookeeper.pravega.io]
+  resources: [zookeeperclusters/status]
+  verbs: [patch]
+# The operator deletes no ZooKeeperCluster. It needs that verb to change the owners.
+- apiGroups: [zookeeper.ensemble.dev]
+  resources: [zookeeperclusters]
+  verbs: [create, patch, delete]
+{{- end }}
 {{- end -}}
 
 {{- /* The namespaces that the operator manages, separated by commas. Empty: all namespaces. */ -}}

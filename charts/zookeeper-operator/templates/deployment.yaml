@@ -64,6 +64,10 @@ spec:
             - name: WATCH_NAMESPACE
               value: {{ . | quote }}
             {{- end }}
+            {{- if .Values.pravega.enabled }}
+            - name: SERVE_PRAVEGA
+              value: "true"
+            {{- end }}
           ports:
             - name: http
               containerPort: 8080

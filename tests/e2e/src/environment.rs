@@ -26,6 +26,8 @@ pub(crate) struct Environment {
     pub(crate) go_sessions: Outcome<PathBuf>,
     /// The directory with cert-manager's program and its resource definitions.
     pub(crate) cert_manager: Outcome<PathBuf>,
+    /// The class path of Solr.
+    pub(crate) solr_classpath: Outcome<String>,
     /// The program `s3s-fs`.
     pub(crate) s3_server: Outcome<PathBuf>,
     /// The program `kubectl-zk`, which is built beside the server.
@@ -61,6 +63,7 @@ impl Environment {
             classpath: variable("ZOOKEEPER_CLASSPATH"),
             go_sessions: variable("E2E_GO_SESSIONS").map(PathBuf::from),
             cert_manager: variable("E2E_CERT_MANAGER").map(PathBuf::from),
+            solr_classpath: variable("E2E_SOLR_CLASSPATH"),
             s3_server: variable("S3_SERVER").map(PathBuf::from),
             plugin: PathBuf::from(variable("ZOOKEEPER_SERVER")?).with_file_name("kubectl-zk"),
             image: variable("E2E_IMAGE")?,

@@ -394,6 +394,7 @@ impl Session<'_> {
             tests
                 .env("E2E_GO_SESSIONS", go_sessions)
                 .env("ZOOKEEPER_CLASSPATH", java::classpath(project, progress)?)
+                .env("E2E_SOLR_CLASSPATH", java::solr_classpath(project, progress)?)
                 .env("E2E_CERT_MANAGER", cert_manager::build(project, progress, log)?)
                 .env("S3_SERVER", S3_SERVER.install(project, progress)?)
                 .env("ZOOKEEPER_SERVER", image::build_server(project, progress)?);

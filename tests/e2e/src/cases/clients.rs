@@ -57,7 +57,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
 }
 
 /// A command that runs `program` in the cluster's network, with the cluster's DNS as its resolver.
-fn with_cluster_dns(suite: &Suite, program: &Path) -> Outcome<Command> {
+pub(super) fn with_cluster_dns(suite: &Suite, program: &Path) -> Outcome<Command> {
     let service = suite.kube.get(&["service", "kube-dns", "--namespace=kube-system"])?;
     let address = service["spec"]["clusterIP"].as_str().ok_or("kube-dns has no address")?;
     let file = suite.directory().join("resolv.conf");

@@ -92,12 +92,14 @@ fn parse(table: &str) -> Outcome<Vec<(Value, &str)>> {
 }
 
 fn create_invalid(kube: &Kube) -> Outcome {
-    let (long_name, valid) = ("n".repeat(41), json!({"replicas": 3}));
+    let (long_name, valid) = ("n".repeat(53), json!({"replicas": 3}));
     let mut cases: Vec<_> = parse(INVALID)?
         .into_iter()
         .map(|(spec, message)| (manifest("invalid", &spec), message))
         .collect();
-    cases.push((manifest(&long_name, &valid), "choose a name of at most 40"));
+    cases.push((manifest(&long_name, &valid), "choose a name of at most 52"));
+    let observers = json!({"replicas": 3, "observers": {"replicas": 1}});
+    cases.push((manifest(&long_name[..44], &observers), "choose a name of at most 43"));
     cases.push((manifest("7", &valid), "begins with a letter"));
     for (resource, message) in cases {
         let error = kube.expect_rejection(&CREATE, &resource.to_string())?;

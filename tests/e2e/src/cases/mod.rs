@@ -28,6 +28,7 @@ mod rolling_restart;
 mod scale;
 mod server_crashes;
 mod sharing;
+mod solr;
 mod upgrade;
 mod users;
 
@@ -140,6 +141,10 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
     (
         "an_operator_killed_at_every_write_is_replaced_by_one_that_completes_its_work",
         Alone(operator_crashes::run),
+    ),
+    (
+        "the_solr_operators_resource_becomes_an_ensemble_in_which_solr_keeps_a_collection",
+        Alone(solr::run),
     ),
     // During a rollout of the first ensemble and a scale-up of the second one.
     (

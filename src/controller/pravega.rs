@@ -1,0 +1,48 @@
+//! Reconciles the ZookeeperClusters of pravega's operator.
+
+use super::{Operator, ReconcileError};
+use crate::apply::WriteOutcome;
+use crate::objects::ObjectVersion;
+use crate::observe::{read_cluster, read_stateful_set_metadata};
+use crate::pravega::{PravegaCluster, Refusal, Translation, status, translate};
+use kube::ResourceExt;
+
+impl Operator {
+    /// Writes the ZooKeeperCluster that serves `resource`, and the status of `resource`.
+    pub(super) async fn reconcile_pravega(
+        &self,
+        resource: &PravegaCluster,
+    ) -> Result<(), ReconcileError> {
+        if resource.metadata.deletion_timestamp.is_some() {
+            return Ok(());
+        }
+        let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
+        let cluster = read_cluster(&self.client, &namespace, &name).await?;
+        let cluster = cluster.as_ref();
+        let set = match cluster {
+            Some(it) if self.other_operators.responsible_namespace(it).await.is_some() => {
+                return Ok(());
+            }
+            Some(_) => None,
+            None => read_stateful_set_metadata(&self.client, &namespace, &name).await?,
+        };
+        let outcome =
+            match translate(resource, cluster, set.as_ref(), &self.settings.cluster_domain) {
+                Ok(Translation { cluster: Some(body), ignored }) => {
+                    let seen = cluster.map(|cluster| ObjectVersion::of(&cluster.metadata));
+                    match self.writer.write_cluster(&namespace, &name, body, seen).await {
+                        // The change of the cluster triggers the next pass.
+                        Ok(WriteOutcome::Outdated) => return Ok(()),
+                        Ok(_) => Ok(ignored),
+                        Err(error) => Err(Refusal::WriteFailed(error.to_string())),
+                    }
+                }
+                other => other.map(|translation| translation.ignored),
+            };
+        let status = status(&resource.status, cluster, &outcome, (self.clock)());
+        if status != resource.status {
+            self.writer.write_status(resource, &status).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,120 @@
+//! Serves a ZookeeperCluster of pravega's operator by a ZooKeeperCluster of the same name.
+//!
+//! `spec` translates its spec, and `status` derives its status. Source of fields and defaults:
+//! `api/v1beta1` of pravega/zookeeper-operator 0.2.15.
+
+mod spec;
+mod status;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use status::status;
+
+use crate::crd::ZooKeeperCluster;
+use crate::crd::names::{LABEL_CLUSTER, LABEL_SERVES};
+use crate::objects::{to_json, with_applied_hash};
+use crate::plan::drift::differs;
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use kube::{Resource, ResourceExt};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+/// The value of the label `serves`.
+const PRAVEGA: &str = "pravega";
+
+/// A ZookeeperCluster of `zookeeper.pravega.io`.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct PravegaCluster {
+    pub metadata: ObjectMeta,
+    /// Untyped, so that unknown fields can be named.
+    #[serde(default)]
+    spec: Value,
+    #[serde(default)]
+    pub status: status::PravegaStatus,
+}
+
+impl k8s_openapi::Resource for PravegaCluster {
+    const API_VERSION: &str = "zookeeper.pravega.io/v1beta1";
+    const GROUP: &str = "zookeeper.pravega.io";
+    const KIND: &str = "ZookeeperCluster";
+    const VERSION: &str = "v1beta1";
+    const URL_PATH_SEGMENT: &str = "zookeeperclusters";
+    type Scope = NamespaceResourceScope;
+}
+
+impl k8s_openapi::Metadata for PravegaCluster {
+    type Ty = ObjectMeta;
+
+    fn metadata(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn metadata_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.metadata
+    }
+}
+
+/// Why the spec of pravega's resource has no effect.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error(
+        "the ZooKeeperCluster of this name was not created for this resource, and is not changed. \
+         To let it follow this resource, label it {LABEL_SERVES}={PRAVEGA}"
+    )]
+    NameTaken,
+    /// Has the API server's error.
+    #[error("{0}")]
+    WriteFailed(String),
+}
+
+/// What pravega's resource asks for.
+#[derive(Debug)]
+pub(crate) struct Translation {
+    /// The ZooKeeperCluster to write. None if it is up to date.
+    pub cluster: Option<Value>,
+    /// The paths of the fields that have no effect.
+    pub ignored: Vec<String>,
+}
+
+/// `cluster` and `stateful_set` are the existing objects with the name of `resource`. `domain` is
+/// the DNS domain of the Kubernetes cluster.
+pub(crate) fn translate(
+    resource: &PravegaCluster,
+    cluster: Option<&ZooKeeperCluster>,
+    stateful_set: Option<&ObjectMeta>,
+    domain: &str,
+) -> Result<Translation, Refusal> {
+    let adopts = match cluster {
+        Some(cluster) if serves_pravega(cluster) => cluster.spec.adopt.is_some(),
+        Some(_) => return Err(Refusal::NameTaken),
+        None => stateful_set
+            .is_some_and(|set| !set.labels.iter().any(|labels| labels.contains_key(LABEL_CLUSTER))),
+    };
+    let name = resource.name_any();
+    let (spec, ignored) = spec::translate(&resource.spec, &name, domain, adopts);
+    let body = with_applied_hash(json!({
+        "apiVersion": ZooKeeperCluster::api_version(&()),
+        "kind": ZooKeeperCluster::kind(&()),
+        "metadata": {"name": name, "labels": {LABEL_SERVES: PRAVEGA}, "ownerReferences": owners(resource)},
+        "spec": spec,
+    }));
+    // `kubectl delete --cascade=orphan` may remove an owner from the cluster first. Restoring that
+    // owner would delete the ensemble. So only the hash detects a change of the owners.
+    let mut compared = body.clone();
+    compared["metadata"]["ownerReferences"] = json!([]);
+    let is_outdated = cluster.is_none_or(|cluster| differs(&compared, &to_json(cluster)));
+    Ok(Translation { cluster: is_outdated.then_some(body), ignored })
+}
+
+fn serves_pravega(cluster: &ZooKeeperCluster) -> bool {
+    cluster.labels().get(LABEL_SERVES).is_some_and(|value| value == PRAVEGA)
+}
+
+/// The resource's own owners, such as a SolrCloud. The resource must not own the ensemble, because
+/// uninstalling pravega's operator deletes the definition with all its resources.
+fn owners(resource: &PravegaCluster) -> Vec<OwnerReference> {
+    let owners = resource.owner_references().iter().cloned();
+    // Blocking an owner's deletion needs a permission for that owner.
+    owners.map(|it| OwnerReference { controller: None, block_owner_deletion: None, ..it }).collect()
+}

@@ -1,0 +1,174 @@
+//! Translates pravega's spec. Each field is removed when it is used, so the rest is what is ignored.
+//! The API server checks the types when the result is written.
+
+use crate::crd::names::{PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM};
+use crate::spec::{accepts_setting, is_operator_key};
+use serde_json::{Map, Value, json};
+
+/// Fields that are copied, with their paths in a ZooKeeperCluster's spec.
+const COPIED: [(&str, &str); 14] = [
+    ("replicas", "replicas"),
+    ("maxUnavailableReplicas", "overrides/podDisruptionBudget/spec/maxUnavailable"),
+    ("clientService/annotations", "services/client/annotations"),
+    ("headlessService/annotations", "overrides/headlessService/metadata/annotations"),
+    ("persistence/annotations", "overrides/volumeClaim/metadata/annotations"),
+    ("pod/affinity", "pod/affinity"),
+    ("pod/annotations", "pod/annotations"),
+    ("pod/imagePullSecrets", "imagePullSecrets"),
+    ("pod/nodeSelector", "pod/nodeSelector"),
+    ("pod/resources", "pod/resources"),
+    ("pod/serviceAccountName", "pod/serviceAccountName"),
+    ("pod/terminationGracePeriodSeconds", "pod/terminationGracePeriodSeconds"),
+    ("pod/tolerations", "pod/tolerations"),
+    ("pod/topologySpreadConstraints", "pod/topologySpreadConstraints"),
+];
+
+/// Keys of zoo.cfg that have a field of the same name in `config`.
+const CONFIG_KEYS: [&str; 12] = [
+    "commitLogCount",
+    "globalOutstandingLimit",
+    "initLimit",
+    "maxClientCnxns",
+    "maxCnxns",
+    "maxSessionTimeout",
+    "minSessionTimeout",
+    "preAllocSize",
+    "snapCount",
+    "snapSizeLimitInKb",
+    "syncLimit",
+    "tickTime",
+];
+
+/// The other fields of `config`, with their keys.
+const RENAMED_CONFIG_KEYS: [(&str, &str); 2] = [
+    ("autoPurgePurgeInterval", "autopurge.purgeInterval"),
+    ("autoPurgeSnapRetainCount", "autopurge.snapRetainCount"),
+];
+
+/// Solr's status page needs `conf`, `mntr` and `ruok`. Source: pravega's `pkg/zk/generators.go`.
+const FOUR_LETTER_WORDS: &str = "conf,cons,crst,envi,mntr,ruok,srvr,stat";
+
+/// Ignored objects that are named instead of their fields.
+const NAMED_AS_A_WHOLE: [&str; 3] = ["spec.image", "spec.probes", "spec.pod.securityContext"];
+
+/// Returns the spec of the ZooKeeperCluster `name`, and the paths of the ignored fields.
+pub(super) fn translate(
+    given: &Value,
+    name: &str,
+    domain: &str,
+    adopts: bool,
+) -> (Value, Vec<String>) {
+    let mut rest = UnusedFields(given.clone());
+    let mut spec = json!({
+        "replicas": 3,
+        // People's affinities, NetworkPolicies and monitors select these labels of pravega's.
+        "metadata": {"labels": {"app": name, "release": name}},
+        "pod": {"labels": {"kind": "ZookeeperMember"}},
+        "config": config(&mut rest),
+        "storage": storage(&mut rest, adopts),
+    });
+    if adopts {
+        spec["adopt"] = json!({"statefulSetRef": {"name": name}});
+    }
+    for (from, to) in COPIED {
+        if let Some(value) = rest.take(from) {
+            *to.split('/').fold(&mut spec, |object, key| &mut object[key]) = value;
+        }
+    }
+    for (from, to) in [("labels", "metadata"), ("pod/labels", "pod")] {
+        for (key, value) in rest.take_entries(from, |key, _| !is_operator_key(key)) {
+            spec[to]["labels"][key] = value;
+        }
+    }
+    rest.take_if("kubernetesClusterDomain", |given| given == domain);
+    rest.take_if("ports", |ports| ports.as_array().is_some_and(|it| it.iter().all(is_own_port)));
+    (spec, paths(&rest.0, "spec"))
+}
+
+fn is_own_port(port: &Value) -> bool {
+    let own = [
+        ("client", PORT_CLIENT),
+        ("quorum", PORT_QUORUM),
+        ("leader-election", PORT_ELECTION),
+        ("metrics", PORT_METRICS),
+        ("admin-server", PORT_ADMIN.into()),
+    ];
+    is_unset(&port["hostPort"])
+        && own
+            .into_iter()
+            .any(|(name, number)| port["name"] == name && port["containerPort"] == number)
+}
+
+fn config(rest: &mut UnusedFields) -> Map<String, Value> {
+    let mut config = Map::from_iter([("4lw.commands.whitelist".into(), FOUR_LETTER_WORDS.into())]);
+    for (field, key) in CONFIG_KEYS.map(|key| (key, key)).into_iter().chain(RENAMED_CONFIG_KEYS) {
+        config.extend(rest.take(&format!("config/{field}")).map(|value| (key.to_owned(), value)));
+    }
+    // Members always do.
+    rest.take("config/quorumListenOnAllIPs");
+    // In pravega's zoo.cfg, too, the keys above override additional ones.
+    let additional = rest.take_entries("config/additionalConfig", |key, value| {
+        !config.contains_key(key) && value.as_str().is_some_and(|value| accepts_setting(key, value))
+    });
+    config.extend(additional);
+    config
+}
+
+fn storage(rest: &mut UnusedFields, adopts: bool) -> Value {
+    let type_ = rest.take("storageType").unwrap_or_default();
+    if type_.as_str().is_some_and(|type_| type_.eq_ignore_ascii_case("ephemeral")) {
+        return json!({"type": "Ephemeral"});
+    }
+    let size = rest.take("persistence/spec/resources/requests/storage");
+    // An adoption takes the size from the source.
+    let size = size.or_else(|| (!adopts).then(|| "20Gi".into()));
+    let mut storage = size.map_or(json!({}), |size| json!({"data": {"size": size}}));
+    // An empty name is not the default class.
+    if let Some(class) = rest.take_if("persistence/spec/storageClassName", Value::is_string) {
+        storage["data"]["storageClassName"] = class;
+    }
+    rest.take_if("persistence/spec/accessModes", |modes| *modes == json!(["ReadWriteOnce"]));
+    let policy = rest.take("persistence/reclaimPolicy");
+    if policy.is_some_and(|policy| policy == "Delete") {
+        storage["retention"] = json!({"whenScaled": "Delete", "whenDeleted": "Delete"});
+    }
+    storage
+}
+
+struct UnusedFields(Value);
+
+impl UnusedFields {
+    fn take(&mut self, path: &str) -> Option<Value> {
+        self.take_if(path, |value| !is_unset(value))
+    }
+
+    fn take_if(&mut self, path: &str, is_used: impl Fn(&Value) -> bool) -> Option<Value> {
+        self.0.pointer_mut(&format!("/{path}")).filter(|value| is_used(value)).map(Value::take)
+    }
+
+    fn take_entries(
+        &mut self,
+        path: &str,
+        is_used: impl Fn(&str, &Value) -> bool,
+    ) -> Map<String, Value> {
+        let entries = self.0.pointer_mut(&format!("/{path}")).and_then(Value::as_object_mut);
+        let used = entries.into_iter().flatten().filter(|(key, value)| is_used(key, value));
+        used.map(|(key, value)| (key.clone(), value.take())).collect()
+    }
+}
+
+/// pravega's Go types do not tell a zero value from a missing one.
+fn is_unset(value: &Value) -> bool {
+    [Value::Null, json!(false), json!(0), json!(""), json!([]), json!({})].contains(value)
+}
+
+/// The paths of the fields that are set in `value`, which is at `path`.
+fn paths(value: &Value, path: &str) -> Vec<String> {
+    match value {
+        Value::Object(fields) if !NAMED_AS_A_WHOLE.contains(&path) => {
+            fields.iter().flat_map(|(key, value)| paths(value, &format!("{path}.{key}"))).collect()
+        }
+        _ if is_unset(value) => Vec::new(),
+        _ => vec![path.to_owned()],
+    }
+}

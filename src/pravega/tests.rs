@@ -1,0 +1,117 @@
+use super::*;
+use k8s_openapi::jiff::Timestamp;
+use serde_json::from_value;
+
+const DOMAIN: &str = "cluster.local";
+
+fn resource(spec: &Value) -> PravegaCluster {
+    let owner = json!({"apiVersion": "solr.apache.org/v1beta1", "kind": "SolrCloud", "name": "a", "uid": "cloud"});
+    let metadata = json!({"name": "demo", "uid": "resource", "ownerReferences": [owner]});
+    from_value(json!({"metadata": metadata, "spec": spec})).unwrap()
+}
+
+/// The ZooKeeperCluster that is written, if any.
+fn written(
+    resource: &PravegaCluster,
+    cluster: Option<&ZooKeeperCluster>,
+    set: Option<&ObjectMeta>,
+) -> Option<ZooKeeperCluster> {
+    Some(from_value(translate(resource, cluster, set, DOMAIN).unwrap().cluster?).unwrap())
+}
+
+fn set_adoption(cluster: &mut ZooKeeperCluster, phase: &str, moved: i32) {
+    let adoption = json!({"phase": phase, "plan": "", "movedMembers": moved});
+    cluster.status = from_value(json!({"adoption": adoption, "readyReplicas": 2})).unwrap();
+}
+
+#[test]
+fn of_the_solr_operators_resource_only_the_image_and_the_probes_are_ignored() {
+    let text = include_str!("../../tests/e2e/solr-zookeeper.yaml");
+    let resource = serde_norway::from_str(text).unwrap();
+    let cluster = written(&resource, None, None).unwrap();
+    assert_eq!(json!(cluster.spec.config)["autopurge.purgeInterval"], 1);
+    let second = translate(&resource, Some(&cluster), None, DOMAIN).unwrap();
+    assert_eq!(second.ignored, ["spec.image", "spec.probes"]);
+    assert_eq!(second.cluster, None);
+}
+
+#[test]
+fn each_field_is_used_or_named() {
+    let additional = json!({"maxCnxns": "9", "skipACL": "yes", "tickTime": "500"});
+    let claim = json!({"storageClassName": "", "volumeName": "a"});
+    let given = json!({
+        "config": {"additionalConfig": additional, "initLimit": 0, "tickTime": 1000},
+        "kubernetesClusterDomain": "other.local",
+        "labels": {"app.kubernetes.io/name": "solr", "team": "a"},
+        "newField": 1,
+        "persistence": {"spec": claim},
+        "pod": {"nodeSelector": {"ssd": ""}, "securityContext": {"runAsUser": 0}},
+        "ports": [{"name": "client", "containerPort": 2182}],
+        "triggerRollingRestart": false,
+    });
+    let (spec, ignored) = spec::translate(&given, "demo", DOMAIN, false);
+    let expected = [
+        "spec.config.additionalConfig.skipACL",
+        "spec.config.additionalConfig.tickTime",
+        "spec.kubernetesClusterDomain",
+        "spec.labels.app.kubernetes.io/name",
+        "spec.newField",
+        "spec.persistence.spec.volumeName",
+        "spec.pod.securityContext",
+        "spec.ports",
+    ];
+    assert_eq!(ignored, expected);
+    let config = ["maxCnxns", "tickTime", "initLimit"].map(|key| &spec["config"][key]);
+    assert_eq!(json!(config), json!(["9", 1000, null]));
+    assert_eq!(spec["metadata"]["labels"], json!({"app": "demo", "release": "demo", "team": "a"}));
+    assert_eq!(spec["storage"], json!({"data": {"size": "20Gi", "storageClassName": ""}}));
+    assert_eq!(spec["pod"]["nodeSelector"], json!({"ssd": ""}));
+}
+
+#[test]
+fn a_cluster_without_the_label_is_neither_written_nor_reported() {
+    let (resource, mut cluster) =
+        (resource(&Value::Null), ZooKeeperCluster::new("demo", Default::default()));
+    set_adoption(&mut cluster, "Holding", 3);
+    let outcome = translate(&resource, Some(&cluster), None, DOMAIN).map(|it| it.ignored);
+    let status = json!(status(&resource.status, Some(&cluster), &outcome, Timestamp::UNIX_EPOCH));
+    assert_eq!(status["conditions"][0]["reason"], "NameTaken");
+    assert_eq!(status["readyReplicas"], 0);
+}
+
+#[test]
+fn the_cluster_gets_the_owners_of_the_resource_and_stays_orphaned() {
+    let resource = resource(&Value::Null);
+    let mut cluster = written(&resource, None, None).unwrap();
+    assert_eq!(cluster.metadata.owner_references.take(), resource.metadata.owner_references);
+    assert_eq!(written(&resource, Some(&cluster), None), None);
+}
+
+#[test]
+fn a_foreign_stateful_set_is_adopted_and_the_approval_is_left_to_a_person() {
+    let mut resource = resource(&Value::Null);
+    let own = from_value(json!({"labels": {LABEL_CLUSTER: "demo"}})).unwrap();
+    assert_eq!(written(&resource, None, Some(&own)).unwrap().spec.adopt, None);
+
+    let mut cluster = written(&resource, None, Some(&ObjectMeta::default())).unwrap();
+    assert_eq!(cluster.spec.storage.as_ref().unwrap().data, None);
+    cluster.spec.adopt.as_mut().unwrap().approved_plan = Some("p-1".to_owned());
+    assert_eq!(written(&resource, Some(&cluster), Some(&own)), None);
+
+    resource.spec = json!({"persistence": {"reclaimPolicy": "Delete"}});
+    let spec = json!(written(&resource, Some(&cluster), Some(&own)).unwrap().spec);
+    assert_eq!(spec["adopt"], json!({"statefulSetRef": {"name": "demo"}}));
+    assert_eq!(spec["storage"]["retention"]["whenDeleted"], "Delete");
+}
+
+#[test]
+fn the_status_of_pravegas_operator_stays_until_a_member_has_moved() {
+    let mut cluster = written(&resource(&Value::Null), None, Some(&ObjectMeta::default())).unwrap();
+    let old = from_value(json!({"readyReplicas": 3, "members": {"unready": null}})).unwrap();
+    for (moved, ready) in [(0, 3), (1, 2)] {
+        set_adoption(&mut cluster, "MovingIn", moved);
+        let new = status(&old, Some(&cluster), &Ok(Vec::new()), Timestamp::UNIX_EPOCH);
+        assert_eq!(json!(new)["readyReplicas"], ready);
+        assert_eq!(status(&new, Some(&cluster), &Ok(Vec::new()), Timestamp::MAX), new);
+    }
+}
