@@ -11,7 +11,7 @@
 //! | [`files`] | the directories, and the small files in them: epochs, ids, markers, configurations |
 //! | [`log`] | the transaction log: its format, appends, reads, truncation |
 //! | [`snapshot`] | snapshot files. `truncate` deletes those that a leader's history lacks |
-//! | `recovery` | reads a disk at the start, and tells damage from a torn write. `quarantine` keeps damaged files. `move_log` moves the log to a new dataLogDir |
+//! | `recovery` | reads a disk at the start, and tells damage from a torn write. `quarantine` keeps damaged and replaced files. `adoption` takes over Apache's. `move_log` moves the log to a new dataLogDir |
 //! | [`retention`] | deletes old snapshots and logs, keeps free space, and finds damaged files |
 //! | `disk` | [`Disk`]: the disk of a running server, with the threads that write to it |
 //! | [`timeline`] | reads the past from a data directory or an archive, and restores a moment |
@@ -46,7 +46,6 @@ pub use disk::{
     Disk, DiskContent, DiskEvent, DiskSink, LOG_TIMEOUT, LogRange, SnapshotJob, Truncation,
 };
 pub use error::StorageError;
-pub use files::adoption::{adopt, change_owner, check_no_nested_data};
 pub use files::directories::{Directories, LOCK_FILE, lock_directory_of};
 pub use files::dynamic_config::DynamicConfigFiles;
 pub use files::gaps::{gaps_marked_from, list_gaps};
@@ -60,6 +59,7 @@ pub use log::{
     LogOptions, LogReader, TornTail, TxnLog, copy_log_start, follows, read_log, read_log_file,
     truncate_log_file,
 };
+pub use recovery::adoption::{adopt, change_owner, check_no_nested_data};
 pub use recovery::move_log::move_log;
 pub use recovery::{Damage, RecoverOptions, Recovered, check_log_dir, inspect, recover_with};
 pub use retention::{Purged, purge};

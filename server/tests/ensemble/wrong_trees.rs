@@ -80,8 +80,9 @@ fn adopt_twice(mut ensemble: Ensemble) {
         let path = format!("/{id}");
         create(&ensemble.members[1], &path);
         ensemble.members.iter_mut().for_each(Server::kill);
+        adopt(&mut ensemble.members[0], id);
         lose_node(&ensemble.members[0], &path);
-        // The second `init` with one id has no effect.
+        // Another `init` with this id has no effect.
         for _ in 0..2 {
             adopt(&mut ensemble.members[0], id);
             ensemble.start_all().unwrap();

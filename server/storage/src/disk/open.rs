@@ -4,9 +4,9 @@ use super::log_thread::LogThread;
 use super::snapshots::Snapshots;
 use super::{Disk, DiskSink};
 use crate::files::identity::has_initialize_marker;
-use crate::files::{adoption, sync_dir};
+use crate::files::sync_dir;
 use crate::log::sync_and_evict_log;
-use crate::recovery::{recover_epochs, take_over_from_java};
+use crate::recovery::{adoption, recover_epochs, take_over_from_java};
 use crate::retention::log_step_bytes;
 use crate::{
     Damage, Directories, LogOptions, RecoverOptions, Recovered, StorageError, TxnLog, recover_with,

@@ -2,7 +2,8 @@
 //! server serves.
 
 use super::Disk;
-use crate::files::{self, adoption};
+use crate::files;
+use crate::recovery::adoption;
 use crate::recovery::quarantine::{
     add_to_quarantine, link_into_quarantine, list_history_except, quarantine_files,
 };

@@ -1,7 +1,6 @@
 //! A server's directories and the small files in them. This file has the names of logs, and durable
 //! changes of small files and directories.
 
-pub(crate) mod adoption;
 pub(crate) mod directories;
 pub(crate) mod dynamic_config;
 pub(crate) mod epochs;

@@ -1,5 +1,6 @@
 //! Recovers the database from a disk at a server's start. Source: `FileTxnSnapLog.java` restore.
 
+pub(crate) mod adoption;
 #[cfg(test)]
 mod damage_tests;
 mod log_dir_id;

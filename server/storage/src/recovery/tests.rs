@@ -346,6 +346,18 @@ fn an_override_is_needed_for_one_start_only() {
 }
 
 #[test]
+fn an_adoption_accepts_logs_without_a_snapshot_only_from_the_first_transaction() {
+    for first in [1, 2, Zxid::new(Epoch(2), 1).0] {
+        let mut member = TestDisk::new();
+        member.write(first..first + 3);
+        fs::remove_file(member.path("snapshot.0")).unwrap();
+        let config = zk_config::ServerConfig::without_file(&[]).unwrap();
+        adopt(&member.directories, &config, "id", None).unwrap();
+        assert_eq!(member.recover().is_ok(), first == 1);
+    }
+}
+
+#[test]
 fn a_missing_log_between_two_is_noticed() {
     let mut member = TestDisk::new();
     for start in [1, 11, 21] {

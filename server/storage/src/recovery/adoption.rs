@@ -6,11 +6,14 @@
 use crate::error::StorageError;
 use crate::files::directories::Directories;
 use crate::files::identity::{CLUSTER_ID_FILE, is_empty_disk, write_cluster_id};
-use crate::files::{self, VERSION_DIR};
+use crate::files::{self, VERSION_DIR, epochs};
+use crate::snapshot::{SnapshotOptions, list_snapshots, save_snapshot};
 use std::fs;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use zk_config::ServerConfig;
+use zk_protocol::ids::{Epoch, Zxid};
+use zk_tree::Database;
 
 /// Beside `myid`: the id of the last adoption.
 const ADOPTION_ID_FILE: &str = "adoption-id";
@@ -41,10 +44,28 @@ pub fn adopt(
         None => cluster_id.map_or(Ok(()), |it| write_cluster_id(data_dir, it))?,
     }
     if !is_empty_disk(data_dir, directories.log_dir())? {
+        add_first_snapshot(directories)?;
         files::replace(&marker_path(directories), b"")?;
     }
     // Last, so that the next attempt completes an interrupted one.
     files::replace(&record, id.as_bytes())
+}
+
+/// ZooKeeper 3.4 writes no snapshot of the empty tree (ZOOKEEPER-3056). Adds it if the logs begin with
+/// the first transaction of a standalone server, or of an ensemble whose epoch files are here.
+fn add_first_snapshot(directories: &Directories) -> Result<(), StorageError> {
+    let dir = directories.snapshots();
+    let has_start_of = |epoch: Epoch| {
+        let name = files::log_name(epoch.start().next());
+        // The log may not have moved to dataLogDir yet.
+        dir.join(&name).exists() || directories.logs().join(&name).exists()
+    };
+    let is_complete =
+        has_start_of(Epoch(0)) || (has_start_of(Epoch(1)) && epochs::has_file_of_java(&dir));
+    if is_complete && list_snapshots(&dir)?.is_empty() {
+        save_snapshot(&dir, Zxid::ZERO, &Database::new().freeze(), SnapshotOptions::default())?;
+    }
+    Ok(())
 }
 
 /// If zoo.cfg lists the members, Apache's server has not kept these files up to date.
