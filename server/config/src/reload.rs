@@ -48,6 +48,16 @@ pub struct Reloaded {
 }
 
 impl ServerConfig {
+    /// The longest request of an Apache server with the same file and options. It reads
+    /// `jute.maxbuffer` only from its command line. Source: `BinaryInputArchive.java`.
+    #[must_use]
+    pub fn apache_request_bytes_max(&self) -> usize {
+        let mut options = self.source.overrides.clone();
+        options.retain(|(key, _)| key == "jute.maxbuffer");
+        let client = ServerConfig::without_file(&options).map(|config| config.client);
+        client.unwrap_or_default().jute_buffer_bytes_max
+    }
+
     /// Combines the configuration that the server started with and a new content of its `file`.
     ///
     /// # Errors

@@ -171,8 +171,10 @@ impl Frontend {
         entry: &TxnEntry,
         err: ErrorCode,
     ) {
-        let counts =
-            Counts { refused: (err == ErrorCode::QUOTA_EXCEEDED).into(), ..Counts::default() };
+        let counts = Counts {
+            refused: matches!(err, ErrorCode::QUOTA_EXCEEDED | ErrorCode::OVER_LIMIT).into(),
+            ..Counts::default()
+        };
         let path = match &entry.txn {
             Txn::Multi { txns } => txns.first().and_then(|(_, first)| first.path()),
             txn => txn.path(),
@@ -264,6 +266,15 @@ impl Frontend {
         }
         if is_end {
             state.close(CloseReason::SessionClosed);
+        }
+    }
+
+    /// Counts a request that a limit of this server refuses, and logs the reason now and then.
+    #[cold]
+    pub fn report_limit(&self, session: SessionId, reason: &'static str) {
+        METRICS.requests_over_limit.add(1);
+        if self.log_limits.by_reason.lock().entry(reason).or_default().allows_now() {
+            tracing::warn!(%session, "refusing a request: {reason}");
         }
     }
 

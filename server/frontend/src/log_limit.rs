@@ -1,6 +1,7 @@
 //! Limits how often a log line appears that any client can cause.
 
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
@@ -14,6 +15,7 @@ pub(crate) struct LogLimits {
     pub(crate) wrong_password: LogLimit,
     pub(crate) plaintext: LogLimit,
     pub(crate) tls: RefusalLogLimit,
+    pub(crate) by_reason: Mutex<BTreeMap<&'static str, LogLimit>>,
 }
 
 /// The limit for one kind of line.

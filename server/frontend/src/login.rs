@@ -17,8 +17,13 @@ use zk_protocol::client::{ErrorCode, Id, OpCode};
 use zk_protocol::ids::{Xid, Zxid};
 use zk_protocol::jute::{Reader, Record, text};
 
-/// Why the audit log says that a login failed.
-const TOO_LONG: &str = "the credentials exceed identityMaxBytes";
+/// Counts and logs a login that exceeds its limit. Returns the outcome for the audit log.
+fn report_too_long(connection: &Connection) -> Outcome {
+    const REASON: &str = "the credentials exceed identityMaxBytes";
+    METRICS.requests_over_limit.add(1);
+    info!(peer = %connection.peer, "refusing a login: {REASON}");
+    Outcome::Failure(REASON.to_owned())
+}
 
 /// The identities that these credentials prove, `None` if they prove none.
 /// Source: `DigestAuthenticationProvider.java`, `IPAuthenticationProvider.java`.
@@ -132,10 +137,8 @@ fn authenticate(
     let bytes_max = config.identity_bytes_max;
     // Checked before anything is computed from the credentials, such as a hash.
     if body.len() > bytes_max {
-        info!(%peer, bytes = body.len(), identityMaxBytes = bytes_max,
-            "a client's credentials are refused: they are too long");
         fail_authentication(state, xid, ErrorCode::AUTH_FAILED);
-        return Some(Login::new("", Outcome::Failure(TOO_LONG.to_owned())));
+        return Some(Login::new("", report_too_long(connection)));
     }
     let Ok(packet) = AuthPacket::read(&mut Reader::new(body)) else {
         state.close(CloseReason::BadPacket);
@@ -147,7 +150,7 @@ fn authenticate(
     let mut outcome = match verified {
         AuthOutcome::Authenticated(ids) => match state.identities.try_add(ids, bytes_max) {
             true => Outcome::Success,
-            false => Outcome::Failure(TOO_LONG.to_owned()),
+            false => report_too_long(connection),
         },
         AuthOutcome::Failed => ErrorCode::AUTH_FAILED.into(),
         AuthOutcome::OtherEnsemble => {
@@ -217,7 +220,7 @@ fn authenticate_sasl(
                 Outcome::Success
             } else {
                 fail_authentication(state, xid, ErrorCode::AUTH_FAILED);
-                Outcome::Failure(TOO_LONG.to_owned())
+                report_too_long(connection)
             }
         }
         Err(refused) => {

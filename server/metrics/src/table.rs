@@ -371,6 +371,10 @@ metrics! {
             "1 while this leader refuses writes because a voter is near its memory limit, otherwise 0."
         connection_memory_bytes: Polled(Gauge) "Memory of all connections' requests and replies."
         connection_memory_limit_bytes: Polled(Gauge) "The limit `connectionMemoryMaxBytes`."
+        requests_over_limit: Number(Counter)
+            "Requests refused by a limit that Apache's server lacks, except for disks and the memory limit. The log names the limit."
+        connections_over_limit: Number(Counter)
+            "Connections closed by a limit on replies, events, long reads or restored watches."
         connections_closed_for_memory: Polled(Counter)
             "Connections closed because others needed the memory."
         unsent_reply_bytes: Polled(Gauge) "Replies and events that wait for all clients."

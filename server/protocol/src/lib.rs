@@ -10,6 +10,7 @@
 //! | [`paths`], [`ephemeral`] | the rules for a node's path and owner |
 //! | [`quota`] | the nodes below `/zookeeper/quota` |
 //! | [`server_list`], [`properties`] | the `server.N` lines and their quorums; Java's properties files |
+//! | [`program`] | the servers that can share an ensemble |
 //! | [`moment`] | points of a history, as people write them |
 //!
 //! ```
@@ -32,6 +33,7 @@ pub mod ids;
 pub mod jute;
 pub mod moment;
 pub mod paths;
+pub mod program;
 pub mod properties;
 pub mod quota;
 pub mod server_list;

@@ -19,8 +19,10 @@ pub(crate) struct ShownConfiguration {
 
 impl ShownConfiguration {
     pub(crate) fn new(config: &ServerConfig) -> Self {
+        // Apache's standalone server ignores `myid`.
+        let me = config.server_id.filter(|_| config.is_distributed());
         ShownConfiguration {
-            lines: configuration_lines(config, config.server_id.unwrap_or(ServerId(0))),
+            lines: configuration_lines(config, me.unwrap_or(ServerId(0))),
             initial: initial_configuration(config),
             properties: config.properties.clone(),
             show_namespaces: config.metrics.show_namespaces,

@@ -6,6 +6,7 @@ use super::environment::environment;
 use super::page::NOT_SERVING;
 use super::values::{self, PageLimit, PageTooLong};
 use super::version::full_version;
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -262,7 +263,7 @@ fn conf(context: &AdminContext) -> String {
     out
 }
 
-/// Source: `DumpCommand.java`, `ExpiryQueue.java` dump, `LearnerSessionTracker.java` dumpSessions,
+/// Source: `DumpCommand.java`, `LearnerSessionTracker.java` dumpSessions,
 /// `DataTree.java` dumpEphemerals.
 fn dump(context: &AdminContext) -> Listing {
     let mut page = PageLimit::new(&context.frontend);
@@ -272,16 +273,7 @@ fn dump(context: &AdminContext) -> Listing {
         matches!(context.frontend.serving(), Some(Serving::Leader | Serving::Standalone));
     let engine = context.maintenance.as_ref().filter(|_| expires_sessions);
     if let Some(expiries) = engine.and_then(|engine| engine.session_expiries()) {
-        let count: usize = expiries.values().map(Vec::len).sum();
-        let _ = writeln!(out, "Session Sets ({})/({count}):", expiries.len());
-        for (at_ms, sessions) in expiries {
-            let at = jiff::Timestamp::from_millisecond(at_ms).unwrap_or_default();
-            let at = at.strftime("%a %b %d %T UTC %Y");
-            let _ = writeln!(out, "{} expire at {at}:", sessions.len());
-            for session in sessions {
-                let _ = writeln!(out, "\t{session:#x}");
-            }
-        }
+        write_expiries("Session", &expiries, |session| format!("{session:#x}"), &mut out);
     } else {
         let mut sessions: Vec<_> = frozen.sessions().iter().collect();
         sessions.sort_unstable();
@@ -304,12 +296,45 @@ fn dump(context: &AdminContext) -> Listing {
     }
     drop(frozen);
     out.push_str("Connections dump:\n");
-    context
-        .frontend
-        .connections
-        .summaries()
-        .for_each(|connection| describe(&connection, true, &mut out));
+    let mut expiries = BTreeMap::<_, Vec<_>>::new();
+    for connection in context.frontend.connections.summaries() {
+        expiries
+            .entry(expiry_ms(&connection))
+            .or_default()
+            .push((connection.peer, connection.session));
+    }
+    // Source: `NIOServerCnxn.java` toString.
+    let line =
+        |&(peer, session): &_| format!("ip: /{} sessionId: {session}", values::java_address(peer));
+    write_expiries("Connections", &expiries, line, &mut out);
     Ok(out)
+}
+
+/// When a silent connection is closed, rounded up as by `NIOServerCnxnFactory.java` cnxnExpiryQueue.
+fn expiry_ms(connection: &ConnectionSummary) -> i64 {
+    const INTERVAL_MS: i64 = 10_000;
+    let answered = connection.stats.last_response.and_then(values::wall_time);
+    let active_ms = values::epoch_ms(answered.or(Some(connection.established)));
+    let at_ms = i64::try_from(active_ms).unwrap_or(0) + i64::from(connection.timeout_ms);
+    (at_ms / INTERVAL_MS + 1) * INTERVAL_MS
+}
+
+/// Source: `ExpiryQueue.java` dump.
+fn write_expiries<T>(
+    name: &str,
+    expiries: &BTreeMap<i64, Vec<T>>,
+    line: impl Fn(&T) -> String,
+    out: &mut String,
+) {
+    let count: usize = expiries.values().map(Vec::len).sum();
+    let _ = writeln!(out, "{name} Sets ({})/({count}):", expiries.len());
+    for (at_ms, entries) in expiries {
+        let at = jiff::Timestamp::from_millisecond(*at_ms).unwrap_or_default();
+        let _ = writeln!(out, "{} expire at {}:", entries.len(), at.strftime("%a %b %d %T UTC %Y"));
+        for entry in entries {
+            let _ = writeln!(out, "\t{}", line(entry));
+        }
+    }
 }
 
 /// Source: `EnvCommand.java`.

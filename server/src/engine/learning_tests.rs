@@ -16,6 +16,7 @@ use zk_frontend::Frontend;
 use zk_protocol::client::OpCode;
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::Record;
+use zk_protocol::program::Program;
 use zk_protocol::txn::{Txn, TxnDigest, TxnEntry, TxnHeader};
 use zk_storage::{SnapshotOptions, StorageError, inspect, save_snapshot};
 use zk_tree::{Database, Watches, open_unsafe};
@@ -112,7 +113,12 @@ impl Learner {
                     proposed_text: String::new(),
                 };
                 let from = ServerId(from);
-                let event = PeerEvent::Notification { from, notification, permit: None };
+                let event = PeerEvent::Notification {
+                    from,
+                    program: Program::Ours,
+                    notification,
+                    permit: None,
+                };
                 assert!(self.events.send(event));
             }
             let revalidate = EngineEvent::Revalidate {

@@ -17,6 +17,7 @@
 //! | [`zk_storage::Disk`] | the log, snapshots, epoch files | durable zxids |
 //! | `held_messages` | messages that wait for a file | messages to send, whether a leader must step down |
 //! | `shortages` | the disk space and memory of the voters | whether writes are refused |
+//! | `programs` | which members run Apache's server | which writes they can apply |
 //! | `membership` | configurations, the connections to other members | a connection to the leader |
 //! | `containers` | unused nodes | deletions to propose |
 //!
@@ -48,6 +49,7 @@ mod memory_monitor;
 mod outputs;
 #[cfg(test)]
 mod peer_tests;
+mod programs;
 mod read_only;
 mod recovery;
 mod replace;

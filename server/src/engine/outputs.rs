@@ -205,6 +205,7 @@ impl Engine {
             self.disk.trust_tree()?;
             self.sessions.track_all(&self.mode);
             self.sessions.load_password_mode();
+            self.update_compatibility();
         }
         let link = self.mode.link();
         self.frontend
@@ -285,6 +286,11 @@ impl Engine {
         self.shortages.end_role();
         self.digests.end_role();
         self.update_write_refusal();
+    }
+
+    pub(super) fn update_compatibility(&mut self) {
+        let compatibility = self.programs.of_ensemble(&self.mode, self.sessions.presumed_program());
+        self.writes.preparer.set_compatibility(compatibility);
     }
 
     pub(super) fn update_write_refusal(&mut self) {

@@ -27,6 +27,7 @@ use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::{ErrorCode, OpCode};
 use zk_protocol::ids::{ConnId, Epoch, ServerId, SessionId, WallMs, Xid, Zxid};
 use zk_protocol::jute::Record;
+use zk_protocol::program::Program;
 use zk_protocol::server_list::HostPort;
 use zk_protocol::server_list::Role;
 use zk_protocol::txn::{Request, Txn, TxnEntry, TxnHeader};
@@ -115,7 +116,12 @@ impl TestMember {
                 config_text: String::new(),
                 proposed_text: String::new(),
             };
-            let event = PeerEvent::Notification { from, notification, permit: None };
+            let event = PeerEvent::Notification {
+                from,
+                program: Program::Ours,
+                notification,
+                permit: None,
+            };
             assert!(events.send(event));
         }
         let engine = thread::spawn(move || engine.run());

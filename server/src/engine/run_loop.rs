@@ -8,6 +8,7 @@ use super::events::EventQueue;
 use super::held_messages::HeldMessages;
 use super::measurements::{Measurements, record_queue};
 use super::membership::read_config_node;
+use super::programs::Programs;
 use super::recovery::{FullDiskBackoff, WaitResult};
 use super::sessions::{Revalidation, Sessions, SyncOrigin};
 use super::shortages::Shortages;
@@ -31,7 +32,7 @@ use zk_protocol::txn::Request;
 use zk_storage::{Disk, DiskEvent};
 use zk_tree::sessions::Password;
 use zk_zab::wire::{FromLeader, FromLearner};
-use zk_zab::{Input, LeaderMessage, LearnerConn, Output, ZabState};
+use zk_zab::{Input, LeaderMessage, LearnerConn, LearnerMessage, Output, ZabState};
 
 /// Events that are processed before their outputs are flushed: enough for large batches, and few
 /// enough for short response times.
@@ -59,6 +60,7 @@ pub(super) struct Engine {
     pub(super) mode: Mode,
     pub(super) disk: Disk,
     pub(super) held_messages: HeldMessages,
+    pub(super) programs: Programs,
     pub(super) shortages: Shortages,
     /// The configuration in effect.
     pub(super) config: watch::Sender<ServerConfig>,
@@ -166,6 +168,10 @@ impl Engine {
         self.process_postponed()?;
         self.sessions.report_waiting(&self.mode, self.shortages.ping_marks(&self.mode));
         let has_half_tick_passed = self.expire_sessions()?;
+        if has_half_tick_passed {
+            // For members that have left.
+            self.update_compatibility();
+        }
         self.serve_read_only_if_due()?;
         self.reload_if_loss_accepted()?;
         self.delete_unused_nodes()?;
@@ -262,8 +268,16 @@ impl Engine {
             return Ok(());
         }
         match event {
-            PeerEvent::Notification { from, notification, permit: _held_until_processed } => {
-                self.step(Input::Notification { from, notification })
+            PeerEvent::Notification {
+                from,
+                program,
+                notification,
+                permit: _held_until_processed,
+            } => {
+                self.step(Input::Notification { from, notification })?;
+                self.programs.record(from, program);
+                self.update_compatibility();
+                Ok(())
             }
             PeerEvent::FromLearner { conn, messages } => {
                 // The consensus sees only its own messages.
@@ -334,6 +348,12 @@ impl Engine {
     ) -> Result<(), EngineError> {
         self.measurements.record_learner_message(conn, &message);
         match message {
+            FromLearner::Zab(message @ LearnerMessage::Info { id, is_cumulative, .. }) => {
+                self.step(Input::FromLearner { conn, message })?;
+                self.programs.record(id, self.programs.after_handshake(id, is_cumulative));
+                self.update_compatibility();
+                Ok(())
+            }
             FromLearner::Zab(message) => self.step(Input::FromLearner { conn, message }),
             FromLearner::Request { .. } | FromLearner::Revalidate { .. } => {
                 self.receive_request(LeaderRequest::FromLearner { conn, message })

@@ -12,6 +12,7 @@ use super::maintenance::{DiskMaintenance, MonitorLink};
 use super::measurements::{self, Measurements};
 use super::membership::{check_list_against_data, start_peers};
 use super::memory_monitor::MemoryMonitor;
+use super::programs::Programs;
 use super::read_only::ReadOnly;
 use super::recovery::FullDiskBackoff;
 use super::sessions::Sessions;
@@ -348,6 +349,7 @@ pub(super) async fn prepare(
         mode,
         disk,
         held_messages: HeldMessages::default(),
+        programs: Programs::new(config, me),
         shortages: Shortages::default(),
         config: live_config,
         config_changes,

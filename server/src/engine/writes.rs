@@ -30,6 +30,7 @@ use zk_protocol::jute::Reader;
 use zk_protocol::txn::{Request, TxnEntry};
 use zk_tree::Database;
 use zk_tree::prepare::Preparer;
+use zk_tree::sessions::SessionPasswords;
 use zk_zab::wire::{BatchEncoder, FromLearner};
 use zk_zab::{Batch, Input, LearnerConn};
 
@@ -99,6 +100,12 @@ impl Engine {
         // The sync of a closed connection holds the permit of its pending writes.
         if !self.serving || (op != OpCode::SYNC && self.sessions.has_moved_from(session, None)) {
             // The connection is being closed, or repeats its connect request.
+            return Ok(());
+        }
+        // Apache's leader would close the connection to this member.
+        if let Err(limit) = self.programs.of_leader(&self.mode).check_request(&request.request) {
+            self.frontend.report_limit(session, limit.reason());
+            self.frontend.answer_locally(request.conn, request.number, limit.code());
             return Ok(());
         }
         match self.sessions.submit_local(&self.mode, &request) {
@@ -216,6 +223,9 @@ impl Engine {
         let entry = self.writes.preparer.prepare(db, request, check, zxid, self.writes.batch_time);
         self.sessions.track_proposal(request, owner, &entry);
         count_exceeded_quota(request, &entry.txn);
+        if let Some(limit) = self.writes.preparer.take_exceeded_limit() {
+            self.frontend.report_limit(request.session, limit.reason());
+        }
         if let Some(started) = close_started {
             METRICS.close_session_prep_time.add_ms_since(started);
         }
@@ -419,7 +429,8 @@ impl Engine {
         let entry = {
             let database = self.frontend.replica.read();
             let preparer = &mut self.writes.preparer;
-            preparer.prepare_secret(&database, passwords.encode(), zxid, now)
+            let data = (passwords != SessionPasswords::default()).then(|| passwords.encode());
+            preparer.prepare_secret(&database, data, zxid, now)
         };
         self.sessions.set_proposed_passwords(passwords, now);
         self.writes.prepared.push(zxid, &entry);

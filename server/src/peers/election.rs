@@ -23,7 +23,9 @@ use zk_protocol::ids::ServerId;
 use zk_protocol::server_list::{HostPort, HostScope};
 use zk_tls::HandshakeError;
 use zk_zab::Notification;
-use zk_zab::wire::{ELECTION_FRAME_MAX, Hello, decode_notification, encode_notification};
+use zk_zab::wire::{
+    ELECTION_FRAME_MAX, Hello, decode_notification, encode_notification, sender_program,
+};
 
 /// Once this many peers are known, others, like observers and joining members, are refused.
 const KNOWN_PEERS_MAX: usize = 256;
@@ -455,6 +457,7 @@ impl ElectionNet {
                 Ok(body) => match decode_notification(&body) {
                     Ok(notification) => (self.shared.sink)(PeerEvent::Notification {
                         from: peer.id,
+                        program: sender_program(&body),
                         notification,
                         permit,
                     }),

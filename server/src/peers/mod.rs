@@ -35,6 +35,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use zk_protocol::ids::{ServerId, Zxid};
+use zk_protocol::program::Program;
 use zk_storage::StorageError;
 use zk_zab::wire::{FromLeader, FromLearner};
 use zk_zab::{LearnerConn, Notification};
@@ -46,6 +47,8 @@ pub enum PeerEvent {
     Notification {
         /// The sender.
         from: ServerId,
+        /// The server that the sender runs.
+        program: Program,
         /// The notification.
         notification: Notification,
         /// To be dropped once the notification is processed, so that more is read from the peer.

@@ -123,7 +123,7 @@ fn watches_beyond_the_memory_limit_are_refused_and_the_connection_stays_open() {
             };
             let accepted = (1..=10).map(exists).filter(|error| match *error {
                 code::NO_NODE => true,
-                code::QUOTA_EXCEEDED => false,
+                code::SYSTEM_ERROR => false,
                 other => panic!("{other}"),
             });
             accepted.count()
@@ -147,7 +147,7 @@ fn watches_beyond_the_memory_limit_are_refused_and_the_connection_stays_open() {
         let seen = second.exchange(&ping()).zxid;
         connect(server);
         let reply = second.exchange(&request(xid::SET_WATCHES, op::SET_WATCHES, &body.0));
-        assert_eq!((reply.error, reply.zxid), (code::QUOTA_EXCEEDED, seen));
+        assert_eq!((reply.error, reply.zxid), (code::SYSTEM_ERROR, seen));
         assert_closed(&mut second.stream);
         drop(first);
         wait_until("the memory to be released", PATIENCE, || bytes() == 0).unwrap();

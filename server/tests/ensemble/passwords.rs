@@ -74,6 +74,7 @@ fn everybody_can_continue_a_session_with_apaches_password() {
     for member in &ensemble.members {
         let stolen = connect(member, &Connect::resume(&computed(&owner.session)));
         assert!(stolen.is_some(), "{member}");
+        assert_eq!(member.find_log_with(b"session-passwords"), None);
     }
 }
 

@@ -35,7 +35,7 @@ fn flood(mut client: Client, stop: &Receiver<()>) -> [f64; 2] {
         for xid in 0..1000 {
             let reply = client.receive().unwrap();
             assert_eq!(reply.xid, xid);
-            assert!([code::OK, code::THROTTLED_OP].contains(&reply.error));
+            assert!([code::OK, code::SYSTEM_ERROR].contains(&reply.error));
             counts[usize::from(reply.error != code::OK)] += 1.0;
         }
     }

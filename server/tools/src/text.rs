@@ -69,7 +69,9 @@ fn explain_code(code: ErrorCode) -> &'static str {
             "the server has no quorum and serves only reads, or disks or memory are almost full"
         }
         ErrorCode::RECONFIG_DISABLED => "the servers need reconfigEnabled=true",
-        ErrorCode::QUOTA_EXCEEDED | ErrorCode::THROTTLED_OP => "a quota or limit is exceeded",
+        ErrorCode::QUOTA_EXCEEDED | ErrorCode::THROTTLED_OP | ErrorCode::OVER_LIMIT => {
+            "a quota or limit is exceeded"
+        }
         ErrorCode::UNIMPLEMENTED => {
             "not supported; nodes with a TTL need extendedTypesEnabled=true"
         }

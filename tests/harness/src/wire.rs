@@ -44,10 +44,12 @@ pub mod op {
 #[allow(missing_docs)]
 pub mod code {
     pub const OK: i32 = 0;
+    pub const SYSTEM_ERROR: i32 = -1;
     /// An operation of a multi after the one that failed.
     pub const RUNTIME_INCONSISTENCY: i32 = -2;
     pub const MARSHALLING_ERROR: i32 = -5;
     pub const UNIMPLEMENTED: i32 = -6;
+    pub const BAD_ARGUMENTS: i32 = -8;
     pub const NO_NODE: i32 = -101;
     pub const NO_AUTH: i32 = -102;
     pub const BAD_VERSION: i32 = -103;
@@ -60,7 +62,6 @@ pub mod code {
     pub const EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
     pub const NO_WATCHER: i32 = -121;
     pub const SASL_REQUIRED: i32 = -124;
-    pub const QUOTA_EXCEEDED: i32 = -125;
     pub const THROTTLED_OP: i32 = -127;
 }
 

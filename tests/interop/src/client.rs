@@ -12,6 +12,11 @@ pub(crate) fn connector() -> Connector {
         .with_auth("digest", b"alice:secret")
 }
 
+/// A connector whose sessions send no create2, so that they work with all releases.
+pub(crate) fn connector_for_3_4() -> Connector {
+    connector().with_server_version(3, 4, 0)
+}
+
 /// A connect string with all servers. Clients try them in this order, which begins with the index
 /// `first`.
 pub(crate) fn connect_string(ensemble: &Ensemble, first: usize) -> String {

@@ -1,7 +1,7 @@
 //! Load during failures: writers whose acknowledged nodes must not be lost, and sessions that must
 //! not expire.
 
-use crate::client::{connect, connect_string, ensure, open};
+use crate::client::{connect, connect_string, connect_with, connector_for_3_4, ensure, open};
 use harness::{Context, Ensemble, Outcome, PATIENCE};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -62,7 +62,7 @@ async fn write(
     pause: Duration,
     stop: Arc<AtomicBool>,
 ) -> Outcome<WriteResults> {
-    let mut client = connect(&cluster).await?;
+    let mut client = connect_with(connector_for_3_4, &cluster).await?;
     ensure(&client, &parent).await?;
     let mut names = BTreeSet::new();
     let mut report = WriteResults::default();
@@ -84,7 +84,7 @@ async fn write(
             Err(_) => {
                 report.failures += 1;
                 if client.state().is_terminated() {
-                    client = connect(&cluster).await?;
+                    client = connect_with(connector_for_3_4, &cluster).await?;
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
@@ -143,14 +143,14 @@ impl LongSession {
     pub(crate) async fn open(ensemble: &Ensemble, indexes: Range<usize>) -> Outcome<Vec<Self>> {
         let mut sessions = Vec::new();
         for index in indexes {
-            let client = connect(connect_string(ensemble, index)).await?;
+            let client = connect_with(connector_for_3_4, connect_string(ensemble, index)).await?;
             ensure(&client, "/sessions").await?;
             let path = format!("/sessions/{index}");
-            let (stat, _) = client
+            client
                 .create(&path, b"", &open(CreateMode::Ephemeral))
                 .await
                 .context(format!("create {path}"))?;
-            let czxid = stat.czxid;
+            let czxid = client.get_data(&path).await.context(&path)?.1.czxid;
             sessions.push(LongSession { client, path, czxid });
         }
         Ok(sessions)

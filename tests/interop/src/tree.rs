@@ -7,14 +7,11 @@ use std::collections::BTreeMap;
 /// Paths whose requests are sent together.
 const BATCH: usize = 200;
 
-/// A node that this project's server hides from all clients, and Java's only protects.
-pub(crate) const SECRET_NODE: &str = "/zookeeper/session-passwords";
-
 /// Data, ACL and stat of each node as text, by path.
 type Tree = BTreeMap<String, String>;
 
 /// Reads a server's tree with all transactions committed so far.
-async fn read(server: &Server) -> Outcome<Tree> {
+async fn read(server: &Server, skipped: &[&str]) -> Outcome<Tree> {
     let client = connect(server.client).await?;
     client.sync("/").await.context("sync")?;
     let mut tree = Tree::new();
@@ -34,21 +31,14 @@ async fn read(server: &Server) -> Outcome<Tree> {
                 let (acl, _) = acl.await.context(format!("getACL {path}"))?;
                 let children = children.await.context(format!("getChildren {path}"))?;
                 let parent = path.trim_end_matches('/');
-                let mut children =
-                    children.iter().map(|name| format!("{parent}/{name}")).collect::<Vec<_>>();
-                if let Some(at) = children.iter().position(|path| path == SECRET_NODE) {
-                    children.swap_remove(at);
-                    stat.num_children -= 1;
-                    // Computed from the number of children (`DataNode.java` copyStat).
-                    stat.cversion += 1;
-                }
+                let children = children.iter().map(|name| format!("{parent}/{name}"));
                 if path == "/zookeeper/config" {
                     // Each server writes this node itself when it starts to serve.
                     stat.mtime = 0;
                 }
                 let data = data.escape_ascii();
                 tree.insert(path.clone(), format!("{data} {acl:?} {stat:?}"));
-                next_level.extend(children);
+                next_level.extend(children.filter(|path| !skipped.contains(&path.as_str())));
             }
         }
         level = next_level;
@@ -58,6 +48,10 @@ async fn read(server: &Server) -> Outcome<Tree> {
 
 /// Fails if a server has counted a digest that differs from the leader's.
 pub(crate) fn assert_equal_digests(server: &Server) -> Outcome {
+    // Java has digests since 3.6.
+    if server.is_java() && server.ask("mntr").is_some_and(|text| !text.contains("digest")) {
+        return Ok(());
+    }
     match server.metric("zk_digest_mismatches_count")? {
         0 => Ok(()),
         mismatches => Err(format!("{server} counts {mismatches} digest mismatches")),
@@ -67,9 +61,17 @@ pub(crate) fn assert_equal_digests(server: &Server) -> Outcome {
 /// Fails if the trees of two running servers differ, or if a server has counted a digest that
 /// differs from the leader's. Returns the number of nodes.
 pub(crate) async fn assert_equal_trees(ensemble: &Ensemble) -> Outcome<usize> {
+    assert_equal_trees_except(ensemble, &[]).await
+}
+
+/// The same without some subtrees.
+pub(crate) async fn assert_equal_trees_except(
+    ensemble: &Ensemble,
+    skipped: &[&str],
+) -> Outcome<usize> {
     let mut first: Option<(&Server, Tree)> = None;
     for server in ensemble.members.iter().filter(|server| server.is_running()) {
-        let tree = read(server).await.context(server)?;
+        let tree = read(server, skipped).await.context(server)?;
         assert_equal_digests(server)?;
         match &first {
             None => first = Some((server, tree)),

@@ -114,7 +114,14 @@ impl Session<'_> {
                     APPLICATIONS,
                     BY_HAND,
                 ];
-                run(self.java_tests(&format!("not ({})", others.join(" | ")))?)
+                let mut tests = self.java_tests(&format!("not ({})", others.join(" | ")))?;
+                if self.form >= Form::Full {
+                    for release in include_str!("../../../tests/interop/releases.txt").lines() {
+                        let name = format!("ZOOKEEPER_CLASSPATH_{}", release.replace('.', "_"));
+                        tests.env(name, java::release_classpath(project, progress, release)?);
+                    }
+                }
+                run(tests)
             }
             Stage::Conformance => run(self.java_tests(CONFORMANCE)?),
             Stage::Merge => {

@@ -21,12 +21,12 @@
 //! | outstanding long writes | [`large_writes`] | `admit` | [`Wait::Semaphore`] |
 //! | the time at the request throttle | `throttled_op_wait_time` | `admit` | `ThrottledOp` |
 //! | **a request in its turn** | | | |
-//! | the rates of a user or subtree | `limit.NAME.*PerSecond` | [`RateLimits::allows`] | `ThrottledOp` |
+//! | the rates of a user or subtree | `limit.NAME.*PerSecond` | [`RateLimits::allows`] | `OVER_LIMIT` |
 //! | outstanding large requests | `largeRequestMaxBytes` | [`large_requests`] | closed |
 //! | reads of thousands of nodes | [`long_reads`] | [`ReadBudget::try_spend`] | [`Wait::Semaphore`] |
 //! | the reply to multiRead or getEphemerals | [`RESULTS_BYTES_MAX`] | `serve/queries.rs` | `MarshallingError` |
-//! | a session's watches in a subtree | `limit.NAME.watchesPerSession` | [`watches`] | `QuotaExceeded` |
-//! | the memory of watches | `watchMaxBytes`, `sessionWatchMaxBytes` | [`zk_tree::Watches`] | `QuotaExceeded` |
+//! | a session's watches in a subtree | `limit.NAME.watchesPerSession` | [`watches`] | `OVER_LIMIT` |
+//! | the memory of watches | `watchMaxBytes`, `sessionWatchMaxBytes` | [`zk_tree::Watches`] | `OVER_LIMIT` |
 //! | **an event** | | | |
 //! | the connection's unsent output | [`FrontendConfig::output_bytes_max`] | [`MemoryLimit::output_bytes_max`] | closed |
 //!
@@ -37,7 +37,8 @@
 //! 1. Define its key in [`zk_config::ClientConfig`], as `CONTRIBUTING.md` describes.
 //! 2. Check it in [`Admission::accept`] or [`Admission::admit`]. A request that must fail gets
 //!    [`Permit::is_refused`]. One that must wait gets a [`Wait`]: `Backlog` if the connection's own
-//!    replies end the wait, or `Pause` to retry after a delay.
+//!    replies end the wait, or `Pause` to retry after a delay. A limit that Apache's server lacks
+//!    answers with a code that clients of 3.4 know, and calls `Frontend::report_limit`.
 //! 3. `admit` may run several times for one request, so count elsewhere:
 //!    - A limit on one connection's outstanding requests is a count in its `RequestQueue`
 //!      (`connection/queue.rs`), and a condition in `has_backlog`.

@@ -7,6 +7,7 @@ use parking_lot::RwLock;
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Instant;
+use zk_metrics::METRICS;
 use zk_protocol::client::record::paths_in_request;
 use zk_protocol::client::watches::SetWatches;
 use zk_protocol::client::{Id, OpCode};
@@ -130,10 +131,11 @@ impl RateLimits {
                 let tokens = 1 + request.body.len() / BYTES_PER_REFUSAL;
                 refusals.take(tokens as u64, REFUSALS_PER_SECOND, now_ns);
             }
+            METRICS.requests_over_limit.add(1);
             if rate.log.allows_now() {
                 tracing::warn!(peer = %connection.peer, session = %state.session.id,
                     user = %connection.load_key(state).user.escape_debug(),
-                    "refusing requests with ThrottledOp: they exceed limit.{}.{key}", rate.limit.name);
+                    "refusing requests: they exceed limit.{}.{key}", rate.limit.name);
             }
             return false;
         }

@@ -208,6 +208,9 @@ impl ConnState {
         match (self.phase, reason) {
             (Phase::Closed(_), _) => return,
             (_, CloseReason::ClientGone) => METRICS.connection_drop_count.add(1),
+            (_, CloseReason::SlowReader | CloseReason::Overloaded | CloseReason::WatchesFull) => {
+                METRICS.connections_over_limit.add(1);
+            }
             (Phase::New | Phase::Opening, CloseReason::TimedOut) => {
                 METRICS.sessionless_connections_expired.add(1);
             }

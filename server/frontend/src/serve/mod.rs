@@ -189,7 +189,7 @@ impl<'a> Dispatcher<'a> {
                 frontend.audit.record(refused);
                 login::refuse_unauthenticated(connection, state, xid);
             }
-            _ if permit.is_refused => self.turn.refuse_throttled(xid, op),
+            _ if permit.is_refused => self.turn.refuse_throttled(xid, op, ErrorCode::THROTTLED_OP),
             Class::Read => self.read(request)?,
             Class::Write => self.write(request, permit.large_write.take()),
             Class::Unknown => {
@@ -243,7 +243,7 @@ impl<'a> Dispatcher<'a> {
             rates.charge(connection, state.identities.all(), request, bytes);
         }
         if !is_allowed {
-            self.turn.refuse_throttled(request.xid, request.op);
+            self.turn.refuse_throttled(request.xid, request.op, ErrorCode::OVER_LIMIT);
         } else if self.is_read_only {
             self.refuse_read_only(request);
         } else if self.turn.reserve_large(request.body.len()) {

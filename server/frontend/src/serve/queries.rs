@@ -4,6 +4,7 @@ use crate::admission::watches::WatchLimits;
 use crate::admission::{RESULTS_BYTES_MAX, ReadBudget};
 use crate::connection::{Wait, user_name};
 use crate::replica::LazyWatches;
+use zk_metrics::METRICS;
 use zk_protocol::client::describe::cut;
 use zk_protocol::client::multi::{MultiHeader, MultiRead};
 use zk_protocol::client::record;
@@ -23,6 +24,8 @@ pub(super) enum ReadError {
     Bare(ErrorCode),
     /// The reply has the body that was written so far.
     WithBody(ErrorCode),
+    /// A limit refuses the read, for this reason.
+    OverLimit(&'static str),
     /// Nothing was done. The read must be retried later.
     Postponed(Wait),
 }
@@ -47,8 +50,19 @@ impl From<JuteError> for ReadError {
 
 impl From<WatchesFull> for ReadError {
     fn from(_: WatchesFull) -> Self {
-        ReadError::Bare(ErrorCode::QUOTA_EXCEEDED)
+        ReadError::OverLimit("its watch exceeds watchMaxBytes or sessionWatchMaxBytes")
     }
+}
+
+/// Building such a reply takes so long that its lines need no limit.
+#[cold]
+fn refuse_long_reply() -> ReadError {
+    METRICS.requests_over_limit.add(1);
+    tracing::warn!(
+        bytes_max = RESULTS_BYTES_MAX,
+        "refusing a multiRead or getEphemerals: its reply is too long"
+    );
+    ReadError::Bare(ErrorCode::MARSHALLING_ERROR)
 }
 
 /// Writes a reply's body from a frozen view, without a lock.
@@ -170,7 +184,9 @@ impl<'a> ReadContext<'a, '_, '_> {
         let (watches, conn) = (self.watches.lock(), self.conn);
         let limits = WatchLimits { conn, auth: self.auth };
         if !limits.allow(watches, path, kind) {
-            return Err(ErrorCode::QUOTA_EXCEEDED.into());
+            return Err(ReadError::OverLimit(
+                "its watch exceeds a key limit.NAME.watchesPerSession",
+            ));
         }
         match kind {
             WatcherType::Data | WatcherType::Any => watches.add_data(path, conn),
@@ -321,7 +337,7 @@ impl<'a> ReadContext<'a, '_, '_> {
                     count += 1;
                 }
                 if out.len() > RESULTS_BYTES_MAX {
-                    return Err(ReadError::Bare(ErrorCode::MARSHALLING_ERROR));
+                    return Err(refuse_long_reply());
                 }
             }
             out.set_int(count_at, count);
@@ -471,7 +487,7 @@ fn write_results<'n>(
             Err(err) => out.int(err.0),
         }
         if out.len() > RESULTS_BYTES_MAX {
-            return Err(ReadError::Bare(ErrorCode::MARSHALLING_ERROR));
+            return Err(refuse_long_reply());
         }
     }
     MultiHeader::END.write(out);

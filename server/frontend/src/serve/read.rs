@@ -64,12 +64,15 @@ impl Turn<'_> {
             context.answer(op, body, out)
         } else {
             METRICS.throttled_ops.add(1);
-            Err(ReadError::Bare(ErrorCode::THROTTLED_OP))
+            Err(ReadError::Bare(ErrorCode::OVER_LIMIT))
         };
         let ReadContext { has_set_watch, refused, .. } = context;
         let is_long = matches!(answer, Ok(Answer::Long(_)));
-        let is_over_limit =
-            !is_allowed || matches!(answer, Err(ReadError::Bare(ErrorCode::QUOTA_EXCEEDED)));
+        let mut is_over_limit = !is_allowed;
+        if let Err(ReadError::OverLimit(reason)) = answer {
+            frontend.report_limit(state.session.id, reason);
+            is_over_limit = true;
+        }
         match answer {
             Ok(Answer::Written) => frame.end(out),
             Ok(Answer::Long(write)) => {
@@ -267,7 +270,7 @@ impl Turn<'_> {
         let exceeds_limit = !self.state.session.is_reconnecting(restoring.at)
             && WatchLimits { conn, auth }.are_exceeded(watches);
         let err = match restored {
-            Ok(_) if exceeds_limit => ErrorCode::QUOTA_EXCEEDED,
+            Ok(_) if exceeds_limit => ErrorCode::OVER_LIMIT,
             Ok(missed) => {
                 for event in missed {
                     self.state.output.write_event(&event);
@@ -279,19 +282,19 @@ impl Turn<'_> {
                 }
                 if lost.ends_at_null { ErrorCode::MARSHALLING_ERROR } else { ErrorCode::OK }
             }
-            Err(WatchesFull) => ErrorCode::QUOTA_EXCEEDED,
+            Err(WatchesFull) => ErrorCode::OVER_LIMIT,
         };
         let WatchRestore { xid, op, at, .. } = *restoring;
         // After a reconnect, the client asks for the events since its last reply, even if that was
         // an error. So its zxid must not advance until all its watches are restored.
-        let zxid = if err == ErrorCode::QUOTA_EXCEEDED || restoring.may_have_more {
+        let zxid = if err == ErrorCode::OVER_LIMIT || restoring.may_have_more {
             let seen = restoring.watches.relative_zxid.min(db.last_processed());
             seen.max(self.state.stats.last_zxid)
         } else {
             db.last_processed()
         };
         self.reply(zxid, xid, op, err, at);
-        if err == ErrorCode::QUOTA_EXCEEDED {
+        if err == ErrorCode::OVER_LIMIT {
             // Clients ignore this error and would miss events.
             tracing::warn!(peer = %self.connection.peer, session = %self.state.session.id,
                 "closing a client's connection: its watches exceed watchMaxBytes, sessionWatchMaxBytes or watchesPerSession");
@@ -338,6 +341,9 @@ fn end_with_error(frame: Frame, error: &ReadError, xid: Xid, zxid: Zxid, out: &m
         ReadError::Bare(err) => {
             frame.discard(out);
             write_bare_reply(out, xid, zxid, *err);
+        }
+        ReadError::OverLimit(_) => {
+            end_with_error(frame, &ErrorCode::OVER_LIMIT.into(), xid, zxid, out)
         }
         ReadError::Postponed(_) => frame.discard(out),
     }

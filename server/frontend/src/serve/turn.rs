@@ -59,14 +59,14 @@ impl<'a> Turn<'a> {
     }
 
     /// Refuses, in its turn, a request that exceeds a rate or has waited too long at the throttle.
-    pub(super) fn refuse_throttled(&mut self, xid: Xid, op: OpCode) {
+    pub(super) fn refuse_throttled(&mut self, xid: Xid, op: OpCode, err: ErrorCode) {
         METRICS.throttled_ops.add(1);
         if self.state.queue.is_empty() {
-            self.reply_without_tree(xid, op, ErrorCode::THROTTLED_OP);
+            self.reply_without_tree(xid, op, err);
             return;
         }
         self.state.queue.push(Queued::Write {
-            known: Some(ErrorCode::THROTTLED_OP),
+            known: Some(err),
             xid,
             op,
             number: 0,

@@ -40,6 +40,10 @@ impl ErrorCode {
     pub const SESSION_CLOSED_REQUIRE_SASL_AUTH: ErrorCode = ErrorCode(-124);
     pub const QUOTA_EXCEEDED: ErrorCode = ErrorCode(-125);
     pub const THROTTLED_OP: ErrorCode = ErrorCode(-127);
+
+    /// For limits that only this server has. Clients don't send their version, and those before 3.7
+    /// crash on QuotaExceeded and ThrottledOp. Curator takes OperationTimeout for a lost connection.
+    pub const OVER_LIMIT: ErrorCode = ErrorCode::SYSTEM_ERROR;
 }
 
 /// The name of Java's exception, such as `NoAuth`.

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zk_os::random_bytes;
 use zk_protocol::ids::{WallMs, Zxid};
-use zk_tree::sessions;
-use zk_tree::sessions::{PasswordSupport, SessionPasswords};
+use zk_protocol::program::Program;
+use zk_tree::sessions::{KeyingMode, PasswordSupport, SessionPasswords};
 
 /// How often a leader checks whether the mode is to change, unless a learner connects or
 /// disconnects.
@@ -26,6 +26,8 @@ pub(super) struct PasswordMode {
     is_ensemble_new: bool,
     /// This leader has had a member that needs Apache's passwords.
     was_mixed: bool,
+    /// From then on, no client has a keyed password. `None` if this leader has issued some.
+    keys_unused_from: Option<Instant>,
     next_check: Instant,
 }
 
@@ -37,6 +39,7 @@ impl PasswordMode {
             changed: None,
             is_ensemble_new: false,
             was_mixed: false,
+            keys_unused_from: None,
             next_check: started,
         }
     }
@@ -50,6 +53,22 @@ impl Sessions {
         mode.proposed = SessionPasswords::of(&database);
         mode.changed = database.tree.secret().map(|(_, changed)| changed);
         mode.is_ensemble_new = database.last_processed() <= Zxid::ZERO;
+        // Under a new leader, each client reconnects and gets its password again, or its session expires.
+        let may_delete = mode.proposed.has_keys() && mode.proposed.mode() != KeyingMode::Keyed;
+        mode.keys_unused_from = may_delete.then(|| {
+            let timeouts = database.sessions().iter().map(|(_, timeout_ms)| *timeout_ms);
+            let longest_ms =
+                timeouts.fold(self.frontend.client_config().max_session_timeout_ms, i32::max);
+            Instant::now() + Duration::from_millis(longest_ms.unsigned_abs().into())
+        });
+    }
+
+    /// The server of a member that this leader knows nothing about. The mode leaves `Apache` only
+    /// when all members run this server, and it survives their restarts.
+    pub(crate) fn presumed_program(&self) -> Program {
+        let PasswordMode { proposed, is_ensemble_new, .. } = &self.password_mode;
+        let may_be_mixed = proposed.mode() == KeyingMode::Apache && !is_ensemble_new;
+        if may_be_mixed { Program::Apache } else { Program::Ours }
     }
 
     /// To be called when the connected learners may have changed.
@@ -57,7 +76,8 @@ impl Sessions {
         self.password_mode.next_check = self.clock.started;
     }
 
-    /// Returns the passwords to propose if the members require or allow another mode.
+    /// Returns the passwords to propose if the members require or allow another mode. The default
+    /// ones need no node.
     pub(crate) fn next_passwords(&mut self, peers: Option<&Peers>) -> Option<SessionPasswords> {
         let now = Instant::now();
         if now < self.password_mode.next_check {
@@ -74,6 +94,11 @@ impl Sessions {
         let delay_ms = delay_ms.filter(|_| !is_new).unwrap_or(0);
         let unchanged_ms = changed.map_or(0, |changed| zk_os::now().0.saturating_sub(changed.0));
         let next = mode.next(members, unchanged_ms, delay_ms);
+        let are_keys_unused = self.password_mode.keys_unused_from.is_some_and(|from| now >= from);
+        if next == KeyingMode::Apache && proposed.has_keys() && are_keys_unused {
+            info!("deleting the keys of session passwords: all clients have Apache's passwords");
+            return Some(SessionPasswords::default());
+        }
         if next == mode {
             return None;
         }
@@ -87,12 +112,12 @@ impl Sessions {
         let sessions = self.tracker.sessions();
         let passwords = proposed.with_mode(next, new_key, sessions)?;
         match next {
-            sessions::KeyingMode::Keyed => info!("new sessions get keyed passwords"),
-            sessions::KeyingMode::Waiting => info!(
+            KeyingMode::Keyed => info!("new sessions get keyed passwords"),
+            KeyingMode::Waiting => info!(
                 delay_ms,
                 "all members can check keyed session passwords; new sessions get them after the delay"
             ),
-            sessions::KeyingMode::Apache => info!(
+            KeyingMode::Apache => info!(
                 "new sessions get Apache's passwords: a member is an Apache server, or has keyedPasswordsDelayMs=-1 or observerMasterPort"
             ),
         }
@@ -100,6 +125,9 @@ impl Sessions {
     }
 
     pub(crate) fn set_proposed_passwords(&mut self, passwords: SessionPasswords, now: WallMs) {
+        if passwords.mode() == KeyingMode::Keyed {
+            self.password_mode.keys_unused_from = None;
+        }
         self.password_mode.proposed = passwords;
         self.password_mode.changed = Some(now);
     }

@@ -2,13 +2,14 @@
 //! see it: it is not part of the [`Tree`]'s nodes, so it has no reads, watches or counts.
 //!
 //! In logs and snapshots, it is an ordinary node below `/zookeeper`. So Apache's servers keep it, too.
-//! There, its access list allows nobody but the superuser to read it.
+//! There, its access list allows nobody but the superuser to read it. That disturbs tools which
+//! walk the tree, so the leader deletes the node once no session needs it.
 
 use super::node::StatPersisted;
 use super::store::Tree;
 use bytes::Bytes;
 use std::fmt;
-use zk_protocol::client::{Acl, ErrorCode, Id, Perms};
+use zk_protocol::client::{Acl, ErrorCode, Id, OpCode, Perms};
 use zk_protocol::ids::{SessionId, WallMs, Zxid};
 use zk_protocol::paths::split;
 use zk_protocol::txn::{Txn, TxnHeader};
@@ -69,6 +70,13 @@ impl Tree {
             {
                 data.as_deref()
             }
+            Txn::Delete { .. }
+                if header.client_id == SessionId(0) && header.op == OpCode::DELETE =>
+            {
+                self.secret = None;
+                self.update_parent_of_reserved(header.zxid, txn);
+                return ErrorCode::OK;
+            }
             _ => {
                 self.update_parent_of_reserved(header.zxid, txn);
                 return ErrorCode::NO_AUTH;
@@ -119,7 +127,6 @@ impl Tree {
 mod tests {
     use super::*;
     use crate::database::{Database, Watches, read_snapshot};
-    use zk_protocol::client::OpCode;
     use zk_protocol::ids::Xid;
     use zk_protocol::txn::TxnEntry;
 

@@ -243,7 +243,7 @@ impl Changes {
         });
     }
 
-    /// Removes all changes of a refused multi.
+    /// Removes all changes of a refused request.
     pub(super) fn roll_back(&mut self, zxid: Zxid) {
         while let Some(change) = self.queue.pop_back_if(|change| change.zxid == zxid) {
             self.remove_from_owner(owner(change.state.as_ref()), VecDeque::pop_back);

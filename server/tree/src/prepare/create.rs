@@ -2,7 +2,7 @@
 
 use super::changes::NodeState;
 use super::small_writes::REFUSED;
-use super::{PrepareContext, Prepared, marshalling_error, to_i64};
+use super::{OwnLimit, PrepareContext, Prepared, marshalling_error, to_i64};
 use crate::database::{StatPersisted, is_reserved};
 use std::borrow::Cow;
 use zk_protocol::client::borrowed::Create;
@@ -102,11 +102,11 @@ impl<'r> PrepareContext<'_, 'r> {
     }
 
     /// Checks whether a node with this many children may get another one.
-    fn check_children(&self, parent: &str, children: u32) -> Result<(), ErrorCode> {
+    fn check_children(&mut self, parent: &str, children: u32) -> Result<(), ErrorCode> {
         for limit in &self.settings.limits {
             let is_full = limit.children.is_some_and(|max| u64::from(children) >= max.get());
             if is_full && limit.covers(parent) && limit.applies_to(&self.request.auth) {
-                return Err(ErrorCode::QUOTA_EXCEEDED);
+                return Err(self.refuse(OwnLimit::Children));
             }
         }
         Ok(())

@@ -6,14 +6,18 @@
 
 mod change;
 mod changes;
+mod compatibility;
 mod create;
 mod multi;
+mod own_limit;
 mod reconfig;
 mod session;
 mod small_writes;
 #[cfg(test)]
 mod tests;
 
+pub use compatibility::Compatibility;
+pub use own_limit::OwnLimit;
 pub use reconfig::EnsembleView;
 pub use session::ENDING_TIMEOUT_MS;
 
@@ -75,13 +79,22 @@ pub struct Preparer {
     changes: Changes,
     /// `Some` while writes that add data are refused.
     small_writes: Option<SmallWriteBudget>,
+    compatibility: Compatibility,
+    exceeded: Option<OwnLimit>,
 }
 
 impl Preparer {
     /// A preparer without proposed changes.
     #[must_use]
     pub fn new(settings: PrepareSettings) -> Self {
-        Preparer { settings, ensemble: None, changes: Changes::default(), small_writes: None }
+        Preparer {
+            settings,
+            ensemble: None,
+            changes: Changes::default(),
+            small_writes: None,
+            compatibility: Compatibility::default(),
+            exceeded: None,
+        }
     }
 
     /// Turns a request into the transaction at `zxid`; a refused request into an error transaction.
@@ -100,6 +113,8 @@ impl Preparer {
             ensemble: self.ensemble.as_ref(),
             changes: &mut self.changes,
             small_writes: &mut self.small_writes,
+            compatibility: &self.compatibility,
+            exceeded: &mut self.exceeded,
             db,
             request,
             session,
@@ -116,8 +131,13 @@ impl Preparer {
             // Valid only inside a multi: Java cannot read it from a log otherwise.
             // Source: `Request.java` isValid.
             OpCode::CHECK => Err(ErrorCode::UNIMPLEMENTED),
-            OpCode::MULTI => context.prepare_multi(),
-            op => context.prepare_single(op),
+            // A session must always be able to end. Its transactions adapt their length.
+            OpCode::CLOSE_SESSION => context.close_session(),
+            op => match self.compatibility.check_request(request) {
+                Err(limit) => Err(context.refuse(limit)),
+                Ok(()) if op == OpCode::MULTI => context.prepare_multi(),
+                Ok(()) => context.prepare_single(op),
+            },
         };
         let mut header = TxnHeader {
             client_id: request.session,
@@ -126,34 +146,48 @@ impl Preparer {
             time: now,
             op: request.op,
         };
-        match prepared {
+        let err = match prepared {
             Ok(txn) => {
                 session::set_step_header(&mut header, &txn);
-                TxnEntry { header, txn, digest: self.digest(db) }
-            }
-            Err(err) => {
-                header.op = OpCode::ERROR;
-                TxnEntry {
-                    header,
-                    txn: Txn::Error { err },
-                    // As in Java, which adds the digest after the checks.
-                    digest: None,
+                let entry = TxnEntry { header, txn, digest: self.digest(db) };
+                if self.compatibility.is_readable(&entry) || request.op == OpCode::CLOSE_SESSION {
+                    return entry;
                 }
+                self.changes.roll_back(zxid);
+                self.exceeded.insert(OwnLimit::ApacheLength).code()
             }
-        }
+            Err(err) => err,
+        };
+        header.op = OpCode::ERROR;
+        // Without a digest, as in Java, which adds it after the checks.
+        TxnEntry { header, txn: Txn::Error { err }, digest: None }
     }
 
-    /// The transaction at `zxid` that stores `data` as the ensemble's secret. See [`SECRET_NODE`].
+    /// The limit that has refused a request since the last call.
+    pub fn take_exceeded_limit(&mut self) -> Option<OwnLimit> {
+        self.exceeded.take()
+    }
+
+    /// The transaction at `zxid` that stores `data` as the ensemble's secret, or deletes the secret
+    /// if there is no data. See [`SECRET_NODE`].
     pub fn prepare_secret(
         &mut self,
         db: &Database,
-        data: Vec<u8>,
+        data: Option<Vec<u8>>,
         zxid: Zxid,
         now: WallMs,
     ) -> TxnEntry<'static> {
+        const PARENT: &str = "/zookeeper";
         self.changes.remove_applied(db.last_processed());
-        let (path, data) = (SECRET_NODE.into(), Some(data.into()));
+        let (path, data) = (SECRET_NODE.into(), data.map(Cow::Owned));
         let (op, txn) = match db.tree.secret_version() {
+            _ if data.is_none() => {
+                if let Some(mut parent) = self.changes.state(&db.tree, PARENT) {
+                    parent.change_stat(|stat| stat.pzxid = stat.pzxid.max(zxid));
+                    self.changes.push(&db.tree, zxid, PARENT, parent);
+                }
+                (OpCode::DELETE, Txn::Delete { path })
+            }
             None => {
                 let txn = Txn::Create {
                     path,
@@ -187,6 +221,11 @@ impl Preparer {
     /// prepared, except on a standalone server, which has no ensemble.
     pub fn set_ensemble(&mut self, view: EnsembleView) {
         self.ensemble = Some(view);
+    }
+
+    /// Sets what the other members can apply.
+    pub fn set_compatibility(&mut self, compatibility: Compatibility) {
+        self.compatibility = compatibility;
     }
 
     /// Replaces the settings.
@@ -231,6 +270,8 @@ struct PrepareContext<'a, 'r> {
     ensemble: Option<&'a EnsembleView>,
     changes: &'a mut Changes,
     small_writes: &'a mut Option<SmallWriteBudget>,
+    compatibility: &'a Compatibility,
+    exceeded: &'a mut Option<OwnLimit>,
     db: &'a Database,
     request: &'r Request,
     session: SessionCheck,
@@ -261,9 +302,12 @@ impl<'r> PrepareContext<'_, 'r> {
             OpCode::SET_ACL => self.set_acl(),
             OpCode::RECONFIG => self.reconfig(),
             OpCode::CREATE_SESSION => self.create_session(),
-            OpCode::CLOSE_SESSION => self.close_session(),
             _ => Err(ErrorCode::UNIMPLEMENTED),
         }
+    }
+
+    fn refuse(&mut self, limit: OwnLimit) -> ErrorCode {
+        self.exceeded.insert(limit).code()
     }
 
     /// Source: `SessionTrackerImpl.java` checkSession.
@@ -326,7 +370,7 @@ impl<'r> PrepareContext<'_, 'r> {
     fn fix_up(&mut self, list: &AclBytes<'_>) -> Result<Cow<'r, [Acl]>, ErrorCode> {
         let (ids, schemes) = (&self.request.auth, self.settings.schemes);
         acl::fix_up(list.decode(), ids, schemes, &mut self.auth_expansion_limit)
-            .ok_or(ErrorCode::INVALID_ACL)
+            .ok_or_else(|| self.refuse(OwnLimit::AuthExpansion))
     }
 
     /// The node after all proposed changes. Source: getRecordForPath.

@@ -1,6 +1,6 @@
 //! Prepares reconfig. Source: `PrepRequestProcessor.java` pRequest2Txn, reconfig.
 
-use super::{PrepareContext, Prepared, marshalling_error};
+use super::{OwnLimit, PrepareContext, Prepared, marshalling_error};
 use std::collections::{BTreeMap, BTreeSet};
 use zk_protocol::client::change::ReconfigRequest;
 use zk_protocol::client::{ErrorCode, OpCode, Perms, record};
@@ -60,7 +60,7 @@ impl<'r> PrepareContext<'_, 'r> {
             permission?;
         }
         if bytes > REQUEST_BYTES_MAX {
-            return Err(ErrorCode::BAD_ARGUMENTS);
+            return Err(self.refuse(OwnLimit::ReconfigLength));
         }
         let request = ReconfigRequest::from_slice(&self.request.body).map_err(marshalling_error)?;
         if view.in_progress {

@@ -65,6 +65,9 @@ impl<'r> PrepareContext<'_, 'r> {
         let proposed = self.changes.owned_by(session).map(str::to_owned);
         let mut paths = BTreeSet::new();
         let mut bytes = 0;
+        // In a multi, the deletion of a short path takes up to three times the bytes counted here.
+        let readable = self.compatibility.txn_bytes_max();
+        let bytes_max = readable.map_or(LISTED_BYTES_MAX, |max| LISTED_BYTES_MAX.min(max / 3));
         for path in applied.chain(proposed) {
             let node = self.changes.state(&self.db.tree, &path);
             let is_owned = node.is_some_and(|node| node.stat().ephemeral_owner == session);
@@ -72,7 +75,7 @@ impl<'r> PrepareContext<'_, 'r> {
                 continue;
             }
             bytes += 4 + path.len();
-            let is_full = paths.len() == DELETED_NODES_MAX || bytes > LISTED_BYTES_MAX;
+            let is_full = paths.len() == DELETED_NODES_MAX || bytes > bytes_max;
             if is_full && !paths.is_empty() {
                 return (paths, false);
             }

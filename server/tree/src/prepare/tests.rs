@@ -599,3 +599,24 @@ fn auth_entries_do_not_make_a_large_request_too_long_for_followers() {
     // `assert_eq` would print megabytes.
     assert!(leader.ask(OpCode::CREATE, &request) == error(ErrorCode::INVALID_ACL));
 }
+
+#[test]
+fn no_transaction_outgrows_the_limit_of_apaches_members() {
+    let mut leader = Leader::new();
+    let program = zk_protocol::program::Program::Apache;
+    leader.preparer.set_compatibility(Compatibility { program, request_bytes_max: 1024 });
+    leader.auth = Arc::from([Id::new("digest", "x".repeat(2048))]);
+    let acl = vec![Acl { perms: Perms::ALL, id: Id::new("auth", "") }];
+    let expanded = leader.ask(OpCode::CREATE, &CreateRequest { acl, ..creation("/0", 0) });
+    assert_eq!(expanded, error(ErrorCode::BAD_ARGUMENTS));
+    assert_eq!(leader.preparer.take_exceeded_limit(), Some(OwnLimit::ApacheLength));
+    for number in 0..500 {
+        assert!(matches!(leader.create(&format!("/{number}"), 1), Txn::Create { .. }));
+    }
+    leader.apply_waiting();
+    while !leader.db.tree.ephemerals(SessionId(7)).is_empty() {
+        leader.ask_from(7, OpCode::CLOSE_SESSION, Vec::new());
+        assert!(leader.waiting[0].to_vec().len() <= 2048);
+        leader.apply_waiting();
+    }
+}

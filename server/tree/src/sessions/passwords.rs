@@ -177,6 +177,12 @@ impl SessionPasswords {
         self.mode
     }
 
+    /// Whether any session may have got a keyed password.
+    #[must_use]
+    pub fn has_keys(&self) -> bool {
+        !self.generations.is_empty()
+    }
+
     /// Changes the mode. [`KeyingMode::Keyed`] begins a generation with the key `new_key` that none of the
     /// existing `sessions` has; `None` if there is no such generation.
     #[must_use]

@@ -509,6 +509,11 @@ impl Election {
     pub(super) fn set_vote_epoch(&mut self, epoch: Epoch) {
         self.proposal.peer_epoch = epoch;
     }
+
+    /// Where the winner's history ended when it was elected.
+    pub(super) fn elected_at(&self) -> Zxid {
+        self.proposal.zxid
+    }
 }
 
 /// Only the active configuration counts: a member that is being added has no vote yet. Source:

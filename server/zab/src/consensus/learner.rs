@@ -48,6 +48,8 @@ struct HeldSnapshot {
 
 pub(super) struct Learner {
     leader: ServerId,
+    /// Where the leader's history ended when it was elected.
+    elected_at: Zxid,
     role: Role,
     stage: Stage,
     epoch: Epoch,
@@ -69,9 +71,10 @@ pub(super) struct Learner {
 }
 
 impl Learner {
-    pub(super) fn new(core: &Core, leader: ServerId, now: NowMs) -> Self {
+    pub(super) fn new(core: &Core, leader: ServerId, elected_at: Zxid, now: NowMs) -> Self {
         Learner {
             leader,
+            elected_at,
             role: core.configs.role(core.settings.me),
             stage: Stage::Connecting,
             epoch: core.accepted_epoch,
@@ -186,6 +189,10 @@ impl Learner {
         out: &mut Vec<Output>,
     ) -> Next {
         self.last_activity = now;
+        if self.may_skip_history(core, &message) {
+            self.request_snapshot(out);
+            return Next::Stay;
+        }
         match (self.stage, message) {
             (Stage::AwaitingEpoch, LeaderMessage::Info { epoch, is_cumulative }) => {
                 self.is_leader_cumulative = is_cumulative;
@@ -239,6 +246,24 @@ impl Learner {
             (stage, message) => {
                 Next::Look(format!("leader {} sent {message:?} while {stage:?}", self.leader))
             }
+        }
+    }
+
+    /// Whether the message may skip transactions that the leader had at its election. Apache's 3.9.3
+    /// synchronises learners without those that it received in a DIFF itself (ZOOKEEPER-4925), and
+    /// zxids don't show a gap at the end of an epoch. Its snapshot is complete.
+    fn may_skip_history(&self, core: &Core, message: &LeaderMessage) -> bool {
+        if self.is_leader_cumulative || self.snapshot_end.is_some() {
+            return false;
+        }
+        let end = core.history.end();
+        match (self.stage, message) {
+            (Stage::AwaitingSync, LeaderMessage::Trunc { zxid }) => *zxid < self.elected_at,
+            _ if end >= self.elected_at => false,
+            (Stage::Syncing, LeaderMessage::Proposals(batch)) => batch.first() != end.next(),
+            (Stage::Syncing, LeaderMessage::Inform { zxid, .. }) => *zxid != end.next(),
+            (Stage::Syncing, LeaderMessage::NewLeader { .. }) => true,
+            _ => false,
         }
     }
 
@@ -334,6 +359,7 @@ impl Learner {
     /// first ACKEPOCH, which the leader may need for its quorum.
     pub(super) fn request_snapshot(&mut self, out: &mut Vec<Output>) {
         self.wants_snapshot = true;
+        self.unacked.clear();
         self.stage = Stage::Connecting;
         out.push(Output::ConnectToLeader { leader: self.leader });
     }

@@ -443,7 +443,8 @@ impl Zab {
             self.transition(now, next, out);
         } else {
             out.push(Output::ConnectToLeader { leader });
-            self.phase = Phase::Learning(Learner::new(&self.core, leader, now));
+            let elected_at = self.election.elected_at();
+            self.phase = Phase::Learning(Learner::new(&self.core, leader, elected_at, now));
         }
     }
 

@@ -16,6 +16,8 @@ struct Member {
     now: NowMs,
     /// What the next leader says in LEADERINFO.
     is_leader_cumulative: bool,
+    /// The zxid in the next leader's vote.
+    elected_at: Zxid,
 }
 
 fn zxid(epoch: i64, counter: u32) -> Zxid {
@@ -120,7 +122,7 @@ impl Member {
         let now = NowMs(1000);
         let mut out = Vec::new();
         let zab = Zab::new(settings, durable, now, &mut out);
-        (Member { zab, now, is_leader_cumulative: false }, out)
+        (Member { zab, now, is_leader_cumulative: false, elected_at: Zxid::ZERO }, out)
     }
 
     fn step(&mut self, input: Input) -> Vec<Output> {
@@ -155,7 +157,7 @@ impl Member {
     /// Joins `LEADER`, which proposes `epoch`. Returns the outputs for the epoch.
     fn join(&mut self, epoch: i64) -> Vec<Output> {
         let epoch = Epoch(epoch);
-        let vote = vote(LEADER, epoch.start(), 9);
+        let vote = Vote { zxid: self.elected_at, ..vote(LEADER, epoch.start(), 9) };
         self.notify(OTHER, PeerState::Following, vote);
         let out = self.notify(LEADER, PeerState::Leading, vote);
         assert_eq!(out.last(), Some(&Output::ConnectToLeader { leader: LEADER }));
@@ -270,6 +272,25 @@ fn a_follower_leaves_its_leader_after_a_gap_in_the_proposals() {
         let out = member.receive(proposal(epoch, counter));
         assert!(starts_election(&out), "{epoch} {counter}");
         assert_eq!(member.state(), ZabState::Looking);
+    }
+}
+
+#[test]
+fn a_learner_requests_a_snapshot_if_apaches_leader_omits_a_part_of_its_history() {
+    let diff = || LeaderMessage::Diff { zxid: zxid(1, 2) };
+    for (messages, has_gap) in [
+        (vec![LeaderMessage::Trunc { zxid: zxid(1, 1) }], true),
+        (vec![diff(), new_leader(2)], true),
+        (vec![diff(), proposal(1, 4)], true),
+        (vec![diff(), proposal(1, 3), proposal(2, 1)], true),
+        (vec![diff(), proposal(1, 3), proposal(1, 4), proposal(2, 1), new_leader(2)], false),
+    ] {
+        let (mut member, _) = Member::start(durable(1, vec![entry(1, 1), entry(1, 2)]));
+        member.elected_at = zxid(1, 4);
+        member.join(2);
+        let out: Vec<_> = messages.iter().flat_map(|it| member.receive(it.clone())).collect();
+        let reconnects = out.contains(&Output::ConnectToLeader { leader: LEADER });
+        assert_eq!(reconnects, has_gap, "{messages:?}");
     }
 }
 

@@ -10,7 +10,9 @@ mod proposals;
 
 pub use hello::{Hello, HelloError};
 pub use messages::{FromLeader, FromLearner, PacketError};
-pub use notification::{NotificationError, decode_notification, encode_notification};
+pub use notification::{
+    NotificationError, decode_notification, encode_notification, sender_program,
+};
 pub use packet::{PacketType, QuorumPacket};
 pub use proposals::{BatchEncoder, read_proposals, write_proposal};
 

@@ -3,6 +3,7 @@
 use crate::consensus::{Notification, PeerState, Vote};
 use zk_protocol::ids::{Epoch, ServerId, Zxid};
 use zk_protocol::jute::{JuteError, Reader, Writer};
+use zk_protocol::program::Program;
 
 /// The form with the configuration, since ZooKeeper 3.5.
 const VERSION: i32 = 2;
@@ -15,6 +16,10 @@ const LEGACY_40: usize = 40;
 /// so Apache's members ignore it.
 /// Source: `FastLeaderElection.java` WorkerReceiver, `QuorumPeer.java` configFromString.
 const PROPOSED_MARKER: &str = "\n#proposed\n#";
+
+/// Ends this server's notifications. Apache's members read nothing after the configuration, whose
+/// text never ends with this byte. Source: `FastLeaderElection.java` WorkerReceiver.
+const OUR_MARK: u8 = 1;
 
 /// Why a notification is ignored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -53,7 +58,18 @@ pub fn encode_notification(notification: &Notification) -> Vec<u8> {
         let proposed = notification.proposed_text.replace('\n', "\n#");
         out.string(&format!("{}{PROPOSED_MARKER}{proposed}", notification.config_text));
     }
+    out.raw(&[OUR_MARK]);
     out.into_vec()
+}
+
+/// The server that has sent the body of an election frame.
+#[must_use]
+pub fn sender_program(body: &[u8]) -> Program {
+    match body {
+        _ if body.len() <= LEGACY_40 => Program::Apache34,
+        [.., OUR_MARK] => Program::Ours,
+        _ => Program::Apache,
+    }
 }
 
 /// Separates the active configuration from the proposed one, which may be empty.
@@ -122,7 +138,7 @@ mod tests {
                 .into();
         let bytes = encode_notification(&notification);
         assert_eq!(decode_notification(&bytes).as_ref(), Ok(&notification));
-        let text = std::str::from_utf8(&bytes[44..]).unwrap();
+        let text = std::str::from_utf8(&bytes[44..bytes.len() - 1]).unwrap();
         let read = |text| zk_protocol::server_list::Ensemble::parse(text).unwrap();
         assert_eq!(read(text), read(&notification.config_text));
         assert_eq!(read(text).members.len(), 1);
@@ -149,7 +165,7 @@ mod tests {
     #[test]
     fn a_cut_notification_is_an_error_at_every_length() {
         let bytes = encode_notification(&sample());
-        for end in (0..28).chain(41..bytes.len()) {
+        for end in (0..28).chain(41..bytes.len() - 1) {
             assert!(decode_notification(&bytes[..end]).is_err(), "{end}");
         }
     }

@@ -5,15 +5,18 @@ use super::{Case, swap_program};
 use crate::client::{connect, open};
 use crate::connection;
 use crate::load::{LongSession, Writers};
-use crate::tree::{SECRET_NODE, assert_equal_digests, assert_equal_trees};
+use crate::tree::{assert_equal_digests, assert_equal_trees};
 use crate::workload::write_through;
 use harness::wire::password;
 use harness::{Context, Ensemble, Outcome, PATIENCE, wait_until};
 use std::time::Duration;
-use zookeeper_client::{CreateMode, Error};
+use zookeeper_client::CreateMode;
 
 /// Snapshots are frequent, so that each program also starts from the other's.
 const CONFIG: &str = "snapCount=400\n";
+
+/// This project's server hides it. At Java's servers, it would fail the comparison of trees.
+const SECRET_NODE: &str = "/zookeeper/session-passwords";
 
 pub(super) fn cases() -> Vec<Case> {
     let mut cases = Vec::from(
@@ -29,7 +32,7 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// Sessions have passwords that Java cannot check. After the documented preparation, they continue at
-/// Java's servers.
+/// Java's servers, and the node with the keys is gone.
 async fn leave_keyed_passwords(ensemble: &mut Ensemble) -> Outcome<String> {
     ensemble.start_all()?;
     wait_until("keyed passwords", PATIENCE, || {
@@ -38,17 +41,15 @@ async fn leave_keyed_passwords(ensemble: &mut Ensemble) -> Outcome<String> {
     })?;
     let sessions = LongSession::open(ensemble, 0..6).await?;
     ensemble.restart_each_with("", "keyedPasswordsDelayMs=-1\n")?;
+    wait_until("the deletion of the keys", PATIENCE, || {
+        ensemble.members.iter().any(|server| server.log().contains("deleting the keys"))
+    })?;
     for index in 0..ensemble.members.len() {
         let server = &mut ensemble.members[index];
         server.stop()?;
         swap_program(server)?;
         ensemble.start_all()?;
         LongSession::assert_alive(&sessions).await?;
-    }
-    let client = connect(ensemble.members[0].client).await?;
-    match client.get_data(SECRET_NODE).await {
-        Err(Error::NoAuth) => {}
-        other => return Err(format!("{SECRET_NODE} is not protected: {other:?}")),
     }
     let nodes = assert_equal_trees(ensemble).await?;
     Ok(format!("{} sessions moved; {nodes} nodes equal", sessions.len()))
@@ -109,7 +110,7 @@ async fn use_secret_node(ensemble: &Ensemble) -> Outcome {
 }
 
 /// The next server to swap: followers first, the leader last. `None` if all run the program.
-fn next_to_swap(ensemble: &Ensemble, to_java: bool) -> Outcome<Option<usize>> {
+pub(super) fn next_to_swap(ensemble: &Ensemble, to_java: bool) -> Outcome<Option<usize>> {
     let leader = ensemble.leader()?;
     let followers = (0..ensemble.members.len()).filter(|index| *index != leader);
     let mut all = followers.chain([leader]);

@@ -1,6 +1,8 @@
 //! The test cases.
 
 mod catch_up;
+mod four_letter_words;
+mod large_writes;
 mod layouts;
 mod leader_failures;
 mod local_sessions;
@@ -9,6 +11,7 @@ mod metrics;
 mod migration;
 mod observer_master;
 mod reconfiguration;
+mod releases;
 mod server_lists;
 mod tls;
 mod weighted_quorums;
@@ -56,6 +59,9 @@ pub(crate) fn all() -> Vec<Case> {
         catch_up::cases(),
         leader_failures::cases(),
         migration::cases(),
+        releases::cases(),
+        large_writes::cases(),
+        four_letter_words::cases(),
         reconfiguration::cases(),
         server_lists::cases(),
         weighted_quorums::cases(),

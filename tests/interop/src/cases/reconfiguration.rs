@@ -15,12 +15,14 @@ use zookeeper_client::{EnsembleUpdate, Error};
 const TEMPORARY_ERRORS: [i32; 2] = [-13, -14];
 /// The index of the server that joins the others.
 const JOINER: usize = 3;
+/// Java's last member may leave before all programs are swapped, so the way back must stay open.
+const CONFIG: &str = "reconfigEnabled=true\nskipACL=yes\nkeyedPasswordsDelayMs=-1\n";
 
 pub(super) fn cases() -> Vec<Case> {
     ["JSJS", "SJSJ", "JJSJ", "SSJS"]
         .map(|layout| {
             let name = format!("reconfiguration of {layout}");
-            Case::new(name, layout, test).with_config("reconfigEnabled=true\nskipACL=yes\n")
+            Case::new(name, layout, test).with_config(CONFIG)
         })
         .into()
 }

@@ -1,0 +1,70 @@
+//! What Apache's members can read and apply. They log a proposal before they apply it, so anything
+//! else stops them, also after a restart.
+
+use super::OwnLimit;
+use zk_protocol::client::OpCode;
+use zk_protocol::client::borrowed::Operation;
+use zk_protocol::jute::{Reader, Record as _};
+use zk_protocol::program::Program;
+use zk_protocol::txn::{Request, TxnEntry};
+
+/// The xid and the type, which count as part of a request.
+const REQUEST_HEADER_BYTES: usize = 8;
+
+/// The limits of the least capable member. The default has none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Compatibility {
+    /// The server that this member runs.
+    pub program: Program,
+    /// `jute.maxbuffer` of Apache's members.
+    pub request_bytes_max: usize,
+}
+
+impl Compatibility {
+    /// Checks that the member would accept the request from a client of its own.
+    ///
+    /// # Errors
+    /// The limit that the request exceeds.
+    #[inline]
+    pub fn check_request(&self, request: &Request) -> Result<(), OwnLimit> {
+        match self.program {
+            Program::Ours => Ok(()),
+            _ if REQUEST_HEADER_BYTES + request.body.len() > self.request_bytes_max => {
+                Err(OwnLimit::ApacheLength)
+            }
+            Program::Apache34 if needs_3_5(request) => Err(OwnLimit::ApacheOperation),
+            Program::Apache34 | Program::Apache => Ok(()),
+        }
+    }
+
+    /// Source: `BinaryInputArchive.java` checkLength.
+    pub(super) fn txn_bytes_max(&self) -> Option<usize> {
+        match self.program {
+            Program::Apache34 => Some(self.request_bytes_max + 1024),
+            Program::Apache => Some(self.request_bytes_max * 2),
+            Program::Ours => None,
+        }
+    }
+
+    /// Sequence numbers and the scheme `auth` make a transaction longer than its request.
+    #[inline]
+    pub(super) fn is_readable(&self, entry: &TxnEntry) -> bool {
+        self.txn_bytes_max().is_none_or(|max| entry.to_vec().len() <= max)
+    }
+}
+
+/// Source: `SerializeUtils.java` deserializeTxn and `DataTree.java` processTxn, of 3.4.14.
+fn needs_3_5(request: &Request) -> bool {
+    const ADDED: [OpCode; 5] = [
+        OpCode::CREATE2,
+        OpCode::CREATE_CONTAINER,
+        OpCode::CREATE_TTL,
+        OpCode::DELETE_CONTAINER,
+        OpCode::RECONFIG,
+    ];
+    if request.op != OpCode::MULTI {
+        return ADDED.contains(&request.op);
+    }
+    let parts = Operation::read_all(&mut Reader::new(&request.body));
+    parts.is_ok_and(|parts| parts.iter().any(|part| ADDED.contains(&part.op())))
+}

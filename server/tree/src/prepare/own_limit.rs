@@ -1,0 +1,47 @@
+//! Limits on writes that Apache's server does not have.
+
+use zk_protocol::client::ErrorCode;
+
+/// Why a write is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)] // `reason` explains the variants.
+pub enum OwnLimit {
+    Children,
+    AuthExpansion,
+    ReconfigLength,
+    ApacheLength,
+    ApacheOperation,
+}
+
+impl OwnLimit {
+    /// For the log: the client gets only a code.
+    #[must_use]
+    pub fn reason(self) -> &'static str {
+        match self {
+            OwnLimit::Children => {
+                "the parent has as many children as a key limit.NAME.children allows"
+            }
+            OwnLimit::AuthExpansion => {
+                "the client's identities make the entries with the scheme auth too long"
+            }
+            OwnLimit::ReconfigLength => "the reconfig is too long",
+            OwnLimit::ApacheLength => {
+                "it is too long for a member that runs Apache's server, or is down and may run it. That server ignores jute.maxbuffer in zoo.cfg: start all members with -Djute.maxbuffer=BYTES"
+            }
+            OwnLimit::ApacheOperation => {
+                "a member runs Apache ZooKeeper 3.4, which has no create2, containers, TTL nodes and reconfig: replace that member first"
+            }
+        }
+    }
+
+    /// The client's error. Clients of 3.4 know all of these.
+    #[must_use]
+    pub fn code(self) -> ErrorCode {
+        match self {
+            OwnLimit::Children => ErrorCode::OVER_LIMIT,
+            OwnLimit::AuthExpansion => ErrorCode::INVALID_ACL,
+            OwnLimit::ReconfigLength | OwnLimit::ApacheLength => ErrorCode::BAD_ARGUMENTS,
+            OwnLimit::ApacheOperation => ErrorCode::UNIMPLEMENTED,
+        }
+    }
+}

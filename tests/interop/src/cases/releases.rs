@@ -1,0 +1,166 @@
+//! Older releases of Apache ZooKeeper, as members and as a client.
+
+use super::Case;
+use super::migration::next_to_swap;
+use crate::connection::{expect, open, sync_and_find};
+use crate::load::{LongSession, Writers};
+use crate::tree::assert_equal_trees_except;
+use harness::wire::{code, create_mode::PERSISTENT, op};
+use harness::{
+    Client, Connect, Context, Encoder, Ensemble, Outcome, PATIENCE, Program, Programs, Server,
+    wait_until,
+};
+use std::process::Command;
+use std::time::Duration;
+
+/// `cargo xtask test full` downloads the same ones.
+const RELEASES: &str = include_str!("../../releases.txt");
+
+const LIMITS: &str = "standaloneEnabled=true\nsessionWatchMaxBytes=4096\n\
+    limit.a.path=/watches\nlimit.a.watchesPerSession=1\n\
+    limit.b.path=/children\nlimit.b.children=1\n\
+    limit.c.path=/rate\nlimit.c.requestsPerSecond=1\n";
+
+pub(super) fn cases() -> Vec<Case> {
+    let migrations = RELEASES.lines().map(|release| {
+        let test = async move |ensemble: &mut Ensemble| migrate(ensemble, release).await;
+        Case::new(format!("release {release}: migration and back"), "JJJ", test)
+            .with_config("snapCount=400\n")
+    });
+    let others = [
+        Case::new(
+            "release 3.4.14: a follower gets no newer operation".into(),
+            "JS",
+            newer_operations,
+        ),
+        Case::new(
+            "release 3.4.14: a leader gets no newer operation".into(),
+            "SJ",
+            newer_operations,
+        ),
+        Case::new("release 3.4.14: a client knows the errors of limits".into(), "S", old_client)
+            .with_config(LIMITS),
+        Case::new("release 3.9.3: a leader passes on no gap".into(), "SSSSJ", gap)
+            .with_config("maxSessionTimeout=600000\n"),
+    ];
+    migrations.chain(others).collect()
+}
+
+fn classpath(release: &str) -> Outcome<String> {
+    let name = format!("ZOOKEEPER_CLASSPATH_{}", release.replace('.', "_"));
+    std::env::var(&name).context(format!("{name}, which `cargo xtask test full` sets"))
+}
+
+fn use_release(ensemble: &mut Ensemble, release: &str) -> Outcome<Program> {
+    let program = Program::Java(classpath(release)?);
+    for server in ensemble.members.iter_mut().filter(|server| server.is_java()) {
+        server.program = program.clone();
+    }
+    Ok(program)
+}
+
+async fn migrate(ensemble: &mut Ensemble, release: &str) -> Outcome<String> {
+    let java = use_release(ensemble, release)?;
+    ensemble.start_all()?;
+    let sessions = LongSession::open(ensemble, 0..6).await?;
+    let writers = Writers::start(&ensemble.connect_string(), 2, Duration::from_millis(10));
+    for (to_java, program) in [(false, Programs::from_env()?.by_letter('S')?), (true, java)] {
+        while let Some(index) = next_to_swap(ensemble, to_java)? {
+            ensemble.members[index].stop()?;
+            ensemble.members[index].program = program.clone();
+            ensemble.start_all()?;
+            LongSession::assert_alive(&sessions).await?;
+        }
+    }
+    let report = writers.stop().await?;
+    report.assert_complete(ensemble).await?;
+    // 3.4 has /zookeeper/config only if it starts from a later server's snapshot.
+    let skipped = release.starts_with("3.4.").then_some("/zookeeper");
+    let nodes = assert_equal_trees_except(ensemble, skipped.as_slice()).await?;
+    Ok(format!("{report}; {nodes} nodes equal"))
+}
+
+/// Of two members, both must acknowledge each write.
+async fn newer_operations(ensemble: &mut Ensemble) -> Outcome<String> {
+    use_release(ensemble, "3.4.14")?;
+    ensemble.start_all()?;
+    let ours = ensemble.members.iter().find(|server| !server.is_java()).ok_or("all run Java")?;
+    let mut client = open(ours)?;
+    for (op, flags) in [(op::CREATE2, 0), (op::CREATE_CONTAINER, 4), (op::CREATE_TTL, 5)] {
+        let (mut single, mut multi) = (Encoder::default(), Encoder::default());
+        single.string("/node").buffer(b"").open_acl().int(flags);
+        if op == op::CREATE_TTL {
+            single.long(60_000);
+        }
+        multi.multi_header(op).0.extend(&single.0);
+        for (outer, body) in [(op, &single.0), (op::MULTI, &multi.multi_end().0)] {
+            let error = client.ask(outer, body).map(|reply| reply.error);
+            expect(ours, &format!("operation {op} as {outer}"), error, code::UNIMPLEMENTED)?;
+        }
+    }
+    expect(ours, "create", client.create("/node", b"", PERSISTENT), code::OK)?;
+    find_everywhere(ensemble, "/node")?;
+    Ok("all refused".into())
+}
+
+fn find_everywhere(ensemble: &Ensemble, path: &str) -> Outcome {
+    let find =
+        |server: &Server| expect(server, path, sync_and_find(&mut open(server)?, path), code::OK);
+    ensemble.members.iter().try_for_each(find)
+}
+
+async fn old_client(ensemble: &mut Ensemble) -> Outcome<String> {
+    ensemble.start_all()?;
+    let (server, source) = (&ensemble.members[0], ensemble.dir().join("ExceedLimits.java"));
+    std::fs::write(&source, include_str!("ExceedLimits.java")).context(source.display())?;
+    // From Java 14 on, this client looks up a garbled name (`StaticHostProvider.java` getHostString).
+    let hosts = ensemble.dir().join("hosts");
+    std::fs::write(&hosts, "127.0.0.1 localhost 127.0.0.1/<unresolved>\n")
+        .context(hosts.display())?;
+    let mut java = Command::new("java");
+    java.arg(format!("-Djdk.net.hosts.file={}", hosts.display()));
+    java.args(["-cp", &classpath("3.4.14")?]).arg(source).arg(server.client.to_string());
+    let output = java.output().context("java")?;
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).into_owned());
+    }
+    for key in ["watchesPerSession", "sessionWatchMaxBytes", "children", "requestsPerSecond"] {
+        server.wait_for_line(&["refusing", key])?;
+    }
+    match server.metric("zk_requests_over_limit")? {
+        6 => Ok("6 refusals".into()),
+        count => Err(format!("{server} counts {count} of 6 refusals")),
+    }
+}
+
+/// ZOOKEEPER-4925: Java receives a write in a DIFF, leads, and omits the write from its own DIFF.
+async fn gap(ensemble: &mut Ensemble) -> Outcome<String> {
+    let (late, java) = (0, 4);
+    use_release(ensemble, "3.9.3")?;
+    ensemble.members[1..java].iter_mut().try_for_each(Server::start)?;
+    let leader = ensemble.leader()?;
+    ensemble.start_all()?;
+    // A session's expiry would be a write after the gap.
+    let request = Connect::new_session(Duration::from_secs(600));
+    let mut client =
+        Client::connect(ensemble.members[leader].client, &request).context("connect")?;
+    expect(
+        &ensemble.members[leader],
+        "create",
+        client.create("/before", b"", PERSISTENT),
+        code::OK,
+    )?;
+    for index in [late, java] {
+        let server = &mut ensemble.members[index];
+        wait_until("/before in the log", PATIENCE, || server.find_log_with(b"/before").is_some())?;
+        server.kill();
+    }
+    expect(&ensemble.members[leader], "create", client.create("/gap", b"", PERSISTENT), code::OK)?;
+    ensemble.members[java].start()?;
+    ensemble.wait_until_all_serve()?;
+    ensemble.members[leader].kill();
+    ensemble.members[java].wait_for_mode("leader")?;
+    ensemble.start_all()?;
+    find_everywhere(ensemble, "/gap")?;
+    Ok("no write lost".into())
+}
