@@ -542,15 +542,15 @@ fn txnlog_trim_changes_no_log_that_a_server_uses_and_reports_a_deleted_one() {
 fn a_container_refuses_options_that_only_a_script_has_and_prefers_jvmflags() {
     let (dir, _) = member("");
     let script =
-        "# -Dzookeeper.old=1\nJVMFLAGS=\"-Dzookeeper.snapCount=5 -Da -Dzookeeper.log.dir=/\"";
+        "# -Dzookeeper.old=1\nJVMFLAGS=\"-Dzookeeper.tickTime=5 -Da -Dzookeeper.log.dir=/\"";
     fs::write(dir.path().join("java.env"), script).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_zookeeper-server"));
     command.arg("container").env("ZOO_CONF_DIR", dir.path());
     // The invalid id ends the program if nothing else does.
     let error = stderr(&command.env("ZOO_MY_ID", "0").output().unwrap());
-    assert!(error.contains("sets zookeeper.snapCount, but"), "{error}");
-    command.env("SERVER_JVMFLAGS", "-Dzookeeper.snapCount=5");
-    command.env("JVMFLAGS", "-Dzookeeper.snapCount=many");
+    assert!(error.contains("sets zookeeper.tickTime, but"), "{error}");
+    command.env("SERVER_JVMFLAGS", "-Dzookeeper.tickTime=5");
+    command.env("JVMFLAGS", "-Dzookeeper.tickTime=many");
     let error = stderr(&command.output().unwrap());
     assert!(error.contains("`many`"), "{error}");
 }

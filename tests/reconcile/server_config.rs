@@ -50,7 +50,7 @@ async fn configured_cluster(spec: &Value) -> TestCluster {
 
 /// Every key whose spelling the operator checks, and two more.
 fn config_with_all_known_keys() -> Value {
-    let mut config = json!({"observerMasterPort": 2191, "jute.maxbuffer": 2097152});
+    let mut config = json!({"observerMasterPort": 2191, "commitLogCount": 1000});
     for key in KNOWN_KEYS {
         config[key] = match key {
             "4lw.commands.whitelist" => json!("*"),

@@ -1,14 +1,15 @@
 //! The AdminServer and the metrics endpoint.
 
 use crate::error::ConfigError;
-use crate::key::{COUNT_MAX, computed, flag, number, section, text};
+use crate::key::{COUNT_MAX, computed, flag, number, protection, section, strict_flag, text};
 use crate::settings::RawSettings;
 
 section! {
     /// The HTTP AdminServer. Source: `JettyAdminServer.java`, `Commands.java`.
     pub struct AdminConfig {
         /// Runs the AdminServer.
-        enabled: bool = flag("admin.enableServer", true);
+        enabled: bool =
+            strict_flag("admin.enableServer", true).with_synonyms(&["yes", "on", "1", ""], "true");
         /// Address on which it listens.
         address: String = text("admin.serverAddress", "0.0.0.0");
         /// Its TCP port.
@@ -17,10 +18,10 @@ section! {
         port_unification: bool = flag("admin.portUnification", false);
         /// Accepts only TLS, with the certificates of `ssl.quorum`. Members then ask each other only
         /// with TLS.
-        force_https: bool = flag("admin.forceHttps", false);
+        force_https: bool = protection("admin.forceHttps", false);
         /// Requires a trusted client certificate for all pages except `/live` and `/ready`. Without
         /// one, the status is 403. Apache's server refuses the connection instead, also for probes.
-        need_client_auth: bool = flag("admin.needClientAuth", false);
+        need_client_auth: bool = protection("admin.needClientAuth", false);
         /// With `admin.needClientAuth`, clients that connect over the loopback interface need no
         /// certificate. `kubectl port-forward` connects like this.
         trust_loopback: bool = flag("admin.trustLoopback", false).only_here();
@@ -77,14 +78,15 @@ const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetr
 
 /// Reads the section of metrics.
 pub(crate) fn read(settings: &mut RawSettings) -> Result<AdminConfig, ConfigError> {
-    let admin = AdminConfig::read(settings)?;
+    let mut admin = AdminConfig::read(settings)?;
     let path = admin.command_url.trim_matches('/');
     let is_taken = ["live", "ready", "member", "leave"].contains(&path);
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/-_.".contains(letter);
     if is_taken || !path.chars().all(is_plain) {
         let problem = "must be a path of letters, digits, `-`, `_` and `.`, other than /live, /ready, \
-                       /member and /leave";
-        return Err(settings.wrong("admin.commandURL", problem));
+                       /member and /leave; the default is used";
+        settings.warn("admin.commandURL", problem);
+        admin.command_url = AdminConfig::default().command_url;
     }
     for (is_wanted, key) in [
         (admin.need_client_auth, "admin.needClientAuth"),

@@ -1,6 +1,6 @@
 //! The audit log.
 
-use crate::key::{flag, path, section};
+use crate::key::{flag, path, protection, section};
 use std::path::PathBuf;
 
 section! {
@@ -8,7 +8,7 @@ section! {
     pub struct AuditConfig {
         /// Writes a line for each login, each request without permission, and each change of an access control
         /// list or of the ensemble.
-        enabled: bool = flag("audit.enable", false);
+        enabled: bool = protection("audit.enable", false);
         /// Also writes a line for each session that begins or ends, and for each node that a client
         /// creates, changes or deletes.
         includes_writes: bool = flag("audit.writes", false).only_here();

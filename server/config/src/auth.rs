@@ -2,7 +2,7 @@
 
 use crate::error::ConfigError;
 use crate::jaas_file::{find_section, read_jaas_file};
-use crate::key::{computed, flag, named, number, path, section, text, words, yes_no};
+use crate::key::{computed, flag, named, number, path, protection, section, text, words, yes_no};
 use crate::peer_auth;
 use crate::peer_auth::PeerAuthConfig;
 use crate::settings::{RawSettings, Setting, read_file};
@@ -80,9 +80,9 @@ section! {
         /// SASL user who is a superuser. More can follow as `superUser.1` and so on.
         super_user: Option<String> = text("superUser", "").optional();
         /// Requires a login by SASL.
-        require_sasl: bool = flag("sessionRequireClientSASLAuth", false);
+        require_sasl: bool = protection("sessionRequireClientSASLAuth", false);
         /// Requires a login by one of `enforce.auth.schemes`.
-        enforce: bool = flag("enforce.auth.enabled", false);
+        enforce: bool = protection("enforce.auth.enabled", false);
         /// Schemes by which clients can log in.
         schemes: Vec<String> = words("enforce.auth.schemes", &[]);
     }

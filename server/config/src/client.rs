@@ -2,7 +2,8 @@
 
 use crate::error::ConfigError;
 use crate::key::{
-    COUNT_MAX, computed, eighth_of_memory, flag, fraction, node_path, number, section, text, words,
+    COUNT_MAX, Key, computed, eighth_of_memory, flag, fraction, node_path, number, section, text,
+    words,
 };
 use crate::settings::RawSettings;
 use zk_protocol::server_list::HostPort;
@@ -15,13 +16,17 @@ section! {
         /// TCP port for clients without TLS. It can also stand in this server's `server.N`.
         port: Option<u16> = number("clientPort", 0, u16::MAX, 0).optional();
         /// Address on which `clientPort` listens.
-        address: Option<String> = text("clientPortAddress", "").optional().default_text("all");
+        address: Option<String> = listen_address("clientPortAddress");
         /// TCP port for clients with TLS.
         secure_port: Option<u16> = number("secureClientPort", 0, u16::MAX, 0).optional();
         /// Address on which `secureClientPort` listens.
-        secure_address: Option<String> =
-            text("secureClientPortAddress", "").optional().default_text("all");
+        secure_address: Option<String> = listen_address("secureClientPortAddress");
     }
+}
+
+/// An empty address is the loopback address. Source: `InetAddress.getByName`.
+fn listen_address(name: &'static str) -> Key<Option<String>> {
+    text(name, "").with_synonyms(&[""], "127.0.0.1").optional().default_text("all")
 }
 
 section! {
@@ -74,7 +79,8 @@ section! {
         /// Bytes of large requests in progress. The server closes the connection that exceeds it.
         large_request_bytes_max: i64 = number("largeRequestMaxBytes", 1, i64::MAX, 100 << 20);
         /// Length in bytes from which a request is large. -1: no request is.
-        large_request_threshold_bytes: i64 = number("largeRequestThreshold", -1, i64::MAX, -1);
+        large_request_threshold_bytes: i64 =
+            number("largeRequestThreshold", -1, i64::MAX, -1).with_synonyms(&["0"], "-1");
         /// Bytes of unanswered requests and unread replies of all connections. Above it, the server
         /// closes the connections that hold most.
         connection_bytes_max: usize =

@@ -132,7 +132,7 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
                 path.display()
             )));
         }
-        (Some(path), _) => read(path, multi)?,
+        (Some(path), _) => read(path, multi, &mut s.warnings)?,
         (None, _) => seed.clone(),
     };
     let dynamic = DynamicConfig { stem: Some(stem), file };
@@ -170,7 +170,7 @@ fn newest(stem: &Path) -> Result<Option<PathBuf>> {
 }
 
 /// Reads a dynamic file, whose name ends in its version.
-fn read(path: &Path, multi: bool) -> Result<Ensemble> {
+fn read(path: &Path, multi: bool, warnings: &mut Vec<String>) -> Result<Ensemble> {
     let bytes = read_file(path)?;
     let mut ensemble = Ensemble::default();
     let mut seen = BTreeMap::new();
@@ -186,7 +186,7 @@ fn read(path: &Path, multi: bool) -> Result<Ensemble> {
             ));
         }
         if let Some(line) = seen.insert(property.key.clone(), property.line) {
-            return Err(setting.wrong(format!("is already set on line {line}")));
+            warnings.push(setting.wrong(format!("replaces line {line}, as in Java")).to_string());
         }
         ensemble
             .add_property(&property.key, &setting.value, multi)

@@ -1,6 +1,8 @@
 //! Keys of Apache's server that have no effect here, from `ignored_keys.txt`.
 
+use crate::apache::is_among;
 use crate::error::ConfigError;
+use crate::key::KeyInfo;
 use crate::settings::RawSettings;
 
 /// A line of `ignored_keys.txt`.
@@ -32,13 +34,6 @@ pub(crate) fn all() -> impl Iterator<Item = IgnoredKey> {
 }
 
 impl IgnoredKey {
-    fn covers(&self, key: &str) -> bool {
-        match self.name.strip_suffix('*') {
-            Some(prefix) => key.starts_with(prefix),
-            None => key == self.name,
-        }
-    }
-
     fn accepts(&self, value: &str) -> bool {
         let mut accepted = self.accepted.split(", ").filter(|accepted| !accepted.is_empty());
         accepted.any(|accepted| accepted == "any" || accepted.eq_ignore_ascii_case(value))
@@ -46,29 +41,27 @@ impl IgnoredKey {
 }
 
 /// The known key from which `key` differs by at most two letters.
-fn similar_key(key: &str, known: Vec<&'static str>) -> Option<&'static str> {
+fn similar_key(key: &str, known: &[KeyInfo]) -> Option<&'static str> {
     let distance = |name: &str| strsim::damerau_levenshtein(key, name);
     // The distance takes time in proportion to the product of both lengths.
     let length = key.chars().count();
     known
-        .into_iter()
+        .iter()
+        .map(|key| key.name)
         .filter(|name| name.len().abs_diff(length) <= 2 && distance(name) <= 2)
         .min_by_key(|name| distance(name))
 }
 
 /// Warns about the keys that no section has read. Fails for those that are marked `!` in
 /// `ignored_keys.txt` and have another value than the accepted ones.
-pub(crate) fn check(
-    settings: &mut RawSettings,
-    known_keys: fn() -> Vec<&'static str>,
-) -> Result<(), ConfigError> {
+pub(crate) fn check(settings: &mut RawSettings, known_keys: &[KeyInfo]) -> Result<(), ConfigError> {
     let mut warnings = Vec::new();
     for (key, setting) in settings.unknown() {
-        let problem = match all().find(|ignored| ignored.covers(key)) {
+        let problem = match all().find(|ignored| is_among(key, ignored.name)) {
             Some(ignored) if ignored.accepts(&setting.value) => continue,
             Some(ignored) if ignored.is_refused => return Err(setting.wrong(ignored.reason)),
             Some(ignored) => format!("has no effect: {}", ignored.reason),
-            None => match similar_key(key, known_keys()) {
+            None => match similar_key(key, known_keys) {
                 Some(name) => format!("is unknown and ignored; did you mean {name}?"),
                 None => "is unknown and ignored".to_owned(),
             },

@@ -1,11 +1,13 @@
 //! Definitions of zoo.cfg's keys: name, values, default and documentation.
 
+use crate::apache::{self, Substitute};
 use crate::error::ConfigError;
 use crate::memory;
 use crate::settings::RawSettings;
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::time::Duration;
 use zk_protocol::paths;
 
 /// The maximum of most counts. The sum of two fits in a `u32`, and their product in a `u64`.
@@ -15,6 +17,7 @@ pub(crate) const COUNT_MAX: u32 = i32::MAX as u32;
 struct InvalidValue(String);
 
 type Parse<T> = Box<dyn Fn(&str) -> Result<Option<T>, InvalidValue>>;
+type FindSubstitute = Box<dyn Fn(&str) -> Option<Substitute>>;
 
 /// The definition of a section's field: how it is read and documented.
 pub(crate) struct Key<T> {
@@ -24,6 +27,8 @@ pub(crate) struct Key<T> {
     pub(crate) default: T,
     /// Turns text into a value. `None` means the default.
     parse: Parse<T>,
+    /// Replaces an odd value with which Apache's server starts, before it is parsed.
+    substitute: FindSubstitute,
     values: String,
     shown_default: String,
     only_here: bool,
@@ -56,6 +61,7 @@ impl<T: 'static> Key<T> {
             name,
             default,
             parse: Box::new(parse),
+            substitute: Box::new(|_| None),
             values: values.to_string(),
             shown_default: shown_default.to_string(),
             only_here: false,
@@ -63,9 +69,23 @@ impl<T: 'static> Key<T> {
     }
 
     /// Marks a key that Apache's server does not have.
-    pub(crate) fn only_here(mut self) -> Self {
-        self.only_here = true;
-        self
+    pub(crate) fn only_here(self) -> Self {
+        Key { only_here: true, ..self }.substituting(|_| None)
+    }
+
+    /// Sets which values are replaced, with a warning.
+    pub(crate) fn substituting(self, find: impl Fn(&str) -> Option<Substitute> + 'static) -> Self {
+        Key { substitute: Box::new(find), ..self }
+    }
+
+    /// Replaces these `words`, in any case, by `value`.
+    pub(crate) fn with_synonyms(self, words: &'static [&'static str], value: &'static str) -> Self {
+        let Self { substitute: others, .. } = self;
+        let substitute = move |text: &str| {
+            let is_synonym = words.iter().any(|word| word.eq_ignore_ascii_case(text));
+            is_synonym.then(|| Substitute::Value(value.into())).or_else(|| others(text))
+        };
+        Key { substitute: Box::new(substitute), ..self }
     }
 
     /// Refuses an empty value, which usually comes from a variable that is not set.
@@ -86,21 +106,36 @@ impl<T: 'static> Key<T> {
 
     /// Makes the field an [`Option`], which is `None` if the key is not set.
     pub(crate) fn optional(self) -> Key<Option<T>> {
-        let Self { name, parse, values, only_here, .. } = self;
+        let Self { name, parse, substitute, values, only_here, .. } = self;
         let parse = move |text: &str| parse(text).map(|value| value.map(Some));
-        Key { only_here, ..Key::new(name, None, "", values, parse) }
+        Key { substitute, only_here, ..Key::new(name, None, "", values, parse) }
     }
 
     /// The key's value in `settings`, or its default.
     pub(crate) fn read(self, settings: &mut RawSettings) -> Result<T, ConfigError> {
-        let Some(setting) = settings.take(self.name) else {
+        let Some(setting) = settings.take(self.name).cloned() else {
             return Ok(self.default);
         };
-        match (self.parse)(&setting.value) {
-            Ok(value) => Ok(value.unwrap_or(self.default)),
-            Err(InvalidValue(problem)) => {
-                Err(setting.wrong(format!("`{}` {problem}", setting.value)))
+        let written = &setting.value;
+        let mut warn = |used: &str| {
+            let problem =
+                format!("`{written}` counts as {used}, for compatibility with Apache's server");
+            settings.warn(self.name, problem);
+        };
+        let parsed = match (self.substitute)(written) {
+            None => (self.parse)(written),
+            Some(Substitute::Value(text)) => {
+                warn(&text);
+                (self.parse)(&text)
             }
+            Some(Substitute::Default) => {
+                warn(format!("the default {}", self.shown_default).trim_end());
+                Ok(None)
+            }
+        };
+        match parsed {
+            Ok(value) => Ok(value.unwrap_or(self.default)),
+            Err(InvalidValue(problem)) => Err(setting.wrong(format!("`{written}` {problem}"))),
         }
     }
 
@@ -131,7 +166,7 @@ pub(crate) fn computed<T: 'static>(value: T) -> Key<T> {
 /// A whole number.
 pub(crate) fn number<N>(name: &'static str, low: N, high: N, default: N) -> Key<N>
 where
-    N: FromStr + PartialOrd + Display + Copy + 'static,
+    N: FromStr + PartialOrd + Display + Copy + TryInto<i64> + 'static,
 {
     // The reference page omits bounds of ten or more digits: most are only the type's limits.
     let values = match (low.to_string(), high.to_string()) {
@@ -148,14 +183,41 @@ where
             .ok_or_else(|| InvalidValue(format!("must be a whole number from {low} to {high}")));
         number.map(Some)
     })
+    .substituting(move |text| {
+        let [low, high] = [low, high].map(|bound| bound.try_into().unwrap_or(i64::MAX));
+        apache::substitute_number(name, text, low, high)
+    })
 }
 
 /// A number of KiB, which the field contains in bytes. A negative number becomes 0.
 pub(crate) fn kibibytes(name: &'static str, low: i64, high: i64, default: i64) -> Key<u64> {
     let bytes = |kib: i64| u64::try_from(kib).unwrap_or(0) * 1024;
-    let Key { parse, values, .. } = number(name, low, high, default);
+    let Key { parse, substitute, values, .. } = number(name, low, high, default);
     let parse = move |text: &str| parse(text).map(|kib| kib.map(bytes));
-    Key::new(name, bytes(default), default, values, parse)
+    Key::new(name, bytes(default), default, values, parse).substituting(substitute)
+}
+
+/// Hours, or a number with a unit, as from Apache's 3.10 on. Source: `Time.java` parseTimeInterval.
+pub(crate) fn hours(name: &'static str) -> Key<Duration> {
+    const VALUES: &str = "hours, or a number with ms, s, m, h or d";
+    fn parse_ms(text: &str) -> Option<i64> {
+        let digits = text.trim_end_matches(char::is_alphabetic);
+        let unit_ms = match text[digits.len()..].to_ascii_lowercase().as_str() {
+            "ms" => 1,
+            "s" => 1000,
+            "m" => 60_000,
+            "h" | "" => 3_600_000,
+            "d" => 86_400_000,
+            _ => return None,
+        };
+        Some(i64::from(digits.parse::<i32>().ok()?) * unit_ms)
+    }
+    Key::new(name, Duration::ZERO, 0, VALUES, |text| {
+        let ms = parse_ms(text).and_then(|ms| ms.try_into().ok());
+        let ms = ms.ok_or_else(|| InvalidValue(format!("must be {VALUES}")))?;
+        Ok(Some(Duration::from_millis(ms)))
+    })
+    .substituting(|text| (parse_ms(text)? < 0).then_some(Substitute::Default))
 }
 
 /// A number that may have a fraction.
@@ -169,10 +231,32 @@ pub(crate) fn fraction(name: &'static str, low: f64, high: f64, default: f64) ->
         let number = number.ok_or_else(|| InvalidValue(format!("must be {values}")));
         number.map(Some)
     })
+    .substituting(move |text| {
+        // Source: `Double.parseDouble`.
+        let digits = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
+        match digits.parse::<f64>() {
+            Ok(number) if digits == text && (low..=high).contains(&number) => None,
+            Ok(number) if number.is_finite() => {
+                Some(Substitute::Value(number.clamp(low, high).to_string()))
+            }
+            _ => Some(Substitute::Default),
+        }
+    })
 }
 
-/// `true` or `false`, in any case.
+/// `true` or `false`.
 pub(crate) fn flag(name: &'static str, default: bool) -> Key<bool> {
+    strict_flag(name, default).substituting(move |text| apache::substitute_flag(name, text))
+}
+
+/// A flag that turns on a protection. Apache's server reads even `yes` as false. That is accepted only
+/// for words that mean so.
+pub(crate) fn protection(name: &'static str, default: bool) -> Key<bool> {
+    strict_flag(name, default).with_synonyms(&["no", "off", "0"], "false")
+}
+
+/// `true` or `false`, in any case, and nothing else.
+pub(crate) fn strict_flag(name: &'static str, default: bool) -> Key<bool> {
     Key::new(name, default, default, "true, false", |text| {
         let value = text.to_ascii_lowercase().parse();
         value.map(Some).map_err(|_| InvalidValue("must be true or false".to_owned()))
@@ -183,17 +267,11 @@ pub(crate) fn flag(name: &'static str, default: bool) -> Key<bool> {
 /// the exact other word. So `skipACL=true` in its configuration must not turn off a protection here.
 pub(crate) fn yes_no(name: &'static str, default: bool) -> Key<bool> {
     let (shown, other) = if default { ("yes", "no") } else { ("no", "yes") };
-    Key::new(name, default, shown, "yes, no", move |text| {
-        let value = match text.to_ascii_lowercase().as_str() {
-            "yes" | "true" => true,
-            "no" | "false" => false,
-            _ => return Err(InvalidValue("must be yes or no".to_owned())),
-        };
-        if value != default && text != other {
-            return Err(InvalidValue(format!("means {shown} to Apache's server: write yes or no")));
-        }
-        Ok(Some(value))
-    })
+    Key::new(name, default, shown, "yes, no", move |text| Ok((text == other).then_some(!default)))
+        .substituting(move |text| {
+            let is_plain = text == shown || text == other || text.parse() == Ok(default);
+            (!is_plain).then_some(Substitute::Default)
+        })
 }
 
 /// Any text. Empty text means the default.

@@ -7,6 +7,7 @@
 //! | `key` | the types of values, and the macro `section!` |
 //! | `client`, `quorum`, `storage`, `tls`, … | the sections. A field defines its key's name, type, default, range and documentation |
 //! | `dynamic` | the files that list the members |
+//! | `apache` | how Apache's server reads odd values, and which settings it ignores |
 //! | `ignored` | Apache's keys without effect, and unknown keys |
 //! | `server` | [`ServerConfig`]: all sections, and the checks across them |
 //! | `reload` | what a running server takes from a changed zoo.cfg |
@@ -29,6 +30,7 @@
 //! ```
 
 mod admin;
+mod apache;
 mod archive;
 mod audit;
 mod auth;
@@ -72,5 +74,7 @@ pub use storage::{Compression, ContainerConfig, PurgeConfig, StorageConfig};
 pub use tls::{ClientAuth, PeerTlsConfig, StoreFile, StoreKind, TlsConfig, TlsFiles};
 pub use variables::{Generated, generate, script_properties, system_properties};
 
+#[cfg(test)]
+mod apache_tests;
 #[cfg(test)]
 mod tests;

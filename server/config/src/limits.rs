@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Vec<Limit>, ConfigError> {
-        read(&mut RawSettings::parse("zoo.cfg".as_ref(), text.as_bytes(), &[])?)
+        read(&mut RawSettings::parse("zoo.cfg".as_ref(), text.as_bytes(), &[]))
     }
 
     #[test]

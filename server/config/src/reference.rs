@@ -14,7 +14,7 @@ const PATTERNS: [(&str, &[(&str, &str)]); 3] = [
         &[
             (
                 "server.N",
-                "Member `N` of the ensemble: `host:2888:3888[:participant\\|observer][;[host:]2181]`.",
+                "Member `N` of the ensemble: `host:2888:3888[:participant\\|observer][;[host:]2181[;[host:]2281]]`. The last port is for clients with TLS: a change of it needs a restart, and Apache's server reads it only from 3.10 on.",
             ),
             (
                 "group.N",
@@ -55,7 +55,8 @@ fn write(page: &mut String) -> fmt::Result {
         page,
         "Printed by `zookeeper-server keys`. Names and defaults are those of Apache ZooKeeper 3.9; keys \
          marked * exist only in this server. Each key can also be set by `-D`, with or without the prefix \
-         `zookeeper.`; zoo.cfg takes precedence.\n\n\
+         `zookeeper.`; zoo.cfg takes precedence. Some [odd values](differences.md#odd-values-and-ignored-settings) are \
+         replaced, with a warning.\n\n\
          A running server applies changes of the keys marked *live* within three seconds, and a removed key \
          returns to its default. The other keys need a restart, and the server logs their names. An invalid \
          file changes nothing: the log and `settings.problem` of `GET /member` say why."

@@ -63,8 +63,8 @@ impl ServerConfig {
     /// # Errors
     /// [`ConfigError`] if the new file is invalid, or its live keys contradict the running server.
     pub fn reload(&self, file: &Path, source: ConfigSource) -> Result<Reloaded, ConfigError> {
-        let started = RawSettings::parse(file, &self.source.bytes, &self.source.overrides)?;
-        let new = RawSettings::parse(file, &source.bytes, &source.overrides)?;
+        let started = RawSettings::parse(file, &self.source.bytes, &self.source.overrides);
+        let new = RawSettings::parse(file, &source.bytes, &source.overrides);
         let whole = build(new.clone(), IdNeed::Ignored, Some(file))?;
         let mut restart_keys = started.differing_keys(&new);
         restart_keys.retain(|key| !is_live_key(key) && !self.is_set_by_reconfig(key, &whole));
@@ -80,6 +80,7 @@ impl ServerConfig {
             memory_limit_bytes: whole.memory_limit_bytes,
             client: ClientConfig {
                 address: self.client.address.clone(),
+                secure_address: self.client.secure_address.clone(),
                 cnxns_ceiling: self.client.cnxns_ceiling,
                 // Its default follows the cgroup's limit, which may have changed.
                 connection_bytes_max: self.client.connection_bytes_max,

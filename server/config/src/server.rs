@@ -14,10 +14,11 @@ use crate::reload::ConfigSource;
 use crate::settings::{RawSettings, read_file};
 use crate::storage::{ContainerConfig, PurgeConfig, StorageConfig};
 use crate::tls::{PeerTlsConfig, TlsConfig};
-use crate::{admin, auth, client, dynamic, ignored, quorum, storage, tls};
+use crate::{admin, apache, auth, client, dynamic, ignored, quorum, storage, tls};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use zk_protocol::ids::ServerId;
-use zk_protocol::server_list::{Ensemble, Member, Role};
+use zk_protocol::server_list::{Ensemble, HostPort, HostScope, Member, Role};
 
 const LOG_LEVELS: &[(&str, &str)] = &[
     ("error", "error"),
@@ -119,7 +120,7 @@ pub fn read_config(
     need: IdNeed,
 ) -> Result<ServerConfig> {
     let bytes = read_file(file)?;
-    let config = build(RawSettings::parse(file, &bytes, overrides)?, need, Some(file))?;
+    let config = build(RawSettings::parse(file, &bytes, overrides), need, Some(file))?;
     Ok(ServerConfig { source: ConfigSource { bytes, overrides: overrides.to_vec() }, ..config })
 }
 
@@ -132,7 +133,7 @@ impl ServerConfig {
     pub fn without_file(overrides: &[(String, String)]) -> Result<Self> {
         const BUILT_IN: &[u8] =
             b"dataDir=./zookeeper-data\nclientPort=2181\nclientPortAddress=127.0.0.1\nadmin.serverAddress=127.0.0.1\n";
-        let settings = RawSettings::parse(Path::new("built-in defaults"), BUILT_IN, &[])?;
+        let settings = RawSettings::parse(Path::new("built-in defaults"), BUILT_IN, &[]);
         build(settings.overridden(overrides), IdNeed::Ignored, None)
     }
 
@@ -178,11 +179,6 @@ pub(crate) fn build(
     config.metrics = admin::read_metrics(s)?;
     config.archive = ArchiveConfig::read(s)?;
     config.audit = AuditConfig::read(s)?;
-    let secure_port = config.client.secure_address.is_some();
-    config.tls = tls::read(s, secure_port)?;
-    config.peer_tls = tls::read_peers(s, &config.admin)?;
-    let has_tls = secure_port || config.tls.client_port_unification;
-    (config.auth, config.peer_auth) = auth::read(s, has_tls)?;
     let listed = dynamic::ensemble(s, file, config.quorum.multi_address_enabled)?;
     config.ensemble = listed.ensemble;
     if config.reconfig_enabled {
@@ -204,7 +200,17 @@ pub(crate) fn build(
         config.server_id = read_server_id(s, &config)?;
         find_own_member(s, &mut config, &listed.seed)?;
     }
-    ignored::check(s, key_names)?;
+    let secure_port = config.client.secure_address.is_some();
+    config.tls = tls::read(s, secure_port)?;
+    config.peer_tls = tls::read_peers(s, &config.admin)?;
+    let lists_tls = config.ensemble.members.values().any(|member| member.secure_client.is_some());
+    let has_tls = secure_port || lists_tls || config.tls.client_port_unification;
+    (config.auth, config.peer_auth) = auth::read(s, has_tls)?;
+    let keys = all_keys();
+    ignored::check(s, &keys)?;
+    if file.is_some() {
+        apache::warn_of_dormant_settings(s, &config, &keys);
+    }
     warn(s, &config);
     config.properties = settings.without_secrets();
     config.warnings = settings.warnings;
@@ -232,10 +238,9 @@ pub(crate) fn sections() -> [(&'static str, Vec<KeyInfo>); 15] {
     ]
 }
 
-/// The names of all keys that have an effect.
-fn key_names() -> Vec<&'static str> {
-    let keys = sections().into_iter().flat_map(|(_, keys)| keys);
-    keys.map(|key| key.name).collect()
+/// All keys that have an effect.
+pub(crate) fn all_keys() -> Vec<KeyInfo> {
+    sections().into_iter().flat_map(|(_, keys)| keys).collect()
 }
 
 /// Source: `QuorumPeerConfig.java` parseDynamicConfig and checkValidity.
@@ -316,6 +321,9 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
             if config.client.address.is_none() {
                 config.client.address.clone_from(&seeded.client);
             }
+            if config.client.secure_address.is_none() {
+                config.client.secure_address.clone_from(&seeded.secure_client);
+            }
         }
         return Ok(());
     }
@@ -330,21 +338,20 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
         }
         return Ok(());
     };
-    match (&member.client, &config.client.address) {
-        (Some(listed), Some(own)) => {
-            let any = own.host == "0.0.0.0" || own.host == "::";
-            if own.port != listed.port || (!any && own.host != listed.host) {
-                let problem = format!("{own} differs from {listed} in server.{id}");
-                return Err(s.wrong("clientPort", problem));
-            }
-            config.client.address = Some(listed.clone());
+    for (key, own, listed) in [
+        ("clientPort", &mut config.client.address, &member.client),
+        ("secureClientPort", &mut config.client.secure_address, &member.secure_client),
+    ] {
+        if let Some(listed) = listed
+            && let Some(own) = own.replace(listed.clone())
+            && contradicts(&own, listed)
+        {
+            return Err(s.wrong(key, format!("{own} differs from {listed} in server.{id}")));
         }
-        (Some(listed), None) => config.client.address = Some(listed.clone()),
-        (None, Some(own)) => {
-            member.client = Some(own.clone());
-            member.client_from_static = true;
-        }
-        (None, None) => {}
+    }
+    if member.client.is_none() {
+        member.client.clone_from(&config.client.address);
+        member.client_from_static = member.client.is_some();
     }
     // Many lists name observers whose zoo.cfg has no `peerType`; only a contradiction is worth a
     // warning.
@@ -356,6 +363,17 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
     }
     config.quorum.peer_type = listed;
     Ok(())
+}
+
+/// Whether the address in zoo.cfg differs from the one in the list. Java resolves names first, so a
+/// name may equal any host that opens the port no wider.
+fn contradicts(own: &HostPort, listed: &HostPort) -> bool {
+    let is_wildcard = |address: &HostPort| HostScope::of(&address.host) == HostScope::Wildcard;
+    let hosts_differ = match [own, listed].map(|address| address.host.parse::<IpAddr>()) {
+        [Ok(own), Ok(listed)] => own != listed,
+        _ => is_wildcard(listed) || HostScope::of(&own.host) < HostScope::of(&listed.host),
+    };
+    own.port != listed.port || (hosts_differ && !is_wildcard(own))
 }
 
 /// Warns about configurations that are valid but unusual.

@@ -8,6 +8,9 @@ use zk_protocol::properties;
 
 const COMMAND_LINE: &str = "command line";
 
+/// These keys turn off durability and access control, so their lines count only in Apache's form.
+const DANGEROUS_KEYS: [&str; 2] = ["forceSync", "skipACL"];
+
 /// A value and where it was set.
 #[derive(Clone, Debug)]
 pub(crate) struct Setting {
@@ -18,6 +21,10 @@ pub(crate) struct Setting {
 }
 
 impl Setting {
+    pub(crate) fn is_in_file(&self) -> bool {
+        self.place != COMMAND_LINE
+    }
+
     /// An error about this setting.
     pub(crate) fn wrong(&self, problem: impl Display) -> ConfigError {
         ConfigError::Key {
@@ -53,7 +60,7 @@ pub fn is_secret(key: &str) -> bool {
 /// The length of a value before a comment, as in `tickTime=2000  # milliseconds`. Apache's server
 /// takes the comment for a part of the value and does not start. Passwords may contain ` #`.
 fn length_before_comment(key: &str, value: &str) -> Option<usize> {
-    if is_secret(key) {
+    if is_secret(key) || DANGEROUS_KEYS.contains(&key) {
         return None;
     }
     let space_before = |at: &usize| value[..*at].ends_with(char::is_whitespace);
@@ -64,11 +71,7 @@ fn length_before_comment(key: &str, value: &str) -> Option<usize> {
 impl RawSettings {
     /// The settings in the `bytes` of `file`, and those of the command line that the file does not
     /// set: in Java, a key of zoo.cfg overrides the system property of the same name.
-    pub(crate) fn parse(
-        file: &Path,
-        bytes: &[u8],
-        overrides: &[(String, String)],
-    ) -> Result<Self, ConfigError> {
+    pub(crate) fn parse(file: &Path, bytes: &[u8], overrides: &[(String, String)]) -> Self {
         let settings =
             RawSettings { file: file.to_owned(), by_key: BTreeMap::new(), warnings: Vec::new() };
         let mut settings = settings.overridden(overrides);
@@ -78,44 +81,36 @@ impl RawSettings {
                 key: property.key,
                 value: property.value,
             };
-            let comment = length_before_comment(&setting.key, &setting.value);
-            if let Some(length) = comment {
+            if let Some(length) = length_before_comment(&setting.key, &setting.value) {
                 setting.value.truncate(length);
                 settings.warnings.push(format!(
                     "{}: {}: ignored the comment after the value; put it on its own line, because Apache's server reads it as part of the value",
                     setting.place, setting.key
                 ));
             }
-            let (key, value) = (without_prefix(&setting.key), setting.value.as_str());
-            if matches!((key, value), ("forceSync", "no") | ("skipACL", "yes"))
-                && (comment.is_some() || key != setting.key)
-            {
-                return Err(setting.wrong(format!(
-                    "has no effect on Apache's server: remove the line, or write only {key}={value}"
-                )));
+            let key = without_prefix(&setting.key);
+            if key != setting.key && DANGEROUS_KEYS.contains(&key) {
+                let problem = "has no effect with the prefix, as on Apache's server";
+                settings.warnings.push(setting.wrong(problem).to_string());
+                continue;
             }
-            settings.add(setting)?;
+            settings.add(setting);
         }
-        Ok(settings)
+        settings
     }
 
-    fn add(&mut self, setting: Setting) -> Result<(), ConfigError> {
+    fn add(&mut self, setting: Setting) {
         let key = without_prefix(&setting.key).to_owned();
         if let Some((before, _)) = self.by_key.get(&key)
-            && before.place != COMMAND_LINE
+            && before.is_in_file()
+            && before.value != setting.value
         {
-            if key.starts_with("server.") {
-                return Err(setting.wrong(format!("is already set at {}", before.place)));
-            }
-            if before.value != setting.value {
-                self.warnings.push(format!(
-                    "{}: {}: replaces the value set at {}, as in Java",
-                    setting.place, setting.key, before.place
-                ));
-            }
+            self.warnings.push(format!(
+                "{}: {}: replaces the value set at {}, as in Java",
+                setting.place, setting.key, before.place
+            ));
         }
         self.by_key.insert(key, (setting, false));
-        Ok(())
     }
 
     /// The same settings, where `overrides` take precedence.
@@ -151,10 +146,9 @@ impl RawSettings {
     /// The known keys and their values, with passwords masked. An unknown key may be a misspelt
     /// password's.
     pub(crate) fn without_secrets(&self) -> Vec<(String, String)> {
-        let known = self.by_key.iter().filter(|(_, (_, is_known))| *is_known);
-        let pairs = known.map(|(key, (setting, _))| {
+        let pairs = self.known().map(|(key, setting)| {
             let value = if is_secret(key) { "***" } else { &setting.value };
-            (key.clone(), value.to_owned())
+            (key.to_owned(), value.to_owned())
         });
         pairs.collect()
     }
@@ -206,6 +200,17 @@ impl RawSettings {
             }
         }
         found
+    }
+
+    /// The value of a key, which does not become known by this.
+    pub(crate) fn value(&self, key: &str) -> Option<&str> {
+        self.by_key.get(key).map(|(setting, _)| setting.value.as_str())
+    }
+
+    /// The settings that a section has read.
+    pub(crate) fn known(&self) -> impl Iterator<Item = (&str, &Setting)> {
+        let known = self.by_key.iter().filter(|(_, (_, is_known))| *is_known);
+        known.map(|(key, (setting, _))| (key.as_str(), setting))
     }
 
     /// The settings that nothing has read.

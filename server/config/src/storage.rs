@@ -1,10 +1,13 @@
 //! The transaction log, snapshots and the tree.
 
+use crate::apache::Substitute;
 use crate::error::ConfigError;
 use crate::key::{
-    COUNT_MAX, choice, eighth_of_memory, flag, fraction, kibibytes, number, section, yes_no,
+    COUNT_MAX, choice, eighth_of_memory, flag, fraction, hours, kibibytes, number, protection,
+    section, yes_no,
 };
 use crate::settings::RawSettings;
+use std::time::Duration;
 
 /// How snapshots are compressed. Source: `SnapStream.java` StreamMode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -17,6 +20,9 @@ pub enum Compression {
     /// `snappy`.
     Snappy,
 }
+
+const COMPRESSIONS: &[(&str, Compression)] =
+    &[("", Compression::None), ("gz", Compression::Gzip), ("snappy", Compression::Snappy)];
 
 section! {
     /// Transaction log and snapshots.
@@ -49,17 +55,18 @@ section! {
         /// Milliseconds from which the log names a slow write to the transaction log, with its sync.
         fsync_warning_threshold_ms: u32 = number("fsync.warningthresholdms", 0, COUNT_MAX, 1000);
         /// Adds a checksum of the tree to transactions and snapshots, and compares it.
-        digest_enabled: bool = flag("digest.enabled", true);
+        digest_enabled: bool = protection("digest.enabled", true);
         /// Writes the last transaction's position into snapshots.
         serialize_last_processed_zxid: bool = flag("serializeLastProcessedZxid.enabled", true);
         /// Accepts logs without any snapshot, and logs that lack transactions. Set it only for the
         /// first start after an upgrade from ZooKeeper 3.4.
         trust_empty_snapshot: bool = flag("snapshot.trust.empty", false);
         /// Compression of snapshots.
-        compression: Compression = choice(
-            "snapshot.compression.method",
-            &[("", Compression::None), ("gz", Compression::Gzip), ("snappy", Compression::Snappy)],
-        );
+        compression: Compression = choice("snapshot.compression.method", COMPRESSIONS)
+            .substituting(|text| {
+                let is_known = COMPRESSIONS.iter().any(|(name, _)| name.eq_ignore_ascii_case(text));
+                (!is_known).then_some(Substitute::Default)
+            });
         /// Creates missing data directories.
         datadir_autocreate: bool = flag("datadir.autocreate", true);
         /// Treats an empty disk as an empty database. If false, a member on an empty disk has no vote
@@ -80,8 +87,8 @@ section! {
     pub struct PurgeConfig {
         /// Snapshots to keep, each with the logs that follow it; at least 3.
         snap_retain_count: usize = number("autopurge.snapRetainCount", 0, 1_000_000, RETAIN_MIN);
-        /// Hours between two deletions by age. 0: files are never deleted, not even for free space.
-        purge_interval_hours: u32 = number("autopurge.purgeInterval", 0, 1_000_000, 0);
+        /// Time between two deletions by age. 0: files are never deleted, not even for free space.
+        purge_interval: Duration = hours("autopurge.purgeInterval");
         /// Hours of history to keep for undo, as far as free disk space allows.
         retain_hours: u32 = number("autopurge.retainHours", 0, 1_000_000, 24).only_here();
     }

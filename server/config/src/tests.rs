@@ -60,7 +60,7 @@ fn a_plain_standalone_configuration_has_javas_defaults() {
     assert_eq!(config.storage.txn_log_size_limit_bytes, 0);
     assert!(config.storage.force_sync && config.storage.db_autocreate);
     assert_eq!(config.purge.snap_retain_count, 3);
-    assert_eq!(config.purge.purge_interval_hours, 0);
+    assert!(config.purge.purge_interval.is_zero());
     assert_eq!(config.admin.port, 8080);
     assert_eq!(config.metrics.port, 7000);
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
@@ -98,7 +98,6 @@ fn the_zookeeper_prefix_of_a_key_is_optional() {
     assert_eq!(config.storage.snap_count, Some(7));
     assert_eq!(config.storage.fsync_warning_threshold_ms, 5);
     assert_eq!(config.admin.port, 9);
-    assert!(config.warnings.is_empty(), "{:?}", config.warnings);
 }
 
 #[test]
@@ -114,10 +113,10 @@ fn zoo_cfg_takes_precedence_over_overrides_and_overrides_over_defaults() {
     assert_eq!(config.storage.snap_count, Some(50));
     assert_eq!(config.storage.pre_alloc_bytes, 4096);
     assert!(config.client.read_only_mode);
-    let invalid = [("zookeeper.preAllocSize".to_owned(), "x".to_owned())];
+    let invalid = [("zookeeper.tickTime".to_owned(), "x".to_owned())];
     assert_eq!(
         read_config(&cfg, &invalid, IdNeed::Required).unwrap_err().to_string(),
-        "command line: zookeeper.preAllocSize: `x` must be a whole number from 0 to 16777216"
+        "command line: zookeeper.tickTime: `x` must be a whole number from 1 to 3600000"
     );
 }
 
@@ -140,11 +139,6 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
     dir.write("myid", "1");
     let start = "dataDir=DIR\n";
     for (lines, expected) in [
-        (
-            "admin.commandURL=/ready",
-            "DIR/zoo.cfg:2: admin.commandURL: must be a path of letters, digits, `-`, `_` and `.`, \
-             other than /live, /ready, /member and /leave",
-        ),
         (
             "java.security.auth.login.config=",
             "DIR/zoo.cfg:2: java.security.auth.login.config: `` must not be empty",
@@ -172,29 +166,11 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
         ("standaloneEnabled=yes", "DIR/zoo.cfg:2: standaloneEnabled: `yes` must be true or false"),
         ("reconfigEnabled=", "DIR/zoo.cfg:2: reconfigEnabled: `` must be true or false"),
         (
-            "forceSync=false",
-            "DIR/zoo.cfg:2: forceSync: `false` means yes to Apache's server: write yes or no",
+            "enforce.auth.enabled=yes",
+            "DIR/zoo.cfg:2: enforce.auth.enabled: `yes` must be true or false",
         ),
-        (
-            "skipACL=true",
-            "DIR/zoo.cfg:2: skipACL: `true` means no to Apache's server: write yes or no",
-        ),
-        (
-            "forceSync=no # faster",
-            "DIR/zoo.cfg:2: forceSync: has no effect on Apache's server: remove the line, or write only forceSync=no",
-        ),
-        (
-            "zookeeper.skipACL=yes",
-            "DIR/zoo.cfg:2: zookeeper.skipACL: has no effect on Apache's server: remove the line, or write only skipACL=yes",
-        ),
-        ("forceSync=maybe", "DIR/zoo.cfg:2: forceSync: `maybe` must be yes or no"),
         ("electionAlg=1", "DIR/zoo.cfg:2: electionAlg: must be 3, the only algorithm"),
         ("peerType=voter", "DIR/zoo.cfg:2: peerType: `voter` must be participant or observer"),
-        (
-            "snapshot.compression.method=zip",
-            "DIR/zoo.cfg:2: snapshot.compression.method: `zip` must be gz or snappy",
-        ),
-        ("snapshotSizeFactor=big", "DIR/zoo.cfg:2: snapshotSizeFactor: `big` must be a number"),
         (
             "minSessionTimeout=9\nmaxSessionTimeout=8",
             "DIR/zoo.cfg:2: minSessionTimeout: 9 ms must not be more than maxSessionTimeout, 8 ms",
@@ -236,10 +212,6 @@ fn invalid_settings_are_reported_in_one_line_with_file_line_and_key() {
         (
             "server.1=a:1",
             "DIR/zoo.cfg:2: server.1: `a:1` must have the form host:2888:3888[:participant|observer][;[host:]2181]",
-        ),
-        (
-            "\n# comment\nserver.1=a:1:2\nserver.1=b:1:2",
-            "DIR/zoo.cfg:5: server.1: is already set at DIR/zoo.cfg:4",
         ),
         (
             "server.1=a:1:2|b:1:2",
@@ -515,7 +487,7 @@ fn throttle_keys_are_those_of_java_and_session_weights_multiply_the_tokens() {
     let config = dir
         .read(
             "dataDir=DIR\nclientPort=2181\nthrottled_op_wait_time=250\nlocalSessionsEnabled=true\n\
-             zookeeper.connection_throttle_tokens=10\nconnection_throttle_fill_count=2\n\
+             connection_throttle_tokens=10\nconnection_throttle_fill_count=2\n\
              connection_throttle_freeze_time=100\nconnection_throttle_drop_increase=0.5\n\
              connection_throttle_weight_enabled=true\n\
              connection_throttle_global_session_weight=4\n",
@@ -553,4 +525,69 @@ fn a_comment_after_a_value_is_ignored_except_in_passwords() {
     let warnings = config.warnings.iter();
     let comment_warnings = warnings.filter(|warning| warning.contains("comment"));
     assert_eq!(comment_warnings.count(), 4, "{:?}", config.warnings);
+}
+
+/// The configuration with these lines, without the fields that repeat them; and its warnings.
+pub(crate) fn read_values(
+    lines: &str,
+    options: &[(String, String)],
+) -> Result<(ServerConfig, Vec<String>), ConfigError> {
+    let (file, text) =
+        (Path::new("/none/zoo.cfg"), format!("dataDir=/none\nclientPort=2181\n{lines}"));
+    let settings = settings::RawSettings::parse(file, text.as_bytes(), options);
+    let mut config = server::build(settings, IdNeed::Ignored, Some(file))?;
+    config.properties.clear();
+    let warnings = std::mem::take(&mut config.warnings);
+    Ok((config, warnings))
+}
+
+#[test]
+fn an_odd_line_with_which_apache_starts_has_its_meaning_and_causes_a_warning() {
+    for (odd, plain) in [
+        ("skipACL=true", ""),
+        ("zookeeper.skipACL=yes", ""),
+        ("forceSync=no # faster", ""),
+        ("preAllocSize=64M", ""),
+        ("autopurge.purgeInterval=-1", ""),
+        ("cnxTimeout=0", ""),
+        ("ssl.protocol=TLSv1", "ssl.protocol=SSL"),
+        ("admin.commandURL=/ready", ""),
+        ("maxClientCnxns=-1", "maxClientCnxns=0"),
+        ("snapCount=010", "snapCount=8"),
+        ("db.autocreate=yes", "db.autocreate=false"),
+        ("clientPortAddress=", "clientPortAddress=127.0.0.1"),
+        ("server.1=a:1:2\nserver.1=b:1:2", "server.1=b:1:2"),
+    ] {
+        let (config, warnings) = read_values(odd, &[]).unwrap();
+        assert_eq!(config, read_values(plain, &[]).unwrap().0, "{odd}");
+        assert_eq!(warnings.len(), 1, "{odd}: {warnings:?}");
+    }
+}
+
+#[test]
+fn a_line_that_only_apache_ignores_causes_a_warning() {
+    for (line, need) in [
+        ("jute.maxbuffer=8388608", "the option -Djute.maxbuffer"),
+        ("readonlymode.enabled=true", "the option -Dreadonlymode.enabled"),
+        ("znode.container.maxPerMinute=5", "the option -Dznode.container.maxPerMinute"),
+        ("zookeeper.superUser.1=ann", "superUser.1 in zoo.cfg"),
+        ("commitLogCount=5", "at least 500"),
+    ] {
+        let warnings = read_values(line, &[]).unwrap().1.concat();
+        assert!(warnings.ends_with(&format!("ignores it: it needs {need}")), "{warnings}");
+    }
+}
+
+#[test]
+fn the_secure_port_in_server_n_and_units_of_time_are_read_as_by_apache_3_10() {
+    let dir = ConfigDir::new();
+    dir.write("myid", "1");
+    let lines = "dataDir=DIR\nserver.1=a:1:2;;2281\nautopurge.purgeInterval=30m\n";
+    assert!(dir.read_error(lines).contains("needs ssl.keyStore.location"));
+    let lines = format!("{lines}ssl.keyStore.location=/k.pem\nssl.clientAuth=none\n");
+    let config = dir.read(&lines).unwrap();
+    assert_eq!(config.client.address, None);
+    assert_eq!(config.client.secure_address, Some(HostPort::new("0.0.0.0", 2281)));
+    assert_eq!(config.purge.purge_interval.as_secs(), 1800);
+    assert!(dir.read_error(&format!("{lines}secureClientPort=1")).contains("differs"));
 }

@@ -3,7 +3,7 @@
 
 use crate::admin::AdminConfig;
 use crate::error::ConfigError;
-use crate::key::{choice, computed, flag, number, path, section, text, words};
+use crate::key::{choice, computed, flag, number, path, protection, section, text, words};
 use crate::settings::RawSettings;
 use std::path::PathBuf;
 
@@ -83,7 +83,7 @@ section! {
             ],
         );
         /// Accepts a client only from the host that its certificate names.
-        verify_client_host: bool = flag("ssl.clientHostnameVerification", false);
+        verify_client_host: bool = protection("ssl.clientHostnameVerification", false);
         /// TLS handshakes in progress. A handshake takes about 50 kB of memory and 1 ms of CPU time.
         handshakes_max: i32 =
             number("netty.server.outstandingHandshake.limit", -1, i32::MAX, HANDSHAKES_MAX);
@@ -142,7 +142,7 @@ macro_rules! tls_keys {
                 /// The same, where `enabledProtocols` is not set.
                 protocol: Option<Vec<String>> = words(concat!($prefix, ".protocol"), &[]).optional();
                 /// Turns off the comparison of certificates with hosts if false.
-                verify_hosts: bool = flag(concat!($prefix, ".hostnameVerification"), true);
+                verify_hosts: bool = protection(concat!($prefix, ".hostnameVerification"), true);
             }
         }
 
@@ -202,7 +202,9 @@ type Result<T> = std::result::Result<T, ConfigError>;
 /// Reads the section. `secure_port` says whether there is a port for TLS alone.
 pub(crate) fn read(settings: &mut RawSettings, secure_port: bool) -> Result<TlsConfig> {
     let mut tls = TlsConfig::read(settings)?;
-    let (files, verify_hosts) = ClientKeys::read_files(settings)?;
+    let is_used = secure_port || tls.client_port_unification;
+    let (files, verify_hosts) =
+        tolerate_if_unused(ClientKeys::read_files(settings), is_used, settings)?;
     tls.files = files;
     tls.verify_client_host &= verify_hosts;
     if tls.handshakes_max <= 0 {
@@ -227,7 +229,9 @@ pub(crate) fn read(settings: &mut RawSettings, secure_port: bool) -> Result<TlsC
 /// Reads the section about TLS between members. The AdminServer uses the same certificates.
 pub(crate) fn read_peers(settings: &mut RawSettings, admin: &AdminConfig) -> Result<PeerTlsConfig> {
     let mut tls = PeerTlsConfig::read(settings)?;
-    (tls.files, tls.verify_hosts) = PeerKeys::read_files(settings)?;
+    let is_used = tls.ssl_quorum || tls.port_unification || admin.uses_tls();
+    (tls.files, tls.verify_hosts) =
+        tolerate_if_unused(PeerKeys::read_files(settings), is_used, settings)?;
     for (is_wanted, key) in [
         (tls.ssl_quorum, "sslQuorum"),
         (tls.port_unification, "portUnification"),
@@ -245,6 +249,21 @@ pub(crate) fn read_peers(settings: &mut RawSettings, admin: &AdminConfig) -> Res
         }
     }
     Ok(tls)
+}
+
+/// Turns an error into a warning if no port uses the files. Apache's server does not read them then.
+fn tolerate_if_unused(
+    read: Result<(TlsFiles, bool)>,
+    is_used: bool,
+    settings: &mut RawSettings,
+) -> Result<(TlsFiles, bool)> {
+    match read {
+        Err(error) if !is_used => {
+            settings.warnings.push(format!("{error}; ignored, because no port uses it"));
+            Ok((TlsFiles::default(), true))
+        }
+        read => read,
+    }
 }
 
 /// Documents the keys about clients.

@@ -139,7 +139,7 @@ mod tests {
         let config = read(&generated);
         assert!(!config.is_distributed());
         assert_eq!(config.client.address.unwrap().port, 2181);
-        assert_eq!(config.purge.purge_interval_hours, 24);
+        assert_eq!(config.purge.purge_interval.as_secs(), 24 * 3600);
         assert!(config.warnings.is_empty(), "{:?}", config.warnings);
     }
 

@@ -150,8 +150,10 @@ impl Init {
                 write_cluster_id(data, cluster_id)?;
             }
             write_myid(data, id)?;
-            match move_log(&directories, (config.purge.purge_interval_hours > 0).then_some(&config))
-            {
+            match move_log(
+                &directories,
+                (!config.purge.purge_interval.is_zero()).then_some(&config),
+            ) {
                 Ok(true) => println!("moved the transaction log to {}", log.display()),
                 Ok(false) => {}
                 Err(error) if error.is_disk_full() => return Err(InitError::LogTooLarge(error)),

@@ -16,7 +16,7 @@ impl Disk {
     /// Like [`Disk::purge_after`], for a disk that is too full to be opened. No tree in memory
     /// could replace the snapshot that remains, so it is checked first.
     pub fn purge_before_start(config: &ServerConfig) -> Result<(), StorageError> {
-        if config.purge.purge_interval_hours == 0 {
+        if config.purge.purge_interval.is_zero() {
             return Ok(());
         }
         let directories = lock_directories(config)?;
@@ -31,7 +31,7 @@ impl Disk {
         cause: &StorageError,
         config: &PurgeConfig,
     ) -> Result<(), StorageError> {
-        if config.purge_interval_hours == 0 || self.other_directory(cause).is_some() {
+        if config.purge_interval.is_zero() || self.other_directory(cause).is_some() {
             return Ok(());
         }
         purge_all_old_files(&self.directories)
@@ -91,7 +91,7 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let mut config = ServerConfig::without_file(&[]).unwrap();
         (config.data_dir, config.data_log_dir) = (temp.path().into(), temp.path().into());
-        config.purge.purge_interval_hours = 1;
+        config.purge.purge_interval = std::time::Duration::from_secs(1);
         let dir = lock_directories(&config).unwrap().snapshots();
         for zxid in [Zxid(1), Zxid(2)] {
             let mut database = Database::new();

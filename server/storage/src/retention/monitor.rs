@@ -270,7 +270,7 @@ impl DiskMonitor {
     fn policy(&self, now: Instant) -> Policy {
         let ServerConfig { purge, storage, .. } = &self.config;
         Policy {
-            may_delete: purge.purge_interval_hours > 0,
+            may_delete: !purge.purge_interval.is_zero(),
             is_purge_due: now >= self.next_purge,
             retain_count: purge.snap_retain_count,
             retain_ms: i64::from(purge.retain_hours) * 3_600_000,
@@ -381,8 +381,7 @@ impl DiskMonitor {
             info!(files = plan.delete.len(), reason, "deleted old snapshots and logs");
         }
         if policy.is_purge_due {
-            let hours = u64::from(self.config.purge.purge_interval_hours);
-            self.next_purge = Instant::now() + Duration::from_secs(hours * 3_600);
+            self.next_purge = Instant::now() + self.config.purge.purge_interval;
         }
         Ok(true)
     }
