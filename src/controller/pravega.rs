@@ -2,10 +2,11 @@
 
 use super::{Operator, ReconcileError};
 use crate::apply::WriteOutcome;
-use crate::objects::ObjectVersion;
-use crate::observe::{read_cluster, read_stateful_set_metadata};
-use crate::pravega::{PravegaCluster, Refusal, Translation, status, translate};
+use crate::objects::{Kind, ObjectVersion};
+use crate::observe::{read_cluster, read_metadata};
+use crate::pravega::{PravegaCluster, Refusal, Translation, needs_adoption, status, translate};
 use kube::ResourceExt;
+use zk_protocol::server_list::Role;
 
 impl Operator {
     /// Writes the ZooKeeperCluster that serves `resource`, and the status of `resource`.
@@ -19,26 +20,29 @@ impl Operator {
         let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
         let cluster = read_cluster(&self.client, &namespace, &name).await?;
         let cluster = cluster.as_ref();
-        let set = match cluster {
+        let adopts = match cluster {
             Some(it) if self.other_operators.responsible_namespace(it).await.is_some() => {
                 return Ok(());
             }
-            Some(_) => None,
-            None => read_stateful_set_metadata(&self.client, &namespace, &name).await?,
+            Some(cluster) => cluster.spec.adopt.is_some(),
+            None => {
+                let read = |kind| read_metadata(&self.client, &namespace, &name, kind);
+                let set = read(Kind::StatefulSet(Role::Participant)).await?;
+                needs_adoption(set, read(Kind::AdoptionSecret).await?)
+            }
         };
-        let outcome =
-            match translate(resource, cluster, set.as_ref(), &self.settings.cluster_domain) {
-                Ok(Translation { cluster: Some(body), ignored }) => {
-                    let seen = cluster.map(|cluster| ObjectVersion::of(&cluster.metadata));
-                    match self.writer.write_cluster(&namespace, &name, body, seen).await {
-                        // The change of the cluster triggers the next pass.
-                        Ok(WriteOutcome::Outdated) => return Ok(()),
-                        Ok(_) => Ok(ignored),
-                        Err(error) => Err(Refusal::WriteFailed(error.to_string())),
-                    }
+        let outcome = match translate(resource, cluster, adopts, &self.settings.cluster_domain) {
+            Ok(Translation { cluster: Some(body), ignored }) => {
+                let seen = cluster.map(|cluster| ObjectVersion::of(&cluster.metadata));
+                match self.writer.write_cluster(&namespace, &name, body, seen).await {
+                    // The change of the cluster triggers the next pass.
+                    Ok(WriteOutcome::Outdated) => return Ok(()),
+                    Ok(_) => Ok(ignored),
+                    Err(error) => Err(Refusal::WriteFailed(error.to_string())),
                 }
-                other => other.map(|translation| translation.ignored),
-            };
+            }
+            other => other.map(|translation| translation.ignored),
+        };
         let status = status(&resource.status, cluster, &outcome, (self.clock)());
         if status != resource.status {
             self.writer.write_status(resource, &status).await?;

@@ -56,7 +56,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
 use zk_admin_api::member::MemberReport;
-use zk_protocol::server_list::Role;
 
 /// The Services besides those of single members. One request lists them all.
 const SERVICES: [Kind; 3] = [Kind::HeadlessService, Kind::ClientService, Kind::ObserverService];
@@ -183,14 +182,16 @@ fn read_error(what: String) -> impl FnOnce(kube::Error) -> ObserveError {
     move |source| ObserveError::Read { what, source: Box::new(source) }
 }
 
-/// Reads the metadata of anybody's StatefulSet. None if there is none.
-pub(crate) async fn read_stateful_set_metadata(
+/// Reads the metadata of the object that a cluster of this name would use, whoever owns it.
+pub(crate) async fn read_metadata(
     client: &Client,
     namespace: &str,
-    name: &str,
+    cluster: &str,
+    kind: Kind,
 ) -> Result<Option<ObjectMeta>, ObserveError> {
-    let set = api(client, namespace, Kind::StatefulSet(Role::Participant)).get_opt(name).await;
-    Ok(set.map_err(read_error(format!("StatefulSet {namespace}/{name}")))?.map(|set| set.metadata))
+    let name = kind.name(cluster);
+    let failed = read_error(format!("{} {namespace}/{name}", kind.resource().kind));
+    Ok(api(client, namespace, kind).get_opt(&name).await.map_err(failed)?.map(|it| it.metadata))
 }
 
 async fn read_object(

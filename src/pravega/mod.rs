@@ -77,20 +77,24 @@ pub(crate) struct Translation {
     pub ignored: Vec<String>,
 }
 
-/// `cluster` and `stateful_set` are the existing objects with the name of `resource`. `domain` is
-/// the DNS domain of the Kubernetes cluster.
+/// Whether a new ZooKeeperCluster needs `spec.adopt`: somebody else's StatefulSet has its name, or a
+/// deleted cluster has left the Secret with the `record` of its adoption.
+pub(crate) fn needs_adoption(stateful_set: Option<ObjectMeta>, record: Option<ObjectMeta>) -> bool {
+    stateful_set.is_some_and(|set| !set.labels.unwrap_or_default().contains_key(LABEL_CLUSTER))
+        // With an owner, the record is about to be deleted.
+        || record.is_some_and(|record| record.owner_references.unwrap_or_default().is_empty())
+}
+
+/// `cluster` has the name of `resource`. `domain` is the DNS domain of the Kubernetes cluster.
 pub(crate) fn translate(
     resource: &PravegaCluster,
     cluster: Option<&ZooKeeperCluster>,
-    stateful_set: Option<&ObjectMeta>,
+    adopts: bool,
     domain: &str,
 ) -> Result<Translation, Refusal> {
-    let adopts = match cluster {
-        Some(cluster) if serves_pravega(cluster) => cluster.spec.adopt.is_some(),
-        Some(_) => return Err(Refusal::NameTaken),
-        None => stateful_set
-            .is_some_and(|set| !set.labels.iter().any(|labels| labels.contains_key(LABEL_CLUSTER))),
-    };
+    if !cluster.is_none_or(serves_pravega) {
+        return Err(Refusal::NameTaken);
+    }
     let name = resource.name_any();
     let (spec, ignored) = spec::translate(&resource.spec, &name, domain, adopts);
     let body = with_applied_hash(json!({

@@ -14,9 +14,9 @@ fn resource(spec: &Value) -> PravegaCluster {
 fn written(
     resource: &PravegaCluster,
     cluster: Option<&ZooKeeperCluster>,
-    set: Option<&ObjectMeta>,
+    adopts: bool,
 ) -> Option<ZooKeeperCluster> {
-    Some(from_value(translate(resource, cluster, set, DOMAIN).unwrap().cluster?).unwrap())
+    Some(from_value(translate(resource, cluster, adopts, DOMAIN).unwrap().cluster?).unwrap())
 }
 
 fn set_adoption(cluster: &mut ZooKeeperCluster, phase: &str, moved: i32) {
@@ -28,9 +28,9 @@ fn set_adoption(cluster: &mut ZooKeeperCluster, phase: &str, moved: i32) {
 fn of_the_solr_operators_resource_only_the_image_and_the_probes_are_ignored() {
     let text = include_str!("../../tests/e2e/solr-zookeeper.yaml");
     let resource = serde_norway::from_str(text).unwrap();
-    let cluster = written(&resource, None, None).unwrap();
+    let cluster = written(&resource, None, false).unwrap();
     assert_eq!(json!(cluster.spec.config)["autopurge.purgeInterval"], 1);
-    let second = translate(&resource, Some(&cluster), None, DOMAIN).unwrap();
+    let second = translate(&resource, Some(&cluster), false, DOMAIN).unwrap();
     assert_eq!(second.ignored, ["spec.image", "spec.probes"]);
     assert_eq!(second.cluster, None);
 }
@@ -73,7 +73,7 @@ fn a_cluster_without_the_label_is_neither_written_nor_reported() {
     let (resource, mut cluster) =
         (resource(&Value::Null), ZooKeeperCluster::new("demo", Default::default()));
     set_adoption(&mut cluster, "Holding", 3);
-    let outcome = translate(&resource, Some(&cluster), None, DOMAIN).map(|it| it.ignored);
+    let outcome = translate(&resource, Some(&cluster), false, DOMAIN).map(|it| it.ignored);
     let status = json!(status(&resource.status, Some(&cluster), &outcome, Timestamp::UNIX_EPOCH));
     assert_eq!(status["conditions"][0]["reason"], "NameTaken");
     assert_eq!(status["readyReplicas"], 0);
@@ -82,31 +82,38 @@ fn a_cluster_without_the_label_is_neither_written_nor_reported() {
 #[test]
 fn the_cluster_gets_the_owners_of_the_resource_and_stays_orphaned() {
     let resource = resource(&Value::Null);
-    let mut cluster = written(&resource, None, None).unwrap();
+    let mut cluster = written(&resource, None, false).unwrap();
     assert_eq!(cluster.metadata.owner_references.take(), resource.metadata.owner_references);
-    assert_eq!(written(&resource, Some(&cluster), None), None);
+    assert_eq!(written(&resource, Some(&cluster), false), None);
 }
 
 #[test]
-fn a_foreign_stateful_set_is_adopted_and_the_approval_is_left_to_a_person() {
-    let mut resource = resource(&Value::Null);
-    let own = from_value(json!({"labels": {LABEL_CLUSTER: "demo"}})).unwrap();
-    assert_eq!(written(&resource, None, Some(&own)).unwrap().spec.adopt, None);
+fn a_new_cluster_adopts_a_foreign_stateful_set_or_continues_a_recorded_adoption() {
+    let own = || from_value(json!({"labels": {LABEL_CLUSTER: "demo"}})).unwrap();
+    assert!(needs_adoption(Some(ObjectMeta::default()), None));
+    assert!(needs_adoption(own(), own()));
+    assert!(!needs_adoption(own(), None));
+    let with_owner = resource(&Value::Null).metadata;
+    assert!(!needs_adoption(None, Some(with_owner)));
+}
 
-    let mut cluster = written(&resource, None, Some(&ObjectMeta::default())).unwrap();
+#[test]
+fn an_adoption_leaves_the_approval_to_a_person() {
+    let mut resource = resource(&Value::Null);
+    let mut cluster = written(&resource, None, true).unwrap();
     assert_eq!(cluster.spec.storage.as_ref().unwrap().data, None);
     cluster.spec.adopt.as_mut().unwrap().approved_plan = Some("p-1".to_owned());
-    assert_eq!(written(&resource, Some(&cluster), Some(&own)), None);
+    assert_eq!(written(&resource, Some(&cluster), true), None);
 
     resource.spec = json!({"persistence": {"reclaimPolicy": "Delete"}});
-    let spec = json!(written(&resource, Some(&cluster), Some(&own)).unwrap().spec);
+    let spec = json!(written(&resource, Some(&cluster), true).unwrap().spec);
     assert_eq!(spec["adopt"], json!({"statefulSetRef": {"name": "demo"}}));
     assert_eq!(spec["storage"]["retention"]["whenDeleted"], "Delete");
 }
 
 #[test]
 fn the_status_of_pravegas_operator_stays_until_a_member_has_moved() {
-    let mut cluster = written(&resource(&Value::Null), None, Some(&ObjectMeta::default())).unwrap();
+    let mut cluster = written(&resource(&Value::Null), None, true).unwrap();
     let old = from_value(json!({"readyReplicas": 3, "members": {"unready": null}})).unwrap();
     for (moved, ready) in [(0, 3), (1, 2)] {
         set_adoption(&mut cluster, "MovingIn", moved);
