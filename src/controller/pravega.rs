@@ -4,7 +4,9 @@ use super::{Operator, ReconcileError};
 use crate::apply::WriteOutcome;
 use crate::objects::{Kind, ObjectVersion};
 use crate::observe::{read_cluster, read_metadata};
-use crate::pravega::{PravegaCluster, Refusal, Translation, needs_adoption, status, translate};
+use crate::pravega::{
+    PravegaCluster, Refusal, Surroundings, Translation, needs_adoption, status, translate,
+};
 use kube::ResourceExt;
 use zk_protocol::server_list::Role;
 
@@ -14,9 +16,6 @@ impl Operator {
         &self,
         resource: &PravegaCluster,
     ) -> Result<(), ReconcileError> {
-        if resource.metadata.deletion_timestamp.is_some() {
-            return Ok(());
-        }
         let (namespace, name) = (resource.namespace().unwrap_or_default(), resource.name_any());
         let cluster = read_cluster(&self.client, &namespace, &name).await?;
         let cluster = cluster.as_ref();
@@ -31,7 +30,15 @@ impl Operator {
                 needs_adoption(set, read(Kind::AdoptionSecret).await?)
             }
         };
-        let outcome = match translate(resource, cluster, adopts, &self.settings.cluster_domain) {
+        let lacks_account = match resource.service_account() {
+            Some(account) => read_metadata(&self.client, &namespace, account, Kind::ServiceAccount)
+                .await?
+                .is_none(),
+            None => false,
+        };
+        let surroundings =
+            Surroundings { adopts, lacks_account, domain: &self.settings.cluster_domain };
+        let outcome = match translate(resource, cluster, surroundings) {
             Ok(Translation { cluster: Some(body), ignored }) => {
                 let seen = cluster.map(|cluster| ObjectVersion::of(&cluster.metadata));
                 match self.writer.write_cluster(&namespace, &name, body, seen).await {

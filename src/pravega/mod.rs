@@ -14,6 +14,7 @@ use crate::crd::ZooKeeperCluster;
 use crate::crd::names::{LABEL_CLUSTER, LABEL_SERVES};
 use crate::objects::{to_json, with_applied_hash};
 use crate::plan::drift::differs;
+use crate::spec::is_object_name;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::{Resource, ResourceExt};
@@ -32,6 +33,26 @@ pub(crate) struct PravegaCluster {
     spec: Value,
     #[serde(default)]
     pub status: status::PravegaStatus,
+}
+
+impl PravegaCluster {
+    /// The pods' ServiceAccount, unless it is that of the ZooKeeperCluster.
+    pub(crate) fn service_account(&self) -> Option<&str> {
+        self.spec["pod"]["serviceAccountName"]
+            .as_str()
+            .filter(|name| is_object_name(name) && *name != self.name_any())
+    }
+}
+
+/// What the translation depends on besides the resource.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Surroundings<'a> {
+    /// Whether the ZooKeeperCluster has `spec.adopt`.
+    pub adopts: bool,
+    /// Whether the resource's ServiceAccount is missing. pravega's operator would create it.
+    pub lacks_account: bool,
+    /// The DNS domain of the Kubernetes cluster.
+    pub domain: &'a str,
 }
 
 impl k8s_openapi::Resource for PravegaCluster {
@@ -60,9 +81,15 @@ impl k8s_openapi::Metadata for PravegaCluster {
 pub(crate) enum Refusal {
     #[error(
         "the ZooKeeperCluster of this name was not created for this resource, and is not changed. \
-         To let it follow this resource, label it {LABEL_SERVES}={PRAVEGA}"
+         To let it follow this resource, label it {LABEL_SERVES}={PRAVEGA}. It is then deleted \
+         with this resource's owner"
     )]
     NameTaken,
+    #[error(
+        "the deletion waits for metadata.finalizers. If pravega's operator is stopped, remove \
+         cleanUpZookeeperPVC there: Kubernetes then deletes the pods that this resource still owns"
+    )]
+    BeingDeleted,
     /// Has the API server's error.
     #[error("{0}")]
     WriteFailed(String),
@@ -85,18 +112,20 @@ pub(crate) fn needs_adoption(stateful_set: Option<ObjectMeta>, record: Option<Ob
         || record.is_some_and(|record| record.owner_references.unwrap_or_default().is_empty())
 }
 
-/// `cluster` has the name of `resource`. `domain` is the DNS domain of the Kubernetes cluster.
+/// `cluster` has the name of `resource`.
 pub(crate) fn translate(
     resource: &PravegaCluster,
     cluster: Option<&ZooKeeperCluster>,
-    adopts: bool,
-    domain: &str,
+    surroundings: Surroundings<'_>,
 ) -> Result<Translation, Refusal> {
+    if resource.metadata.deletion_timestamp.is_some() {
+        return Err(Refusal::BeingDeleted);
+    }
     if !cluster.is_none_or(serves_pravega) {
         return Err(Refusal::NameTaken);
     }
     let name = resource.name_any();
-    let (spec, ignored) = spec::translate(&resource.spec, &name, domain, adopts);
+    let (spec, ignored) = spec::translate(&resource.spec, &name, surroundings);
     let body = with_applied_hash(json!({
         "apiVersion": ZooKeeperCluster::api_version(&()),
         "kind": ZooKeeperCluster::kind(&()),

@@ -1,12 +1,13 @@
 //! Translates pravega's spec. Each field is removed when it is used, so the rest is what is ignored.
 //! The API server checks the types when the result is written.
 
+use super::Surroundings;
 use crate::crd::names::{PORT_ADMIN, PORT_CLIENT, PORT_ELECTION, PORT_METRICS, PORT_QUORUM};
 use crate::spec::{accepts_setting, is_operator_key};
 use serde_json::{Map, Value, json};
 
 /// Fields that are copied, with their paths in a ZooKeeperCluster's spec.
-const COPIED: [(&str, &str); 14] = [
+const COPIED: [(&str, &str); 13] = [
     ("replicas", "replicas"),
     ("maxUnavailableReplicas", "overrides/podDisruptionBudget/spec/maxUnavailable"),
     ("clientService/annotations", "services/client/annotations"),
@@ -17,7 +18,6 @@ const COPIED: [(&str, &str); 14] = [
     ("pod/imagePullSecrets", "imagePullSecrets"),
     ("pod/nodeSelector", "pod/nodeSelector"),
     ("pod/resources", "pod/resources"),
-    ("pod/serviceAccountName", "pod/serviceAccountName"),
     ("pod/terminationGracePeriodSeconds", "pod/terminationGracePeriodSeconds"),
     ("pod/tolerations", "pod/tolerations"),
     ("pod/topologySpreadConstraints", "pod/topologySpreadConstraints"),
@@ -55,8 +55,7 @@ const NAMED_AS_A_WHOLE: [&str; 3] = ["spec.image", "spec.probes", "spec.pod.secu
 pub(super) fn translate(
     given: &Value,
     name: &str,
-    domain: &str,
-    adopts: bool,
+    Surroundings { adopts, lacks_account, domain }: Surroundings<'_>,
 ) -> (Value, Vec<String>) {
     let mut rest = UnusedFields(given.clone());
     let mut spec = json!({
@@ -74,6 +73,10 @@ pub(super) fn translate(
         if let Some(value) = rest.take(from) {
             *to.split('/').fold(&mut spec, |object, key| &mut object[key]) = value;
         }
+    }
+    let account = rest.take_if("pod/serviceAccountName", |it| !is_unset(it) && !lacks_account);
+    if let Some(account) = account.filter(|account| account != name) {
+        spec["pod"]["serviceAccountName"] = account;
     }
     for (from, to) in [("labels", "metadata"), ("pod/labels", "pod")] {
         for (key, value) in rest.take_entries(from, |key, _| !is_operator_key(key)) {
@@ -117,7 +120,8 @@ fn config(rest: &mut UnusedFields) -> Map<String, Value> {
 fn storage(rest: &mut UnusedFields, adopts: bool) -> Value {
     let type_ = rest.take("storageType").unwrap_or_default();
     if type_.as_str().is_some_and(|type_| type_.eq_ignore_ascii_case("ephemeral")) {
-        return json!({"type": "Ephemeral"});
+        // The field is immutable, and a person's manifest for an adoption lacks it.
+        return if adopts { json!({}) } else { json!({"type": "Ephemeral"}) };
     }
     let size = rest.take("persistence/spec/resources/requests/storage");
     // An adoption takes the size from the source.

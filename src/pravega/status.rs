@@ -60,6 +60,7 @@ pub(crate) fn status(
             ("True", "FieldsIgnored", format!("{follows}, but ignores {}", ignored.join(", ")))
         }
         Err(refusal @ Refusal::NameTaken) => ("False", "NameTaken", refusal.to_string()),
+        Err(refusal @ Refusal::BeingDeleted) => ("False", "BeingDeleted", refusal.to_string()),
         Err(refusal @ Refusal::WriteFailed(_)) => ("False", "WriteFailed", refusal.to_string()),
     };
     new.set_condition("Accepted", status, reason, &message, now);

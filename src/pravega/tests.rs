@@ -2,7 +2,8 @@ use super::*;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::from_value;
 
-const DOMAIN: &str = "cluster.local";
+const NEW: Surroundings<'_> =
+    Surroundings { adopts: false, lacks_account: false, domain: "cluster.local" };
 
 fn resource(spec: &Value) -> PravegaCluster {
     let owner = json!({"apiVersion": "solr.apache.org/v1beta1", "kind": "SolrCloud", "name": "a", "uid": "cloud"});
@@ -16,7 +17,10 @@ fn written(
     cluster: Option<&ZooKeeperCluster>,
     adopts: bool,
 ) -> Option<ZooKeeperCluster> {
-    Some(from_value(translate(resource, cluster, adopts, DOMAIN).unwrap().cluster?).unwrap())
+    Some(
+        from_value(translate(resource, cluster, Surroundings { adopts, ..NEW }).unwrap().cluster?)
+            .unwrap(),
+    )
 }
 
 fn set_adoption(cluster: &mut ZooKeeperCluster, phase: &str, moved: i32) {
@@ -30,7 +34,7 @@ fn of_the_solr_operators_resource_only_the_image_and_the_probes_are_ignored() {
     let resource = serde_norway::from_str(text).unwrap();
     let cluster = written(&resource, None, false).unwrap();
     assert_eq!(json!(cluster.spec.config)["autopurge.purgeInterval"], 1);
-    let second = translate(&resource, Some(&cluster), false, DOMAIN).unwrap();
+    let second = translate(&resource, Some(&cluster), NEW).unwrap();
     assert_eq!(second.ignored, ["spec.image", "spec.probes"]);
     assert_eq!(second.cluster, None);
 }
@@ -49,7 +53,7 @@ fn each_field_is_used_or_named() {
         "ports": [{"name": "client", "containerPort": 2182}],
         "triggerRollingRestart": false,
     });
-    let (spec, ignored) = spec::translate(&given, "demo", DOMAIN, false);
+    let (spec, ignored) = spec::translate(&given, "demo", NEW);
     let expected = [
         "spec.config.additionalConfig.skipACL",
         "spec.config.additionalConfig.tickTime",
@@ -69,11 +73,24 @@ fn each_field_is_used_or_named() {
 }
 
 #[test]
+fn a_missing_account_is_replaced_by_the_clusters_own() {
+    for (account, lacks_account, used) in
+        [("a", false, Some("a")), ("a", true, None), ("demo", false, None)]
+    {
+        let given = json!({"pod": {"serviceAccountName": account}});
+        let (spec, ignored) =
+            spec::translate(&given, "demo", Surroundings { lacks_account, ..NEW });
+        assert_eq!(spec["pod"]["serviceAccountName"].as_str(), used);
+        assert_eq!(ignored.len(), usize::from(lacks_account));
+    }
+}
+
+#[test]
 fn a_cluster_without_the_label_is_neither_written_nor_reported() {
     let (resource, mut cluster) =
         (resource(&Value::Null), ZooKeeperCluster::new("demo", Default::default()));
     set_adoption(&mut cluster, "Holding", 3);
-    let outcome = translate(&resource, Some(&cluster), false, DOMAIN).map(|it| it.ignored);
+    let outcome = translate(&resource, Some(&cluster), NEW).map(|it| it.ignored);
     let status = json!(status(&resource.status, Some(&cluster), &outcome, Timestamp::UNIX_EPOCH));
     assert_eq!(status["conditions"][0]["reason"], "NameTaken");
     assert_eq!(status["readyReplicas"], 0);
@@ -109,6 +126,9 @@ fn an_adoption_leaves_the_approval_to_a_person() {
     let spec = json!(written(&resource, Some(&cluster), true).unwrap().spec);
     assert_eq!(spec["adopt"], json!({"statefulSetRef": {"name": "demo"}}));
     assert_eq!(spec["storage"]["retention"]["whenDeleted"], "Delete");
+
+    resource.spec = json!({"storageType": "ephemeral"});
+    assert_eq!(written(&resource, None, true).unwrap().spec.storage.unwrap().type_, None);
 }
 
 #[test]

@@ -85,7 +85,8 @@ impl RequestedCluster {
             valid.when_deleted = Retention::Retain;
             valid.volume_updates = VolumeUpdatePolicy::Keep;
         } else {
-            let choice = resource.spec.adopt.and_then(|adopt| adopt.access_lists);
+            let mut choices = resource.spec.adopt.iter().chain(&inheritance.defaults.adopt);
+            let choice = choices.find_map(|adopt| adopt.access_lists);
             inheritance.skips_acl &= choice == Some(AccessLists::Ignore);
         }
         valid.inheritance = Some(inheritance);

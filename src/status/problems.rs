@@ -6,6 +6,7 @@ use crate::crd::names::{
     PORT_SECURE_CLIENT,
 };
 use crate::crd::spec::VolumeUpdatePolicy;
+use crate::objects::Kind;
 use crate::plan::addresses::{domain_of, renamed_members, reported_membership};
 use crate::plan::bootstrap::{is_restoring, may_bootstrap, older_claims};
 use crate::plan::client_certificate::UnavailableCertificate;
@@ -116,9 +117,16 @@ fn object_not_owned(
     if more > 0 {
         found.push(format!("and {more} more"));
     }
+    let advice = match observed.foreign.get(&Kind::StatefulSet(Role::Participant)) {
+        Some(ForeignOwner::Controller(_) | ForeignOwner::Unknown) => {
+            "If they belong to an ensemble whose data you need, delete only this resource, and create \
+             it with spec.adopt. Otherwise: "
+        }
+        _ => "",
+    };
     (!found.is_empty()).then(|| {
         let message = format!(
-            "the operator changes nothing, because other objects have names that this cluster needs. {}",
+            "the operator changes nothing, because other objects have names that this cluster needs. {advice}{}",
             found.join("; ")
         );
         Reason::NameConflict.with(message)

@@ -340,6 +340,7 @@ async fn the_adoption_waits_for_pravegas_operator_and_then_protects_the_volumes_
 
     let mut finished = cluster.fork();
     finished.reach("Finish", Finished).await;
+    finished.set_adopt("accessLists", Value::Null);
     finished.settle_ready().await;
     assert!(finished.config_file("zoo.cfg").contains("skipACL=yes"));
 

@@ -148,10 +148,9 @@ impl<'a> Adoption<'a> {
             AdoptionPhase::Holding
                 if self.goal == AdoptionGoal::Finish && self.has_moved_in(plan) =>
             {
-                self.store(&Record::new(Inheritance {
-                    hold: None,
-                    ..self.record.inheritance.clone()
-                }))
+                let mut inheritance = Inheritance { hold: None, ..self.record.inheritance.clone() };
+                inheritance.defaults.adopt.clone_from(&self.cluster.spec.adopt);
+                self.store(&Record::new(inheritance))
             }
             AdoptionPhase::MovingIn | AdoptionPhase::Holding | AdoptionPhase::Finished => self
                 .store(self.record)
@@ -443,7 +442,8 @@ fn conflicts(cluster: &ValidCluster) -> Vec<String> {
         fields.map(|(_, it)| format!("remove spec.{it} until the adoption is finished")).collect();
     if i32::from(cluster.voters.count) != source.replicas {
         let replicas = source.replicas;
-        conflicts.push(format!("set spec.replicas to {replicas} until the adoption is finished"));
+        conflicts.push(format!("set spec.replicas to {replicas} until the adoption is finished, also in a resource that \
+             this one follows"));
     }
     if cluster.is_ephemeral() != (storage.type_ == Some(StorageType::Ephemeral)) {
         conflicts.push("create this resource again without spec.storage.type".to_owned());

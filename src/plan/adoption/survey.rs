@@ -64,8 +64,8 @@ pub(crate) fn survey(cluster: &ValidCluster, objects: &SourceObjects) -> (Record
         live.and_then(|it| Some((it, StatefulSet::deserialize(&it.json).ok()?)))
     else {
         return Record::refused(format!(
-            "there is no StatefulSet {name} in the namespace {}: create this resource beside the \
-             StatefulSet, and with its name",
+            "there is no StatefulSet {name} in the namespace {}: delete this resource. It belongs \
+             beside the StatefulSet, and has its name",
             cluster.namespace
         ));
     };
