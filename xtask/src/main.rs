@@ -71,6 +71,11 @@ enum Task {
         /// A file in the format of `docker save`
         tar: PathBuf,
     },
+    /// Import an image of Apache's server for the manifests in tests/e2e/sources
+    LoadApache {
+        /// The release, such as 3.9.3
+        release: String,
+    },
     /// Stop or disconnect a node of the local cluster, or repair it
     Node {
         /// The action
@@ -157,6 +162,9 @@ fn run(Cli { instance, task }: Cli) -> Result<()> {
         }
         Task::Image => image::build(&project, &progress).map(drop),
         Task::Load { tar } => Cluster::find(&project, &instance)?.import_images(&tar),
+        Task::LoadApache { release } => {
+            image::apache::load(&project, &progress, &Cluster::find(&project, &instance)?, &release)
+        }
         Task::Node { action, node } => {
             let cluster = Cluster::find(&project, &instance)?;
             match action {

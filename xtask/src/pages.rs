@@ -121,7 +121,9 @@ mod tests {
         let with_commands: BTreeSet<&str> = pages
             .filter(|page| !page.starts_with("inside/") && !console_blocks(&read(page)).is_empty())
             .collect();
-        let run = [KUBERNETES, COMPOSE, DEBIAN, EXAMPLES].concat();
+        // The end-to-end cases run these, because they need ensembles of Apache's server.
+        let adoptions = &["move/bitnami.md", "move/pravega.md"];
+        let run = [KUBERNETES, COMPOSE, DEBIAN, EXAMPLES, adoptions].concat();
         assert_eq!(
             BTreeSet::from_iter(run),
             with_commands,

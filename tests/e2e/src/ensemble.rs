@@ -13,7 +13,7 @@ pub(crate) const NAME: &str = "demo";
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A member's pod and its volume.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct MemberPod {
     pub(crate) pod: String,
     pub(crate) uid: String,

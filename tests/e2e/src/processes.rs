@@ -19,7 +19,7 @@ pub(crate) fn operator_pid(pod_uid: &str) -> Outcome<u32> {
 }
 
 /// Finds the only process of a program in a pod, by the pod's UID in the name of its cgroup.
-fn pid(program: &str, pod_uid: &str) -> Outcome<u32> {
+pub(crate) fn pid(program: &str, pod_uid: &str) -> Outcome<u32> {
     let entries = fs::read_dir("/proc").map_err(|error| format!("read /proc: {error}"))?;
     // The systemd driver replaces the dashes of the UID by underscores.
     let uids = [pod_uid.to_owned(), pod_uid.replace('-', "_")];
@@ -30,7 +30,7 @@ fn pid(program: &str, pod_uid: &str) -> Outcome<u32> {
         };
         // The files of a process that has ended meanwhile are missing.
         let read = |file: &str| fs::read_to_string(entry.path().join(file)).unwrap_or_default();
-        if read("comm").trim() == &program[..NAME_LENGTH_MAX]
+        if read("comm").trim() == program.get(..NAME_LENGTH_MAX).unwrap_or(program)
             && uids.iter().any(|uid| read("cgroup").contains(uid))
         {
             found.push(pid);

@@ -95,7 +95,7 @@ impl Suite {
         &self,
         name: &str,
         global_kinds: &[&str],
-        case: fn(&Self) -> Outcome,
+        case: impl FnOnce(&Self) -> Outcome,
     ) -> Outcome {
         let mut own = Self::new(&self.environment, &format!("-{name}"))?;
         let outcome = own.prepare().and_then(|()| case(&own));
@@ -177,10 +177,15 @@ impl Suite {
     /// Runs `cargo xtask node`: `action` is stop, start, isolate or join.
     pub(crate) fn change_node(&self, action: &str, name: &str) -> Outcome {
         let number = name.trim_start_matches(|c: char| !c.is_ascii_digit());
+        self.xtask(&["node", action, number])
+    }
+
+    /// Runs `cargo xtask` for this cluster.
+    pub(crate) fn xtask(&self, arguments: &[&str]) -> Outcome {
         let mut command = Command::new(&self.environment.xtask);
         command
             .args(["--instance", &self.environment.instance])
-            .args(["node", action, number])
+            .args(arguments)
             // Otherwise xtask uses the checkout in which it was built, which may be gone.
             .env("CARGO_MANIFEST_DIR", self.environment.project.join("xtask"))
             .current_dir(&self.environment.project);

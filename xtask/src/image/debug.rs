@@ -2,6 +2,7 @@
 //!
 //! These programs are linked dynamically, so the images also contain this machine's libraries.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -42,24 +43,29 @@ fn files(project: &Project, program: &Path, name: &str) -> Result<Vec<Entry>> {
     fs::create_dir_all(&dir)?;
     let stripped = dir.join(name);
     command::run(Command::new("strip").arg("-o").args([&stripped, program]))?;
-    let mut entries = vec![
-        Entry::program(name, fs::read(&stripped)?),
-        Entry::document("etc/nsswitch.conf", b"hosts: files dns\n".into()),
-    ];
-    let mut libraries = libraries(&command::output(Command::new("ldd").arg(program))?);
+    let mut entries = library_entries(libraries(program)?)?;
+    entries.push(Entry::program(name, fs::read(&stripped)?));
+    Ok(entries)
+}
+
+/// The libraries that a program loads, also for resolving names.
+pub(super) fn libraries(program: &Path) -> Result<BTreeSet<PathBuf>> {
+    let ldd = command::output(Command::new("ldd").arg(program))?;
+    let paths = ldd.split_whitespace().filter(|word| word.starts_with('/'));
+    let mut libraries: BTreeSet<_> = paths.map(PathBuf::from).collect();
     if let Some(libc) = libraries.iter().find(|path| path.ends_with("libc.so.6")) {
         let resolver = RESOLVER.map(|file| libc.with_file_name(file));
         libraries.extend(resolver.into_iter().filter(|path| path.exists()));
     }
+    Ok(libraries)
+}
+
+/// The libraries at their paths on this machine, and the resolver's configuration.
+pub(super) fn library_entries(libraries: BTreeSet<PathBuf>) -> Result<Vec<Entry>> {
+    let mut entries = vec![Entry::document("etc/nsswitch.conf", b"hosts: files dns\n".into())];
     for library in libraries {
         let path = library.strip_prefix("/")?.to_string_lossy();
         entries.push(Entry::program(&path, fs::read(&library)?));
     }
     Ok(entries)
-}
-
-/// The paths in the output of `ldd`.
-fn libraries(ldd: &str) -> Vec<PathBuf> {
-    let paths = ldd.split_whitespace().filter(|word| word.starts_with('/'));
-    paths.map(PathBuf::from).collect()
 }

@@ -1,5 +1,6 @@
 //! `cargo xtask image`: the images of the server and the operator, built without a container engine.
 
+pub(crate) mod apache;
 mod archive;
 pub(crate) mod debug;
 pub(crate) mod layout;

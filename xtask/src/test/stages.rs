@@ -383,6 +383,7 @@ impl Session<'_> {
             .env("E2E_HELM", cluster.tool("helm"))
             .env("E2E_NETNS", cluster.control_netns())
             .env("E2E_PYTHON", python::create_environment(project, progress)?)
+            .env("ZOOKEEPER_CLASSPATH", java::classpath(project, progress)?)
             .env("E2E_IMAGE", format!("{SERVER_IMAGE}:{VERSION}"))
             .env("E2E_NODE_DIR", cluster.dir())
             // For `$E2E_XTASK --instance $E2E_INSTANCE node stop 2`.
@@ -400,7 +401,6 @@ impl Session<'_> {
             command::run_logged(command::go(&module, &["build", "-o"]).arg(&go_sessions), log)?;
             tests
                 .env("E2E_GO_SESSIONS", go_sessions)
-                .env("ZOOKEEPER_CLASSPATH", java::classpath(project, progress)?)
                 .env("E2E_SOLR_CLASSPATH", java::solr_classpath(project, progress)?)
                 .env("E2E_CERT_MANAGER", cert_manager::build(project, progress, log)?)
                 .env("S3_SERVER", S3_SERVER.install(project, progress)?)

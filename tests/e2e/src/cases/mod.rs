@@ -1,5 +1,6 @@
 //! The cases in their order: first what a new user does, then faults, the mild ones first.
 
+mod adoption;
 mod backup;
 mod cert_manager;
 mod clients;
@@ -57,6 +58,10 @@ pub(crate) const MAIN: &[(&str, Case)] = &[
     (
         "a_changed_config_restarts_every_member_the_leader_last_while_writes_continue",
         Alone(rolling_restart::run),
+    ),
+    (
+        "bitnamis_ensemble_moves_in_loses_its_leader_and_moves_back_with_all_writes_and_sessions",
+        Alone(adoption::bitnami_and_back),
     ),
 ];
 
@@ -146,6 +151,20 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
         "the_solr_operators_resource_becomes_an_ensemble_in_which_solr_keeps_a_collection",
         Alone(solr::run),
     ),
+    (
+        "pravegas_ensemble_moves_in_loses_its_leader_and_moves_back_with_all_writes_and_sessions",
+        InLane(First, adoption::pravega_and_back),
+    ),
+    (
+        "solrs_ensemble_without_volumes_moves_in_loses_its_leader_and_moves_back_with_all_writes_and_sessions",
+        InLane(Second, adoption::solr_and_back),
+    ),
+    (
+        "pinots_ensemble_moves_in_and_back_although_the_operator_is_killed_after_every_write_and_the_approval_is_withdrawn",
+        Alone(adoption::pinot_with_crashes),
+    ),
+    ("the_page_for_bitnami_finishes_an_adoption", InLane(First, adoption::bitnami_page)),
+    ("the_page_for_pravega_finishes_an_adoption", InLane(Second, adoption::pravega_page)),
     // During a rollout of the first ensemble and a scale-up of the second one.
     (
         "a_missing_image_during_a_rollout_and_a_scale_up_stops_one_member_until_it_is_corrected",

@@ -4,15 +4,12 @@ use crate::crash_proxy::{CrashPoint, CrashProxy, Phase};
 use crate::ensemble::{Ensemble, READY_TIMEOUT, member_report};
 use crate::environment::Environment;
 use crate::kube::{Kube, manifest};
-use crate::operator;
-use crate::processes;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
 use crate::writer::now;
 use harness::Outcome;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::Instant;
 
 const NAME: &str = "bounds";
@@ -20,15 +17,6 @@ const NAME: &str = "bounds";
 const GAP_MAX: f64 = 1.0;
 
 pub(super) fn run(suite: &mut Suite) -> Outcome {
-    if !operator::is_installed(&suite.kube)? {
-        operator::install(&suite.kube, &suite.environment)?;
-    }
-    let program = copy_program(suite)?;
-    let namespace = format!("{}-bounds", suite.kube.namespace);
-    let kube = Kube::new(&suite.environment, &namespace);
-    kube.create_namespace()?;
-    // The installed operator releases its Lease when it stops.
-    operator::scale(&suite.kube, 0)?;
     // A crash after a write differs from one before the next write only if the operator queries
     // members in between. So only the long form tests both.
     let crash_points: &[CrashPoint] = if Environment::includes_long_cases() {
@@ -36,37 +24,11 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     } else {
         &[CrashPoint::BeforeWrite]
     };
-    let proxy = CrashProxy::start(
-        &suite.environment,
-        &namespace,
-        &program,
-        suite.directory(),
-        crash_points,
-    );
-    let outcome = proxy.and_then(|proxy| {
-        let test = Test { suite, kube: &kube, proxy: &proxy };
-        let phases = test.run_phases();
-        // A violation is reported first, since it may explain why a phase did not complete.
-        let violations = proxy.check();
-        let stopped = proxy.stop();
-        let errors = [violations, phases, stopped].into_iter();
-        let errors: Vec<String> = errors.filter_map(Outcome::err).collect();
-        ensure(errors.is_empty(), || errors.join("\n"))
-    });
-    let _ = kube.delete_namespace(&namespace);
-    operator::scale(&suite.kube, 1)?;
-    outcome
-}
-
-/// Copies the program that runs in the operator's pod.
-fn copy_program(suite: &Suite) -> Outcome<PathBuf> {
-    let pods = operator::pods(&suite.kube)?;
-    let uid = pods.first().and_then(|pod| pod["metadata"]["uid"].as_str());
-    let pid = processes::operator_pid(uid.ok_or("the operator has no pod")?)?;
-    let running = format!("/proc/{pid}/exe");
-    let program = suite.directory().join("zookeeper-operator");
-    std::fs::copy(&running, &program).map_err(|error| format!("copy {running}: {error}"))?;
-    Ok(program)
+    suite.run_in_own_namespace(NAME, &[], |suite| {
+        CrashProxy::replace_operator(suite, crash_points, |proxy| {
+            Test { suite, kube: &suite.kube, proxy }.run_phases()
+        })
+    })
 }
 
 struct Test<'a> {
@@ -141,8 +103,7 @@ impl Test<'_> {
     ) -> Outcome<(T, Phase)> {
         let started = Instant::now();
         let state = format!("the {name} is complete");
-        let result = wait_until(&state, READY_TIMEOUT, check)
-            .map_err(|error| format!("{error}\n{}", self.proxy.log_tail()))?;
+        let result = wait_until(&state, READY_TIMEOUT, check)?;
         let phase = self.proxy.end_phase()?;
         let crashes = phase.crashes(CrashPoint::BeforeWrite);
         note!(

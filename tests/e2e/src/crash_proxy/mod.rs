@@ -10,11 +10,11 @@ mod api_server;
 mod operators;
 mod write;
 
-use crate::environment::Environment;
 use crate::kube::{OPERATOR_NAMESPACE, is_true};
 use crate::network::in_cluster_network;
-use crate::operator;
+use crate::suite::Suite;
 use crate::wait::ensure;
+use crate::{operator, processes};
 use api_server::ApiServer;
 use harness::Outcome;
 use http::{HeaderValue, Request, Response, header};
@@ -24,7 +24,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use operators::Operators;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::runtime::Runtime;
 use write::Write;
@@ -82,14 +82,28 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl CrashProxy {
-    /// Runs `program` for one namespace.
-    pub(crate) fn start(
-        environment: &Environment,
-        namespace: &str,
-        program: &Path,
-        directory: &Path,
+    /// Runs `work` while crashing operators serve the suite's namespace, in place of the installed one.
+    pub(crate) fn replace_operator(
+        suite: &Suite,
         crash_points: &[CrashPoint],
-    ) -> Outcome<Self> {
+        work: impl FnOnce(&Self) -> Outcome,
+    ) -> Outcome {
+        let program = copy_program(suite)?;
+        // The installed operator releases its Lease when it stops.
+        operator::scale(&suite.kube, 0)?;
+        let outcome = Self::start(suite, &program, crash_points).and_then(|proxy| {
+            let worked = work(&proxy).map_err(|error| format!("{error}\n{}", proxy.log_tail()));
+            // A violation is reported first, since it may explain why the work failed.
+            let errors = [proxy.check(), worked, proxy.stop()].into_iter();
+            let errors: Vec<String> = errors.filter_map(Outcome::err).collect();
+            ensure(errors.is_empty(), || errors.join("\n"))
+        });
+        outcome.and(operator::scale(&suite.kube, 1))
+    }
+
+    fn start(suite: &Suite, program: &Path, crash_points: &[CrashPoint]) -> Outcome<Self> {
+        let (environment, directory) = (&suite.environment, suite.directory());
+        let namespace = &suite.kube.namespace;
         let describe = |error: &dyn std::fmt::Display| format!("start the proxy: {error}");
         let runtime = Runtime::new().map_err(|error| describe(&error))?;
         let api_server = ApiServer::connect(environment, directory)?;
@@ -104,7 +118,7 @@ impl CrashProxy {
         let shared = Arc::new(Shared {
             api_server,
             user: HeaderValue::try_from(user).map_err(|error| describe(&error))?,
-            namespace: namespace.to_owned(),
+            namespace: namespace.clone(),
             crash_points: crash_points.to_vec(),
             phase: Mutex::default(),
             operators: Mutex::new(operators),
@@ -131,18 +145,29 @@ impl CrashProxy {
     }
 
     /// The end of the operators' log.
-    pub(crate) fn log_tail(&self) -> String {
+    fn log_tail(&self) -> String {
         lock(&self.shared.operators).log_tail()
     }
 
     /// Stops the operator with SIGTERM, so that it releases its Lease.
-    pub(crate) fn stop(self) -> Outcome {
+    fn stop(self) -> Outcome {
         // The operator still sends requests, which need the lock.
         let process = lock(&self.shared.operators).take_process()?;
         let stopped = operators::stop(process);
         self.runtime.shutdown_background();
         stopped
     }
+}
+
+/// Copies the program that runs in the operator's pod.
+fn copy_program(suite: &Suite) -> Outcome<PathBuf> {
+    let pods = operator::pods(&suite.kube)?;
+    let uid = pods.first().and_then(|pod| pod["metadata"]["uid"].as_str());
+    let pid = processes::operator_pid(uid.ok_or("the operator has no pod")?)?;
+    let running = format!("/proc/{pid}/exe");
+    let program = suite.directory().join("zookeeper-operator");
+    std::fs::copy(&running, &program).map_err(|error| format!("copy {running}: {error}"))?;
+    Ok(program)
 }
 
 async fn serve(listener: tokio::net::TcpListener, shared: Arc<Shared>) {
@@ -226,10 +251,7 @@ impl Shared {
     /// Records a violation if the operator deletes a pod while another member does not serve. In this
     /// namespace nobody else deletes pods.
     async fn check_other_members(&self, deleted: &str) {
-        let path = format!(
-            "/api/v1/namespaces/{}/pods?labelSelector=zookeeper.ensemble.dev/cluster",
-            self.namespace
-        );
+        let path = format!("/api/v1/namespaces/{}/pods", self.namespace);
         let violation = match self.api_server.get(&path).await {
             Ok(list) => {
                 let pods = list["items"].as_array().into_iter().flatten();

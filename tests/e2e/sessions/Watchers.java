@@ -1,0 +1,78 @@
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.concurrent.CountDownLatch;
+import org.apache.zookeeper.CreateMode;
+import org.apache.zookeeper.WatchedEvent;
+import org.apache.zookeeper.Watcher.Event.EventType;
+import org.apache.zookeeper.Watcher.Event.KeeperState;
+import org.apache.zookeeper.ZooDefs.Ids;
+import org.apache.zookeeper.ZooKeeper;
+
+/**
+ * Watchers HOSTS COUNT DIRECTORY CHECK...: sessions of Apache's client, each with an ephemeral node and
+ * one watch for each check. Once the directory has a file with a check's name, its watches must fire and
+ * all ephemeral nodes must exist. kazoo would not do: it drops its watches with a connection.
+ */
+public class Watchers {
+    /** The default of Solr and of Pinot. */
+    static final int SESSION_TIMEOUT_MS = 30_000;
+
+    public static void main(String[] arguments) throws Exception {
+        var count = Integer.parseInt(arguments[1]);
+        var checks = List.of(arguments).subList(3, arguments.length);
+        var sessions = new ArrayList<ZooKeeper>();
+        while (sessions.size() < count) {
+            var session = new ZooKeeper(arguments[0], SESSION_TIMEOUT_MS, Watchers::exitIfExpired);
+            awaitConnection(session);
+            session.create(node(session), null, Ids.OPEN_ACL_UNSAFE, CreateMode.EPHEMERAL);
+            sessions.add(session);
+        }
+        var watches = new HashMap<String, CountDownLatch>();
+        for (var check : checks) {
+            var pending = new CountDownLatch(count);
+            watches.put(check, pending);
+            for (var session : sessions) {
+                session.exists("/" + check, event -> {
+                    if (event.getType() == EventType.NodeCreated) {
+                        pending.countDown();
+                    }
+                });
+            }
+        }
+        System.out.println("connected");
+        for (var check : checks) {
+            while (!Files.exists(Path.of(arguments[2], check))) {
+                Thread.sleep(100);
+            }
+            awaitConnection(sessions.get(0));
+            sessions.get(0).create("/" + check, null, Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
+            watches.get(check).await();
+            for (var session : sessions) {
+                if (session.setData(node(session), null, -1).getEphemeralOwner() != session.getSessionId()) {
+                    throw new AssertionError(node(session) + " has another owner");
+                }
+            }
+            System.out.println(check);
+        }
+    }
+
+    static String node(ZooKeeper session) {
+        return "/session-" + Long.toHexString(session.getSessionId());
+    }
+
+    static void awaitConnection(ZooKeeper session) throws InterruptedException {
+        while (!session.getState().isConnected()) {
+            Thread.sleep(2);
+        }
+    }
+
+    static void exitIfExpired(WatchedEvent event) {
+        if (event.getState() == KeeperState.Expired) {
+            System.out.println("a session expired at " + java.time.Instant.now());
+            System.exit(1);
+        }
+    }
+}

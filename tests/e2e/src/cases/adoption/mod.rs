@@ -1,0 +1,294 @@
+//! Adopts running ensembles of Apache's server, while a writer and 200 sessions use the source's Service.
+
+mod page;
+mod source;
+
+use crate::crash_proxy::{CrashPoint, CrashProxy};
+use crate::ensemble::{Ensemble, ensure_ready, member_report};
+use crate::kube::Background;
+use crate::suite::Suite;
+use crate::wait::{ensure, wait_until};
+use crate::writer::{Writer, now};
+use crate::{operator, processes};
+use harness::Outcome;
+use serde_json::{Value, json};
+use source::{MEMBERS, Source};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use std::{fs, thread};
+
+const SESSIONS: &str = "200";
+const WRITES_PER_SECOND: u32 = 20;
+const TIMEOUT: Duration = Duration::from_secs(300);
+/// The checks of `Watchers.java`, in their order.
+const HOLDING: &str = "holding";
+const END: &str = "end";
+
+pub(super) fn bitnami_and_back(suite: &mut Suite) -> Outcome {
+    run(suite, "bitnami", Source::Bitnami, |test| test.move_in_and_back())
+}
+
+pub(super) fn pravega_and_back(suite: &mut Suite) -> Outcome {
+    run(suite, "pravega", Source::Pravega, |test| test.move_in_and_back())
+}
+
+pub(super) fn solr_and_back(suite: &mut Suite) -> Outcome {
+    run(suite, "solr", Source::Solr, |test| test.move_in_and_back())
+}
+
+pub(super) fn bitnami_page(suite: &mut Suite) -> Outcome {
+    run(suite, "bitnami-page", Source::Bitnami, |test| test.follow_page())
+}
+
+/// The page turns on the controller for pravega's resources, so no other case may have one meanwhile.
+pub(super) fn pravega_page(suite: &mut Suite) -> Outcome {
+    let outcome = run(suite, "pravega-page", Source::Pravega, |test| test.follow_page());
+    outcome.and(operator::install(&suite.kube, &suite.environment))
+}
+
+pub(super) fn pinot_with_crashes(suite: &mut Suite) -> Outcome {
+    run(suite, "pinot", Source::Pinot, |test| {
+        let suite = test.suite;
+        CrashProxy::replace_operator(suite, &[CrashPoint::AfterWrite], |proxy| {
+            test.approve(&test.plan()?)?;
+            test.pause_half_way()?;
+            test.hold()?;
+            check_crashes(proxy)?;
+            test.patch(&json!({"goal": "Revert"}))?;
+            test.wait_for_phase("Reverted")?;
+            check_crashes(proxy)
+        })?;
+        suite.kube.run(&["delete", "zk", test.source.name()])?;
+        test.check_return()
+    })
+}
+
+/// Fails unless operators were killed, and replaced each pod once.
+fn check_crashes(proxy: &CrashProxy) -> Outcome {
+    let phase = proxy.end_phase()?;
+    let (crashes, pods) = (phase.crashes(CrashPoint::AfterWrite), &phase.deleted_pods);
+    note!("  {crashes} operators killed in {} writes", phase.writes);
+    ensure(crashes >= 10 && pods.len() == MEMBERS, || {
+        format!("{crashes} crashes, deleted {pods:?}")
+    })
+}
+
+/// Starts a source and its clients, runs the steps, and checks that the clients have lost nothing.
+fn run(suite: &Suite, name: &str, source: Source, steps: fn(&mut Test) -> Outcome) -> Outcome {
+    suite.run_in_own_namespace(name, &[], |suite| {
+        let outcome = Test::start(suite, source).and_then(|mut test| {
+            steps(&mut test)?;
+            let ensemble = test.check_clients(END)?;
+            note!("  longest gap between two writes: {:.1} s", test.writer.longest_gap(test.since));
+            suite.stop_and_verify(test.writer, &ensemble).map(drop)
+        });
+        outcome.and(source.release(suite))
+    })
+}
+
+/// Reads a file of the project.
+fn read(suite: &Suite, path: &str) -> Outcome<String> {
+    fs::read_to_string(suite.environment.project.join(path))
+        .map_err(|error| format!("read {path}: {error}"))
+}
+
+/// Checks less often than [`wait_until`]: these waits are long, and the JVMs need the CPU.
+fn wait<T>(state: &str, mut check: impl FnMut() -> Outcome<T>) -> Outcome<T> {
+    wait_until(state, TIMEOUT, || check().inspect_err(|_| thread::sleep(Duration::from_secs(1))))
+}
+
+struct Test<'a> {
+    suite: &'a Suite,
+    source: Source,
+    /// The spec of the source's StatefulSet.
+    original: Value,
+    lasting_objects: BTreeMap<String, String>,
+    writer: Writer,
+    watchers: Background,
+    since: f64,
+}
+
+impl<'a> Test<'a> {
+    fn start(suite: &'a Suite, source: Source) -> Outcome<Self> {
+        source.install(suite)?;
+        let ensemble = wait("Apache's members serve", || source.ensemble(suite))?;
+        let environment = &suite.environment;
+        let mut java = environment.command("java");
+        java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"])
+            .arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=error")
+            .args(["-cp", &environment.classpath.clone()?])
+            .arg(environment.project.join("tests/e2e/sessions/Watchers.java"))
+            .args([&ensemble.service, SESSIONS])
+            .arg(suite.directory())
+            .args([HOLDING, END]);
+        let mut test = Self {
+            suite,
+            source,
+            watchers: Background::start(&mut java)?,
+            writer: suite.start_writer(&ensemble, "writer", WRITES_PER_SECOND)?,
+            original: suite.kube.get(&["statefulset", source.name()])?["spec"].take(),
+            lasting_objects: source::lasting_objects(suite)?,
+            since: now(),
+        };
+        test.wait_for_watchers("connected")?;
+        Ok(test)
+    }
+
+    fn move_in_and_back(&mut self) -> Outcome {
+        self.approve(&self.plan()?)?;
+        self.kill_leader_of_mixed_ensemble()?;
+        self.hold()?;
+        page::run(self.suite, self.source, page::GO_BACK)?;
+        self.check_return()
+    }
+
+    fn follow_page(&mut self) -> Outcome {
+        page::run(self.suite, self.source, page::PLAN)?;
+        page::run(self.suite, self.source, page::MOVE_IN)?;
+        self.hold()?;
+        page::run(self.suite, self.source, page::FINISH)?;
+        // Without waiting: the page must not end before the last restart.
+        for member in self.source.ensemble(self.suite)?.members {
+            let report = member_report(&member.uid)?;
+            ensure(report["peerTls"] == "required", || format!("TLS is not required: {report}"))?;
+        }
+        Ok(())
+    }
+
+    /// Creates the ZooKeeperCluster, and returns the id of its plan. Nothing else may have changed.
+    fn plan(&self) -> Outcome<Value> {
+        let kube = &self.suite.kube;
+        let kinds = "statefulsets,services,configmaps,secrets,networkpolicies,pvc";
+        let specs = || {
+            kube.run(&[
+                "get",
+                kinds,
+                "--output=jsonpath={.items[*].spec}{.items[*].metadata.labels}",
+            ])
+        };
+        let before = specs()?;
+        let manifest = kube.plugin(&["adopt", self.source.name()])?;
+        kube.run_with_input(&["apply", "--filename=-"], &manifest)?;
+        if self.source.is_pravega() {
+            self.wait_for_phase("Refused")?;
+            self.patch(&json!({"accessLists": "Enforce"}))?;
+        }
+        let mut resource = self.wait_for_phase("AwaitingApproval")?;
+        ensure(specs()? == before, || "objects were changed without approval".to_owned())?;
+        Ok(resource["status"]["adoption"]["planId"].take())
+    }
+
+    fn patch(&self, adopt: &Value) -> Outcome {
+        self.suite.kube.patch_spec(self.source.name(), &json!({"adopt": adopt}))
+    }
+
+    fn approve(&self, plan: &Value) -> Outcome {
+        self.patch(&json!({"approvedPlan": plan}))
+    }
+
+    fn resource(&self) -> Outcome<Value> {
+        self.suite.kube.get(&["zk", self.source.name()])
+    }
+
+    fn wait_for_phase(&self, phase: &str) -> Outcome<Value> {
+        let resource = wait(&format!("the phase is {phase}"), || {
+            let resource = self.resource()?;
+            let status = &resource["status"];
+            let is_current = status["observedGeneration"] == resource["metadata"]["generation"];
+            ensure(is_current && status["adoption"]["phase"] == phase, || status.to_string())?;
+            Ok(resource)
+        })?;
+        note!("  {phase} after {:.0} s", now() - self.since);
+        Ok(resource)
+    }
+
+    /// The UIDs of Apache's pods.
+    fn apache_pods(&self) -> Outcome<Vec<String>> {
+        let members = source::members(self.suite)?.into_iter();
+        Ok(members.filter(|member| member.runs_apache).map(|member| member.pod.uid).collect())
+    }
+
+    /// Kills the leader as soon as one of our members serves, whatever the operator is doing.
+    fn kill_leader_of_mixed_ensemble(&self) -> Outcome {
+        let leader = wait("both servers share the ensemble", || {
+            let mut members = source::members(self.suite)?;
+            members.retain(|member| member.mode.is_some());
+            let of_apache = members.iter().filter(|member| member.runs_apache).count();
+            ensure((1..members.len()).contains(&of_apache), || format!("{members:?}"))?;
+            let leader = members.into_iter().find(|it| it.mode.as_deref() == Some("leader"));
+            leader.ok_or_else(|| "no member leads".to_owned())
+        })?;
+        let program = if leader.runs_apache { "java" } else { "zookeeper-server" };
+        note!("  killed {program} in {} after {:.0} s", leader.pod.pod, now() - self.since);
+        processes::signal("-KILL", &[processes::pid(program, &leader.pod.uid)?])
+    }
+
+    /// Withdraws the approval after the first pod, kills the leader, and approves again.
+    fn pause_half_way(&mut self) -> Outcome {
+        wait("the first pod is deleted", || {
+            ensure(self.apache_pods()?.len() < MEMBERS, || "all are Apache's".to_owned())
+        })?;
+        self.approve(&Value::Null)?;
+        let resource = self.wait_for_phase("AwaitingApproval")?;
+        let remaining = self.apache_pods()?;
+        self.kill_leader_of_mixed_ensemble()?;
+        self.wait_until_all_serve()?;
+        // With its approval, the operator would replace the next pod during these writes.
+        self.writer.wait_for_writes(200)?;
+        ensure(self.apache_pods()? == remaining, || "a pod was replaced without approval".into())?;
+        self.approve(&resource["status"]["adoption"]["planId"])
+    }
+
+    fn hold(&mut self) -> Outcome {
+        self.wait_for_phase("Holding")?;
+        wait("the resource is Ready", || ensure_ready(&self.resource()?))?;
+        ensure(self.apache_pods()?.is_empty(), || "a pod still runs Apache's server".to_owned())?;
+        let ensemble = self.check_clients(HOLDING)?;
+        self.writer.verify(&ensemble.members, None).map(drop)
+    }
+
+    /// After the deletion of the ZooKeeperCluster, the source's StatefulSet must run all pods, and have
+    /// no reason to restart one.
+    fn check_return(&self) -> Outcome {
+        note!("  back after {:.0} s", now() - self.since);
+        let pods = self.apache_pods()?;
+        ensure(pods.len() == MEMBERS, || format!("only {pods:?} run Apache's server"))?;
+        let kube = &self.suite.kube;
+        wait("only the source's objects remain", || {
+            let kinds = "pods,statefulsets,services,configmaps,networkpolicies,pdb,pvc";
+            let owners = kube.run(&["get", kinds, "--output=jsonpath={..ownerReferences}"])?;
+            ensure(!owners.contains("ZooKeeperCluster"), || owners)
+        })?;
+        let set = kube.get(&["statefulset", self.source.name()])?;
+        ensure(set["spec"] == self.original, || format!("{set} was {}", self.original))?;
+        kube.run(&["rollout", "status", "statefulset", self.source.name(), "--timeout=50s"])?;
+        ensure(self.apache_pods()? == pods, || "the StatefulSet restarted a pod".to_owned())
+    }
+
+    fn wait_until_all_serve(&self) -> Outcome<Ensemble> {
+        wait("all members serve", || self.source.ensemble(self.suite))
+    }
+
+    /// Checks the source's Services and claims, the sessions, their ephemeral nodes and their watches.
+    fn check_clients(&mut self, check: &str) -> Outcome<Ensemble> {
+        let ensemble = self.wait_until_all_serve()?;
+        let objects = source::lasting_objects(self.suite)?;
+        for (name, uid) in &self.lasting_objects {
+            ensure(objects.get(name) == Some(uid), || format!("{name} was deleted"))?;
+        }
+        self.writer.wait_for_writes(20)?;
+        fs::write(self.suite.directory().join(check), "")
+            .map_err(|error| format!("write the file {check}: {error}"))?;
+        self.wait_for_watchers(check)?;
+        Ok(ensemble)
+    }
+
+    fn wait_for_watchers(&mut self, line: &str) -> Outcome {
+        wait_until(&format!("the sessions report {line:?}"), TIMEOUT, || {
+            let has_ended = self.watchers.status()?.is_some();
+            let output = self.watchers.output()?;
+            let reported = ensure(output.lines().any(|found| found == line), || output.clone());
+            if has_ended { Ok(reported) } else { reported.map(Ok) }
+        })?
+    }
+}

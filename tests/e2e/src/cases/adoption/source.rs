@@ -1,0 +1,219 @@
+//! Ensembles of Apache's server, as the manifests in `sources/` lay them out.
+
+use crate::ensemble::{Ensemble, MemberPod};
+use crate::kube::is_true;
+use crate::network::exchange;
+use crate::suite::Suite;
+use crate::wait::ensure;
+use harness::Outcome;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::fs;
+
+/// The name in `sources/pravega.yaml`.
+pub(super) const PRAVEGA_NAME: &str = "events";
+const PRAVEGA_RESOURCE: &str = "zookeeperclusters.zookeeper.pravega.io";
+pub(super) const MEMBERS: usize = 3;
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Source {
+    Bitnami,
+    Pinot,
+    Pravega,
+    /// pravega's layout without volumes, and with a long name.
+    Solr,
+}
+
+/// A member's pod and what its server reports.
+#[derive(Debug)]
+pub(super) struct Member {
+    pub(super) pod: MemberPod,
+    pub(super) runs_apache: bool,
+    /// The mode in `srvr`, if the pod is ready and its server serves.
+    pub(super) mode: Option<String>,
+}
+
+impl Source {
+    /// The name of the StatefulSet.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Bitnami => "zookeeper",
+            Self::Pinot => "pinot-zookeeper",
+            Self::Pravega => PRAVEGA_NAME,
+            Self::Solr => "product-catalogue-search-spain-solrcloud-zookeeper",
+        }
+    }
+
+    pub(super) fn is_pravega(self) -> bool {
+        matches!(self, Self::Pravega | Self::Solr)
+    }
+
+    /// Creates the source's objects.
+    pub(super) fn install(self, suite: &Suite) -> Outcome {
+        let (file, release, claims): (_, _, &[&str]) = match self {
+            Self::Bitnami => ("bitnami", "3.9.3", &["data"]),
+            Self::Pinot => ("pinot", "3.9.3", &["data", "datalog"]),
+            Self::Pravega => ("pravega", "3.7.1", &["data"]),
+            Self::Solr => ("pravega", "3.7.1", &[]),
+        };
+        suite.xtask(&["load-apache", release])?;
+        let namespace = &suite.kube.namespace;
+        if self != Self::Bitnami {
+            // The others start as root.
+            let label = "pod-security.kubernetes.io/enforce=baseline";
+            suite.kube.run(&["label", "namespace", namespace, label, "--overwrite"])?;
+        }
+        for claim in claims {
+            for ordinal in 0..MEMBERS {
+                create_volume(suite, &format!("{claim}-{}-{ordinal}", self.name()))?;
+            }
+        }
+        let manifest = super::read(suite, &format!("tests/e2e/sources/{file}.yaml"))?
+            .replace("NAMESPACE", namespace)
+            // All clients have the same address.
+            .replace(r#"CNXNS, value: "60""#, r#"CNXNS, value: "500""#)
+            .replace("maxClientCnxns=60", "maxClientCnxns=500")
+            .replace("maxClientCnxns: 60", "maxClientCnxns: 500");
+        match self {
+            Self::Bitnami => install_release(suite, "zookeeper", &manifest),
+            Self::Pinot => install_release(suite, "pinot", &manifest),
+            Self::Pravega | Self::Solr => {
+                self.install_with_owner(suite, &manifest.replace(PRAVEGA_NAME, self.name()))
+            }
+        }
+    }
+
+    /// Creates pravega's resource, the objects that it owns, and a Deployment in place of its operator.
+    fn install_with_owner(self, suite: &Suite, manifest: &str) -> Outcome {
+        let kube = &suite.kube;
+        let definition = super::read(suite, "deploy/pravega-crd.yaml")?;
+        kube.run_with_input(&["apply", "--server-side", "--filename=-"], &definition)?;
+        kube.run(&["wait", "--for=condition=Established", "crd", PRAVEGA_RESOURCE])?;
+        kube.run(&["create", "deployment", "zookeeper-operator", "--image=none", "--replicas=0"])?;
+        let parse = |document: &str| -> Outcome<Value> {
+            let mut object = serde_norway::from_str(document).map_err(|error| error.to_string())?;
+            if self == Self::Solr {
+                use_empty_dir(&mut object);
+            }
+            Ok(object)
+        };
+        let (owner, owned) = manifest.split_once("\n---\n").ok_or("the manifest has one object")?;
+        let create = ["create", "--filename=-", "--output=jsonpath={.metadata.uid}"];
+        let uid = kube.run_with_input(&create, &parse(owner)?.to_string())?;
+        let owned = owned.replace("OWNER_UID", &uid);
+        let items: Vec<Value> = owned.split("\n---\n").map(parse).collect::<Outcome<_>>()?;
+        kube.create(&json!({"apiVersion": "v1", "kind": "List", "items": items}))
+    }
+
+    /// Removes pravega's finalizer, which would keep the namespace for ever.
+    pub(super) fn release(self, suite: &Suite) -> Outcome {
+        if !self.is_pravega() {
+            return Ok(());
+        }
+        suite.kube.patch(PRAVEGA_RESOURCE, self.name(), &json!({"metadata": {"finalizers": null}}))
+    }
+
+    /// The ensemble, if all members serve.
+    pub(super) fn ensemble(self, suite: &Suite) -> Outcome<Ensemble> {
+        let members = members(suite)?;
+        let in_mode = |mode| members.iter().filter(move |it| it.mode.as_deref() == Some(mode));
+        ensure(in_mode("follower").count() == MEMBERS - 1, || format!("{members:?}"))?;
+        let leader = in_mode("leader").next().ok_or("no member leads")?.pod.pod.clone();
+        let suffix = if self.is_pravega() { "-client" } else { "" };
+        let service = suite.kube.get(&["service", &format!("{}{suffix}", self.name())])?;
+        Ok(Ensemble {
+            members: members.into_iter().map(|member| member.pod).collect(),
+            leader,
+            service: format!("{}:2181", text(&service["spec"]["clusterIP"])),
+        })
+    }
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+/// The pods that are not being deleted.
+pub(super) fn members(suite: &Suite) -> Outcome<Vec<Member>> {
+    let mut pods = suite.kube.list(&["pods"])?;
+    pods.retain(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+    let member = |pod: &Value| {
+        let address = text(&pod["status"]["podIP"]);
+        let mode = || {
+            let report = exchange(&suite.environment, &format!("{address}:2181"), b"srvr").ok()?;
+            report.lines().find_map(|line| line.strip_prefix("Mode: ")).map(str::to_owned)
+        };
+        Member {
+            mode: is_true(pod, "Ready").then(mode).flatten(),
+            runs_apache: text(&pod["spec"]["containers"][0]["image"]).contains("apache-zookeeper"),
+            pod: MemberPod {
+                pod: text(&pod["metadata"]["name"]),
+                uid: text(&pod["metadata"]["uid"]),
+                address,
+                ..MemberPod::default()
+            },
+        }
+    };
+    Ok(pods.iter().map(member).collect())
+}
+
+/// The UIDs of the Services and claims, by name. A Service can't change its address.
+pub(super) fn lasting_objects(suite: &Suite) -> Outcome<BTreeMap<String, String>> {
+    let objects = suite.kube.list(&["services,pvc"])?;
+    let metadata = objects.iter().map(|object| &object["metadata"]);
+    let lasting = metadata.filter(|metadata| metadata["deletionTimestamp"].is_null());
+    Ok(lasting.map(|metadata| (text(&metadata["name"]), text(&metadata["uid"]))).collect())
+}
+
+/// Installs a chart that consists of the manifest.
+fn install_release(suite: &Suite, release: &str, manifest: &str) -> Outcome {
+    let chart = suite.directory().join("chart");
+    let description = "{apiVersion: v2, name: source, version: 1.0.0}";
+    fs::create_dir_all(chart.join("templates"))
+        .and_then(|()| fs::write(chart.join("Chart.yaml"), description))
+        .and_then(|()| fs::write(chart.join("templates/all.yaml"), manifest))
+        .map_err(|error| format!("write {}: {error}", chart.display()))?;
+    let (kube, chart) = (&suite.kube, chart.to_string_lossy());
+    kube.helm(&["install", release, &chart, "--namespace", &kube.namespace]).map(drop)
+}
+
+/// Creates a volume for a claim. Like a cloud's disk, and unlike the volumes that the local cluster
+/// provisions, it belongs to root, and the kubelet applies `fsGroup` to it.
+fn create_volume(suite: &Suite, claim: &str) -> Outcome {
+    let namespace = &suite.kube.namespace;
+    let name = format!("{namespace}-{claim}");
+    let directory = suite.environment.cluster.join("volumes").join(&name);
+    fs::create_dir(&directory)
+        .map_err(|error| format!("create {}: {error}", directory.display()))?;
+    let uid = suite.kube.get(&["namespace", namespace])?["metadata"]["uid"].take();
+    let owner = json!({"apiVersion": "v1", "kind": "Namespace", "name": namespace, "uid": uid});
+    let any_node = json!({"key": "kubernetes.io/hostname", "operator": "Exists"});
+    suite.kube.create(&json!({
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"name": name, "ownerReferences": [owner]},
+        "spec": {
+            "storageClassName": "standard",
+            "accessModes": ["ReadWriteOnce"],
+            "capacity": {"storage": "20Gi"},
+            "claimRef": {"namespace": namespace, "name": claim},
+            "local": {"path": directory},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [any_node]}]}},
+        },
+    }))
+}
+
+/// Changes an object as pravega's `storageType: ephemeral` does.
+fn use_empty_dir(object: &mut Value) {
+    if object["kind"] == "ZookeeperCluster" {
+        object["metadata"]["finalizers"] = json!([]);
+        if let Some(spec) = object["spec"].as_object_mut() {
+            spec.remove("persistence");
+        }
+        object["spec"]["storageType"] = json!("ephemeral");
+        object["spec"]["ephemeral"] = json!({"emptydirvolumesource": {}});
+    } else if let Some(Value::Array(volumes)) = object.pointer_mut("/spec/template/spec/volumes") {
+        volumes.insert(0, json!({"name": "data", "emptyDir": {}}));
+        object["spec"]["volumeClaimTemplates"] = json!([]);
+    }
+}
