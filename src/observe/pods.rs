@@ -123,12 +123,16 @@ fn has_finished(status: &PodStatus) -> bool {
     matches!(status.phase.as_deref(), Some("Failed" | "Succeeded"))
 }
 
+/// The exit code with which Apache's server obeys SIGTERM.
+const JVM_TERMINATED: i32 = 143;
+
 /// The server's last run, if it ended with an error or a signal.
 fn last_failure(status: &PodStatus) -> Option<Failure> {
     let server =
         status.container_statuses.iter().flatten().find(|it| it.name == SERVER_CONTAINER)?;
     let ended = server.state.as_ref().and_then(|state| state.terminated.as_ref());
-    let run = ended.or_else(|| last_run(server)).filter(|run| run.exit_code != 0)?;
+    let run = ended.or_else(|| last_run(server));
+    let run = run.filter(|run| ![0, JVM_TERMINATED].contains(&run.exit_code))?;
     let reason = run.reason.as_deref().unwrap_or("Error");
     let cause = match exit_message(run) {
         Some(message) if reason == "OOMKilled" => message.to_owned(),

@@ -4,7 +4,7 @@ mod page;
 mod source;
 
 use crate::crash_proxy::{CrashPoint, CrashProxy};
-use crate::ensemble::{Ensemble, ensure_ready, member_report};
+use crate::ensemble::{Ensemble, ensure_ready, member_report, warning_events};
 use crate::kube::Background;
 use crate::suite::Suite;
 use crate::wait::{ensure, wait_until};
@@ -33,7 +33,7 @@ pub(super) fn pravega_and_back(suite: &mut Suite) -> Outcome {
 }
 
 pub(super) fn solr_and_back(suite: &mut Suite) -> Outcome {
-    run(suite, "solr", Source::Solr, |test| test.move_in_and_back())
+    run(suite, "solrcloud", Source::Solr, |test| test.move_in_and_back())
 }
 
 pub(super) fn bitnami_page(suite: &mut Suite) -> Outcome {
@@ -152,7 +152,10 @@ impl<'a> Test<'a> {
             let report = member_report(&member.uid)?;
             ensure(report["peerTls"] == "required", || format!("TLS is not required: {report}"))?;
         }
-        Ok(())
+        let mut warnings = warning_events(&self.suite.kube)?;
+        // The question about access lists.
+        warnings.retain(|warning| !warning.contains("skipACL"));
+        ensure(warnings.is_empty(), || format!("the operator warned: {warnings:?}"))
     }
 
     /// Creates the ZooKeeperCluster, and returns the id of its plan. Nothing else may have changed.

@@ -74,6 +74,7 @@ impl Source {
             .replace(r#"CNXNS, value: "60""#, r#"CNXNS, value: "500""#)
             .replace("maxClientCnxns=60", "maxClientCnxns=500")
             .replace("maxClientCnxns: 60", "maxClientCnxns: 500");
+        let manifest = with_quick_readiness(&manifest)?;
         match self {
             Self::Bitnami => install_release(suite, "zookeeper", &manifest),
             Self::Pinot => install_release(suite, "pinot", &manifest),
@@ -163,6 +164,13 @@ pub(super) fn lasting_objects(suite: &Suite) -> Outcome<BTreeMap<String, String>
     let metadata = objects.iter().map(|object| &object["metadata"]);
     let lasting = metadata.filter(|metadata| metadata["deletionTimestamp"].is_null());
     Ok(lasting.map(|metadata| (text(&metadata["name"]), text(&metadata["uid"]))).collect())
+}
+
+/// Saves several seconds at the start of each pod.
+fn with_quick_readiness(manifest: &str) -> Outcome<String> {
+    let (before, probe) = manifest.rsplit_once("readinessProbe:").ok_or("there is no probe")?;
+    let probe = probe.replace("initialDelaySeconds: 10", "initialDelaySeconds: 3");
+    Ok(format!("{before}readinessProbe:{}", probe.replace("periodSeconds: 10", "periodSeconds: 3")))
 }
 
 /// Installs a chart that consists of the manifest.
