@@ -111,6 +111,14 @@ pub(crate) struct Writer {
     clock: Clock,
 }
 
+/// The superuser's password, which the request `what` needs.
+fn required<'a>(password: Option<&'a Password>, what: &str) -> Result<&'a Password, ApplyError> {
+    password.ok_or_else(|| ApplyError::Ensemble {
+        what: what.to_owned(),
+        source: EnsembleError::Refused("the superuser's password is not known".to_owned()),
+    })
+}
+
 impl Writer {
     /// A writer that reports its Events as `reporter`.
     pub(crate) fn new(
@@ -155,6 +163,12 @@ impl Writer {
             Action::IssueCredentials(change) => self.issue_credentials(cluster, change).await,
             Action::Apply(objects) => self.write_objects(cluster, objects).await,
             Action::PatchSource(patches) => self.patch_source(&cluster.namespace, patches).await,
+            Action::PadHistory(ip) => {
+                let what = "commit empty transactions";
+                let sent = self.ensemble.pad_history(ip, tls, required(password, what)?).await;
+                sent.map_err(|source| ApplyError::Ensemble { what: what.to_owned(), source })?;
+                Ok(WriteOutcome::Written)
+            }
             Action::ChangeClaims(changes) => self.change_claims(resource, changes).await,
             Action::RecreateStatefulSet(set) => self.orphan_pods(resource, cluster, set).await,
             Action::CreatePod(next) => self.create_pod(&cluster.namespace, next).await,
@@ -299,10 +313,7 @@ impl Writer {
         reconfig: &Reconfig,
     ) -> Result<WriteOutcome, ApplyError> {
         let what = || format!("change the membership so that {reconfig}");
-        let Some(password) = password else {
-            let source = EnsembleError::Refused("the superuser's password is not known".to_owned());
-            return Err(ApplyError::Ensemble { what: what(), source });
-        };
+        let password = required(password, &what())?;
         let role = match reconfig.change {
             Change::SetRole(role) | Change::SetAddress(role) => role,
             Change::Remove => reconfig.member.role,

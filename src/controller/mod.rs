@@ -582,6 +582,7 @@ fn requeue_delay(plan: &Plan, degraded: bool) -> Option<Duration> {
         | Action::ChangeCertificates(_)
         | Action::IssueCredentials(_)
         | Action::PatchSource(_)
+        | Action::PadHistory(_)
         | Action::ChangeClaims(_)
         | Action::RecreateStatefulSet(_)
         | Action::CreatePod(_)

@@ -14,7 +14,7 @@ use crate::plan::archive::ArchiveCommand;
 use crate::plan::scale::Change;
 use crate::plan::shared_users::UserNodes;
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use serde::de::DeserializeOwned;
 use std::future::Future;
 use std::io::ErrorKind;
@@ -35,6 +35,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const SESSION_TIMEOUT: Duration = Duration::from_millis(7500);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(8);
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3);
+const PADDING_WRITES: usize = 500;
 const ANSWER_BYTES_MAX: usize = 16 * 1024;
 
 /// Why the ensemble did not confirm a request.
@@ -88,6 +89,14 @@ pub trait EnsembleAdmin: Send + Sync {
         nodes: Option<&'a UserNodes>,
     ) -> BoxFuture<'a, Result<(), EnsembleError>>;
 
+    /// Commits many transactions that change no node, through the member at this address.
+    fn pad_history<'a>(
+        &'a self,
+        ip: &'a str,
+        tls: &'a OperatorTls,
+        password: &'a Password,
+    ) -> BoxFuture<'a, Result<(), EnsembleError>>;
+
     /// Sends a command to the archiver of the member at this address.
     fn command_archiver<'a>(
         &'a self,
@@ -133,6 +142,21 @@ impl EnsembleAdmin for EnsembleClient {
     ) -> BoxFuture<'a, Result<(), EnsembleError>> {
         with_timeout(RECONFIG_TIMEOUT, async move {
             maintain_nodes(&connect(leader_ip, tls, password).await?, nodes).await
+        })
+    }
+
+    fn pad_history<'a>(
+        &'a self,
+        ip: &'a str,
+        tls: &'a OperatorTls,
+        password: &'a Password,
+    ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        with_timeout(RECONFIG_TIMEOUT, async move {
+            let session = connect(ip, tls, password).await?;
+            // A write that fails is a transaction, too.
+            let writes = (0..PADDING_WRITES).map(|_| session.delete("/zookeeper/padding", -1));
+            let mut errors = join_all(writes).await.into_iter().filter_map(Result::err);
+            errors.find(|it| it.code != ErrorCode::NO_NODE).map_or(Ok(()), |it| Err(it.into()))
         })
     }
 

@@ -81,6 +81,8 @@ pub(crate) enum Action {
     Apply(Vec<DesiredObject>),
     /// Change objects of an adoption's source.
     PatchSource(Vec<SourcePatch>),
+    /// Commit transactions that change no node, through the member at this address.
+    PadHistory(String),
     /// Change the metadata of volume claims, expand them, or delete them.
     ChangeClaims(Vec<ClaimChange>),
     /// Delete a StatefulSet without its pods, so that it can be created again with this body.

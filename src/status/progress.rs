@@ -34,6 +34,8 @@ pub(super) fn progress(plan: &Plan) -> Explanation {
         }
         Action::PatchSource(patches) => Reason::ApplyingObjects
             .with(format!("changing {}", list(patches.iter().map(|it| &it.object)))),
+        Action::PadHistory(_) => Reason::RollingRestart
+            .with("committing empty transactions, so that Apache's next pod gets a whole snapshot"),
         Action::GenerateSuperuserPassword => {
             Reason::GeneratingSuperuserPassword.with("generating the superuser's password")
         }

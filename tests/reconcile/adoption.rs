@@ -361,6 +361,24 @@ async fn no_member_is_replaced_while_apaches_leader_lacks_a_follower() {
 }
 
 #[tokio::test]
+async fn an_empty_pod_of_pravega_returns_only_501_transactions_after_a_reconfiguration() {
+    let cluster = planned_with(PRAVEGA, remove_volumes).await;
+    cluster.approve();
+    cluster.reach("Hold", Holding).await;
+    cluster.set_adopt("goal", "Revert");
+    let returned = || {
+        let pods = (0..3).map(|ordinal| cluster.object(&pod_path(ordinal)));
+        pods.filter(|pod| pod["spec"]["initContainers"].is_null()).count()
+    };
+    for (count, padding) in [(1, 500), (2, 1100), (3, 1700)] {
+        cluster.step_until(|_| returned() == count).await;
+        let ensemble = &mut cluster.state().ensemble;
+        assert_eq!(ensemble.padding, padding);
+        ensemble.version = 0x1_0000_0001 + padding;
+    }
+}
+
+#[tokio::test]
 async fn without_a_quorum_no_pod_with_the_only_data_is_replaced() {
     let cluster = planned_with(BITNAMI, remove_volumes).await;
     cluster.approve();

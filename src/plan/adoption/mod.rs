@@ -37,6 +37,10 @@ pub(crate) const MANAGER_SILENCE: SignedDuration = SignedDuration::from_secs(40)
 /// The time between two changes while a manager sets them back.
 const FREEZE_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
+/// Apache's server caches one transaction more than `commitLogCount`, which is at least this.
+/// Source: `ZKDatabase.java`.
+const COMMIT_LOG_COUNT_MIN: i64 = 500;
+
 const VOTERS: Kind = Kind::StatefulSet(Role::Participant);
 
 /// The content of the Secret `<name>-adoption`. Every later release must parse it.
@@ -345,13 +349,34 @@ impl<'a> Adoption<'a> {
             return self.undo_edits().unwrap_or_else(|| self.delete_own_objects());
         }
         let missing = pods_not_serving(observed, plan);
-        change_members(self.cluster, observed, plan).unwrap_or_else(|| {
-            if plan.stale.is_empty() && missing.is_empty() {
+        match change_members(self.cluster, observed, plan) {
+            Some(restart @ Action::Restart(_)) => self.pad_history().unwrap_or(restart),
+            Some(action) => action,
+            None if plan.stale.is_empty() && missing.is_empty() => {
                 Action::RecreateStatefulSet(self.source_set())
-            } else {
-                Action::Wait(Waiting::Members(missing))
             }
-        })
+            None => Action::Wait(Waiting::Members(missing)),
+        }
+    }
+
+    /// Pushes the last reconfiguration out of the recent transactions that Apache's members cache.
+    ///
+    /// pravega's pods join as observers, which cache transactions under the zxid 0 (`Observer.java`
+    /// up to 3.9.3). As a leader, such a member takes its cache for the whole history. It sends an
+    /// empty member no snapshot, and that member then serves an almost empty tree.
+    fn pad_history(self) -> Option<Action> {
+        let Self { cluster, observed, record, .. } = self;
+        cluster.hold().filter(|hold| hold.reconfig_enabled && cluster.is_ephemeral())?;
+        let own = cluster.members.iter().filter_map(|member| {
+            let pod = observed.pods.get(&member.pod).filter(|pod| !pod.runs_apache())?;
+            Some((pod.ip.as_ref()?, observed.report(member.id).filter(|it| it.serving)?))
+        });
+        let (ip, report) = own.max_by_key(|(_, report)| report.last_zxid)?;
+        let counted_from = report.config_version.max(report.last_zxid.epoch().start());
+        let setting = &json!(record.inheritance.defaults.config)["commitLogCount"];
+        let cached = setting.as_str().and_then(|it| it.parse().ok()).unwrap_or(0);
+        (report.last_zxid.0.saturating_sub(counted_from.0) <= COMMIT_LOG_COUNT_MIN.max(cached))
+            .then(|| Action::PadHistory(ip.clone()))
     }
 
     /// The source's StatefulSet without its owners. While members have to return, it is an interim

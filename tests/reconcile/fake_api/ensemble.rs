@@ -56,6 +56,8 @@ pub(crate) struct Ensemble {
     pub(crate) lagging: BTreeSet<u8>,
     /// Members with one more transaction than the others.
     pub(crate) ahead: BTreeSet<u8>,
+    /// The number of empty transactions.
+    pub(crate) padding: i64,
     /// Members that report version 0.2.0 instead of 0.1.0.
     pub(crate) upgraded: BTreeSet<u8>,
     /// Whether the preStop hooks keep the members of deleted pods running.
@@ -502,7 +504,7 @@ impl State {
         let zxid = match (ensemble.empty_disks.contains(&id), had_quorum) {
             (true, _) => -1,
             (false, true) if ensemble.ahead.contains(&id) => 0x1_0000_0002,
-            (false, true) => 0x1_0000_0001,
+            (false, true) => 0x1_0000_0001 + ensemble.padding,
             (false, false) => 0,
         };
         let reported = |id: u8| zk_protocol::ids::ServerId(id.into());
@@ -767,6 +769,16 @@ impl MemberReader for FakeApi {
 }
 
 impl EnsembleAdmin for FakeApi {
+    fn pad_history<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a OperatorTls,
+        _: &'a Password,
+    ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        self.state().ensemble.padding += 100;
+        std::future::ready(Ok(())).boxed()
+    }
+
     fn command_archiver<'a>(
         &'a self,
         ip: &'a str,

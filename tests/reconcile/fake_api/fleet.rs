@@ -389,6 +389,15 @@ impl MemberReader for Fleet {
 }
 
 impl EnsembleAdmin for Fleet {
+    fn pad_history<'a>(
+        &'a self,
+        ip: &'a str,
+        tls: &'a OperatorTls,
+        password: &'a Password,
+    ) -> BoxFuture<'a, Result<(), EnsembleError>> {
+        self.command(ip, move |api, ip| api.pad_history(ip, tls, password).now_or_never())
+    }
+
     fn command_archiver<'a>(
         &'a self,
         address: &'a str,

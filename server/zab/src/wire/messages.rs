@@ -195,9 +195,13 @@ impl FromLearner {
                 // 32 bits on the wire, as in `Learner.java`; an epoch is half of a zxid.
                 #[allow(clippy::cast_possible_truncation)]
                 let epoch = current_epoch.map_or(-1, |epoch| epoch.0 as i32);
+                // Only -1 keeps a first answer out of a Java leader's quorum. But a former observer
+                // finds -1 among its cached transactions (`Learner.syncWithLeader` up to 3.9.3),
+                // and would never send its snapshot.
+                let no_log = if current_epoch.is_some() { -1 } else { -2 };
                 packet(
                     PacketType::ACK_EPOCH,
-                    last_logged.map_or(-1, |zxid| zxid.0),
+                    last_logged.map_or(no_log, |zxid| zxid.0),
                     Some(epoch.to_be_bytes().to_vec()),
                 )
             }
@@ -271,7 +275,7 @@ impl FromLearner {
             PacketType::ACK_EPOCH => {
                 let epoch = input.int()?;
                 FromLearner::Zab(LearnerMessage::AckEpoch {
-                    last_logged: (packet.zxid != -1).then_some(Zxid(packet.zxid)),
+                    last_logged: (packet.zxid >= 0).then_some(Zxid(packet.zxid)),
                     current_epoch: (epoch != -1).then_some(Epoch(i64::from(epoch))),
                 })
             }

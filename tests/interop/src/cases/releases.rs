@@ -2,6 +2,7 @@
 
 use super::Case;
 use super::migration::next_to_swap;
+use super::reconfiguration::{reconfigure, server_line};
 use crate::connection::{expect, open, sync_and_find};
 use crate::load::{LongSession, Writers};
 use crate::tree::assert_equal_trees_except;
@@ -42,6 +43,12 @@ pub(super) fn cases() -> Vec<Case> {
             .with_config(LIMITS),
         Case::new("release 3.9.3: a leader passes on no gap".into(), "SSSSJ", gap)
             .with_config("maxSessionTimeout=600000\n"),
+        Case::new(
+            "release 3.9.3: a former observer sends its snapshot".into(),
+            "SSj",
+            former_observer,
+        )
+        .with_config("reconfigEnabled=true\nskipACL=yes\n"),
     ];
     migrations.chain(others).collect()
 }
@@ -163,4 +170,33 @@ async fn gap(ensemble: &mut Ensemble) -> Outcome<String> {
     ensemble.start_all()?;
     find_everywhere(ensemble, "/gap")?;
     Ok("no write lost".into())
+}
+
+/// Java caches what it receives in a DIFF as an observer under the zxid -1. As the leader, it then
+/// takes its cache for the whole history.
+async fn former_observer(ensemble: &mut Ensemble) -> Outcome<String> {
+    let java = 2;
+    let create = |server: &Server, path| {
+        expect(server, "create", open(server)?.create(path, b"", PERSISTENT), code::OK)
+    };
+    use_release(ensemble, "3.9.3")?;
+    ensemble.start_all()?;
+    let leader = ensemble.leader()?;
+    ensemble.members[java].kill();
+    create(&ensemble.members[leader], "/observed")?;
+    ensemble.start_all()?;
+    let voter = server_line(&ensemble.members[java], "participant");
+    reconfigure(&ensemble.connect_string(), &[&voter], &[]).await?;
+    ensemble.members[java].wait_for_mode("follower")?;
+    // With the newest write, Java wins the election.
+    ensemble.members[1 - leader].kill();
+    create(&ensemble.members[leader], "/newest")?;
+    ensemble.members[leader].kill();
+    ensemble.members[1 - leader].start()?;
+    ensemble.members[java].wait_for_mode("leader")?;
+    let emptied = &ensemble.members[leader];
+    std::fs::remove_dir_all(emptied.dir.join("data/version-2")).context(emptied)?;
+    ensemble.start_all()?;
+    find_everywhere(ensemble, "/observed")?;
+    Ok("the empty member has all nodes".into())
 }
