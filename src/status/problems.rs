@@ -359,12 +359,12 @@ pub(super) fn describe_cause(observed: &Observed, member: &ClusterMember) -> Opt
     }
 }
 
-/// A member does not apply the newest zoo.cfg, and would not start with it.
+/// A member does not apply the newest zoo.cfg, and may not start with it.
 fn settings_rejected(observed: &Observed, plan: &Plan) -> Option<Explanation> {
     plan.roster.members.iter().find_map(|member| {
         let problem = observed.report(member.id)?.settings.problem.as_ref()?;
         Some(Reason::SettingsRejected.with(format!(
-            "{} keeps its last settings, and would not start with the new ones: {problem}. Correct \
+            "{} keeps its last settings, and may not start with the new ones: {problem}. Correct \
              spec.config",
             member.pod
         )))

@@ -15,7 +15,7 @@ section! {
         /// Its TCP port.
         port: u16 = number("admin.serverPort", 0, u16::MAX, 8080);
         /// Accepts connections with and without TLS, to change a running ensemble to `admin.forceHttps`.
-        port_unification: bool = flag("admin.portUnification", false);
+        port_unification: bool = protection("admin.portUnification", false);
         /// Accepts only TLS, with the certificates of `ssl.quorum`. Members then ask each other only
         /// with TLS.
         force_https: bool = protection("admin.forceHttps", false);

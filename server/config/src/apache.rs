@@ -27,8 +27,8 @@ const LONG_PROPERTIES: &str = "fsync.warningthresholdms observer.* preAllocSize 
     txnLogSizeLimitInKb znode.container.maxNeverUsedIntervalMs";
 
 /// Keys for which no other number can replace one that is out of range.
-const EXACT_KEYS: &str =
-    "admin.serverPort clientPort metricsProvider.httpPort secureClientPort tickTime";
+const EXACT_KEYS: &str = "admin.serverPort clientPort metricsProvider.httpPort observerMasterPort \
+    secureClientPort tickTime";
 
 /// Source: `ZKDatabase.java` DEFAULT_COMMIT_LOG_COUNT.
 const COMMIT_LOG_COUNT_MIN: usize = 500;

@@ -27,11 +27,12 @@ const ODD_WORDS: &[&str] = &["", "TRUE", "FALSE", "true", "yes", "no", "1", "odd
 /// Keys that ask for a protection. An odd value is refused, since the protection would be missing.
 const PROTECTIONS: &str = "admin.enableServer admin.forceHttps admin.needClientAuth \
     admin.portUnification audit.enable client.portUnification digest.enabled enforce.auth.enabled \
-    java.security.auth.login.config portUnification quorum.auth.enableSasl secureClientPort \
-    sessionRequireClientSASLAuth ssl.clientAuth ssl.clientHostnameVerification sslQuorum";
+    enforceQuota java.security.auth.login.config portUnification quorum.auth.enableSasl \
+    secureClientPort sessionRequireClientSASLAuth ssl.clientAuth ssl.clientHostnameVerification \
+    sslQuorum";
 /// Keys with values that Apache's classes read, but with which its server then can't work.
-const FAILING_LATER: &str =
-    "admin.serverPort dataDir dynamicConfigFile metricsProvider.httpPort tickTime";
+const FAILING_LATER: &str = "admin.serverPort dataDir dynamicConfigFile metricsProvider.httpPort \
+    observerMasterPort tickTime";
 
 const IGNORED_BY_APACHE: &str = "Apache's server ignores it";
 
@@ -80,6 +81,16 @@ fn read_setting(setting: &str) -> Result<(crate::ServerConfig, Vec<String>), cra
 
 fn is_number(values: &str) -> bool {
     ["number", " to ", "or more"].iter().any(|word| values.contains(word))
+}
+
+#[test]
+fn a_misspelt_protection_and_a_port_out_of_range_are_refused() {
+    let ports = all_keys().into_iter().filter(|key| key.name.ends_with("Port"));
+    let ports = ports.map(|key| (key.name, "70000"));
+    for (key, value) in PROTECTIONS.split(' ').map(|key| (key, "ture")).chain(ports) {
+        let error = read_setting(&format!("{key}={value}")).expect_err(key).to_string();
+        assert!(error.contains(value), "{key}: {error}");
+    }
 }
 
 #[test]

@@ -19,6 +19,10 @@ pub struct DynamicConfig {
     pub stem: Option<PathBuf>,
     /// The file that the ensemble was read from, unless that is zoo.cfg.
     pub file: Option<PathBuf>,
+    /// Whether this member's host is a wildcard, which implies `quorumListenOnAllIPs`. A rewritten
+    /// zoo.cfg must set that key: the leader's list may have a host on which this member can't listen,
+    /// as behind NAT.
+    pub lists_own_wildcard: bool,
 }
 
 impl DynamicConfig {
@@ -106,7 +110,7 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
     let Some(named) = named else {
         let stem = file.map(|file| with_suffix(file, "dynamic"));
         let ignored = stem.as_deref().and_then(|stem| newest(stem).ok()?);
-        let dynamic = DynamicConfig { stem, file: None };
+        let dynamic = DynamicConfig { stem, ..DynamicConfig::default() };
         // A reconfiguration can be proposed before any configuration was activated and named. A
         // crash during its activation leaves its versioned file, which zoo.cfg does not name yet.
         let proposed = read_proposed(&dynamic, &seed, multi).map(|mut proposed| {
@@ -135,7 +139,7 @@ pub(crate) fn ensemble(s: &mut RawSettings, file: Option<&Path>, multi: bool) ->
         (Some(path), _) => read(path, multi, &mut s.warnings)?,
         (None, _) => seed.clone(),
     };
-    let dynamic = DynamicConfig { stem: Some(stem), file };
+    let dynamic = DynamicConfig { stem: Some(stem), file, ..DynamicConfig::default() };
     let proposed = read_proposed(&dynamic, &ensemble, multi);
     Ok(Listed { ignored: None, proposed, ensemble, seed, dynamic })
 }

@@ -117,19 +117,25 @@ impl<T: 'static> Key<T> {
             return Ok(self.default);
         };
         let written = &setting.value;
-        let mut warn = |used: &str| {
+        let mut report = |used: &str| {
+            if settings.reloaded_keys.contains(self.name) {
+                return Err(setting.wrong(format!(
+                    "`{written}` is invalid, and would count as {used} after a restart"
+                )));
+            }
             let problem =
                 format!("`{written}` counts as {used}, for compatibility with Apache's server");
             settings.warn(self.name, problem);
+            Ok(())
         };
         let parsed = match (self.substitute)(written) {
             None => (self.parse)(written),
             Some(Substitute::Value(text)) => {
-                warn(&text);
+                report(&text)?;
                 (self.parse)(&text)
             }
             Some(Substitute::Default) => {
-                warn(format!("the default {}", self.shown_default).trim_end());
+                report(format!("the default {}", self.shown_default).trim_end())?;
                 Ok(None)
             }
         };

@@ -14,7 +14,7 @@ const PATTERNS: [(&str, &[(&str, &str)]); 3] = [
         &[
             (
                 "server.N",
-                "Member `N` of the ensemble: `host:2888:3888[:participant\\|observer][;[host:]2181[;[host:]2281]]`. The last port is for clients with TLS: a change of it needs a restart, and Apache's server reads it only from 3.10 on.",
+                "Member `N` of the ensemble: `host:2888:3888[:participant\\|observer][;[host:]2181[;[host:]2281]]`. The last port is for clients with TLS: a `reconfig` can't add or change it, and Apache's server reads it only from 3.10 on.",
             ),
             (
                 "group.N",

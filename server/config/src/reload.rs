@@ -64,10 +64,13 @@ impl ServerConfig {
     /// [`ConfigError`] if the new file is invalid, or its live keys contradict the running server.
     pub fn reload(&self, file: &Path, source: ConfigSource) -> Result<Reloaded, ConfigError> {
         let started = RawSettings::parse(file, &self.source.bytes, &self.source.overrides);
-        let new = RawSettings::parse(file, &source.bytes, &source.overrides);
+        let mut new = RawSettings::parse(file, &source.bytes, &source.overrides);
+        let changed = started.differing_keys(&new).into_iter();
+        let (live_keys, mut restart_keys): (BTreeSet<_>, _) =
+            changed.partition(|key| is_live_key(key));
+        new.reloaded_keys = live_keys;
         let whole = build(new.clone(), IdNeed::Ignored, Some(file))?;
-        let mut restart_keys = started.differing_keys(&new);
-        restart_keys.retain(|key| !is_live_key(key) && !self.is_set_by_reconfig(key, &whole));
+        restart_keys.retain(|key| !self.is_set_by_reconfig(key, &whole));
 
         let mut properties = self.properties.clone();
         properties.retain(|(key, _)| !is_live_key(key));
@@ -101,6 +104,7 @@ impl ServerConfig {
         let is_moved = match key {
             "dynamicConfigFile" | "peerType" | "version" => true,
             "clientPort" | "clientPortAddress" => new.client.address.is_none(),
+            "quorumListenOnAllIPs" => self.dynamic.lists_own_wildcard,
             _ => false,
         };
         is_ensemble_key(key) || (self.reconfig_enabled && is_moved)
@@ -111,6 +115,20 @@ impl ServerConfig {
 mod tests {
     use super::*;
     use crate::read_config;
+
+    #[test]
+    fn an_odd_value_is_refused_only_if_it_changes_a_live_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("zoo.cfg");
+        let write = |text| std::fs::write(&file, format!("dataDir=/data\n{text}")).unwrap();
+        write("maxCnxns=5000\nautopurge.purgeInterval=-1");
+        let started = read_config(&file, &[], IdNeed::Ignored).unwrap();
+        let reload = || started.reload(&file, started.source.read_again(&file).unwrap());
+        write("maxCnxns=10k");
+        assert!(reload().unwrap_err().to_string().contains("maxCnxns: `10k` is invalid"));
+        write("maxCnxns=9\nautopurge.purgeInterval=-1\npreAllocSize=64M");
+        assert_eq!(reload().unwrap().config.client.max_cnxns, 9);
+    }
 
     #[test]
     fn only_live_keys_change_and_the_others_are_named() {

@@ -307,6 +307,11 @@ fn find_own_member(s: &mut RawSettings, config: &mut ServerConfig, seed: &Ensemb
     let own = config.ensemble.members.get(&id);
     let next = config.proposed_ensembles.iter().rev().find_map(|next| next.members.get(&id));
     config.own = own.or(next).or_else(|| seed.members.get(&id)).cloned();
+    let mut own_lines = config.own.iter().chain(seed.members.get(&id));
+    if own_lines.any(|own| HostScope::of(&own.address().host) == HostScope::Wildcard) {
+        config.dynamic.lists_own_wildcard = true;
+        config.quorum.listen_on_all_ips = true;
+    }
     if own.is_none() && distributed && config.reconfig_enabled && config.own.is_some() {
         // Either the member was removed, or a reconfiguration that adds it is in progress and may
         // need its vote. Java's server refuses to start, so such a reconfiguration never completes.
@@ -395,6 +400,9 @@ fn warn(s: &mut RawSettings, config: &ServerConfig) {
             let used = member.address().quorum();
             warn(format!("server.{}: only the first of its addresses is used, {used}", member.id));
         }
+    }
+    if config.ensemble.members.values().any(|member| member.secure_client.is_some()) {
+        warn("Apache's server before 3.10 can't read a list with a secure port in server.N; beside such members, use secureClientPort".to_owned());
     }
     if let Some(local) = config.ensemble.voter_with_local_host().filter(|_| config.reconfig_enabled)
     {

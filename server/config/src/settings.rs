@@ -42,6 +42,9 @@ pub(crate) struct RawSettings {
     file: PathBuf,
     by_key: BTreeMap<String, (Setting, bool)>,
     pub(crate) warnings: Vec<String>,
+    /// The live keys that a reload changes. Their odd values are errors, and get no substitute:
+    /// a typo must not remove a working limit.
+    pub(crate) reloaded_keys: BTreeSet<String>,
 }
 
 /// `zookeeper.x` and `x` are one key: Java reads `x` of zoo.cfg as the property `zookeeper.x`.
@@ -72,8 +75,12 @@ impl RawSettings {
     /// The settings in the `bytes` of `file`, and those of the command line that the file does not
     /// set: in Java, a key of zoo.cfg overrides the system property of the same name.
     pub(crate) fn parse(file: &Path, bytes: &[u8], overrides: &[(String, String)]) -> Self {
-        let settings =
-            RawSettings { file: file.to_owned(), by_key: BTreeMap::new(), warnings: Vec::new() };
+        let settings = RawSettings {
+            file: file.to_owned(),
+            by_key: BTreeMap::new(),
+            warnings: Vec::new(),
+            reloaded_keys: BTreeSet::new(),
+        };
         let mut settings = settings.overridden(overrides);
         for property in properties::parse(bytes) {
             let mut setting = Setting {

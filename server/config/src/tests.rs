@@ -591,3 +591,14 @@ fn the_secure_port_in_server_n_and_units_of_time_are_read_as_by_apache_3_10() {
     assert_eq!(config.purge.purge_interval.as_secs(), 1800);
     assert!(dir.read_error(&format!("{lines}secureClientPort=1")).contains("differs"));
 }
+
+#[test]
+fn a_wildcard_in_a_read_only_zoo_cfg_still_decides_where_a_member_listens() {
+    let dir = ConfigDir::new();
+    dir.write("myid", "1");
+    dir.write("members.100000000", "server.1=public:1:2");
+    for (host, is_on_all) in [("0.0.0.0", true), ("public", false)] {
+        let lines = format!("dataDir=DIR\ndynamicConfigFile=DIR/members\nserver.1={host}:1:2");
+        assert_eq!(dir.read(&lines).unwrap().quorum.listen_on_all_ips, is_on_all);
+    }
+}

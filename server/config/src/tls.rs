@@ -69,7 +69,7 @@ section! {
     /// TLS for clients.
     pub struct TlsConfig {
         /// Accepts connections with and without TLS on `clientPort`.
-        client_port_unification: bool = flag("client.portUnification", false);
+        client_port_unification: bool = protection("client.portUnification", false);
         /// Keys and certificates.
         files: TlsFiles = computed(TlsFiles::default());
         /// Whether clients must present a certificate.

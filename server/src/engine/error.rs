@@ -65,9 +65,9 @@ pub enum EngineError {
     /// No `server.N` line has this member's id.
     #[error("server.{0} is not in the configuration")]
     NotConfigured(ServerId),
-    /// The dynamic file is older than the data.
+    /// The dynamic file contradicts the data.
     #[error(
-        "{} is outdated, and its members could elect a second leader: the data has the configuration {version}. Replace the file's lines by these: {members}. Only if the data is a copy for a new ensemble, delete the file, and list that ensemble's members in zoo.cfg",
+        "{} may be outdated, and could then elect a second leader: the data has other members. Compare the file with /zookeeper/config of the running members, and give it their list. If the file is right, as after a deliberate edit or on a copy of another ensemble's data, move its lines into zoo.cfg, and remove dynamicConfigFile. The data has the configuration {version}:\n{members}",
         file.display()
     )]
     OutdatedMembers {

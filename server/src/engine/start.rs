@@ -302,7 +302,7 @@ pub(super) async fn prepare(
         ms = u64::try_from(load_started.elapsed().as_millis()).unwrap_or(u64::MAX),
         "database loaded"
     );
-    check_list_against_data(config, &database)?;
+    check_list_against_data(config, &database, last_logged)?;
 
     let me = config.server_id.unwrap_or(ServerId(0));
     let frontend_config = FrontendConfig::new(me, config.client.clone(), config.auth.clone());

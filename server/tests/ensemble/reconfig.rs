@@ -401,7 +401,7 @@ async fn a_dynamic_file_from_before_a_reconfiguration_is_refused_but_a_list_in_z
     (0..2).for_each(|index| configure_as_joiner(&ensemble, index));
     let zoo_cfg = fs::read_to_string(ensemble.members[0].dir.join("zoo.cfg")).unwrap();
     let [own, other] = [0, 1].map(|index| server_line(&ensemble.members[index], "participant"));
-    let both = format!("{own} {other}");
+    let both = format!("{own}\n{other}");
     ensemble.start_all().unwrap();
     reconfigure(&ensemble.connect_string(), &[other], &[]).await;
     for name in ["stale", "older.100000000"] {
@@ -409,13 +409,15 @@ async fn a_dynamic_file_from_before_a_reconfiguration_is_refused_but_a_list_in_z
         member.kill();
         let file = member.dir.join(name);
         fs::write(&file, &own).unwrap();
+        let never_logged = format!("{both}\nversion=7f00000001");
+        fs::write(file.with_extension("next"), never_logged).unwrap();
         let named = format!("dynamicConfigFile={}", file.display());
         member.edit_config(|_| zoo_cfg.replace(&own, &named)).unwrap();
         member.start().unwrap();
         member.wait_until_it_serves().unwrap_err();
-        member.wait_for_line(&[name, "is outdated", &both]).unwrap();
+        member.wait_for_line(&[name, "may be outdated"]).unwrap();
         member.kill();
-        fs::write(&file, both.replace(' ', "\n")).unwrap();
+        fs::write(&file, &both).unwrap();
         ensemble.start_all().unwrap();
     }
     ensemble.members.iter_mut().for_each(Server::kill);
@@ -441,7 +443,7 @@ async fn any_member_can_lead_while_a_rolling_restart_enables_reconfiguration() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_members_wildcard_for_itself_never_reaches_the_others() {
+async fn a_list_with_a_wildcard_gets_a_version_and_no_other_member_stores_the_wildcard() {
     let mut ensemble = configure("SSS", RECONFIGURABLE);
     ensemble.members.iter().try_for_each(Server::list_itself_by_wildcard).unwrap();
     ensemble.start_all().unwrap();
@@ -454,9 +456,20 @@ async fn a_members_wildcard_for_itself_never_reaches_the_others() {
     assert!(matches!(refused, Err(Error::BadArguments(_))), "{refused:?}");
     for member in &ensemble.members {
         let config = get_config(&connect(member.client).await).await;
-        assert!(config.ends_with("version=0"), "{member}: {config}");
+        assert!(!config.ends_with("version=0"), "{member}: {config}");
+        assert_eq!(config.contains("=0.0.0.0"), member.id == leader.id, "{member}: {config}");
+        let zoo_cfg = || fs::read_to_string(member.dir.join("zoo.cfg")).unwrap();
+        let is_stored = || zoo_cfg().contains("quorumListenOnAllIPs=true");
+        wait_until("zoo.cfg to keep the wildcard's meaning", PATIENCE, is_stored).unwrap();
     }
     let named = [server_line(leader, "participant")];
+    let secure = [format!("{};2281", named[0])];
+    let update = EnsembleUpdate::Incremental {
+        joinings: secure.iter().map(String::as_str),
+        leavings: [].iter().map(String::as_str),
+    };
+    let refused = connect(leader.client).await.update_ensemble(update, None).await;
+    assert!(matches!(refused, Err(Error::BadArguments(_))), "{refused:?}");
     let config = reconfigure(&ensemble.connect_string(), &named, &[]).await;
     assert!(!config.contains("0.0.0.0"), "{config}");
     ensemble.wait_until_all_serve().unwrap();

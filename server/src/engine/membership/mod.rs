@@ -102,7 +102,7 @@ pub(super) struct Peers {
     standalone_enabled: bool,
     /// Where this member listens for other members.
     own_address: PeerAddress,
-    /// `quorumListenOnAllIPs`, or a wildcard as this member's host at its start.
+    /// `quorumListenOnAllIPs`.
     listen_on_all_ips: bool,
     link_settings: LinkSettings,
     sink: PeerSink,
@@ -160,7 +160,7 @@ impl Peers {
     ) -> Result<(), StorageError> {
         info!(version = %config.version, members = ?config.membership.voters(), observers = ?config.membership.observers(), "the configuration is active");
         self.proposed.take_if(|proposed| proposed.version <= config.version.0);
-        // Apache's leader sends its own list, even with `0.0.0.0` for itself.
+        // The first leader sends its own list, even with `0.0.0.0` for itself.
         let mut ensemble = parse_ensemble(config);
         ensemble.replace_local_hosts(&self.active);
         let config = to_zab_config(&ensemble);

@@ -1,9 +1,10 @@
 //! Compares the list of members that a server starts with to the one in its data.
 
-use super::read_config_node;
+use super::{read_config_node, to_zab_config};
 use crate::engine::EngineError;
 use tracing::warn;
 use zk_config::ServerConfig;
+use zk_protocol::ids::Zxid;
 use zk_protocol::paths::CONFIG_NODE;
 use zk_tree::Database;
 
@@ -13,9 +14,13 @@ use zk_tree::Database;
 pub(crate) fn check_list_against_data(
     config: &ServerConfig,
     database: &Database,
+    last_logged: Zxid,
 ) -> Result<(), EngineError> {
     let listed = config.ensemble.membership();
-    let newest = config.proposed_ensembles.last().unwrap_or(&config.ensemble);
+    // The consensus drops a proposal that the log has not reached.
+    let reached =
+        config.proposed_ensembles.iter().rfind(|it| !to_zab_config(it).is_after(last_logged));
+    let newest = reached.unwrap_or(&config.ensemble);
     let in_data = read_config_node(database);
     let Some(in_data) =
         in_data.filter(|it| it.version.0 > newest.version && it.membership != listed)
@@ -26,7 +31,7 @@ pub(crate) fn check_list_against_data(
     // if the member needs others for a quorum: the election then gives it any newer configuration.
     let is_unsafe = config.ensemble.version == 0 || listed.is_quorum(config.server_id);
     let lines = in_data.text.lines().filter(|line| !line.starts_with("version="));
-    let members = lines.collect::<Vec<_>>().join(" ");
+    let members = lines.collect::<Vec<_>>().join("\n");
     if let Some(file) = config.dynamic.file.clone().filter(|_| is_unsafe) {
         return Err(EngineError::OutdatedMembers { file, version: in_data.version, members });
     }

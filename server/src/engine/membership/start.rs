@@ -13,7 +13,6 @@ use tokio::runtime::Handle;
 use tracing::info;
 use zk_config::ServerConfig;
 use zk_protocol::ids::ServerId;
-use zk_protocol::server_list::HostScope;
 use zk_storage::SnapshotDir;
 
 /// The limit for the data of a packet between members is never smaller, whatever `jute.maxbuffer`
@@ -29,9 +28,7 @@ pub(crate) async fn start_peers(
     security: PeerSecurity,
 ) -> Result<Peers, EngineError> {
     let own = config.own.as_ref().ok_or(EngineError::NotConfigured(me))?.address().clone();
-    // Other members' lists may name an address that this member can't listen on, as behind NAT.
-    let listen_on_all_ips =
-        config.quorum.listen_on_all_ips || HostScope::of(&own.host) == HostScope::Wildcard;
+    let listen_on_all_ips = config.quorum.listen_on_all_ips;
     let bind = |address| bind_address(listen_on_all_ips, address);
     let dial_timeout = Duration::from_millis(config.quorum.cnx_timeout_ms.into());
     let tick_ms = u64::try_from(config.tick_time_ms).unwrap_or(1);

@@ -60,7 +60,11 @@ impl DynamicConfigFiles {
         };
         files::replace(&path, sorted_lines(text, false).as_bytes())?;
         let named = std::path::absolute(&path).unwrap_or(path);
-        match update_zoo_cfg(zoo_cfg, &named, erase_client_port) {
+        let mut added = format!("dynamicConfigFile={}\n", named.display());
+        if self.paths.lists_own_wildcard {
+            added.push_str("quorumListenOnAllIPs=true\n");
+        }
+        match update_zoo_cfg(zoo_cfg, &added, erase_client_port) {
             Err(error) if error.is_unwritable() => Ok(false),
             updated => updated.map(|()| true),
         }
@@ -77,21 +81,21 @@ fn sorted_lines(text: &str, with_version: bool) -> String {
     lines.join("\n")
 }
 
-/// Removes the members from zoo.cfg and adds `dynamicConfigFile`. Unlike Java, it keeps comments
+/// Removes the members from zoo.cfg and sets the `added` lines. Unlike Java, it keeps comments
 /// and the order of the other lines.
 fn update_zoo_cfg(
     zoo_cfg: &Path,
-    dynamic: &Path,
+    added: &str,
     erase_client_port: bool,
 ) -> Result<(), StorageError> {
     // A failed "read" would count as damage of the history.
     let old = std::fs::read(zoo_cfg).map_err(StorageError::io("edit", zoo_cfg))?;
     let new = match std::str::from_utf8(&old) {
-        Ok(text) => edit_text(text, dynamic, erase_client_port).into_bytes(),
+        Ok(text) => edit_text(text, added, erase_client_port).into_bytes(),
         // Then it is Latin-1, as for `properties::parse`.
         Err(_) => {
             let text: String = old.iter().copied().map(char::from).collect();
-            let new = edit_text(&text, dynamic, erase_client_port);
+            let new = edit_text(&text, added, erase_client_port);
             let bytes: Result<_, _> = new.chars().map(u8::try_from).collect();
             let bytes = bytes.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error));
             bytes.map_err(StorageError::io("edit", zoo_cfg))?
@@ -103,11 +107,12 @@ fn update_zoo_cfg(
     files::replace(zoo_cfg, &new)
 }
 
-fn edit_text(zoo_cfg: &str, dynamic: &Path, erase_client_port: bool) -> String {
+fn edit_text(zoo_cfg: &str, added: &str, erase_client_port: bool) -> String {
     let goes = |line: &str| {
         let key = line.trim_start();
-        let listed = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
-        listed.iter().any(|start| key.starts_with(start))
+        let listed = ["server.", "group", "weight", "peerType"];
+        let replaced = added.lines().filter_map(|line| line.split('=').next());
+        listed.into_iter().chain(replaced).any(|start| key.starts_with(start))
             || (erase_client_port
                 && key.starts_with("clientPort")
                 && !key.starts_with("clientPortListenBacklog"))
@@ -127,8 +132,7 @@ fn edit_text(zoo_cfg: &str, dynamic: &Path, erase_client_port: bool) -> String {
             kept.push('\n');
         }
     }
-    kept.push_str(&format!("dynamicConfigFile={}\n", dynamic.display()));
-    kept
+    kept + added
 }
 
 #[cfg(test)]
@@ -140,11 +144,11 @@ mod tests {
     fn zoo_cfg_names_the_newest_file_and_keeps_its_other_lines() {
         let cfg = "# three members\\\nserver.3=c:1:2\ntickTime=2000\nserver.1=a:1:2\nserver.2=\\\n  b:1:2\nclientPort=2181\nclientPortListenBacklog=5\n";
         assert_eq!(
-            edit_text(cfg, Path::new("/c/zoo.cfg.dynamic.5"), false),
+            edit_text(cfg, "dynamicConfigFile=/c/zoo.cfg.dynamic.5\n", false),
             "# three members\\\ntickTime=2000\nclientPort=2181\nclientPortListenBacklog=5\ndynamicConfigFile=/c/zoo.cfg.dynamic.5\n"
         );
         assert_eq!(
-            edit_text("dynamicConfigFile=x\nclientPort=1\n", Path::new("/y"), true),
+            edit_text("dynamicConfigFile=x\nclientPort=1\n", "dynamicConfigFile=/y\n", true),
             "dynamicConfigFile=/y\n"
         );
     }
@@ -161,7 +165,7 @@ mod tests {
         std::fs::write(&file, b"# \xe9\nserver.1=a:1:2\n").unwrap();
         std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).unwrap();
         std::fs::write(dir.path().join("zoo.cfg.tmp"), "").unwrap();
-        update_zoo_cfg(&file, Path::new("/\u{e9}"), false).unwrap();
+        update_zoo_cfg(&file, "dynamicConfigFile=/\u{e9}\n", false).unwrap();
         let expected = b"# \xe9\ndynamicConfigFile=/\xe9\n";
         assert_eq!(std::fs::read(&file).unwrap(), expected);
         assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);

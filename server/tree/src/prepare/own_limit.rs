@@ -9,6 +9,7 @@ pub enum OwnLimit {
     Children,
     AuthExpansion,
     ReconfigLength,
+    ReconfigSecurePort,
     ApacheLength,
     ApacheOperation,
 }
@@ -25,6 +26,9 @@ impl OwnLimit {
                 "the client's identities make the entries with the scheme auth too long"
             }
             OwnLimit::ReconfigLength => "the reconfig is too long",
+            OwnLimit::ReconfigSecurePort => {
+                "a reconfig can't add or change a secure port in server.N, or keep one while a member may run Apache's server: set secureClientPort in zoo.cfg instead"
+            }
             OwnLimit::ApacheLength => {
                 "it is too long for a member that runs Apache's server, or is down and may run it. That server ignores jute.maxbuffer in zoo.cfg: start all members with -Djute.maxbuffer=BYTES"
             }
@@ -40,7 +44,9 @@ impl OwnLimit {
         match self {
             OwnLimit::Children => ErrorCode::OVER_LIMIT,
             OwnLimit::AuthExpansion => ErrorCode::INVALID_ACL,
-            OwnLimit::ReconfigLength | OwnLimit::ApacheLength => ErrorCode::BAD_ARGUMENTS,
+            OwnLimit::ReconfigLength | OwnLimit::ReconfigSecurePort | OwnLimit::ApacheLength => {
+                ErrorCode::BAD_ARGUMENTS
+            }
             OwnLimit::ApacheOperation => ErrorCode::UNIMPLEMENTED,
         }
     }

@@ -7,6 +7,7 @@ use zk_protocol::client::{ErrorCode, OpCode, Perms, record};
 use zk_protocol::ids::ServerId;
 use zk_protocol::jute::Record;
 use zk_protocol::paths::CONFIG_NODE;
+use zk_protocol::program::Program;
 use zk_protocol::server_list::{Ensemble, HostPort, HostScope, Member};
 use zk_protocol::txn::Txn;
 
@@ -86,12 +87,25 @@ impl<'r> PrepareContext<'_, 'r> {
         if next.voter_with_local_host().is_some() {
             return Err(ErrorCode::BAD_ARGUMENTS);
         }
+        if !are_secure_ports_usable(&view.ensemble, &next, self.compatibility.program) {
+            return Err(self.refuse(OwnLimit::ReconfigSecurePort));
+        }
         permission?;
         let data = next.to_string().into_bytes();
         node.set_data(CONFIG_NODE, Some(&data), -1, self.zxid, self.now);
         self.push(CONFIG_NODE, node);
         Ok(Txn::SetData { path: CONFIG_NODE.into(), data: Some(data.into()), version: -1 })
     }
+}
+
+/// A member without a key store would not start again with a new secure port, and Apache's server
+/// before 3.10 can't parse any.
+fn are_secure_ports_usable(last: &Ensemble, next: &Ensemble, least_capable: Program) -> bool {
+    next.members.values().filter(|member| member.secure_client.is_some()).all(|member| {
+        let before = last.members.get(&member.id);
+        least_capable == Program::Ours
+            && before.is_some_and(|it| it.secure_client == member.secure_client)
+    })
 }
 
 /// Splits at commas, without blanks and empty parts. Source: `StringUtils.java` split.
@@ -233,6 +247,21 @@ mod tests {
         assert_eq!(change("", "x"), Err(ErrorCode::MARSHALLING_ERROR));
         assert!(change("server.4=a:2889:3889;2181", "").is_ok());
         assert!(change("server.1=a:2888:3888:observer;2181", "").is_ok());
+    }
+
+    #[test]
+    fn a_secure_port_can_be_removed_or_stay_among_our_members() {
+        let list = |ports| Ensemble::parse(&format!("server.1=a:1:2;{ports}")).expect("a list");
+        for (last, next, program, is_usable) in [
+            ("3", "3;4", Program::Ours, false),
+            ("3;4", "3;5", Program::Ours, false),
+            ("3;4", "5;4", Program::Ours, true),
+            ("3;4", "3;4", Program::Apache, false),
+            ("3;4", "3", Program::Apache, true),
+        ] {
+            let found = are_secure_ports_usable(&list(last), &list(next), program);
+            assert_eq!(found, is_usable, "{last} to {next}");
+        }
     }
 
     /// This would take minutes if members were compared in pairs.

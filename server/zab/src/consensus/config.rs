@@ -46,7 +46,8 @@ impl Config {
 
     /// Whether this is a reconfiguration that a history which ends at `end` does not have yet. The
     /// initial configuration has no transaction.
-    pub(super) fn is_after(&self, end: Zxid) -> bool {
+    #[must_use]
+    pub fn is_after(&self, end: Zxid) -> bool {
         self.version.counter() > 0 && self.version > end
     }
 
@@ -295,13 +296,18 @@ impl Core {
     }
 
     /// Gives a configuration without a version the first zxid of the epoch, so that it is newer
-    /// than those of joining members (ZOOKEEPER-1783). One with a local address gets no version, so
-    /// that each member keeps its own list.
-    pub(super) fn set_initial_config_version(&mut self, version: Zxid, out: &mut Vec<Output>) {
+    /// than those of joining members (ZOOKEEPER-1783). Apache's learners would store a local address
+    /// in it as it is, so such a configuration waits for an epoch that begins without them.
+    pub(super) fn set_initial_config_version(
+        &mut self,
+        version: Zxid,
+        are_learners_ours: bool,
+        out: &mut Vec<Output>,
+    ) {
         let newest = self.configs.newest();
         if self.settings.reconfig_enabled
             && newest.version == Zxid::ZERO
-            && !newest.has_local_address
+            && (are_learners_ours || !newest.has_local_address)
         {
             let established = self.configs.active.with_version(version);
             self.set_proposed_config(established, out);

@@ -220,7 +220,8 @@ impl Leader {
     fn enter_synchronization(&mut self, core: &mut Core, now: NowMs, out: &mut Vec<Output>) {
         self.following.insert(core.settings.me);
         core.enter_epoch(self.epoch, out);
-        core.set_initial_config_version(self.epoch.start(), out);
+        let are_learners_ours = self.learners.values().all(|learner| learner.is_ours);
+        core.set_initial_config_version(self.epoch.start(), are_learners_ours, out);
         let waiting = self
             .learners
             .iter()
