@@ -19,6 +19,8 @@ pub(super) fn cases() -> Vec<Case> {
         adoption("without reconfigEnabled", ""),
         Case::new("server list with a wildcard".into(), "SSJ", wildcard)
             .with_config(RECONFIGURABLE),
+        Case::new("server list with our leader's wildcard".into(), "JJS", own_wildcard)
+            .with_config(RECONFIGURABLE),
     ]
 }
 
@@ -84,4 +86,17 @@ async fn wildcard(ensemble: &mut Ensemble) -> Outcome<String> {
         }
     }
     Ok("the wildcard was replaced".into())
+}
+
+/// Java's followers would store the wildcard if our leader gave its list a version.
+async fn own_wildcard(ensemble: &mut Ensemble) -> Outcome<String> {
+    ensemble.members[2].list_itself_by_wildcard()?;
+    ensemble.start_led_by_the_last_voter()?;
+    for server in &ensemble.members[..2] {
+        let zoo_cfg = fs::read_to_string(server.dir.join("zoo.cfg")).context(server)?;
+        if zoo_cfg.contains("dynamicConfigFile") {
+            return Err(format!("{server} has stored the leader's list"));
+        }
+    }
+    Ok("each member kept its list".into())
 }
