@@ -143,6 +143,7 @@ impl Run {
         let java = unhex(expected);
         let theirs = TxnEntry::from_slice(&java).expect("Java's transaction is readable");
         assert_eq!(theirs.to_vec(), java, "{at}: read and written again");
+        assert_eq!(theirs.encoded_len(), java.len(), "{at}");
         let is_sessions_own = [OpCode::CREATE_SESSION, OpCode::CLOSE_SESSION].contains(&request.op);
         if check == SessionCheck::Moved && !is_sessions_own {
             // Java may report another error first, or one for each operation of a multi. Ours always

@@ -336,6 +336,6 @@ proptest! {
         prop_assert_eq!(read.as_ref(), Ok(&entry));
         let applied = db.apply(&entry, &mut Vec::new(), &mut Watches::new());
         let mut out = Writer::new();
-        zk_tree::write_reply(request.op, &applied, &mut out);
+        zk_tree::write_reply(request.op, &request.body, &applied, &mut out);
     }
 }

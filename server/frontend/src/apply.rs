@@ -256,7 +256,7 @@ impl Frontend {
         let out = &mut state.output.buffer;
         let reply_start = out.len() + FRAME_PREFIX;
         let frame = Frame::begin_reply(out, xid, header.zxid, applied.err);
-        write_reply(op, applied, out);
+        write_reply(op, write.body(), applied, out);
         frame.end(out);
         let sample = zk_metrics::sample(Site::Reply);
         RESPONSE_SIZES.add(out.len() - reply_start, sample.is_some());
@@ -299,10 +299,10 @@ impl Frontend {
         answer_reads_before_write(self, &connection, &mut state, &db, &mut watches);
         state.queue.has_passed_barrier = true;
         let (first, path) = match state.queue.first() {
-            Some(Queued::Write { number: first, op, echo, known: None, .. })
+            Some(Queued::Write { number: first, op, body, known: None, .. })
                 if *op != OpCode::CLOSE_SESSION =>
             {
-                (*first, echo.clone())
+                (*first, body.clone())
             }
             // A closeSession may wait for its turn, and is never refused.
             _ => return,

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zk_config::ServerConfig;
 use zk_protocol::ids::ServerId;
 use zk_protocol::program::Program;
+use zk_protocol::server_list::Role;
 use zk_tree::prepare::Compatibility;
 use zk_zab::ZabState;
 
@@ -43,8 +44,14 @@ impl Programs {
 
     /// What a learner may forward.
     pub(super) fn of_leader(&self, mode: &Mode) -> Compatibility {
-        let program = match mode.zab().filter(|zab| !zab.is_leader_ours()).map(|zab| zab.state()) {
-            Some(ZabState::Learning { leader, .. }) => self.after_handshake(leader, false),
+        let program = match mode.zab().map(|zab| (zab, zab.state())) {
+            Some((zab, ZabState::Learning { leader, .. })) if !zab.is_leader_ours() => {
+                self.after_handshake(leader, false)
+            }
+            // An observer's handshake may have been with a follower, which relays its requests.
+            Some((zab, ZabState::Learning { leader, .. })) if zab.role() == Role::Observer => {
+                self.known.get(&leader).copied().unwrap_or_default()
+            }
             _ => Program::Ours,
         };
         Compatibility { program, request_bytes_max: self.request_bytes_max }

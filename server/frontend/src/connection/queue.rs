@@ -19,8 +19,8 @@ pub(crate) enum Queued {
         /// for its connection.
         number: u64,
         at: Instant,
-        /// The path that a sync's reply repeats.
-        echo: Option<Bytes>,
+        /// The body of a sync or a multi, on which the reply depends.
+        body: Option<Bytes>,
         /// Length of the request's body, which is held here or by the ensemble.
         len_bytes: usize,
         /// The connection's identities, which a follower copies into every write that it forwards.
@@ -66,6 +66,14 @@ impl Queued {
         match self {
             Queued::Write { .. } => 0,
             Queued::Read { cost, .. } => *cost,
+        }
+    }
+
+    /// The request's body. Empty if the reply does not depend on it.
+    pub(crate) fn body(&self) -> &[u8] {
+        match self {
+            Queued::Write { body, .. } => body.as_deref().unwrap_or_default(),
+            Queued::Read { body, .. } => body,
         }
     }
 

@@ -287,7 +287,7 @@ impl<'a> Dispatcher<'a> {
             at: *now,
             len_bytes: request.body.len(),
             identity_bytes: state.identities.bytes,
-            echo: (op == OpCode::SYNC).then(|| request.body.clone()),
+            body: matches!(op, OpCode::SYNC | OpCode::MULTI).then(|| request.body.clone()),
             request: is_audited.then(|| Box::new(request.clone())),
         };
         state.queue.push(queued);

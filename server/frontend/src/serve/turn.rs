@@ -73,7 +73,7 @@ impl<'a> Turn<'a> {
             at: self.now,
             len_bytes: 0,
             identity_bytes: 0,
-            echo: None,
+            body: None,
             request: None,
         });
     }

@@ -311,19 +311,28 @@ impl<'a> Txn<'a> {
         }
     }
 
-    /// The encoded length of a usual transaction at most.
-    fn size_hint(&self) -> usize {
-        /// Lengths, numbers and the open access list.
-        const OTHER_BYTES: usize = 56;
-        let content = match self {
-            Txn::Create { data, .. }
-            | Txn::CreateContainer { data, .. }
-            | Txn::CreateTtl { data, .. }
-            | Txn::SetData { data, .. } => data.as_ref().map_or(0, |data| data.len()),
-            Txn::Multi { txns } => txns.iter().map(|(_, txn)| txn.size_hint()).sum(),
-            _ => 0,
+    /// The number of bytes that [`Txn::write`] appends.
+    fn encoded_len(&self) -> usize {
+        let string = |text: &str| 4 + text.len();
+        let buffer = |data: &Option<Cow<[u8]>>| 4 + data.as_deref().map_or(0, <[u8]>::len);
+        let entry = |entry: &Acl| 4 + string(&entry.id.scheme) + string(&entry.id.id);
+        let list = |acl: &[Acl]| 4 + acl.iter().map(entry).sum::<usize>();
+        let after_path = match self {
+            Txn::Create { data, acl, .. } => buffer(data) + list(acl) + 1 + 4,
+            Txn::CreateContainer { data, acl, .. } => buffer(data) + list(acl) + 4,
+            Txn::CreateTtl { data, acl, .. } => buffer(data) + list(acl) + 4 + 8,
+            Txn::SetData { data, .. } => buffer(data) + 4,
+            Txn::SetAcl { acl, .. } => list(acl) + 4,
+            Txn::Check { .. } | Txn::CreateSession { .. } | Txn::Error { .. } => 4,
+            Txn::Delete { .. } | Txn::CloseSession { paths_to_delete: None } => 0,
+            Txn::CloseSession { paths_to_delete: Some(paths) } => {
+                4 + paths.iter().map(|path| string(path)).sum::<usize>()
+            }
+            Txn::Multi { txns } => {
+                4 + txns.iter().map(|(_, txn)| 4 + 4 + txn.encoded_len()).sum::<usize>()
+            }
         };
-        content + self.path().map_or(0, |path| path.len() + OTHER_BYTES)
+        self.path().map_or(0, string) + after_path
     }
 
     /// Appends the body. The type is in the header.
@@ -406,6 +415,14 @@ impl<'a> TxnEntry<'a> {
         Ok(TxnEntry { header, txn, digest })
     }
 
+    /// The number of bytes that [`Record::write`] appends.
+    #[must_use]
+    pub fn encoded_len(&self) -> usize {
+        const HEADER_BYTES: usize = 32;
+        const DIGEST_BYTES: usize = 12;
+        HEADER_BYTES + self.txn.encoded_len() + self.digest.map_or(0, |_| DIGEST_BYTES)
+    }
+
     /// Copies everything that is borrowed.
     #[must_use]
     pub fn into_owned(self) -> TxnEntry<'static> {
@@ -419,7 +436,7 @@ impl Record for TxnEntry<'_> {
     }
 
     fn size_hint(&self) -> usize {
-        size_of::<TxnHeader>() + self.txn.size_hint() + size_of::<TxnDigest>()
+        self.encoded_len()
     }
 
     fn write(&self, out: &mut Writer) {

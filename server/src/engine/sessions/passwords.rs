@@ -59,7 +59,9 @@ impl Sessions {
             let timeouts = database.sessions().iter().map(|(_, timeout_ms)| *timeout_ms);
             let longest_ms =
                 timeouts.fold(self.frontend.client_config().max_session_timeout_ms, i32::max);
-            Instant::now() + Duration::from_millis(longest_ms.unsigned_abs().into())
+            // See `track_all`. The second timeout covers clock drift and the delay of the expiry.
+            let wait_ms = self.lease.length_ms + 2 * i64::from(longest_ms);
+            Instant::now() + Duration::from_millis(wait_ms.unsigned_abs())
         });
     }
 

@@ -2,19 +2,21 @@
 //! `MultiResponse.java`.
 
 use super::apply::{Applied, OpResult, Outcome};
+use zk_protocol::client::borrowed::Operation;
 use zk_protocol::client::multi::MultiHeader;
 use zk_protocol::client::{ErrorCode, OpCode};
-use zk_protocol::jute::{Record, Writer};
+use zk_protocol::jute::{Reader, Record, Writer};
 
-/// Appends the body of a reply: nothing where its header has an error.
-pub fn write_reply(op: OpCode, applied: &Applied, out: &mut Writer) {
+/// Appends the body of a reply: nothing where its header has an error. Only a multi needs the body
+/// of its `request`, because its transaction has the same type for create and create2.
+pub fn write_reply(op: OpCode, request: &[u8], applied: &Applied, out: &mut Writer) {
     if applied.err != ErrorCode::OK {
         return;
     }
-    write_outcome(op, &applied.outcome, out);
+    write_outcome(op, request, &applied.outcome, out);
 }
 
-fn write_outcome(op: OpCode, outcome: &Outcome, out: &mut Writer) {
+fn write_outcome(op: OpCode, request: &[u8], outcome: &Outcome, out: &mut Writer) {
     match outcome {
         Outcome::Created { path, stat } => {
             out.string(path);
@@ -28,8 +30,12 @@ fn write_outcome(op: OpCode, outcome: &Outcome, out: &mut Writer) {
             stat.write(out);
         }
         Outcome::Multi(parts) => {
-            for part in parts {
-                write_part(part, out);
+            let requested = match parts.iter().any(|part| part.op == OpCode::CREATE) {
+                true => Operation::read_all(&mut Reader::new(request)).unwrap_or_default(),
+                false => Vec::new(),
+            };
+            for (index, part) in parts.iter().enumerate() {
+                write_part(part, requested.get(index).map(Operation::op), out);
             }
             MultiHeader::END.write(out);
         }
@@ -41,7 +47,7 @@ fn write_outcome(op: OpCode, outcome: &Outcome, out: &mut Writer) {
     }
 }
 
-fn write_part(part: &OpResult, out: &mut Writer) {
+fn write_part(part: &OpResult, requested: Option<OpCode>, out: &mut Writer) {
     // A part that is not an error transaction fails only in a replay, which sends no replies.
     if part.op == OpCode::ERROR || part.err != ErrorCode::OK {
         let header = MultiHeader { op: OpCode::ERROR, done: false, err: part.err.0 };
@@ -51,11 +57,12 @@ fn write_part(part: &OpResult, out: &mut Writer) {
     }
     // Creates that return a stat have the type create2. Source: `OpResult.java` CreateResult.
     let op = match part.op {
+        OpCode::CREATE if requested == Some(OpCode::CREATE2) => OpCode::CREATE2,
         OpCode::CREATE_TTL | OpCode::CREATE_CONTAINER => OpCode::CREATE2,
         OpCode::DELETE_CONTAINER => OpCode::DELETE,
         op => op,
     };
     let header = MultiHeader { op, done: false, err: 0 };
     header.write(out);
-    write_outcome(op, &part.outcome, out);
+    write_outcome(op, &[], &part.outcome, out);
 }

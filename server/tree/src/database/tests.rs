@@ -337,7 +337,7 @@ fn a_refused_multi_changes_nothing_and_returns_an_error_for_every_part() {
     let applied = world.apply(&entry(1, OpCode::MULTI, Txn::Multi { txns }));
     assert!(world.db.tree.get("/a").is_none());
     let mut out = Writer::new();
-    write_reply(OpCode::MULTI, &applied, &mut out);
+    write_reply(OpCode::MULTI, &[], &applied, &mut out);
     let mut expected = Writer::new();
     for err in [0, ErrorCode::NO_NODE.0, ErrorCode::RUNTIME_INCONSISTENCY.0] {
         expected.int(-1);
@@ -359,7 +359,7 @@ fn only_create_returns_no_stat() {
         txn.header.op = op;
         let applied = world.apply(&txn);
         let mut out = Writer::new();
-        write_reply(op, &applied, &mut out);
+        write_reply(op, &[], &applied, &mut out);
         assert_eq!(out.len(), 4 + 2 + stat_bytes);
     }
 }

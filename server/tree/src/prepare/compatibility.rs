@@ -4,7 +4,7 @@
 use super::OwnLimit;
 use zk_protocol::client::OpCode;
 use zk_protocol::client::borrowed::Operation;
-use zk_protocol::jute::{Reader, Record as _};
+use zk_protocol::jute::Reader;
 use zk_protocol::program::Program;
 use zk_protocol::txn::{Request, TxnEntry};
 
@@ -37,19 +37,16 @@ impl Compatibility {
         }
     }
 
-    /// Source: `BinaryInputArchive.java` checkLength.
+    /// Later releases read more, but their messages don't show the release.
+    /// Source: `BinaryInputArchive.java` checkLength, of 3.5.6.
     pub(super) fn txn_bytes_max(&self) -> Option<usize> {
-        match self.program {
-            Program::Apache34 => Some(self.request_bytes_max + 1024),
-            Program::Apache => Some(self.request_bytes_max * 2),
-            Program::Ours => None,
-        }
+        (self.program != Program::Ours).then_some(self.request_bytes_max + 1024)
     }
 
     /// Sequence numbers and the scheme `auth` make a transaction longer than its request.
     #[inline]
     pub(super) fn is_readable(&self, entry: &TxnEntry) -> bool {
-        self.txn_bytes_max().is_none_or(|max| entry.to_vec().len() <= max)
+        self.txn_bytes_max().is_none_or(|max| entry.encoded_len() <= max)
     }
 }
 

@@ -150,7 +150,7 @@ impl Preparer {
             Ok(txn) => {
                 session::set_step_header(&mut header, &txn);
                 let entry = TxnEntry { header, txn, digest: self.digest(db) };
-                if self.compatibility.is_readable(&entry) || request.op == OpCode::CLOSE_SESSION {
+                if request.op == OpCode::CLOSE_SESSION || self.compatibility.is_readable(&entry) {
                     return entry;
                 }
                 self.changes.roll_back(zxid);

@@ -22,7 +22,9 @@ impl<'r> PrepareContext<'_, 'r> {
         let mut failed = false;
         let budget_before = self.small_writes.unwrap_or_default();
         for part in parts {
-            let op = part.op();
+            // Apache's releases before 3.7.2 and 3.8.2 silently drop the rest of a multi at a create2,
+            // and one of them may read this log later. Source: `DataTree.java` processTxn, of 3.6.3.
+            let op = if part.op() == OpCode::CREATE2 { OpCode::CREATE } else { part.op() };
             let error = |err| (OpCode::ERROR, Txn::Error { err });
             if failed {
                 txns.push(error(ErrorCode::RUNTIME_INCONSISTENCY));

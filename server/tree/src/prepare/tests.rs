@@ -604,8 +604,8 @@ fn auth_entries_do_not_make_a_large_request_too_long_for_followers() {
 fn no_transaction_outgrows_the_limit_of_apaches_members() {
     let mut leader = Leader::new();
     let program = zk_protocol::program::Program::Apache;
-    leader.preparer.set_compatibility(Compatibility { program, request_bytes_max: 1024 });
-    leader.auth = Arc::from([Id::new("digest", "x".repeat(2048))]);
+    leader.preparer.set_compatibility(Compatibility { program, request_bytes_max: 2048 });
+    leader.auth = Arc::from([Id::new("digest", "x".repeat(3072))]);
     let acl = vec![Acl { perms: Perms::ALL, id: Id::new("auth", "") }];
     let expanded = leader.ask(OpCode::CREATE, &CreateRequest { acl, ..creation("/0", 0) });
     assert_eq!(expanded, error(ErrorCode::BAD_ARGUMENTS));
@@ -616,7 +616,7 @@ fn no_transaction_outgrows_the_limit_of_apaches_members() {
     leader.apply_waiting();
     while !leader.db.tree.ephemerals(SessionId(7)).is_empty() {
         leader.ask_from(7, OpCode::CLOSE_SESSION, Vec::new());
-        assert!(leader.waiting[0].to_vec().len() <= 2048);
+        assert!(leader.waiting[0].to_vec().len() <= 3072);
         leader.apply_waiting();
     }
 }

@@ -1,6 +1,6 @@
 //! Java reads `jute.maxbuffer` only from its command line, and must never get a longer write.
 
-use super::{Case, swap_program};
+use super::{Case, observer_master, swap_program};
 use crate::connection::{expect, open, sync_and_find};
 use harness::wire::{code, create_mode::PERSISTENT_SEQUENTIAL};
 use harness::{Ensemble, Outcome, Server};
@@ -12,6 +12,7 @@ pub(super) fn cases() -> Vec<Case> {
         Case::new("large writes are refused while Java is a member".into(), "JSS", follower),
         Case::new("large writes follow the option of Java's follower".into(), "JS", with_option),
         Case::new("large writes follow the option of Java's leader".into(), "SJ", with_option),
+        Case::new("large writes are not relayed to Java's leader".into(), "SJs", relayed),
     ]
     .map(|case| case.with_config(CONFIG))
     .into()
@@ -49,6 +50,17 @@ async fn follower(ensemble: &mut Ensemble) -> Outcome<String> {
     restart_without_first(ensemble)?;
     write(&ensemble.members[2], 3, code::OK)?;
     Ok("refused until Java was replaced".into())
+}
+
+async fn relayed(ensemble: &mut Ensemble) -> Outcome<String> {
+    observer_master::configure(ensemble)?;
+    ensemble.start_led_by_the_last_voter()?;
+    if ensemble.members[0].metric("zk_synced_observers")? != 1 {
+        return Err("the observer does not learn from the follower".into());
+    }
+    write(&ensemble.members[2], 3, code::BAD_ARGUMENTS)?;
+    write(&ensemble.members[2], 1, code::OK)?;
+    Ok("refused by the observer".into())
 }
 
 async fn with_option(ensemble: &mut Ensemble) -> Outcome<String> {

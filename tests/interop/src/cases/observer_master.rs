@@ -24,7 +24,7 @@ pub(super) fn cases() -> Vec<Case> {
 }
 
 /// Gives each server an address of its own, since all have the same port for observers.
-fn configure(ensemble: &Ensemble) -> Outcome {
+pub(super) fn configure(ensemble: &Ensemble) -> Outcome {
     let port = free_ports(1)[0];
     for server in &ensemble.members {
         let path = server.dir.join("zoo.cfg");

@@ -3,6 +3,7 @@
 use super::Case;
 use super::migration::next_to_swap;
 use super::reconfiguration::{reconfigure, server_line};
+use crate::client::connect;
 use crate::connection::{expect, open, sync_and_find};
 use crate::load::{LongSession, Writers};
 use crate::tree::assert_equal_trees_except;
@@ -13,6 +14,7 @@ use harness::{
 };
 use std::process::Command;
 use std::time::Duration;
+use zookeeper_client::{Acls, CreateMode, MultiWriteResult};
 
 /// `cargo xtask test full` downloads the same ones.
 const RELEASES: &str = include_str!("../../releases.txt");
@@ -41,6 +43,7 @@ pub(super) fn cases() -> Vec<Case> {
         ),
         Case::new("release 3.4.14: a client knows the errors of limits".into(), "S", old_client)
             .with_config(LIMITS),
+        Case::new("release 3.6.3: a multi with create2 is applied".into(), "JS", create2_in_multi),
         Case::new("release 3.9.3: a leader passes on no gap".into(), "SSSSJ", gap)
             .with_config("maxSessionTimeout=600000\n"),
         Case::new(
@@ -108,6 +111,28 @@ async fn newer_operations(ensemble: &mut Ensemble) -> Outcome<String> {
     expect(ours, "create", client.create("/node", b"", PERSISTENT), code::OK)?;
     find_everywhere(ensemble, "/node")?;
     Ok("all refused".into())
+}
+
+/// Java applies one multi as a follower, and reads another from a log that was written without it.
+async fn create2_in_multi(ensemble: &mut Ensemble) -> Outcome<String> {
+    let java = use_release(ensemble, "3.6.3")?;
+    ensemble.start_led_by_the_last_voter()?;
+    for (path, next) in [("/mixed", Programs::from_env()?.by_letter('S')?), ("/ours", java)] {
+        let client = connect(ensemble.members[1].client).await?;
+        let mut multi = client.new_multi_writer();
+        let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
+        multi.add_create(path, b"x", &options).context(path)?;
+        match &multi.commit().await.context(path)?[..] {
+            [MultiWriteResult::Create { stat, .. }] if stat.data_length == 1 => {}
+            results => return Err(format!("no stat of {path} in {results:?}")),
+        }
+        find_everywhere(ensemble, path)?;
+        ensemble.members[0].kill();
+        ensemble.members[0].program = next;
+        ensemble.start_all()?;
+        find_everywhere(ensemble, path)?;
+    }
+    Ok("both applied".into())
 }
 
 fn find_everywhere(ensemble: &Ensemble, path: &str) -> Outcome {
