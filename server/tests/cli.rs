@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpListener;
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
 use std::process::{Command, Output};
 use zk_protocol::ids::Zxid;
@@ -74,7 +74,7 @@ fn init_does_not_call_a_volume_empty_that_has_data_in_a_subdirectory() {
 }
 
 #[test]
-fn only_a_later_adoption_discards_the_cluster_id_and_the_stored_membership() {
+fn only_a_later_adoption_of_the_same_member_discards_the_stored_membership() {
     let line = "server.1=127.0.0.1:2888:3888\n";
     let (dir, cfg) = member(&format!("initLimit=5\nsyncLimit=5\nstandaloneEnabled=false\n{line}"));
     let dynamic = format!("-DdynamicConfigFile={}/data/members", dir.path().display());
@@ -87,7 +87,9 @@ fn only_a_later_adoption_discards_the_cluster_id_and_the_stored_membership() {
     let stored = dir.path().join("data/members.100000000");
     fs::write(&stored, line).unwrap();
     assert!(init("a", "first") && !init("b", "first") && stored.exists());
-    assert!(init("b", "second") && !stored.exists());
+    assert!(!server(&["init", &cfg, &dynamic, "--id=2", "--adopt=second"]).status.success());
+    assert!(!init("b", "second") && stored.exists());
+    assert!(init("a", "second") && !stored.exists());
     assert!(!dir.path().join("data/version-2/adopted").exists());
 }
 
@@ -95,22 +97,41 @@ fn only_a_later_adoption_discards_the_cluster_id_and_the_stored_membership() {
 #[ignore = "needs root: cargo xtask test"]
 fn init_gives_the_files_to_an_owner_and_follows_no_link() {
     let (dir, cfg) = member("");
-    fs::create_dir(dir.path().join("data")).unwrap();
-    std::os::unix::fs::symlink(dir.path(), dir.path().join("data/link")).unwrap();
-    for id in [1000, 1001] {
+    let at = |path: &str| dir.path().join(path);
+    // Other users may have no access to the build directory.
+    let built = env!("CARGO_BIN_EXE_zookeeper-server");
+    assert!(Command::new("cp").arg(built).arg(at("server")).status().unwrap().success());
+    let init = |id: u32| {
         let mut init = Command::new("setpriv");
-        init.args([
-            "--bounding-set=-all,+chown,+dac_override,+fowner",
-            env!("CARGO_BIN_EXE_zookeeper-server"),
-        ]);
-        let output = init.args(["init", &cfg, "--id=1", &format!("--owner={id}:7")]).output();
-        assert!(output.as_ref().unwrap().status.success(), "{output:?}");
+        init.arg("--bounding-set=-all,+chown,+dac_override,+setgid,+setuid").arg(at("server"));
+        init.args(["init", &cfg, "--id=1", &format!("--owner={id}:7")]).output().unwrap()
+    };
+    fs::create_dir_all(at("data/.snapshot")).unwrap();
+    symlink(dir.path(), at("data/link")).unwrap();
+    for id in [1000, 1001] {
+        let output = init(id);
+        assert!(output.status.success(), "{output:?}");
         for path in ["data", "data/myid", "log/version-2", "log/zookeeper-server.lock"] {
-            let meta = fs::metadata(dir.path().join(path)).unwrap();
+            let meta = fs::metadata(at(path)).unwrap();
             assert_eq!((meta.uid(), meta.gid()), (id, 7), "{path}");
         }
     }
-    assert_eq!(fs::metadata(&cfg).unwrap().uid(), 0);
+    fs::write(at("private"), "password").unwrap();
+    fs::set_permissions(at("private"), fs::Permissions::from_mode(0o600)).unwrap();
+    for (link, target) in
+        [("data/myid", "private"), ("data/zookeeper-server.lock", "private"), ("log", ".")]
+    {
+        fs::rename(at(link), at("original")).unwrap();
+        symlink(at(target), at(link)).unwrap();
+        let output = init(1001);
+        assert!(!output.status.success() && !stderr(&output).contains("password"), "{output:?}");
+        fs::remove_file(at(link)).unwrap();
+        fs::rename(at("original"), at(link)).unwrap();
+    }
+    assert_eq!(fs::read(at("private")).unwrap(), b"password");
+    for path in ["private", "data/.snapshot"] {
+        assert_eq!(fs::metadata(at(path)).unwrap().uid(), 0);
+    }
 }
 
 #[test]
@@ -507,6 +528,10 @@ fn purge_deletes_files_that_the_latest_snapshots_do_not_need() {
         )
     );
     assert_eq!(stdout(&server(&["purge", &cfg])), "nothing to delete\n");
+    let aside = log.join("damaged");
+    fs::create_dir(&aside).unwrap();
+    assert_eq!(stdout(&server(&["purge", "-n", "4", &cfg])), "nothing to delete\n");
+    assert_eq!(stdout(&server(&["purge", &cfg])), format!("deleted {}\n", aside.display()));
     assert_eq!(
         stdout(&server(&["purge", "-o", "json", &cfg])),
         "{\"deleted\":[],\"oldestKept\":\"0x9\"}\n"

@@ -204,7 +204,7 @@ fn init(cluster: &EffectiveCluster, role: Role) -> Container {
         let context = base.security_context.get_or_insert_default();
         (context.run_as_user, context.run_as_non_root) = (Some(0), Some(false));
         context.capabilities.get_or_insert_default().add =
-            Some(["CHOWN", "DAC_OVERRIDE", "FOWNER"].map(str::to_owned).into());
+            Some(["CHOWN", "DAC_OVERRIDE", "SETGID", "SETUID"].map(str::to_owned).into());
     }
     Container { name: INIT_CONTAINER.to_owned(), command: Some(command), ..base }
 }

@@ -2,15 +2,14 @@
 //! the official `zookeeper` image's entry point, so that configurations for that image work.
 
 use super::logging::Logging;
+use super::owner::Owner;
 use super::run::Run;
 use super::{FAILED, USAGE, fail, key_value};
 use clap::Args;
-use std::ffi::OsString;
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, lchown, symlink};
-use std::os::unix::process::CommandExt;
+use std::os::unix::fs::{OpenOptionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::{env, fs, io};
 use zk_config::{
     ConfigError, Generated, IdNeed, ServerConfig, generate, read_config, script_properties,
@@ -207,21 +206,20 @@ fn prepare(define: &[(String, String)]) -> Result<PathBuf> {
     if !rustix::process::geteuid().is_root() {
         return Ok(file);
     }
+    let owner = Owner { user: USER, group: USER };
     for dir in [&config.data_dir, &config.data_log_dir] {
         let dir = dir.canonicalize().map_err(ContainerError::io("find", dir))?;
-        change_owner_recursively(&dir)?;
+        owner
+            .take_directory(&dir)
+            .map_err(|it| ContainerError::io("change the owner of", &it.path)(it.source))?;
     }
     if config.reconfig_enabled
         && let Some(dir) = config.dynamic.stem.as_deref().and_then(Path::parent)
     {
         // `reconfig` writes to this directory. The server logs an error if it can't write there.
-        let _ = change_owner(dir);
+        let _ = owner.take(dir);
     }
-    let program = env::current_exe().map_err(ContainerError::User)?;
-    let arguments: Vec<OsString> = env::args_os().skip(1).collect();
-    let mut same = Command::new(program);
-    same.args(arguments).uid(USER).gid(USER);
-    Err(ContainerError::User(same.exec()))
+    Err(ContainerError::User(owner.restart_program()))
 }
 
 fn create_dir(dir: &Path) -> Result<()> {
@@ -311,32 +309,4 @@ fn write_id(config: &ServerConfig, id: Option<String>) -> Result<()> {
     let id = text.trim().parse::<u8>().ok().filter(|id| *id > 0);
     let id = id.ok_or(ContainerError::Id(text))?;
     Ok(write_myid(&config.data_dir, ServerId(i64::from(id)))?)
-}
-
-/// Changes the owner of a directory and of everything in it. Symbolic links are not followed.
-fn change_owner_recursively(path: &Path) -> Result<()> {
-    change_owner(path)?;
-    for entry in fs::read_dir(path).map_err(ContainerError::io("read", path))? {
-        let entry = entry.map_err(ContainerError::io("read", path))?;
-        match entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            // A mounted myid file, or the snapshots of a storage server.
-            _ if is_read_only(&entry.path()) => {}
-            true => change_owner_recursively(&entry.path())?,
-            false => change_owner(&entry.path())?,
-        }
-    }
-    Ok(())
-}
-
-fn is_read_only(path: &Path) -> bool {
-    rustix::fs::access(path, rustix::fs::Access::WRITE_OK) == Err(rustix::io::Errno::ROFS)
-}
-
-fn change_owner(path: &Path) -> Result<()> {
-    let is_owned = fs::symlink_metadata(path).is_ok_and(|meta| meta.uid() == USER);
-    if is_owned {
-        return Ok(());
-    }
-    let action = "change the owner of";
-    lchown(path, Some(USER), Some(USER)).map_err(ContainerError::io(action, path))
 }

@@ -1,6 +1,7 @@
 //! `zookeeper-server init`: prepares a member's data directories. Pods run it as an init container.
 
 use super::archive::warn;
+use super::owner::{Owner, OwnerError};
 use super::{FAILED, USAGE, fail, key_value};
 use clap::Args;
 use serde_json::{Value, json};
@@ -14,8 +15,8 @@ use zk_protocol::ids::ServerId;
 use zk_protocol::moment::{InvalidMoment, format_time};
 use zk_storage::timeline::{RestoreError, Restored, restore};
 use zk_storage::{
-    Directories, StorageError, accept_any_loss, adopt, change_owner, check_no_nested_data,
-    is_empty_disk, move_log, read_restore_record, remove_initialize_marker, remove_restore_record,
+    Directories, StorageError, accept_any_loss, adopt, check_no_nested_data, is_empty_disk,
+    move_log, read_restore_record, remove_initialize_marker, remove_restore_record,
     write_cluster_id, write_initialize_marker, write_myid, write_restore_record,
 };
 
@@ -49,12 +50,14 @@ pub(super) struct Init {
     #[arg(long, value_name = "ID")]
     cluster_id: Option<String>,
     /// The disk may have the files of Apache's server. Once for each ID, mark them: the member votes
-    /// with them, and replaces them by its next leader's snapshot unless it leads first.
+    /// with them, and replaces them by its next leader's snapshot. It keeps them if it leads first, or
+    /// if its tree matches the log's digest and the leader runs this server.
     #[arg(long, value_name = "ID", conflicts_with = "restore_from")]
     adopt: Option<String>,
-    /// At the end, give dataDir and dataLogDir with all their files to this user and group.
-    #[arg(long, value_name = "UID:GID", value_parser = parse_owner)]
-    owner: Option<(u32, u32)>,
+    /// As root, first give dataDir and dataLogDir with all their files to this user and group, and
+    /// continue as that user.
+    #[arg(long, value_name = "UID:GID")]
+    owner: Option<Owner>,
     /// Allow the member to vote with an empty disk. Use this only while the ensemble is created.
     #[arg(long, value_name = "true|false", default_value_t = false, action = clap::ArgAction::Set)]
     bootstrap: bool,
@@ -91,6 +94,10 @@ pub(super) struct Init {
 enum InitError {
     #[error(transparent)]
     Storage(#[from] StorageError),
+    #[error(transparent)]
+    Owner(#[from] OwnerError),
+    #[error("can't continue as the user of --owner: {0}")]
+    User(std::io::Error),
     #[error(
         "the transaction log stays in dataDir: {0}, enlarge the volume, or remove dataLogDir. On Kubernetes, remove spec.storage.log, and then delete this pod and its claim data-log-POD"
     )]
@@ -131,7 +138,12 @@ enum InitError {
 
 impl Init {
     pub(super) fn execute(self) -> ExitCode {
-        let config = match read_config(&self.config, &self.define, IdNeed::Ignored) {
+        let config = read_config(&self.config, &self.define, IdNeed::Ignored);
+        // Root reports no invalid configuration: the error could quote the target of a link.
+        if let Err(error) = self.switch_to_owner(config.as_ref().ok()) {
+            return fail(FAILED, error);
+        }
+        let config = match config {
             Ok(config) => config,
             Err(error) => return fail(USAGE, error),
         };
@@ -142,14 +154,14 @@ impl Init {
             let directories =
                 Directories::open_before_move(&config.data_dir, &config.data_log_dir, true)?;
             let (data, log) = (directories.data_dir(), directories.log_dir());
-            if let Some(adoption_id) = &self.adopt {
-                adopt(&directories, &config, adoption_id, self.cluster_id.as_deref())?;
-            }
             // First, so that nothing is written to the disk of another cluster.
             if let Some(cluster_id) = &self.cluster_id {
                 write_cluster_id(data, cluster_id)?;
             }
             write_myid(data, id)?;
+            if let Some(adoption_id) = &self.adopt {
+                adopt(&directories, &config, adoption_id)?;
+            }
             match move_log(
                 &directories,
                 (!config.purge.purge_interval.is_zero()).then_some(&config),
@@ -195,18 +207,22 @@ impl Init {
             println!("server.{id} in {}: {may_vote}", data.display());
             Ok(())
         };
-        match prepared().and_then(|()| self.change_owner(&config)) {
+        match prepared() {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => fail(FAILED, error),
         }
     }
 
-    fn change_owner(&self, config: &ServerConfig) -> Result<(), InitError> {
-        if let Some((user, group)) = self.owner {
-            change_owner(&config.data_dir, user, group)?;
-            change_owner(&config.data_log_dir, user, group)?;
+    /// Root does nothing else on the disk, where the server's user can make links to any file.
+    fn switch_to_owner(&self, config: Option<&ServerConfig>) -> Result<(), InitError> {
+        let Some(owner) = self.owner.filter(|_| rustix::process::geteuid().is_root()) else {
+            return Ok(());
+        };
+        if let Some(config) = config {
+            owner.take_directory(&config.data_dir)?;
+            owner.take_directory(&config.data_log_dir)?;
         }
-        Ok(())
+        if owner.user == 0 { Ok(()) } else { Err(InitError::User(owner.restart_program())) }
     }
 
     fn restore(
@@ -335,12 +351,6 @@ enum Bootstrap {
     /// Yes, even with an empty or damaged disk: a person has accepted the loss of a majority's
     /// data.
     Recovery,
-}
-
-fn parse_owner(text: &str) -> Result<(u32, u32), &'static str> {
-    let ids =
-        text.split_once(':').and_then(|(user, group)| user.parse().ok().zip(group.parse().ok()));
-    ids.ok_or("expected two numbers, such as 1000:1000")
 }
 
 /// Whether the list has this member's id, or `None` if it is not a list of ids.

@@ -14,6 +14,7 @@ mod leave;
 mod logging;
 mod memory;
 mod open_files;
+mod owner;
 mod purge;
 mod ready;
 mod run;

@@ -6,7 +6,7 @@ use super::{FAILED, USAGE, fail};
 use clap::Args;
 use serde_json::json;
 use std::process::ExitCode;
-use zk_storage::{StorageError, VERSION_DIR, check_log_dir, purge};
+use zk_storage::{StorageError, VERSION_DIR, check_log_dir, delete_quarantined, purge};
 use zk_tools::arguments::{Output, Printing};
 
 #[derive(Args)]
@@ -37,7 +37,14 @@ impl Purge {
         let retain = self.retain.map_or(disk.purge.snap_retain_count, |count| {
             usize::try_from(count).unwrap_or(usize::MAX)
         });
-        match purge(&snapshots, &logs, retain) {
+        let purged = purge(&snapshots, &logs, retain).and_then(|mut purged| {
+            if purged.oldest_kept.is_some() {
+                purged.files.extend(delete_quarantined(&snapshots)?);
+                purged.files.extend(delete_quarantined(&logs)?);
+            }
+            Ok(purged)
+        });
+        match purged {
             Ok(purged) => {
                 let files = purged.files.iter().map(|file| file.display().to_string());
                 match self.printing.output {

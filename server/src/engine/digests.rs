@@ -7,7 +7,7 @@
 
 use super::EngineError;
 use super::run_loop::Engine;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use tracing::{debug, error, info};
 use zk_metrics::METRICS;
@@ -48,6 +48,8 @@ pub(super) struct Digests {
     /// A learner has asked this leader for a comparison.
     is_requested: bool,
     comparison: Option<Comparison>,
+    /// Learners that got this leader's snapshot. They share its faults, so they can't confirm its digest.
+    pub(super) copies: BTreeSet<ServerId>,
     next_start: NowMs,
 }
 
@@ -65,6 +67,19 @@ impl Digests {
 }
 
 impl Engine {
+    /// Requests the snapshot that replaces a wrong or adopted tree. An adopted tree that matches its log
+    /// may be better than the leader's, so it stays if that leader can compare digests.
+    pub(super) fn request_snapshot_if_wanted(
+        &mut self,
+        is_leader_ours: bool,
+    ) -> Result<(), EngineError> {
+        let is_verified = is_leader_ours && self.frontend.replica.read().matches_last_digest();
+        if self.disk.wants_snapshot(is_verified) {
+            self.step(Input::SnapshotWanted)?;
+        }
+        Ok(())
+    }
+
     /// Reports a learner's new mismatches, or starts a leader's comparison. All commits must be applied.
     pub(super) fn compare_digests_if_due(&mut self) {
         let now = self.clock.now();
@@ -120,16 +135,22 @@ impl Engine {
         let is_repeated = digests.insert(from, digest).is_some();
         waiting.insert(conn, digest);
         let membership = &zab.config().membership;
-        let has_quorum = |digest| membership.is_quorum_of(|id| digests.get(&id) == Some(&digest));
-        if has_quorum(*own) {
+        let counts = |id, digest| {
+            digests.get(&id) == Some(&digest)
+                && !(digest == *own && self.digests.copies.contains(&id))
+        };
+        let has_quorum = |digest| membership.is_quorum_of(|id| counts(id, digest));
+        // A member can win an election before it has replaced its tree.
+        let is_wrong = self.digests.repair == Repair::Requested;
+        if !is_wrong && has_quorum(*own) {
             for (conn, digest) in mem::take(waiting) {
                 let differs = digest != *own;
                 self.mode.send_to_learner(conn, FromLeader::DigestResult { differs });
             }
-        } else if has_quorum(digest) {
+        } else if is_wrong || has_quorum(digest) {
             return self.replace_wrong_tree(Input::HandOver);
         } else {
-            debug!(%zxid, ?digests, "no quorum agrees on a digest yet");
+            debug!(%zxid, members = digests.len(), ?digests, "no quorum agrees on a digest yet");
             // Other learners may have joined since.
             self.digests.is_requested |= is_repeated;
         }

@@ -131,6 +131,7 @@ impl Engine {
             // The learner stores this configuration with the snapshot.
             self.write_config_node(self.mode.peers().and_then(Peers::proposed));
         }
+        self.digests.copies.extend(self.mode.zab().and_then(|zab| zab.learner_id(conn)));
         let frozen = self.frontend.replica.read().freeze();
         info!(conn = conn.0, %zxid, nodes = frozen.node_count(), "sending a snapshot to a learner");
         self.queue_transfer(conn, Box::new(move |out| write_snapshot(out, zxid, &frozen)));
@@ -201,8 +202,8 @@ impl Engine {
         let serving = self.mode.serving_role();
         self.writes.preparer.reset();
         self.write_config_node(None);
+        self.disk.end_adoption()?;
         if matches!(serving, Serving::Leader | Serving::Standalone) {
-            self.disk.trust_tree()?;
             self.sessions.track_all(&self.mode);
             self.sessions.load_password_mode();
             self.update_compatibility();

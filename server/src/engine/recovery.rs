@@ -270,19 +270,22 @@ fn describe_damage(damage: &Damage, is_member: bool, data_dir: &Path) -> String 
         }
         StorageError::LogDirChanged { .. } => "the log's volume is lost for good, and ",
         StorageError::Io { .. } => "the device stays unreadable, and ",
-        StorageError::LogGap { .. } => {
-            return format!(
-                "{problem}. {state}. Put a missing file back. If there is none, and {condition}, one start with \
-                 snapshot.trust.empty=true keeps the transactions after the gap, though the tree may then be \
-                 inconsistent. In contrast, {command} loses {lost}{others}"
-            );
-        }
+        StorageError::LogGap { .. } => "you can't put a missing file back, and ",
         _ => "",
     };
-    format!(
+    let mut advice = format!(
         "{problem}. {state}. If {first}{condition}, {command} continues with the intact transactions. \
          That loses {lost}{others}"
-    )
+    );
+    if let StorageError::LogGap { .. } = problem {
+        advice += ". Instead, one start with snapshot.trust.empty=true keeps the transactions after the gap, \
+                   though the tree may then be inconsistent";
+        if is_member {
+            advice += ". Use that setting only if no voter has the missing transactions: this member could \
+                       win the election against an intact one";
+        }
+    }
+    advice
 }
 
 #[cfg(test)]
@@ -297,6 +300,17 @@ mod tests {
         for is_member in [false, true] {
             let advice = describe_damage(&damage, is_member, Path::new("/a"));
             assert!(advice.contains("trust.empty") && !advice.contains("accept-loss"), "{advice}");
+        }
+    }
+
+    #[test]
+    fn a_member_is_advised_to_skip_a_gap_only_if_no_voter_can_fill_it() {
+        let (from, to, path) = Default::default();
+        let problem = StorageError::LogGap { from, to, path };
+        let damage = Damage { problem, last_intact: from, last_durable: None };
+        for is_member in [false, true] {
+            let advice = describe_damage(&damage, is_member, Path::new("/a"));
+            assert_eq!(advice.contains("only if no voter has"), is_member, "{advice}");
         }
     }
 

@@ -302,9 +302,6 @@ impl Engine {
                 self.status.write().leader_ip = ip;
                 // The leader's tree may be much larger than the one that was measured.
                 self.shortages.own.capacity_bytes = None;
-                if self.disk.wants_snapshot() {
-                    self.step(Input::SnapshotWanted)?;
-                }
                 self.step(Input::LeaderConnected)
             }
             PeerEvent::FromLeader { link, messages, read_ahead } => {
@@ -367,6 +364,9 @@ impl Engine {
     fn receive_from_leader(&mut self, message: FromLeader) -> Result<(), EngineError> {
         match message {
             FromLeader::Zab(message) => {
+                if let LeaderMessage::Info { is_cumulative, .. } = message {
+                    self.request_snapshot_if_wanted(is_cumulative)?;
+                }
                 if let LeaderMessage::Diff { zxid } = message {
                     info!(leader_at = %zxid, "synchronising with the leader");
                 }

@@ -59,8 +59,9 @@ pub use log::{
     LogOptions, LogReader, TornTail, TxnLog, copy_log_start, follows, read_log, read_log_file,
     truncate_log_file,
 };
-pub use recovery::adoption::{adopt, change_owner, check_no_nested_data};
+pub use recovery::adoption::{adopt, check_no_nested_data};
 pub use recovery::move_log::move_log;
+pub use recovery::quarantine::delete_quarantined;
 pub use recovery::{Damage, RecoverOptions, Recovered, check_log_dir, inspect, recover_with};
 pub use retention::{Purged, purge};
 pub use snapshot::{

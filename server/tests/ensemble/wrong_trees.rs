@@ -54,11 +54,11 @@ fn lose_node(member: &Server, path: &str) {
     .unwrap();
 }
 
-/// Runs `init` as a pod does. Each adoption has a cluster id of its own.
+/// Runs `init` as a pod does.
 fn adopt(member: &mut Server, id: &str) {
     let mut init = Command::new(SERVER);
     init.arg("init").arg(member.dir.join("zoo.cfg")).arg(format!("--id={}", member.id));
-    let output = init.args(["--adopt", id, "--cluster-id", id]).output().unwrap();
+    let output = init.args(["--adopt", id, "--cluster-id=demo"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     member.program = Program::Ours(SERVER.into());
 }
@@ -164,27 +164,51 @@ fn the_digests_of_a_jvm_with_another_charset_are_no_damage() {
     assert_eq!(server.metric("zk_digest_mismatches_count"), Ok(1));
 }
 
+/// Three members, of which one lacks the node `/lost`.
+fn stopped_with_wrong_tree(wrong: usize) -> Ensemble {
+    let mut ensemble = configure("SSS", CONFIG);
+    ensemble.start_all().unwrap();
+    create(&ensemble.members[0], "/lost");
+    for member in &ensemble.members {
+        let read = || inspect(&member.dir.join("data"), &member.dir.join("logs")).ok().flatten();
+        let is_logged = || read().is_some_and(|it| it.tree.get("/lost").is_some());
+        harness::wait_until("the node on disk", PATIENCE, is_logged).unwrap();
+    }
+    // Otherwise the remaining members could begin another epoch.
+    ensemble.members.iter().for_each(|member| member.pause().unwrap());
+    ensemble.members.iter_mut().for_each(Server::kill);
+    lose_node(&ensemble.members[wrong], "/lost");
+    ensemble
+}
+
+fn start_first_and_last(ensemble: &mut Ensemble) {
+    for index in [0, 2] {
+        ensemble.members[index].start().unwrap();
+    }
+    ensemble.wait_until_all_serve().unwrap();
+    assert_eq!(ensemble.leader(), Ok(2));
+}
+
+#[test]
+fn a_wrong_leader_and_its_copy_do_not_replace_an_adopted_tree_that_matches_its_log() {
+    let mut ensemble = stopped_with_wrong_tree(2);
+    adopt(&mut ensemble.members[0], "id");
+    start_first_and_last(&mut ensemble);
+    assert!(exists(&ensemble.members[0], "/lost"));
+    // A tree without a later transaction is unverified, so this member takes the snapshot.
+    lose_node(&ensemble.members[1], "/lost");
+    adopt(&mut ensemble.members[1], "id");
+    ensemble.members[1].start().unwrap();
+    ensemble.members[1].wait_for_line(&[REPLACED]).unwrap();
+    ensemble.members[2].wait_for_line(&["no quorum agrees on a digest", "members=3"]).unwrap();
+    assert!(exists(&ensemble.members[0], "/lost"));
+}
+
 #[test]
 fn a_follower_or_leader_replaces_its_tree_only_if_a_quorum_agrees_on_another() {
     for wrong in [0, 2] {
-        let mut ensemble = configure("SSS", CONFIG);
-        ensemble.start_all().unwrap();
-        create(&ensemble.members[0], "/lost");
-        for member in &ensemble.members {
-            let read =
-                || inspect(&member.dir.join("data"), &member.dir.join("logs")).ok().flatten();
-            let is_logged = || read().is_some_and(|it| it.tree.get("/lost").is_some());
-            harness::wait_until("the node on disk", PATIENCE, is_logged).unwrap();
-        }
-        // Otherwise the remaining members could begin another epoch.
-        ensemble.members.iter().for_each(|member| member.pause().unwrap());
-        ensemble.members.iter_mut().for_each(Server::kill);
-        lose_node(&ensemble.members[wrong], "/lost");
-        for index in [0, 2] {
-            ensemble.members[index].start().unwrap();
-        }
-        ensemble.wait_until_all_serve().unwrap();
-        assert_eq!(ensemble.leader(), Ok(2));
+        let mut ensemble = stopped_with_wrong_tree(wrong);
+        start_first_and_last(&mut ensemble);
         // One against one decides nothing.
         assert!(!exists(&ensemble.members[wrong], "/lost"));
         ensemble.members[2].wait_for_line(&["no quorum agrees on a digest"]).unwrap();

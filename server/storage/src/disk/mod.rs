@@ -74,8 +74,10 @@ pub struct Disk {
     /// The last transaction that is committed and durable on this disk.
     sendable_end: Arc<AtomicI64>,
     damage: Option<Damage>,
-    /// See [`Disk::wants_snapshot`].
-    wants_snapshot: bool,
+    /// The marker of `init --adopt` exists.
+    is_adopted: bool,
+    /// A quorum has another tree. Only a leader's snapshot ends that.
+    is_tree_wrong: bool,
     /// `currentEpoch` after the submitted jobs; `None` for a standalone server.
     current_epoch: Option<Epoch>,
 }

@@ -44,7 +44,8 @@ impl Disk {
             log: LogThread::start(log, Arc::clone(&sink), 0)?,
             queued: Vec::new(),
             snapshots: Snapshots::new(&directories, config),
-            wants_snapshot: adoption::marker_path(&directories).exists(),
+            is_tree_wrong: false,
+            is_adopted: adoption::marker_path(&directories).exists(),
             current_epoch: content.durable.as_ref().map(|it| it.current_epoch),
             directories: Arc::new(directories),
             sink,
@@ -61,7 +62,7 @@ impl Disk {
         let (content, log, damage) = read(&self.directories, &self.config)?;
         self.log = LogThread::start(log, Arc::clone(&self.sink), self.log.generation() + 1)?;
         self.damage = damage;
-        self.wants_snapshot |= adoption::marker_path(&self.directories).exists();
+        self.is_adopted = adoption::marker_path(&self.directories).exists();
         self.current_epoch = content.durable.as_ref().map(|it| it.current_epoch);
         Ok(content)
     }

@@ -43,18 +43,19 @@ impl Disk {
 
     /// Whether the next leader must send its snapshot, because this disk's tree is adopted or wrong.
     /// The history is complete, so the member votes with it.
-    pub fn wants_snapshot(&self) -> bool {
-        self.wants_snapshot
+    /// An adopted tree that `is_verified` needs no snapshot.
+    pub fn wants_snapshot(&self, is_verified: bool) -> bool {
+        self.is_tree_wrong || (self.is_adopted && !is_verified)
     }
 
-    /// Sets [`Disk::wants_snapshot`] for this process.
+    /// Sets [`Disk::wants_snapshot`] for this process, until a snapshot arrives.
     pub fn distrust_tree(&mut self) {
-        self.wants_snapshot = true;
+        self.is_tree_wrong = true;
     }
 
-    /// Clears [`Disk::wants_snapshot`], because this server leads with its tree.
-    pub fn trust_tree(&mut self) -> Result<(), StorageError> {
-        if !mem::take(&mut self.wants_snapshot) {
+    /// Keeps any adopted files for good, because this server serves with them.
+    pub fn end_adoption(&mut self) -> Result<(), StorageError> {
+        if !mem::take(&mut self.is_adopted) {
             return Ok(());
         }
         let marker = adoption::marker_path(&self.directories);
@@ -70,7 +71,7 @@ impl Disk {
         snapshot: UnpublishedSnapshot,
     ) -> Result<(), StorageError> {
         let is_damaged = self.damage.take().is_some();
-        let is_wanted = mem::take(&mut self.wants_snapshot);
+        let is_wanted = mem::take(&mut self.is_adopted) | mem::take(&mut self.is_tree_wrong);
         let directories = Arc::clone(&self.directories);
         let (snapshots, notify) = (self.snapshots.dir.clone(), self.log.written_notifier());
         let install = move |log: &mut TxnLog| {

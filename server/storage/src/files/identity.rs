@@ -15,7 +15,7 @@ pub(crate) const INITIALIZE_FILE: &str = "initialize";
 /// The marker's content that accepts any loss.
 const ANY_LOSS: &str = "everything";
 /// The file with the id of the disk's cluster, beside `myid`. Java has no such file.
-pub(crate) const CLUSTER_ID_FILE: &str = "cluster-id";
+const CLUSTER_ID_FILE: &str = "cluster-id";
 /// The file in which `init` records what it restored.
 const RESTORE_RECORD_FILE: &str = "restored-from";
 /// The file with the member's id.

@@ -5,11 +5,10 @@
 
 use crate::error::StorageError;
 use crate::files::directories::Directories;
-use crate::files::identity::{CLUSTER_ID_FILE, is_empty_disk, write_cluster_id};
+use crate::files::identity::is_empty_disk;
 use crate::files::{self, VERSION_DIR, epochs};
 use crate::snapshot::{SnapshotOptions, list_snapshots, save_snapshot};
 use std::fs;
-use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use zk_config::ServerConfig;
 use zk_protocol::ids::{Epoch, Zxid};
@@ -19,29 +18,24 @@ use zk_tree::Database;
 const ADOPTION_ID_FILE: &str = "adoption-id";
 
 /// An empty file that exists until a leader's snapshot has replaced the adopted files, or the member
-/// has led with them. Java ignores it.
+/// has served with them. Java ignores it.
 pub(crate) fn marker_path(directories: &Directories) -> PathBuf {
     directories.snapshots().join("adopted")
 }
 
 /// Once for each `id`, marks the files to be replaced by the leader's snapshot, and deletes what an
-/// earlier, reverted adoption has left.
+/// earlier, reverted adoption has left. Check first that the disk belongs to this member.
 pub fn adopt(
     directories: &Directories,
     config: &ServerConfig,
     id: &str,
-    cluster_id: Option<&str>,
 ) -> Result<(), StorageError> {
     let data_dir = directories.data_dir();
     let record = data_dir.join(ADOPTION_ID_FILE);
     match files::read_text(&record)? {
         Some(earlier) if earlier == id.trim() => return Ok(()),
-        Some(_) => {
-            files::remove(&data_dir.join(CLUSTER_ID_FILE))?;
-            remove_stored_membership(config)?;
-        }
-        // Without a record, a cluster id shows that this is not Apache's disk.
-        None => cluster_id.map_or(Ok(()), |it| write_cluster_id(data_dir, it))?,
+        Some(_) => remove_stored_membership(config)?,
+        None => {}
     }
     if !is_empty_disk(data_dir, directories.log_dir())? {
         add_first_snapshot(directories)?;
@@ -104,20 +98,4 @@ fn find_data_below(dir: &Path, depth: usize) -> Option<PathBuf> {
             _ => find_data_below(&path, depth),
         }
     })
-}
-
-/// Gives a directory and everything in it to an owner. Follows no symbolic link within it.
-pub fn change_owner(dir: &Path, user: u32, group: u32) -> Result<(), StorageError> {
-    let mut remaining = vec![dir.join(".")];
-    while let Some(path) = remaining.pop() {
-        let meta = fs::symlink_metadata(&path).map_err(StorageError::io("inspect", &path))?;
-        if meta.is_dir() {
-            remaining.extend(files::list_with_prefix(&path, "")?);
-        }
-        if (meta.uid(), meta.gid()) != (user, group) {
-            lchown(&path, Some(user), Some(group))
-                .map_err(StorageError::io("change the owner of", &path))?;
-        }
-    }
-    Ok(())
 }

@@ -1,5 +1,5 @@
 //! Keeps damaged and replaced files: an administrator can look for lost data in them. They are
-//! deleted when space is short, or when a damaged disk is replaced.
+//! deleted when space is short, by the command `purge`, or when a damaged disk is replaced.
 
 use crate::error::StorageError;
 use crate::files;
@@ -71,16 +71,15 @@ fn move_into(subdirectory: &str, paths: impl Iterator<Item = PathBuf>) -> Result
     Ok(())
 }
 
-/// Deletes the quarantined files of a directory.
+/// Deletes the quarantined files of a directory. Returns where they were, if there were any.
 ///
 /// # Errors
 /// [`StorageError::Io`].
-pub(crate) fn delete_quarantined(dir: &Path) -> Result<(), StorageError> {
+pub fn delete_quarantined(dir: &Path) -> Result<Option<PathBuf>, StorageError> {
     let aside = dir.join(QUARANTINE_DIR);
     match fs::remove_dir_all(&aside) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(StorageError::io("delete", aside)(error))
-        }
-        _ => Ok(()),
+        Ok(()) => Ok(Some(aside)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(StorageError::io("delete", aside)(error)),
     }
 }

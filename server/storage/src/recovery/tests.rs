@@ -352,7 +352,7 @@ fn an_adoption_accepts_logs_without_a_snapshot_only_from_the_first_transaction()
         member.write(first..first + 3);
         fs::remove_file(member.path("snapshot.0")).unwrap();
         let config = zk_config::ServerConfig::without_file(&[]).unwrap();
-        adopt(&member.directories, &config, "id", None).unwrap();
+        adopt(&member.directories, &config, "id").unwrap();
         assert_eq!(member.recover().is_ok(), first == 1);
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn delete_planned(directories: &Directories, plan: &Plan) -> Result<(
 
 pub(crate) fn delete_all_quarantined(directories: &Directories) -> Result<(), StorageError> {
     delete_quarantined(&directories.snapshots())?;
-    delete_quarantined(&directories.logs())
+    delete_quarantined(&directories.logs()).map(drop)
 }
 
 /// The result of a purge.

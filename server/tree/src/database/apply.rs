@@ -161,6 +161,8 @@ impl Database {
         digest: Option<&zk_protocol::txn::TxnDigest>,
     ) -> DigestCheck {
         let actual = self.tree.digest();
+        let logged = digest.filter(|it| it.version == DIGEST_VERSION).map(|it| it.tree_digest);
+        self.matches_last_digest = logged == Some(actual);
         let expected = match self.fuzzy_until {
             // A fuzzy snapshot has parts of later transactions. The tree is consistent at `until`,
             // for which the snapshot has a digest.
@@ -169,9 +171,7 @@ impl Database {
                 self.fuzzy_until = None;
                 if zxid == until { digest } else { None }
             }
-            None => digest
-                .filter(|digest| digest.version == DIGEST_VERSION)
-                .map(|digest| digest.tree_digest),
+            None => logged,
         };
         match expected {
             None => DigestCheck::NotCompared,

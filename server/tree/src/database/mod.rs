@@ -72,6 +72,7 @@ pub struct Database {
     /// zxid, the tree must have this digest, if the snapshot has one.
     fuzzy_until: Option<(Zxid, Option<i64>)>,
     digest_mismatches: u64,
+    matches_last_digest: bool,
     digest_log: VecDeque<(Zxid, i64)>,
 }
 
@@ -102,6 +103,7 @@ impl Database {
             last_processed: Zxid::ZERO,
             fuzzy_until: None,
             digest_mismatches: 0,
+            matches_last_digest: false,
             digest_log: VecDeque::new(),
         }
     }
@@ -156,6 +158,12 @@ impl Database {
             }
             self.digest_log.push_back((zxid, self.digest()));
         }
+    }
+
+    /// Whether the last applied transaction had a digest, and the tree had the same.
+    #[must_use]
+    pub fn matches_last_digest(&self) -> bool {
+        self.matches_last_digest
     }
 
     /// Applied transactions whose digest differed from the tree's.

@@ -55,7 +55,7 @@ pub enum Input {
         found: Option<Zxid>,
     },
     /// Accept only a snapshot from this leader. The history still counts for the leader's epoch.
-    /// Report this before [`Input::LeaderConnected`].
+    /// Report this before LEADERINFO.
     SnapshotWanted,
     /// [`Output::ConnectToLeader`] succeeded.
     LeaderConnected,
