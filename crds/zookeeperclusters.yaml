@@ -78,7 +78,7 @@ spec:
                     description: |-
                       Required if the source has `skipACL=yes`, which stays until the adoption is finished. Enforce:
                       access lists are checked from then on. Ignore: every client can still read and change every node,
-                      and the membership.
+                      and the membership. Defaults to the choice at the end of the adoption.
                     enum:
                     - Enforce
                     - Ignore
