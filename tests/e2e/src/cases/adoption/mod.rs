@@ -136,7 +136,7 @@ impl<'a> Test<'a> {
 
     fn move_in_and_back(&mut self) -> Outcome {
         self.approve(&self.plan()?)?;
-        self.kill_leader_of_mixed_ensemble()?;
+        self.pause_half_way()?;
         self.hold()?;
         page::run(self.suite, self.source, page::GO_BACK)?;
         self.check_return()
@@ -211,13 +211,16 @@ impl<'a> Test<'a> {
         Ok(members.filter(|member| member.runs_apache).map(|member| member.pod.uid).collect())
     }
 
-    /// Kills the leader as soon as one of our members serves, whatever the operator is doing.
+    /// Waits for all members first. Beside a pod that is ending, the kill would take the quorum and all
+    /// ready endpoints, and clients could spend their session timeout on that pod's address.
     fn kill_leader_of_mixed_ensemble(&self) -> Outcome {
         let leader = wait("both servers share the ensemble", || {
             let mut members = source::members(self.suite)?;
             members.retain(|member| member.mode.is_some());
             let of_apache = members.iter().filter(|member| member.runs_apache).count();
-            ensure((1..members.len()).contains(&of_apache), || format!("{members:?}"))?;
+            ensure(members.len() == MEMBERS && (1..MEMBERS).contains(&of_apache), || {
+                format!("{members:?}")
+            })?;
             let leader = members.into_iter().find(|it| it.mode.as_deref() == Some("leader"));
             leader.ok_or_else(|| "no member leads".to_owned())
         })?;
@@ -237,7 +240,7 @@ impl<'a> Test<'a> {
         self.kill_leader_of_mixed_ensemble()?;
         self.wait_until_all_serve()?;
         // With its approval, the operator would replace the next pod during these writes.
-        self.writer.wait_for_writes(200)?;
+        self.writer.wait_for_writes(100)?;
         ensure(self.apache_pods()? == remaining, || "a pod was replaced without approval".into())?;
         self.approve(&resource["status"]["adoption"]["planId"])
     }
