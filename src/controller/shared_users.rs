@@ -52,7 +52,9 @@ impl Operator {
         let valid = cluster.as_ref().ok().and_then(|cluster| parse(cluster.as_ref()?));
         let result = match (&cluster, grant(resource, valid.as_deref())) {
             (Err(error), _) => Err(failed(error)),
-            (Ok(Some(cluster)), Ok(grant)) => self.provide_login(resource, cluster, grant).await,
+            (Ok(Some(cluster)), Ok(grant)) => {
+                Box::pin(self.provide_login(resource, cluster, grant)).await
+            }
             (Ok(_), refused) => refused,
         };
         let status = user_status(resource, (self.clock)(), &result);

@@ -182,7 +182,7 @@ fn read_error(what: String) -> impl FnOnce(kube::Error) -> ObserveError {
     move |source| ObserveError::Read { what, source: Box::new(source) }
 }
 
-/// Reads the metadata of the object that a cluster of this name would use, whoever owns it.
+/// Reads the metadata of the object that a cluster of this name would use, even a foreign one.
 pub(crate) async fn read_metadata(
     client: &Client,
     namespace: &str,

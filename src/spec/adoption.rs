@@ -14,7 +14,7 @@ use zk_admin_api::member::PeerTlsMode;
 #[serde(default, rename_all = "camelCase")]
 pub struct Inheritance {
     /// The values of the fields that the spec does not set.
-    pub defaults: ZooKeeperClusterSpec,
+    pub defaults: Box<ZooKeeperClusterSpec>,
     /// The path of `dataDir` on the data volume. None: its top.
     pub data_directory: Option<String>,
     /// Whether the log volume is called `datalog`.
@@ -74,7 +74,7 @@ impl RequestedCluster {
         mut inheritance: Inheritance,
     ) -> Result<Self, InvalidSpec> {
         let mut resource = resource.clone();
-        fill_defaults(&mut resource.spec, inheritance.defaults.clone());
+        fill_defaults(&mut resource.spec, *inheritance.defaults.clone());
         let mut cluster = Self::parse(&resource, settings)?;
         let valid = &mut cluster.valid;
         if inheritance.has_official_log_volume {

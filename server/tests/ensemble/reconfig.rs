@@ -422,6 +422,9 @@ async fn a_dynamic_file_from_before_a_reconfiguration_is_refused_but_a_list_in_z
     }
     ensemble.members.iter_mut().for_each(Server::kill);
     let copy = &mut ensemble.members[0];
+    // A copy lacks the proposed configuration, which the first kill may have left.
+    let proposed = copy.dir.join("zoo.cfg.dynamic.next");
+    assert!(fs::remove_file(&proposed).is_ok() || !proposed.exists());
     copy.edit_config(|_| zoo_cfg).unwrap();
     copy.start().unwrap();
     copy.wait_for_mode("leader").unwrap();

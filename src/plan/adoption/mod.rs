@@ -174,7 +174,7 @@ impl<'a> Adoption<'a> {
             && pods_not_serving(self.observed, plan).is_empty()
     }
 
-    /// The StatefulSet with the cluster's name, whoever has created it. Null if there is none.
+    /// The StatefulSet with the cluster's name: its own, or the source's. Null if there is none.
     fn set(self) -> &'a Value {
         self.observed.objects.live.get(&VOTERS).map_or(&Value::Null, |set| &set.json)
     }
