@@ -67,7 +67,7 @@ class Journal:
         self.lock = threading.Lock()
 
     def record(self, event, **details):
-        line = json.dumps({"e": event, "t": time.time(), **details}) + "\n"
+        line = json.dumps({"e": event, "t": time.monotonic(), **details}) + "\n"
         with self.lock:
             self.file.write(line)
             self.file.flush()

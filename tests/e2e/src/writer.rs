@@ -6,15 +6,16 @@ use crate::kube::run_command;
 use crate::processes;
 use crate::wait::{adjust_for_load, ensure, wait_until};
 use harness::Outcome;
+use rustix::time::{ClockId, clock_gettime};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-/// The current time in seconds since 1970, as in the journal.
+/// Seconds on the journal's monotonic clock. A step of the wall clock would look like an outage.
 pub(crate) fn now() -> f64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0.0, |elapsed| elapsed.as_secs_f64())
+    Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap_or_default().as_secs_f64()
 }
 
 /// A running writer.
