@@ -39,9 +39,9 @@ pub(crate) fn rejected_config(rolling: &mut Suite, scaling: &mut Suite) -> Outco
     let change = BadChange {
         name: "config",
         // The API server has no rule for the values of this key, but the server does.
-        spec: json!({"config": {"snapCount": "many"}}),
-        correction: json!({"config": {"snapCount": null}}),
-        words: ["CrashLoopBackOff", "snapCount"],
+        spec: json!({"config": {"maxSessionTimeout": "many"}}),
+        correction: json!({"config": {"maxSessionTimeout": null}}),
+        words: ["CrashLoopBackOff", "maxSessionTimeout"],
     };
     run(rolling, scaling, &change)
 }
