@@ -39,9 +39,9 @@ pub(crate) fn rejected_config(rolling: &mut Suite, scaling: &mut Suite) -> Outco
     let change = BadChange {
         name: "config",
         // The API server has no rule for the values of this key, but the server does.
-        spec: json!({"config": {"maxSessionTimeout": "many"}}),
-        correction: json!({"config": {"maxSessionTimeout": null}}),
-        words: ["CrashLoopBackOff", "maxSessionTimeout"],
+        spec: json!({"config": {"localSessionsEnabled": "many"}}),
+        correction: json!({"config": {"localSessionsEnabled": null}}),
+        words: ["CrashLoopBackOff", "localSessionsEnabled"],
     };
     run(rolling, scaling, &change)
 }
