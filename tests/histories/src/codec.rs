@@ -16,11 +16,18 @@ pub fn ephemeral_path(session: i64) -> String {
     format!("/ephemerals/{session:x}")
 }
 
+/// The data of the sequential node that a client's operation with this index creates.
+pub fn sequential_data(client: usize, index: usize) -> Vec<u8> {
+    format!("{client}-{index}").into_bytes()
+}
+
 /// What requests contain of their client's state.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a> {
     /// The client.
     pub client: usize,
+    /// The index of the operation among the client's.
+    pub index: usize,
     /// Its session.
     pub session: i64,
     /// The last zxid that it has seen.
@@ -62,7 +69,8 @@ pub fn encode(request: &Request, context: Context<'_>) -> (i32, Vec<u8>) {
             op::CREATE
         }
         Request::CreateSequential { ephemeral } => {
-            out.string("/sequence/n-").buffer(b"").open_acl();
+            let data = sequential_data(context.client, context.index);
+            out.string("/sequence/n-").buffer(&data).open_acl();
             out.int(if *ephemeral {
                 create_mode::EPHEMERAL_SEQUENTIAL
             } else {

@@ -15,6 +15,9 @@ const TOOLS: [(&str, &str); 4] = [
     ("setpriv", "util-linux"),
 ];
 
+/// The variable of [`Environment::election_count_length`].
+pub const ELECTION_SECONDS: &str = "HISTORIES_ELECTION_SECONDS";
+
 /// The settings.
 #[derive(Clone, Debug)]
 pub struct Environment {
@@ -26,6 +29,8 @@ pub struct Environment {
     pub slow_disk: PathBuf,
     /// How long each random run injects faults.
     pub length: Duration,
+    /// How long each count of elections lasts. If set, these counts replace the tests.
+    pub election_count_length: Option<Duration>,
     /// The seed of the random runs; `None` for a new one.
     pub seed: Option<u64>,
     /// The `--log-level` of this project's servers.
@@ -58,6 +63,7 @@ impl Environment {
             checker: file("HISTORIES_CHECKER", "the built tests/histories/checker")?,
             slow_disk: file("HISTORIES_SLOW_DISK", "the library of package slow-disk")?,
             length: Duration::from_secs(number("HISTORIES_SECONDS")?.unwrap_or(12)),
+            election_count_length: number(ELECTION_SECONDS)?.map(Duration::from_secs),
             seed: number("HISTORIES_SEED")?,
             log_level: variable("HISTORIES_LOG_LEVEL"),
             keep: variable("HISTORIES_KEEP").map(PathBuf::from),
@@ -65,9 +71,15 @@ impl Environment {
     }
 
     /// The members' snapCount: small, so that faults hit many snapshots, but larger in long runs,
-    /// whose snapshots would fill the memory.
+    /// whose snapshots would fill the memory. Measurements use the default.
     pub fn snap_count(&self) -> u32 {
-        if self.length <= Duration::from_secs(60) { 500 } else { 10_000 }
+        if self.election_count_length.is_some() {
+            100_000
+        } else if self.length <= Duration::from_secs(60) {
+            500
+        } else {
+            10_000
+        }
     }
 }
 

@@ -43,6 +43,8 @@ impl Register {
 
 /// The version that matches every version.
 pub const ANY_VERSION: i32 = -1;
+/// A version that no register reaches.
+pub const WRONG_VERSION: i32 = i32::MAX;
 
 /// An operation on one register: a request, or a part of a multi. No two of them write the same
 /// value.
@@ -95,8 +97,8 @@ pub enum Request {
         ops: Vec<MicroOp>,
         /// Whether a single read sets a watch.
         watch: bool,
-        /// The index, among the client's operations, of a write that the same session sent right
-        /// before this read. A read after a completed write is linearizable.
+        /// The index, among the client's operations, of a write or sync that the same session sent
+        /// right before this read. If that one completes, the read is linearizable.
         fence: Option<usize>,
     },
     /// setData of the client's own node, as the fence of the reads that follow.
@@ -108,7 +110,7 @@ pub enum Request {
         /// Its name below `/permanent`.
         name: String,
     },
-    /// create of a sequential node.
+    /// create of a sequential node, whose data identifies the operation.
     CreateSequential {
         /// Whether it is ephemeral.
         ephemeral: bool,
@@ -277,6 +279,9 @@ pub struct ClientHistory {
     pub sessions: Vec<(i64, SessionState)>,
     /// For each session, when the client sent the last packet that a server responded to.
     pub renewed_at: BTreeMap<i64, Nanos>,
+    /// For each connection that ended during a request: the index of the first operation without a
+    /// reply, and the time.
+    pub disconnected_at: BTreeMap<usize, Nanos>,
     /// Violations of the protocol.
     pub violations: Vec<String>,
     /// The number of connections.
@@ -290,11 +295,31 @@ pub struct History {
     pub clients: Vec<ClientHistory>,
     /// When the workload started, in milliseconds since 1970.
     pub started_ms: u64,
+    /// Whether a member was Apache's. Then a deposed leader may answer a sync.
+    pub has_apache: bool,
 }
 
 impl History {
     /// The operations of all clients.
     pub fn operations(&self) -> impl Iterator<Item = &Operation> {
         self.clients.iter().flat_map(|client| &client.operations)
+    }
+
+    /// Counts the replies whose epoch is later than that of the last write on their connection, and
+    /// the rest of their pipelines. Without any, no connection has outlasted an election.
+    pub fn count_replies_across_epochs(&self) -> usize {
+        let (mut epochs, mut pipeline) = (BTreeMap::new(), None);
+        let crosses = |operation: &&Operation| {
+            let Some((zxid, _)) = operation.response() else { return false };
+            let connection = (operation.client, operation.connection);
+            if epochs.get(&connection).is_some_and(|epoch| *epoch < zxid >> 32) {
+                pipeline = Some((connection, operation.invoked_at));
+            }
+            if operation.request.is_write() {
+                epochs.insert(connection, zxid >> 32);
+            }
+            pipeline == Some((connection, operation.invoked_at))
+        };
+        self.operations().filter(crosses).count()
     }
 }

@@ -153,7 +153,8 @@ impl Nemesis {
                 faults.push(fault);
                 self.inject(fault, ensemble).map_err(|error| format!("{fault:?}: {error}"))?;
                 *self.summary.faults.entry(fault).or_default() += 1;
-                self.sleep(150, 2_000);
+                let longest_ms = if self.random.chance(10) { 5_000 } else { 2_000 };
+                self.sleep(150, longest_ms);
             }
             self.partition.clear();
             self.loss_percent = 0;
@@ -339,7 +340,7 @@ fn speed_up_disks(ensemble: &Ensemble) -> Outcome {
 }
 
 /// A member's log files, oldest first.
-pub(crate) fn list_logs(member: &Path) -> io::Result<Vec<PathBuf>> {
+pub fn list_logs(member: &Path) -> io::Result<Vec<PathBuf>> {
     let mut logs = fs::read_dir(member.join("data/version-2"))?
         .filter_map(|file| Some(file.ok()?.path()))
         .filter(|path| path.file_stem().is_some_and(|stem| stem == "log"))

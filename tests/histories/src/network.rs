@@ -3,11 +3,11 @@
 //!
 //! The namespaces have no names, so the kernel deletes them however this process ends.
 
-use harness::Outcome;
+use harness::{Context as _, Outcome};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write;
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::os::fd::AsRawFd;
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -187,6 +187,23 @@ impl Network {
             "*nat\n-A INPUT -i eth0 -p tcp --dport 3888 -j SNAT --to-source {gateway}\n\
              -A OUTPUT -d {gateway} -p tcp -j DNAT --to-destination OWN\nCOMMIT\n"
         ))
+    }
+
+    /// Redirects new connections between members to listeners of this process. Returns each listener
+    /// with the address that its connections were meant for.
+    pub fn intercept_members(&self) -> Outcome<Vec<(TcpListener, SocketAddr)>> {
+        let (mut listeners, mut rules) = (Vec::new(), String::new());
+        for ip in self.hosts.iter().map(|host| self.address_of(*host)) {
+            for port in [2888, 3888] {
+                let listener =
+                    TcpListener::bind((self.address_of(CLIENTS), 0)).context("listen")?;
+                let to = listener.local_addr().context("listen")?;
+                rules += &format!("-A OUTPUT -d {ip} -p tcp --dport {port} -j DNAT --to {to}\n");
+                listeners.push((listener, (ip, port).into()));
+            }
+        }
+        self.filter_members(&format!("*nat\n{rules}COMMIT\n"))?;
+        Ok(listeners)
     }
 
     /// Acts like a firewall that has expired the open election connections: drops their packets, and

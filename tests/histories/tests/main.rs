@@ -7,13 +7,14 @@
 //! - `HISTORIES_SEED`: the seed of its faults and requests;
 //! - `HISTORIES_KEEP`: a directory for the files of failed runs;
 //! - `HISTORIES_LOG_LEVEL`: the `--log-level` of the members;
+//! - `HISTORIES_ELECTION_SECONDS`: runs no tests, and counts elections for this long;
 //! - `ZOOKEEPER_CLASSPATH`: Apache ZooKeeper's jars, which adds ensembles of both servers.
 
 mod cases;
 
 use cases::Case;
 use harness::suite;
-use histories::environment::Environment;
+use histories::environment::{ELECTION_SECONDS, Environment};
 use histories::network;
 use libtest_mimic::{Arguments, Failed, Trial};
 use std::process::ExitCode;
@@ -37,8 +38,11 @@ fn main() -> ExitCode {
     };
     let has_java = std::env::var_os("ZOOKEEPER_CLASSPATH").is_some();
     let mixed = if has_java { cases::MIXED } else { &[] };
-    let trials =
-        cases::ALL.iter().chain(mixed).map(|case| trial(case, environment.clone())).collect();
+    let cases = match std::env::var_os(ELECTION_SECONDS) {
+        Some(_) => vec![cases::elections::ALL],
+        None => vec![cases::ALL, mixed],
+    };
+    let trials = cases.into_iter().flatten().map(|case| trial(case, environment.clone())).collect();
     suite::run(&arguments, "root and Go", trials)
 }
 

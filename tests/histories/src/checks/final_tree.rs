@@ -3,7 +3,7 @@
 
 use super::order::check_read;
 use super::writes::Writes;
-use crate::codec::ephemeral_path;
+use crate::codec::{ephemeral_path, sequential_data};
 use crate::history::{History, Nanos, OpResult, Register, Request, Response, SessionState};
 use harness::wire::{Decoder, Encoder, Stat, code, op};
 use harness::{Client, Connect, Outcome};
@@ -93,13 +93,28 @@ fn difference(one: &Tree, other: &Tree) -> Option<String> {
     Some(format!("{path}: {one:?} and {other:?}"))
 }
 
-/// A session's nodes were created in the order of its requests, also those without a reply.
+/// Each request created at most one node, and a session's nodes were created in the order of its
+/// requests. That includes requests without a reply.
 fn check_creations(history: &History, tree: &Tree) -> Option<String> {
+    let mut sequential = BTreeMap::new();
+    for (path, node) in tree.iter().filter(|(path, _)| path.starts_with("/sequence/")) {
+        if let Some(other) = sequential.insert(&node.data, path) {
+            return Some(format!("a write was applied twice: it created {other} and {path}"));
+        }
+    }
     let mut last_zxids = BTreeMap::new();
-    history.operations().find_map(|operation| {
+    let mut operations = history.clients.iter().flat_map(|it| it.operations.iter().enumerate());
+    operations.find_map(|(index, operation)| {
+        let own_path = || sequential.get(&sequential_data(operation.client, index)).copied();
         let zxid = match (&operation.request, operation.response()) {
             (Request::CreatePermanent { name }, _) => {
                 tree.get(&format!("/permanent/{name}"))?.stat.czxid
+            }
+            (Request::CreateSequential { .. }, None) => tree[own_path()?].stat.czxid,
+            (Request::CreateSequential { .. }, Some((_, Response::Created(path))))
+                if tree.contains_key(path) && own_path() != Some(path) =>
+            {
+                return Some(format!("the reply belongs to another request: {operation:?}"));
             }
             (request, Some((zxid, _))) if request.is_write() => zxid,
             _ => return None,

@@ -1,6 +1,6 @@
 //! Linearizability of the registers. `checker` decides it with porcupine and without zxids.
 
-use crate::history::{History, OpResult, Operation, Request, Response};
+use crate::history::{History, MicroOp, OpResult, Operation, Request, Response, WRONG_VERSION};
 use harness::Outcome;
 use serde_json::{Value, json};
 use std::fs;
@@ -12,7 +12,7 @@ use std::process::Command;
 pub fn check(checker: &Path, history: &History, file: &Path) -> Outcome<Result<String, String>> {
     let lines = history.clients.iter().flat_map(|client| {
         let operations = client.operations.iter();
-        operations.filter_map(|operation| line(operation, &client.operations))
+        operations.filter_map(|operation| line(operation, &client.operations, history.has_apache))
     });
     fs::write(file, lines.collect::<String>())
         .map_err(|error| format!("{}: {error}", file.display()))?;
@@ -32,18 +32,22 @@ pub fn check(checker: &Path, history: &History, file: &Path) -> Outcome<Result<S
 }
 
 /// An operation for the checker. Only writes, and reads with a completed fence, are linearizable.
-fn line(operation: &Operation, all: &[Operation]) -> Option<String> {
+fn line(operation: &Operation, all: &[Operation], has_apache: bool) -> Option<String> {
     let Request::Registers { group, ops, fence, .. } = &operation.request else {
         return None;
     };
     // A failed fence is as good as a successful one: the leader has ordered both.
-    let is_fenced = fence.is_some_and(|fence| all[fence].completion.is_some());
+    let is_fenced = fence.is_some_and(|fence| {
+        all[fence].completion.is_some() && !(has_apache && all[fence].request == Request::Sync)
+    });
     let is_linearizable =
         operation.request.is_write() || (is_fenced && operation.completion.is_some());
     if !is_linearizable {
         return None;
     }
     let outcome = match operation.response() {
+        // It has no effect, and would only slow down the search.
+        None if matches!(ops[..], [MicroOp::Set { version: WRONG_VERSION, .. }]) => return None,
         None => json!({"kind": "indeterminate"}),
         Some((_, Response::Failed { at, error })) => {
             json!({"kind": "failed", "at": at, "error": error})

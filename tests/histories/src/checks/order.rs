@@ -37,14 +37,16 @@ pub fn check_writes(history: &History) -> Vec<String> {
     violations
 }
 
-/// After a sync, a member has every write of its epoch that completed before. A deposed leader does
-/// not know those of later epochs.
+/// After a sync, a member has every write that completed before. Beside Apache's members, that holds
+/// only within an epoch.
 pub fn check_syncs(history: &History) -> Vec<String> {
     let writes = history.operations().filter(|operation| operation.request.is_write());
     let by_zxid: BTreeMap<_, _> = writes.filter_map(|it| Some((it.response()?.0, it))).collect();
     let missed_by = |sync: &Operation| {
         let (zxid, _) = sync.response()?;
-        let later = by_zxid.range(zxid + 1..).take_while(|(later, _)| *later >> 32 == zxid >> 32);
+        let later = by_zxid
+            .range(zxid + 1..)
+            .take_while(|(later, _)| !history.has_apache || *later >> 32 == zxid >> 32);
         // Writes complete in about the order of their zxids.
         let (_, write) =
             later.take(100).find(|(_, write)| write.completed_at() < sync.invoked_at)?;

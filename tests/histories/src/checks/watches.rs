@@ -1,4 +1,5 @@
-//! A client receives a watch's event before any reply that reflects the change.
+//! A client receives a watch's event before any reply that reflects the change, and events in the
+//! order of their changes.
 
 use super::writes::Writes;
 use crate::history::{ClientHistory, Event, History, OpResult, Operation, Register, Request};
@@ -27,7 +28,7 @@ fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<String> {
         received.insert(event.position, Received::Event(event));
     }
     let mut violations = Vec::new();
-    let mut current_session = 0;
+    let (mut current_session, mut last_event_zxid) = (0, 0);
     // Each watch with the zxid of the reply to the read that set it.
     let mut watches: BTreeMap<Register, i64> = BTreeMap::new();
     for packet in received.values() {
@@ -36,11 +37,15 @@ fn check_client(client: &ClientHistory, writes: &Writes<'_>) -> Vec<String> {
             Received::Event(event) => event.session,
         };
         if session != current_session {
-            current_session = session;
+            (current_session, last_event_zxid) = (session, 0);
             watches.clear();
         }
         match packet {
             Received::Event(event) => {
+                if (1..last_event_zxid).contains(&event.zxid) {
+                    violations.push(format!("{event:?} follows an event of {last_event_zxid:x}"));
+                }
+                last_event_zxid = last_event_zxid.max(event.zxid);
                 let register = Register::from_path(&event.path);
                 let set_at = register.and_then(|register| watches.remove(&register));
                 // Events that setWatches triggers have no zxid.

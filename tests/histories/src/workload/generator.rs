@@ -1,7 +1,7 @@
 //! Generates a client's operations.
 
 use super::Shared;
-use crate::history::{ANY_VERSION, MicroOp, Register, Request};
+use crate::history::{ANY_VERSION, MicroOp, Register, Request, WRONG_VERSION};
 use harness::random::{Rng, RngExt as _};
 use std::collections::HashMap;
 
@@ -19,7 +19,8 @@ pub(super) enum Action {
     InvokeAndReconnect(Request),
     /// Moves the session to another member.
     Reconnect,
-    CloseSession,
+    /// Sends these requests and a closeSession in one write.
+    CloseSession(Vec<Request>),
     /// Opens another session and lets this one expire.
     AbandonSession,
     /// Disconnects for longer than the session timeout and then resumes the session.
@@ -63,35 +64,36 @@ impl Generator {
         let roll = random.u64(0..=999);
         match roll {
             0..10 => return Action::Reconnect,
-            10..14 => return Action::CloseSession,
-            14..18 => return Action::AbandonSession,
-            18..20 => return Action::Oversleep,
-            20..90 => {
+            10..12 => return Action::CloseSession(Vec::new()),
+            12..22 => return Action::CloseSession(self.pipeline(random, shared)),
+            22..26 => return Action::AbandonSession,
+            26..28 => return Action::Oversleep,
+            28..100 => {
                 let create = self.create_permanent();
-                return if roll < 50 {
+                return if roll < 58 {
                     Action::InvokeAndReconnect(create)
                 } else {
                     Action::Invoke(vec![create])
                 };
             }
-            90..150 => {
+            100..140 => {
                 let ephemeral = random.chance(30);
                 return Action::Invoke(vec![Request::CreateSequential { ephemeral }]);
             }
-            150..190 => return Action::Invoke(self.pipeline(random, shared)),
+            140..240 => return Action::Invoke(self.pipeline(random, shared)),
             _ => {}
         }
         let group = shared.pick_group(random);
         let request = |ops, watch, fence| Request::Registers { group, ops, watch, fence };
         let node = random.pick(&NODES);
         Action::Invoke(match roll {
-            190..500 => {
+            240..500 => {
                 let change = self.change(random, Register { group, node });
                 vec![request(vec![change], false, None)]
             }
             500..600 => vec![request(self.multi(random, group), false, None)],
-            600..720 => vec![Request::Fence, request(reads(random, node), false, Some(0))],
-            720..850 => {
+            600..680 => vec![Request::Fence, request(reads(random, node), false, Some(0))],
+            680..780 => {
                 let mut set =
                     || MicroOp::Set { node, value: self.unique_value(), version: ANY_VERSION };
                 vec![
@@ -100,8 +102,8 @@ impl Generator {
                     request(vec![MicroOp::Get { node }], false, Some(1)),
                 ]
             }
-            850..950 => vec![request(vec![MicroOp::Get { node }], true, None)],
-            _ => vec![Request::Sync, request(reads(random, node), false, None)],
+            780..880 => vec![request(vec![MicroOp::Get { node }], true, None)],
+            _ => vec![Request::Sync, request(reads(random, node), false, Some(0))],
         })
     }
 
@@ -114,20 +116,29 @@ impl Generator {
     /// because each indeterminate change doubles the time to check linearizability.
     fn pipeline(&mut self, random: &mut Rng, shared: &Shared) -> Vec<Request> {
         let group = shared.pick_group(random);
-        let request = |ops| Request::Registers { group, ops, watch: false, fence: None };
+        let request = |ops, watch| Request::Registers { group, ops, watch, fence: None };
         let mut requests = Vec::new();
-        for _ in 0..random.usize(4..=48) {
+        // A read waits for the writes before it, so without reads more writes are in flight.
+        let kinds = random.pick(&[7, 10]);
+        let length_max = random.pick(&[8, 16, 48]);
+        for _ in 0..random.usize(4..=length_max) {
             let node = random.pick(&NODES);
-            requests.push(match random.u8(..10) {
-                0..2 => self.create_permanent(),
-                2..6 => Request::Fence,
+            requests.push(match random.u8(..kinds) {
+                0 => self.create_permanent(),
+                1..3 => Request::CreateSequential { ephemeral: false },
+                3..5 => Request::Fence,
+                5 => {
+                    let value = self.unique_value();
+                    request(vec![MicroOp::Set { node, value, version: WRONG_VERSION }], false)
+                }
                 6 => Request::Sync,
-                _ => request(reads(random, node)),
+                7 => request(vec![MicroOp::Get { node }], true),
+                _ => request(reads(random, node), false),
             });
         }
-        for node in NODES {
-            let change = self.change(random, Register { group, node });
-            requests.insert(random.usize(..requests.len()), request(vec![change]));
+        let register = Register { group, node: random.pick(&NODES) };
+        for ops in [vec![self.change(random, register)], self.multi(random, group)] {
+            requests.insert(random.usize(..requests.len()), request(ops, false));
         }
         requests
     }

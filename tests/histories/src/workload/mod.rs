@@ -41,12 +41,14 @@ pub struct Settings {
     /// If set, all clients send a few requests at each multiple of this time on the wall clock, and
     /// none in between. So few requests suffice to have concurrent ones.
     pub burst_interval: Option<Duration>,
+    /// Whether a member is Apache's, which guarantees less.
+    pub has_apache: bool,
 }
 
 impl Settings {
     /// Clients without pauses for members with the tickTime [`TICK`].
     pub fn new(clients: usize, seed: u64) -> Self {
-        Settings { clients, seed, tick: TICK, burst_interval: None }
+        Settings { clients, seed, tick: TICK, burst_interval: None, has_apache: false }
     }
 
     /// The timeout of the sessions.
@@ -91,6 +93,10 @@ impl Shared {
         let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
         let index = random.usize(..members.len());
         (index, members[index])
+    }
+
+    fn is_member(&self, address: SocketAddr) -> bool {
+        self.members.read().unwrap_or_else(PoisonError::into_inner).contains(&address)
     }
 
     /// A random time between two multiples of a tenth of a tick.
@@ -170,7 +176,9 @@ impl Workload {
     /// these sessions.
     pub fn stop_operations(&self) -> Outcome<BTreeSet<i64>> {
         self.shared.phase.store(IDLE, Ordering::Release);
-        wait_for("all clients to be idle", PATIENCE, || {
+        // Faults last for a number of ticks, and TCP may wait as long again to repeat a packet.
+        let limit = PATIENCE + self.shared.settings.tick * 50;
+        wait_for("all clients to have their replies and be idle", limit, || {
             let sessions = self.shared.idle_sessions();
             (sessions.len() >= self.workers.len()).then(|| sessions.clone())
         })
@@ -185,6 +193,6 @@ impl Workload {
             .map(|worker| worker.join().map_err(|_| "a client panicked".to_owned()))
             .collect::<Outcome<Vec<_>>>()?;
         let started_ms = self.shared.started_ms;
-        Ok(History { clients, started_ms })
+        Ok(History { clients, started_ms, has_apache: self.shared.settings.has_apache })
     }
 }

@@ -10,8 +10,8 @@ use crate::history::{
 use harness::random::{self, Rng, RngExt as _};
 use harness::wire::{Decoder, code, create_mode, op, xid};
 use harness::{Client, Connect, Outcome, PATIENCE, Reply, Session, request, wait_for};
-use std::collections::BTreeSet;
-use std::io::{self, Write};
+use std::collections::{BTreeSet, VecDeque};
+use std::io::{self, ErrorKind, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -32,6 +32,10 @@ pub(super) struct Worker {
     connection: Option<Client>,
     /// The index of the member that it is connected to.
     member: usize,
+    /// The connection's xids start again at 1 after this one.
+    xid_max: i32,
+    /// When the connection's unanswered pings were sent.
+    pings: VecDeque<Nanos>,
     /// The last zxid that the session has seen.
     last_zxid: i64,
     /// The number of replies and events received.
@@ -53,6 +57,8 @@ impl Worker {
             session: None,
             connection: None,
             member: 0,
+            xid_max: i32::MAX,
+            pings: VecDeque::new(),
             last_zxid: 0,
             received: 0,
             watches: BTreeSet::new(),
@@ -76,11 +82,11 @@ impl Worker {
                     continue;
                 }
                 Action::Reconnect => self.connection = None,
-                Action::CloseSession => self.close_session(),
+                Action::CloseSession(requests) => self.close_session(requests),
                 Action::AbandonSession => self.end_session(SessionState::Abandoned),
                 Action::Oversleep => self.oversleep(),
             }
-            if self.random.chance(30) {
+            if self.random.chance(50) {
                 sleep(self.shared.settings.until_burst());
             }
             sleep(Duration::from_micros(self.random.u64(0..=5_000)));
@@ -135,6 +141,10 @@ impl Worker {
             Ok(connection) if connection.session.id == 0 => self.end_session(SessionState::Expired),
             Ok(connection) => {
                 self.history.connections += 1;
+                self.pings.clear();
+                if !self.shared.settings.has_apache {
+                    self.xid_max = self.random.pick(&[1, 3, i32::MAX, i32::MAX]);
+                }
                 let session = connection.session.clone();
                 self.connection = Some(connection);
                 let is_new = self.session.as_ref() != Some(&session);
@@ -170,8 +180,9 @@ impl Worker {
         }
     }
 
-    fn close_session(&mut self) {
-        self.invoke(vec![Request::CloseSession]);
+    fn close_session(&mut self, mut requests: Vec<Request>) {
+        requests.push(Request::CloseSession);
+        self.invoke(requests);
         let last = self.history.operations.last();
         self.end_session(if last.is_some_and(Operation::succeeded) {
             SessionState::Closed
@@ -209,7 +220,8 @@ impl Worker {
     /// timeout has passed since then.
     fn record_renewal(&mut self, sent_at: Nanos) {
         if let Some(session) = &self.session {
-            self.history.renewed_at.insert(session.id, sent_at);
+            let renewed_at = self.history.renewed_at.entry(session.id).or_default();
+            *renewed_at = sent_at.max(*renewed_at);
         }
     }
 
@@ -260,7 +272,7 @@ impl Worker {
             let xid = if request == Request::SetWatches {
                 xid::SET_WATCHES
             } else {
-                connection.last_xid += 1;
+                connection.last_xid = connection.last_xid % self.xid_max + 1;
                 connection.last_xid
             };
             // The generator counts from the first of these requests, the history from its start.
@@ -271,6 +283,7 @@ impl Worker {
             }
             let context = Context {
                 client: self.client,
+                index,
                 session,
                 last_zxid: self.last_zxid,
                 watches: &self.watches,
@@ -301,7 +314,9 @@ impl Worker {
         connection.stream.set_read_timeout(Some(limit))?;
         connection.stream.write_all(frames)?;
         for (xid, index) in pending {
-            let reply = self.receive(connection)?;
+            let reply = self.wait_for_reply(connection).inspect_err(|_| {
+                self.history.disconnected_at.insert(*index, self.shared.now());
+            })?;
             if reply.xid != *xid {
                 let text = format!("expected the reply to {xid}, received that to {}", reply.xid);
                 self.record_violation(text.clone());
@@ -312,26 +327,52 @@ impl Worker {
         Ok(())
     }
 
-    /// Reads the next reply, and records the events before it.
-    fn receive(&mut self, connection: &mut Client) -> io::Result<Reply> {
+    /// Every second client never gives up on an open connection, and pings while it waits. So a request
+    /// without a reply keeps the workload from ending.
+    fn wait_for_reply(&mut self, connection: &mut Client) -> io::Result<Reply> {
+        let keeps_waiting = self.client.is_multiple_of(2) && !self.shared.settings.has_apache;
         loop {
-            let reply = connection.receive()?;
-            self.received += 1;
-            if reply.xid != xid::EVENT {
+            if let Err(error) = connection.stream.peek(&mut [0]) {
+                let is_open =
+                    matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted)
+                        && self.shared.is_member(connection.stream.peer_addr()?);
+                if !(keeps_waiting && is_open) {
+                    return Err(error);
+                }
+                self.send_ping(connection)?;
+            } else if let Some(reply) = self.receive(connection)? {
                 return Ok(reply);
             }
-            let mut body = Decoder(&reply.body);
-            let (_type, _state, path) = (body.int()?, body.int()?, body.string()?);
-            if !self.watches.remove(&path) {
-                self.record_violation(format!("an event for {path}, which has no watch"));
-            }
-            self.history.events.push(Event {
-                session: connection.session.id,
-                position: self.received,
-                zxid: reply.zxid,
-                path,
-            });
         }
+    }
+
+    /// Reads a packet. Records an event or the answer to a ping, and returns any other reply.
+    fn receive(&mut self, connection: &mut Client) -> io::Result<Option<Reply>> {
+        let reply = connection.receive()?;
+        self.received += 1;
+        if reply.xid == xid::PING
+            && let Some(sent_at) = self.pings.pop_front()
+        {
+            if reply.error == code::OK {
+                self.record_renewal(sent_at);
+            }
+            return Ok(None);
+        }
+        if reply.xid != xid::EVENT {
+            return Ok(Some(reply));
+        }
+        let mut body = Decoder(&reply.body);
+        let (_type, _state, path) = (body.int()?, body.int()?, body.string()?);
+        if !self.watches.remove(&path) {
+            self.record_violation(format!("an event for {path}, which has no watch"));
+        }
+        self.history.events.push(Event {
+            session: connection.session.id,
+            position: self.received,
+            zxid: reply.zxid,
+            path,
+        });
+        Ok(None)
     }
 
     fn record_completion(&mut self, index: usize, reply: Reply) -> io::Result<()> {
@@ -396,14 +437,18 @@ impl Worker {
         }
     }
 
+    fn send_ping(&mut self, connection: &mut Client) -> io::Result<()> {
+        self.pings.push_back(self.shared.now());
+        connection.send_as(xid::PING, op::PING, &[])
+    }
+
     fn ping(&mut self) {
         if let Some(mut connection) = self.connection.take() {
-            let sent_at = self.shared.now();
-            let sent = connection.send_as(xid::PING, op::PING, &[]);
-            if sent.and_then(|()| self.receive(&mut connection)).is_ok() {
-                self.record_renewal(sent_at);
-                self.connection = Some(connection);
+            let mut is_open = self.send_ping(&mut connection).is_ok();
+            while is_open && !self.pings.is_empty() {
+                is_open = self.receive(&mut connection).is_ok();
             }
+            self.connection = is_open.then_some(connection);
         }
     }
 }

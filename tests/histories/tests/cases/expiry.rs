@@ -29,7 +29,11 @@ struct IdleClient {
 pub(crate) fn run(environment: &Environment) -> Outcome<String> {
     let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
     let mut random = Rng::with_seed(5);
-    let mut history = History { clients: vec![ClientHistory::default()], started_ms: unix_ms() };
+    let mut history = History {
+        clients: vec![ClientHistory::default()],
+        started_ms: unix_ms(),
+        has_apache: false,
+    };
     let started = Instant::now();
     let renewed_at = &mut history.clients[0].renewed_at;
     let mut clients = Vec::new();

@@ -1,12 +1,14 @@
-//! Random faults under a random workload.
+//! Faults under a random workload.
 
 use super::run::finish;
-use harness::Outcome;
+use harness::wire::{Encoder, code, op};
+use harness::{Client, Connect, Context as _, Outcome, Server};
 use histories::ensemble::Ensemble;
 use histories::environment::Environment;
 use histories::history::{History, Operation, Request, SessionState, unix_ms};
 use histories::nemesis::{Nemesis, Summary};
 use histories::workload::{Settings, Workload};
+use std::time::Duration;
 
 const CLIENTS: usize = 8;
 
@@ -31,7 +33,9 @@ fn run_workload(
     seed: u64,
     reconfigs: bool,
 ) -> Outcome<String> {
-    let workload = Workload::start(ensemble.client_addresses(), Settings::new(CLIENTS, seed))?;
+    let has_apache = ensemble.members.iter().any(Server::is_java);
+    let settings = Settings { has_apache, ..Settings::new(CLIENTS, seed) };
+    let workload = Workload::start(ensemble.client_addresses(), settings)?;
     let nemesis = Nemesis::new(seed, reconfigs);
     let summary = nemesis.run(ensemble, &workload, environment.length)?;
     let (history, report) = finish(environment, ensemble, workload)?;
@@ -40,6 +44,44 @@ fn run_workload(
         describe_history(&history),
         describe_faults(&summary)
     ))
+}
+
+/// With the default timing, leaders are cut off: an idle one, and then two under the workload.
+pub(crate) fn cut_off_leaders(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start_with_tick(environment, "SSS", Duration::from_secs(2))?;
+    // Under load, a sync waits for earlier proposals, so it could not be stale.
+    sync_at_deposed_leader(&ensemble, true)?;
+    let workload = Workload::start(ensemble.client_addresses(), Settings::new(CLIENTS, 1))?;
+    for resets in [false, true] {
+        (0..50).try_for_each(|_| workload.wait_for_write().map(drop))?;
+        sync_at_deposed_leader(&ensemble, resets)?;
+    }
+    let (history, report) = finish(environment, &ensemble, workload)?;
+    if history.count_replies_across_epochs() == 0 { Err(report) } else { Ok(report) }
+}
+
+/// With `resets`, the followers notice the cut before the leader does.
+fn sync_at_deposed_leader(ensemble: &Ensemble, resets: bool) -> Outcome {
+    let connect =
+        |member: usize| Client::connect(ensemble.members[member].client, &Connect::default());
+    let old = ensemble.leader()?;
+    let mut client = connect(old).context("connect")?;
+    if resets {
+        ensemble.network.reset_one_side(&ensemble.partition(|_, to| to == old))?;
+    } else {
+        ensemble.network.set_faults(&ensemble.partition(|from, to| from == old || to == old), 0)?;
+    }
+    let written = connect(ensemble.leader_except(old)?)
+        .and_then(|mut it| it.ask(op::CLOSE_SESSION, &[]))
+        .context("write at the new leader")?;
+    let sent = client.send(op::SYNC, &Encoder::default().string("/").0);
+    ensemble.network.heal()?;
+    match sent.and_then(|_| client.receive()) {
+        Ok(synced) if synced.error == code::OK && synced.zxid < written.zxid => {
+            Err(format!("the old leader's {synced:x?} lacks the write {written:x?}"))
+        }
+        _ => ensemble.wait_until_all_serve(),
+    }
 }
 
 fn describe_history(history: &History) -> String {

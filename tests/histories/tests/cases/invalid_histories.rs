@@ -4,6 +4,7 @@
 use harness::Outcome;
 use harness::wire::{Stat, code};
 use histories::checks::{check, expiry, final_tree, linearizability};
+use histories::codec::sequential_data;
 use histories::environment::Environment;
 use histories::history::{
     ANY_VERSION, ClientHistory, Completion, Event, History, MicroOp, OpResult, Operation, Register,
@@ -26,7 +27,7 @@ const OTHERS: Found = (false, true);
 /// A history's name, which checks find a violation, and the function that builds it.
 type Case = (&'static str, Found, fn(&mut Builder));
 
-const HISTORIES: [Case; 15] = [
+const HISTORIES: [Case; 17] = [
     ("a valid history", NONE, |history| {
         history.complete(1, get(true, None), 1, read(1, 1, 0));
         history.complete(0, set(2, ANY_VERSION), 2, written(2, 1));
@@ -40,6 +41,15 @@ const HISTORIES: [Case; 15] = [
         history.complete(0, set(2, ANY_VERSION), 2, written(2, 1));
         let fence = history.complete(1, Request::Fence, 3, Response::Done);
         history.complete(1, get(false, Some(fence)), 3, read(1, 1, 0));
+    }),
+    ("a stale read after a sync at a deposed leader", BOTH, |history| {
+        history.complete(0, set(2, ANY_VERSION), 1 << 32, written(1 << 32, 1));
+        let fence = history.complete(1, Request::Sync, 1, Response::Done);
+        history.complete(1, get(false, Some(fence)), 1, read(1, 1, 0));
+    }),
+    ("watch events in the wrong order", OTHERS, |history| {
+        history.event(1, 3);
+        history.event(1, 2);
     }),
     ("a lost write", BOTH, |history| {
         history.complete(0, set(2, ANY_VERSION), 2, written(2, 1));
@@ -127,6 +137,7 @@ impl Builder {
             history: History {
                 clients: vec![ClientHistory::default(), ClientHistory::default()],
                 started_ms: 1_000_000,
+                has_apache: false,
             },
             time: 0,
         };
@@ -221,6 +232,7 @@ pub(crate) fn run(environment: &Environment) -> Outcome<String> {
         }
     }
     check_final_tree()?;
+    check_sequential_nodes()?;
     check_expiry()?;
     Ok(format!("{} histories", HISTORIES.len()))
 }
@@ -240,6 +252,23 @@ fn check_final_tree() -> Outcome {
     } else {
         Err(format!("expected 3 lost nodes, found {violations:?}"))
     }
+}
+
+/// An acknowledged create has made two nodes, or its reply names the node of another operation.
+fn check_sequential_nodes() -> Outcome {
+    let (mut builder, paths) = (Builder::new(), ["/sequence/n-1", "/sequence/n-2"]);
+    let create = Request::CreateSequential { ephemeral: false };
+    builder.complete(1, create, 1, Response::Created(paths[0].into()));
+    for (indexes, expected) in [([0, 0], "applied twice"), ([1, 0], "another request")] {
+        let nodes = indexes
+            .map(|index| final_tree::Node { data: sequential_data(1, index), stat: stat(1, 0) });
+        let tree = paths.map(String::from).into_iter().zip(nodes).collect();
+        let violations = final_tree::check(&builder.history, &tree);
+        if !violations.concat().contains(expected) {
+            return Err(format!("expected {expected:?}, found {violations:?}"));
+        }
+    }
+    Ok(())
 }
 
 /// Sessions that expire too early or too late.

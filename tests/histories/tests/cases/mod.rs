@@ -2,6 +2,7 @@
 
 mod addresses;
 mod disks;
+pub(crate) mod elections;
 mod expiry;
 mod faults;
 mod hung_disks;
@@ -49,6 +50,10 @@ pub(crate) const ALL: &[Case] = &[
     Case {
         name: "half_broken_leader_that_keeps_a_follower_gives_no_lock_to_two_clients",
         run: leases::follower_of_old_leader,
+    },
+    Case {
+        name: "half_broken_leaders_that_are_cut_off_answer_no_stale_sync",
+        run: faults::cut_off_leaders,
     },
     Case { name: "members_find_each_other_when_addresses_change", run: addresses::run },
     Case { name: "members_elect_leaders_behind_proxies", run: addresses::behind_proxies },

@@ -60,15 +60,18 @@ pub(super) fn finish(
     let mut violations = checks::check(&history);
     violations.extend(final_tree::check(&history, &tree));
     // After a pause, Java's leader expires sessions before it reads their pings.
-    if !ensemble.members.iter().any(|member| member.is_java()) {
+    if !history.has_apache {
         let expiries = expiry::read_expiries(&environment.programs.server, ensemble)?;
         violations.extend(expiry::check(&history, &expiries, SESSION_TIMEOUT, None));
     }
     let file = ensemble.dir().join("history.json");
     match linearizability::check(&environment.checker, &history, &file)? {
         Ok(report) if violations.is_empty() => {
-            let nodes = tree.len();
-            let report = format!("linearizable: {report}; {nodes} nodes at all members");
+            let (nodes, across) = (tree.len(), history.count_replies_across_epochs());
+            let report = format!(
+                "linearizable: {report}; {nodes} nodes at all members; \
+                 {across} replies across epochs"
+            );
             return Ok((history, report));
         }
         Ok(_) => {}

@@ -4,6 +4,7 @@ use super::clients::{Lock, Records, Write};
 use super::nemesis::{Fault, Injection, MinorityRound, Nemesis};
 use super::plan::Plan;
 use histories::checks::expiry::Expiries;
+use histories::history::{History, Nanos};
 use simulated_linux::{Host, START_SECONDS};
 use std::time::Duration;
 
@@ -34,6 +35,55 @@ fn terms(plan: &Plan, writes: &[Write]) -> Vec<Term> {
     terms
 }
 
+/// A time of the history, as the time since the start of the run.
+pub(super) fn true_time(history: &History, at: Nanos) -> Duration {
+    since_start(history.started_ms) + Duration::from_nanos(at)
+}
+
+fn since_start(unix_ms: u64) -> Duration {
+    Duration::from_millis(unix_ms) - Duration::from_secs(START_SECONDS)
+}
+
+/// Rounded up.
+pub(super) fn expired_at(expiries: &Expiries, session: i64) -> Option<Duration> {
+    expiries.get(&session).map(|ms| since_start(ms + 1))
+}
+
+/// More round trips to the leader than any request needs.
+const OVERTAKING_WRITES_MAX: usize = 5;
+
+/// No request waits on an open connection while its member answers one later write after another.
+pub(super) fn check_replies(
+    history: &History,
+    nemesis: &Nemesis,
+    writes: &[Write],
+) -> Option<String> {
+    // After these faults, a connection can be dead or wait for TCP while a new one works.
+    let silencing = [Fault::CutPower, Fault::CrashWhileWriting, Fault::IsolateFromClients];
+    let silences = nemesis.injections.iter().filter(|it| silencing.contains(&it.fault));
+    for client in &history.clients {
+        let mut end = Duration::ZERO;
+        for (index, operation) in client.operations.iter().enumerate() {
+            let answered_at = operation.completion.as_ref().map(|it| &it.at);
+            let Some(at) = answered_at.or(client.disconnected_at.get(&index)) else { continue };
+            let start = end.max(true_time(history, operation.invoked_at));
+            end = true_time(history, *at);
+            let later = writes[writes.partition_point(|it| it.ended_at < start)..].iter();
+            let overtaking = later
+                .take_while(|it| it.ended_at < end)
+                .filter(|it| it.member == operation.member && it.zxid.is_some());
+            if overtaking.count() > OVERTAKING_WRITES_MAX
+                && !silences.clone().any(|it| it.member == operation.member && it.at < end)
+            {
+                return Some(format!(
+                    "a member that served gave no reply from {start:?} to {end:?}: {operation:?}"
+                ));
+            }
+        }
+    }
+    None
+}
+
 /// No session with a lock ends before its timeout has passed since its last answered packet. None
 /// lasts longer than its timeout, a lease and a tick after its last packet or the last election.
 pub(super) fn check_locks(plan: &Plan, records: &Records, expiries: &Expiries) -> Vec<String> {
@@ -41,9 +91,7 @@ pub(super) fn check_locks(plan: &Plan, records: &Records, expiries: &Expiries) -
     let mut violations = Vec::new();
     for Lock { session, process, renewed_at, resumed_at, refused_at } in &records.locks {
         let (id, timeout) = (session.id, Duration::from_millis(session.timeout_ms as u64));
-        let since_start = |ms| Duration::from_millis(ms) - Duration::from_secs(START_SECONDS);
-        // Rounded up.
-        let expired_at = expiries.get(&id).map(|ms| since_start(ms + 1));
+        let expired_at = expired_at(expiries, id);
         if let Some(ended_at) = expired_at.iter().chain(refused_at).min()
             && *ended_at < *renewed_at + timeout
         {

@@ -59,6 +59,10 @@ impl Member {
         }
     }
 
+    pub(super) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Relaxed)
+    }
+
     /// As by SIGTERM.
     pub(super) fn terminate(&self) {
         self.is_stopping.store(true, Relaxed);

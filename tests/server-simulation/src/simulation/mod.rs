@@ -1,6 +1,7 @@
 //! The program. Reading order: a seed's [`plan`] describes an [`ensemble`], which [`run`] starts
 //! with its [`clients`], and in which the [`nemesis`] injects faults and [`damage`]. The [`checks`]
 //! follow, and the [`timeline`] tells what happened. [`search`] does all that for many seeds.
+//! The [`scenarios`] have one scripted fault each, and tighter bounds.
 
 mod checks;
 mod clients;
@@ -9,6 +10,7 @@ mod ensemble;
 mod nemesis;
 mod plan;
 mod run;
+mod scenarios;
 mod search;
 mod timeline;
 
@@ -27,6 +29,12 @@ struct Arguments {
     /// Run this seed, and print its timeline.
     #[arg(long)]
     seed: Option<u64>,
+    /// Run this scripted fault. The seed decides only the timing.
+    #[arg(long, requires = "seed", value_parser = scenarios::ALL.map(|it| it.0))]
+    scenario: Option<String>,
+    /// Print the names of the scenarios.
+    #[arg(long, exclusive = true)]
+    list_scenarios: bool,
     /// The most detailed lines of the members' logs that the timeline has: warn, info or debug.
     #[arg(long, default_value = "info", requires = "seed")]
     log_level: Level,
@@ -39,23 +47,42 @@ struct Arguments {
 
 pub(crate) fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    let outcome = match arguments.seed {
-        Some(seed) => run_seed(seed, &arguments),
-        None => arguments.search.run(arguments.checker.as_deref()),
+    if arguments.list_scenarios {
+        println!("{}", scenarios::ALL.map(|it| it.0).join("\n"));
+        return ExitCode::SUCCESS;
+    }
+    let scenario =
+        scenarios::ALL.into_iter().find(|it| Some(it.0) == arguments.scenario.as_deref());
+    let outcome = match (arguments.seed, scenario) {
+        (Some(seed), Some(scenario)) => {
+            simulate(seed, arguments.log_level, move || scenarios::run(scenario, seed))
+                .and_then(|run| run.result)
+        }
+        (Some(seed), None) => run_seed(seed, &arguments),
+        (None, _) => arguments.search.run(arguments.checker.as_deref()),
     };
     outcome
         .inspect_err(|error| eprintln!("{error}"))
         .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
+/// Runs `program` on the first host, and prints the timeline.
+fn simulate<T: Send + 'static>(
+    seed: u64,
+    log_level: Level,
+    program: impl FnOnce() -> T + Send + 'static,
+) -> Outcome<simulated_linux::Run<T>> {
+    timeline::start(log_level);
+    let run = simulated_linux::run(seed, program);
+    timeline::print();
+    run
+}
+
 /// Prints the timeline, and then the [`Summary`] as a line of JSON.
 fn run_seed(seed: u64, arguments: &Arguments) -> Outcome {
     let plan = Plan::new(seed);
     println!("{plan}");
-    timeline::start(arguments.log_level);
-    let run = simulated_linux::run(seed, move || run::run(&plan));
-    timeline::print();
-    let run = run?;
+    let run = simulate(seed, arguments.log_level, move || run::run(&plan))?;
     let (history, summary) = run.result?;
     if let Some(checker) = &arguments.checker {
         let dir = harness::scratch().context("create a directory")?;

@@ -1,5 +1,5 @@
 //! Injects faults in rounds. A round begins with a healthy ensemble, and either any members suffer
-//! faults, or only a minority does.
+//! faults, or only a minority does, or members keep losing their leader.
 
 use super::damage::damage;
 use super::ensemble::Ensemble;
@@ -65,6 +65,19 @@ impl Fault {
         Fault::IsolateFromClients,
     ];
 
+    /// These separate a leader from its learners. After a reset, a learner finds the same leader again.
+    const OF_LEADER_LOSS: [Fault; 9] = [
+        Fault::Kill,
+        Fault::Terminate,
+        Fault::Pause,
+        Fault::Isolate,
+        Fault::BlockFrom,
+        Fault::BlockTo,
+        Fault::CutLink,
+        Fault::ResetConnections,
+        Fault::ResetConnections,
+    ];
+
     /// Whether it hits connections between members.
     pub(super) fn is_of_network(self) -> bool {
         (Fault::Isolate..=Fault::ResetConnections).contains(&self)
@@ -127,7 +140,9 @@ impl Nemesis {
             // The clients reconnect, and TCP repeats its last lost packets.
             sleep(self.plan.lease() + self.ticks(2, 4));
             let leader = ensemble.wait_until_all_serve()?;
-            if self.plan.voters >= 3 && self.random.bool() {
+            if self.plan.voters >= 2 && self.random.chance(30) {
+                self.run_leader_loss_round(ensemble)?;
+            } else if self.plan.voters >= 3 && self.random.bool() {
                 self.run_minority_round(ensemble, leader)?;
             } else {
                 self.run_free_round(ensemble, leader)?;
@@ -211,6 +226,31 @@ impl Nemesis {
             ensemble.wait_for(|| ensemble.current_leader().ok_or("no member leads".to_owned()))?;
             self.reconfigs += reconfigurer.restore(ensemble)?.succeeded;
         }
+        Ok(())
+    }
+
+    /// Short faults hit requests in flight. Further ones follow while members hold their connections.
+    fn run_leader_loss_round(&mut self, ensemble: &mut Ensemble) -> Outcome {
+        timeline::record("ROUND in which members lose their leader");
+        let count = ensemble.members.len();
+        for _ in 0..self.random.u32(2..=4) {
+            let leader = ensemble.current_leader().filter(|_| self.random.chance(70));
+            let mut member = leader.unwrap_or_else(|| self.random.usize(..count));
+            let mut at = now() + self.plan.workload.until_burst();
+            let (mut delay_us, mut end) = (0..5_000, at);
+            for _ in 0..self.random.pick(&[1, 1, 2, 3]) {
+                at += Duration::from_micros(self.random.u64(delay_us));
+                let fault = self.random.pick(&Fault::OF_LEADER_LOSS);
+                let repaired_at = at + Duration::from_millis(self.random.u64(200..=5_000));
+                self.agenda.insert((at, member), Step::Inject(fault));
+                self.agenda.insert((repaired_at, member), Step::Repair);
+                (member, end) = (self.random.usize(..count), end.max(repaired_at));
+                delay_us = 0..self.random.pick(&[30_000, 300_000, 2_000_000]);
+            }
+            end += self.ticks(0, 2);
+            self.follow_agenda(ensemble, end)?;
+        }
+        self.repair_all(ensemble);
         Ok(())
     }
 
@@ -349,7 +389,7 @@ impl Nemesis {
     }
 }
 
-fn repair(ensemble: &mut Ensemble, member: usize) {
+pub(super) fn repair(ensemble: &mut Ensemble, member: usize) {
     let host = ensemble.members[member].host;
     timeline::record(format_args!("REPAIR {}", host.name()));
     for other in ensemble.members.iter().map(|it| it.host).chain([ensemble.clients]) {

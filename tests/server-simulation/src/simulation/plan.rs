@@ -35,6 +35,8 @@ const SETTINGS: &[(&str, u8, &[&str])] = &[
     ("znode.container.checkIntervalMs", 50, &["5000"]),
 ];
 
+const DEFAULT_TICK: Duration = Duration::from_secs(2);
+
 pub(super) const DATA_DIR: &str = "/data";
 const LOG_DIR: &str = "/log";
 
@@ -89,7 +91,7 @@ impl Plan {
             machines: (0..voters + observers).map(|_| hardware(random, drift_ppm)).collect(),
             voters,
             tick,
-            sync_limit: random.pick(&[3, 5, 5]),
+            sync_limit: if tick == DEFAULT_TICK { 5 } else { random.pick(&[3, 5]) },
             init_limit: random.pick(&[10, 20]),
             has_reconfigs,
             has_observer_masters: observers > 0 && random.chance(50),
@@ -99,11 +101,27 @@ impl Plan {
                 seed,
                 tick,
                 burst_interval: Some(tick * random.pick(&[1, 2, 4, 8]) / 2),
+                has_apache: false,
             },
             lock_holders: random.usize(1..=6),
             write_bytes_max: random.pick(&[10, 10, 1_000, 40_000]),
             rounds: random.u32(2..=5),
             faults,
+        }
+    }
+
+    /// Voters on equal machines, with the operator's timing.
+    pub(super) fn with_defaults(seed: u64, voters: usize) -> Self {
+        Plan {
+            machines: vec![Hardware::default(); voters],
+            voters,
+            tick: DEFAULT_TICK,
+            sync_limit: 5,
+            init_limit: 10,
+            has_reconfigs: false,
+            has_observer_masters: false,
+            settings: vec![("preAllocSize", "16")],
+            ..Plan::new(seed)
         }
     }
 

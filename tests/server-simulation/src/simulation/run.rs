@@ -1,6 +1,6 @@
 //! One run, on the simulation's first host.
 
-use super::checks::{check_errors, check_locks, check_service};
+use super::checks::{check_errors, check_locks, check_replies, check_service, true_time};
 use super::clients::Clients;
 use super::ensemble::Ensemble;
 use super::nemesis::Nemesis;
@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::mpsc;
 use std::thread::{park, sleep};
+use std::time::Duration;
 
 /// What happened in one run or in several.
 #[derive(Default, Serialize, Deserialize)]
@@ -26,6 +27,10 @@ pub(super) struct Summary {
     pub(super) operations: u64,
     /// Those after which a write succeeded.
     pub(super) elections: u64,
+    /// See [`History::count_replies_across_epochs`].
+    pub(super) across_epochs: usize,
+    /// Answered requests that were waiting when their member began to serve again.
+    pub(super) held: usize,
     pub(super) expiries: u64,
     pub(super) faults: BTreeMap<String, u64>,
     /// Of the last run: see [`simulated_linux::Run::digest`].
@@ -37,6 +42,8 @@ impl Summary {
         self.seconds += other.seconds;
         self.operations += other.operations;
         self.elections += other.elections;
+        self.across_epochs += other.across_epochs;
+        self.held += other.held;
         self.expiries += other.expiries;
         for (fault, count) in other.faults {
             *self.faults.entry(fault).or_default() += count;
@@ -73,6 +80,7 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
     violations.extend(expiry::check(&history, &expiries, plan.workload.session_timeout(), None));
     violations.extend(check_locks(plan, &records, &expiries));
     violations.extend(check_service(plan, &nemesis, &records.writes));
+    violations.extend(check_replies(&history, &nemesis, &records.writes));
     let fragile = plan.fragile.map(|member| ensemble.members[member].host);
     violations.extend(check_errors(&timeline::errors(), fragile));
     violations.extend(compare_disks(plan, &ensemble, fragile).err());
@@ -84,6 +92,8 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
     let mut summary = Summary {
         operations: (history.operations().count() + records.writes.len()) as u64,
         elections: epochs.collect::<BTreeSet<_>>().len() as u64,
+        across_epochs: history.count_replies_across_epochs(),
+        held: count_held(&history, &ensemble),
         expiries: expiries.len() as u64,
         faults: [("Reconfig".to_owned(), nemesis.reconfigs.into())].into(),
         ..Summary::default()
@@ -92,6 +102,19 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
         *summary.faults.entry(format!("{:?}", injection.fault)).or_default() += 1;
     }
     Ok((history, summary))
+}
+
+fn count_held(history: &History, ensemble: &Ensemble) -> usize {
+    let starts = timeline::serving_starts();
+    let answered = history.operations().filter(|it| it.completion.is_some());
+    let held = answered.filter(|it| {
+        // The history's start is rounded down by up to this time.
+        let [from, to] = [it.invoked_at, it.completed_at()]
+            .map(|at| true_time(history, at) + Duration::from_millis(1));
+        let host = ensemble.members[it.member].host;
+        starts.iter().any(|start| start.0 == host && (from..to).contains(&start.1))
+    });
+    held.count()
 }
 
 /// Its threads belong to a process on the clients' host.

@@ -49,10 +49,13 @@ impl Search {
             }
         });
         let Progress { started, passed, failed, total } = progress.into_inner();
-        let Summary { seconds, operations, elections, expiries, faults, .. } = total;
+        let Summary {
+            seconds, operations, elections, across_epochs, held, expiries, faults, ..
+        } = total;
         println!(
             "{passed} of {started} seeds from {} on passed, with {:.1} simulated hours, \
-             {operations} operations, {elections} elections, {expiries} expired sessions \
+             {operations} operations, {elections} elections, {held} held requests, \
+             {across_epochs} replies across epochs, {expiries} expired sessions \
              and {} faults: {faults:?}",
             self.first,
             seconds as f64 / 3_600.0,

@@ -5,6 +5,7 @@ use histories::history::unix_ms;
 use parking_lot::Mutex;
 use simulated_linux::Host;
 use std::fmt::{Debug, Display, Write as _};
+use std::time::Duration;
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Subscriber};
@@ -13,6 +14,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 static LINES: Mutex<String> = Mutex::new(String::new());
 static ERRORS: Mutex<Vec<(Host, String)>> = Mutex::new(Vec::new());
+static SERVING_STARTS: Mutex<Vec<(Host, Duration)>> = Mutex::new(Vec::new());
 static EXPIRIES: Mutex<Expiries> = Mutex::new(Expiries::new());
 
 /// Adds the members' log lines up to `level` from now on.
@@ -43,12 +45,17 @@ pub(super) fn errors() -> Vec<(Host, String)> {
     ERRORS.lock().clone()
 }
 
+/// When members began to serve under a leader, also under the same one again.
+pub(super) fn serving_starts() -> Vec<(Host, Duration)> {
+    SERVING_STARTS.lock().clone()
+}
+
 struct Logs(Level);
 
 impl<S: Subscriber> Layer<S> for Logs {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let (level, target) = (*event.metadata().level(), event.metadata().target());
-        if level > self.0 && !target.contains("sessions") {
+        if level > self.0.max(Level::INFO) && !target.contains("sessions") {
             return;
         }
         let mut text = String::new();
@@ -64,6 +71,11 @@ impl<S: Subscriber> Layer<S> for Logs {
         }
         if level <= self.0 || expired.is_some() {
             record(format_args!("{level:5} {text}"));
+        }
+        if text.starts_with("serving clients") {
+            SERVING_STARTS
+                .lock()
+                .extend(Host::current().map(|host| (host, simulated_linux::now())));
         }
         if level == Level::ERROR {
             ERRORS.lock().extend(Host::current().map(|host| (host, text)));

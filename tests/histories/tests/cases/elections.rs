@@ -1,0 +1,232 @@
+//! Measurements, not tests: count the elections under conditions that should depose no leader, with
+//! the default tickTime and syncLimit. One fails only if its condition did not apply.
+
+use super::Case;
+use harness::wire::{Encoder, code, op};
+use harness::{Client, Connect, Context as _, Outcome, PATIENCE, Server, request, wait_for};
+use histories::ensemble::{Ensemble, HUNG};
+use histories::environment::Environment;
+use std::fs;
+use std::io::{self, BufReader, Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+use std::thread::{sleep, spawn};
+use std::time::{Duration, Instant};
+
+pub(crate) const ALL: &[Case] = &[
+    Case { name: "elections_under_full_load", run: full_load },
+    Case { name: "elections_with_a_cpu_limit", run: cpu_limit },
+    Case { name: "elections_with_stalling_disks", run: stalling_disks },
+    Case { name: "elections_between_distant_members", run: distant_members },
+];
+
+const TICK: Duration = Duration::from_secs(2);
+const CLIENTS_PER_MEMBER: usize = 4;
+/// The writes that a client sends at once, and its pause after their replies.
+type Load = (i32, Duration);
+const FULL: Load = (250, Duration::ZERO);
+const LIGHT: Load = (1, Duration::from_millis(100));
+/// In each direction.
+const DELAY: Duration = Duration::from_millis(80);
+
+fn full_load(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
+    Ok(measure(environment, &ensemble, FULL, |_| Ok(()))?.0)
+}
+
+fn cpu_limit(environment: &Environment) -> Outcome<String> {
+    // Dropped after the ensemble, because only empty cgroups can be removed.
+    let mut limits = Vec::new();
+    let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
+    for member in &ensemble.members {
+        limits.push(CpuLimit::apply(member.pid()?).context("limit the CPU")?);
+    }
+    let (report, _) = measure(environment, &ensemble, FULL, |_| Ok(()))?;
+    let read = |key| limits.iter().map(|it| it.read(key).unwrap_or(0)).collect::<Vec<_>>();
+    let (throttled, all) = (read("nr_throttled"), read("nr_periods"));
+    let report = format!("{report}; throttled in {throttled:?} of {all:?} periods");
+    if throttled.iter().any(|count| *count > 0) { Ok(report) } else { Err(report) }
+}
+
+/// For 3 of every 5 s, in turn: all disks, the leader's, and the followers'.
+fn stalling_disks(environment: &Environment) -> Outcome<String> {
+    let ensemble = Ensemble::start_with_tick(environment, "SSS", TICK)?;
+    let mut stalls = 0;
+    let (report, latencies) = measure(environment, &ensemble, LIGHT, |ensemble| {
+        let leader = ensemble.leader()?;
+        let mut stalled = (0..3).filter(|it| [true, *it == leader, *it != leader][stalls % 3]);
+        stalled.try_for_each(|member| ensemble.set_disk_delay(member, HUNG))?;
+        sleep(Duration::from_secs(3));
+        stalls += 1;
+        (0..3).try_for_each(|member| ensemble.set_disk_delay(member, Duration::ZERO))
+    })?;
+    if latencies.last() < Some(&TICK) {
+        return Err(format!("no write has waited: is the server linked statically? {report}"));
+    }
+    Ok(format!("{report}; {stalls} stalls"))
+}
+
+fn distant_members(environment: &Environment) -> Outcome<String> {
+    let mut ensemble = Ensemble::start_with_tick(environment, "SSSSS", TICK)?;
+    ensemble.members.iter_mut().for_each(Server::kill);
+    for (listener, target) in ensemble.network.intercept_members()? {
+        spawn(move || relay(&listener, target));
+    }
+    ensemble.start_all()?;
+    ensemble.wait_until_all_serve()?;
+    let (report, latencies) = measure(environment, &ensemble, LIGHT, |_| Ok(()))?;
+    if latencies[0] < DELAY * 2 {
+        Err(format!("a write was not delayed: {report}"))
+    } else {
+        Ok(report)
+    }
+}
+
+/// Calls `disturb` after each pause of 2 s. Returns a report, and the sorted latencies of the batches.
+fn measure(
+    environment: &Environment,
+    ensemble: &Ensemble,
+    load: Load,
+    mut disturb: impl FnMut(&Ensemble) -> Outcome,
+) -> Outcome<(String, Vec<Duration>)> {
+    let count_losses = || -> usize {
+        ensemble.members.iter().map(|it| it.log().matches("looking for a leader").count()).sum()
+    };
+    let (first_epoch, earlier_losses) = (read_epoch(ensemble)?, count_losses());
+    let length = environment.election_count_length.unwrap_or_default();
+    let end = Instant::now() + length;
+    let (sender, results) = mpsc::channel();
+    for member in ensemble.client_addresses().repeat(CLIENTS_PER_MEMBER) {
+        let sender = sender.clone();
+        spawn(move || {
+            let record = |latency| sender.send(latency).unwrap_or_default();
+            while Instant::now() < end
+                && write_until(end, member, load, |it| record(Some(it))).is_err()
+            {
+                record(None);
+                sleep(TICK / 4);
+            }
+        });
+    }
+    drop(sender);
+    while Instant::now() < end {
+        sleep(TICK);
+        disturb(ensemble)?;
+        ensemble.members.iter().try_for_each(purge).context("delete old files")?;
+    }
+    let results: Vec<_> = results.iter().collect();
+    let mut latencies: Vec<_> = results.iter().flatten().copied().collect();
+    latencies.sort();
+    let slowest = latencies.last().ok_or("no write has succeeded")?;
+    let report = format!(
+        "{} elections in {length:?}; members lost their role {} times; {} failed connections; \
+         {} writes in batches of {}, which took {:.1?} to {slowest:.1?}, median {:.1?}",
+        read_epoch(ensemble)? - first_epoch,
+        count_losses() - earlier_losses,
+        results.len() - latencies.len(),
+        latencies.len() * load.0 as usize,
+        load.0,
+        latencies[0],
+        latencies[latencies.len() / 2],
+    );
+    Ok((report, latencies))
+}
+
+fn read_epoch(ensemble: &Ensemble) -> Outcome<i64> {
+    wait_for("a write", PATIENCE, || {
+        let mut client = Client::connect(ensemble.members[0].client, &Connect::default()).ok()?;
+        Some(client.ask(op::CLOSE_SESSION, &[]).ok()?.zxid >> 32)
+    })
+}
+
+fn write_until(
+    end: Instant,
+    member: SocketAddr,
+    (batch, pause): Load,
+    record: impl Fn(Duration),
+) -> io::Result<()> {
+    let mut stream =
+        BufReader::new(Client::connect(member, &Connect::new_session(TICK * 15))?.stream);
+    let mut body = Encoder::default();
+    body.string("/").buffer(&[1; 100]).int(-1);
+    let frames: Vec<_> = (1..=batch).flat_map(|xid| request(xid, op::SET_DATA, &body.0)).collect();
+    while Instant::now() < end {
+        let sent = Instant::now();
+        stream.get_mut().write_all(&frames)?;
+        for _ in 0..batch {
+            let reply = harness::read_frame(&mut stream)?.unwrap_or_default();
+            // The error code follows the xid and the zxid.
+            if reply.get(12..16) != Some(&code::OK.to_be_bytes()) {
+                return Err(io::Error::other("a write has failed"));
+            }
+        }
+        record(sent.elapsed());
+        sleep(pause);
+    }
+    Ok(())
+}
+
+/// Full load writes gigabytes of logs, and autopurge runs only every hour.
+fn purge(member: &Server) -> io::Result<()> {
+    histories::nemesis::list_logs(&member.dir)?.iter().rev().skip(4).try_for_each(fs::remove_file)
+}
+
+/// A cgroup with Kubernetes' CPU limit of 100m.
+struct CpuLimit(PathBuf);
+
+impl CpuLimit {
+    fn apply(pid: u32) -> io::Result<Self> {
+        let (root, file) = match Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
+            true => ("/sys/fs/cgroup", "cpu.max"),
+            false => ("/sys/fs/cgroup/cpu", "cpu.cfs_quota_us"),
+        };
+        let limit = CpuLimit(format!("{root}/histories-{pid}").into());
+        fs::create_dir(&limit.0)?;
+        // Microseconds of each period, which is 100 ms by default.
+        fs::write(limit.0.join(file), "10000")?;
+        fs::write(limit.0.join("cgroup.procs"), pid.to_string())?;
+        Ok(limit)
+    }
+
+    fn read(&self, key: &str) -> Option<u64> {
+        let stat = fs::read_to_string(self.0.join("cpu.stat")).ok()?;
+        stat.lines().find_map(|line| line.strip_prefix(key)?.trim().parse().ok())
+    }
+}
+
+impl Drop for CpuLimit {
+    fn drop(&mut self) {
+        let _never_created = fs::remove_dir(&self.0);
+    }
+}
+
+/// A proxy that delays all bytes, because not every kernel has netem.
+fn relay(listener: &TcpListener, target: SocketAddr) -> io::Result<()> {
+    loop {
+        let (source, _) = listener.accept()?;
+        if let Ok(target) = TcpStream::connect(target) {
+            copy_delayed(source.try_clone()?, target.try_clone()?)?;
+            copy_delayed(target, source)?;
+        }
+    }
+}
+
+fn copy_delayed(mut from: TcpStream, mut to: TcpStream) -> io::Result<()> {
+    to.set_nodelay(true)?;
+    let (sender, chunks) = mpsc::channel();
+    spawn(move || {
+        let mut buffer = [0; 16 << 10];
+        while let Ok(count @ 1..) = from.read(&mut buffer)
+            && sender.send((Instant::now(), buffer[..count].to_vec())).is_ok()
+        {}
+    });
+    spawn(move || {
+        for (read_at, bytes) in chunks {
+            sleep(DELAY.saturating_sub(read_at.elapsed()));
+            to.write_all(&bytes)?;
+        }
+        to.shutdown(Shutdown::Both)
+    });
+    Ok(())
+}

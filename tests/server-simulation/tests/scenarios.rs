@@ -1,0 +1,25 @@
+//! Runs each scripted scenario in a process of its own.
+
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
+
+use std::process::{Command, Output};
+
+fn run(arguments: &[&str]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_server-simulation"));
+    command.args(arguments).output().expect("the program starts")
+}
+
+#[test]
+fn clients_notice_no_more_of_a_fault_than_its_scenario_allows() {
+    let names = String::from_utf8(run(&["--list-scenarios"]).stdout).expect("it prints text");
+    assert!(!names.is_empty());
+    let mut failures = String::new();
+    for name in names.lines() {
+        let output = run(&["--seed=1", "--scenario", name]);
+        if !output.status.success() {
+            let error = String::from_utf8_lossy(&output.stderr);
+            failures += &format!("cargo xtask simulate --seed 1 --scenario {name}\n{error}\n");
+        }
+    }
+    assert!(failures.is_empty(), "{failures}");
+}
