@@ -22,8 +22,10 @@ pub(crate) struct Environment {
     pub(crate) python: PathBuf,
     /// The class path of Apache's Java client.
     pub(crate) classpath: Outcome<String>,
-    /// The program of `sessions/main.go`.
-    pub(crate) go_sessions: Outcome<PathBuf>,
+    /// The class path of Curator.
+    pub(crate) curator_classpath: Outcome<String>,
+    /// The directory with the Go programs of `sessions/`.
+    pub(crate) go_clients: Outcome<PathBuf>,
     /// The directory with cert-manager's program and its resource definitions.
     pub(crate) cert_manager: Outcome<PathBuf>,
     /// The class path of Solr.
@@ -61,7 +63,8 @@ impl Environment {
             netns: variable("E2E_NETNS")?.into(),
             python: variable("E2E_PYTHON")?.into(),
             classpath: variable("ZOOKEEPER_CLASSPATH"),
-            go_sessions: variable("E2E_GO_SESSIONS").map(PathBuf::from),
+            curator_classpath: variable("E2E_CURATOR_CLASSPATH"),
+            go_clients: variable("E2E_GO_CLIENTS").map(PathBuf::from),
             cert_manager: variable("E2E_CERT_MANAGER").map(PathBuf::from),
             solr_classpath: variable("E2E_SOLR_CLASSPATH"),
             s3_server: variable("S3_SERVER").map(PathBuf::from),

@@ -396,11 +396,13 @@ impl Session<'_> {
                 debian("javac", "default-jdk-headless"),
                 GO,
             ])?;
-            let go_sessions = self.built("go-sessions");
+            let go_clients = self.built("go-clients/");
             let module = project.root.join("tests/e2e/sessions");
-            command::run_logged(command::go(&module, &["build", "-o"]).arg(&go_sessions), log)?;
+            let mut build = command::go(&module, &["build", "-o"]);
+            command::run_logged(build.arg(&go_clients).arg("./..."), log)?;
             tests
-                .env("E2E_GO_SESSIONS", go_sessions)
+                .env("E2E_GO_CLIENTS", go_clients)
+                .env("E2E_CURATOR_CLASSPATH", java::curator_jars(project, progress)?.join("*"))
                 .env("E2E_SOLR_CLASSPATH", java::solr_classpath(project, progress)?)
                 .env("E2E_CERT_MANAGER", cert_manager::build(project, progress, log)?)
                 .env("S3_SERVER", S3_SERVER.install(project, progress)?)

@@ -31,7 +31,7 @@ pub(super) fn run(suite: &mut Suite) -> Outcome {
     kazoo.arg(sources.join("sessions.py"));
     let mut java = with_cluster_dns(suite, Path::new("java"))?;
     java.args(["-cp", &environment.classpath.clone()?]).arg(sources.join("Sessions.java"));
-    let go = with_cluster_dns(suite, &environment.go_sessions.clone()?)?;
+    let go = with_cluster_dns(suite, &environment.go_clients.clone()?.join("sessions"))?;
     let restarted = suite.directory().join("restarted");
     let mut clients = Vec::new();
     for (name, mut command) in [("kazoo", kazoo), ("Java", java), ("Go", go)] {

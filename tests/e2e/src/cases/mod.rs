@@ -165,6 +165,10 @@ pub(crate) const OTHERS: &[(&str, Case)] = &[
     ),
     ("the_page_for_bitnami_finishes_an_adoption", InLane(First, adoption::bitnami_page)),
     ("the_page_for_pravega_finishes_an_adoption", InLane(Second, adoption::pravega_page)),
+    (
+        "a_rolling_restart_and_a_lost_node_disconnect_only_the_clients_of_the_stopped_member",
+        Alone(faults::disconnects::run),
+    ),
     // During a rollout of the first ensemble and a scale-up of the second one.
     (
         "a_missing_image_during_a_rollout_and_a_scale_up_stops_one_member_until_it_is_corrected",

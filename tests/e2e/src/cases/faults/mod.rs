@@ -1,7 +1,8 @@
-//! Faults that occur while one ensemble restarts its members and another one gets more members.
+//! Faults. Most occur while one ensemble restarts its members and another one gets more members.
 
 pub(super) mod api_server;
 pub(super) mod bad_specs;
+pub(super) mod disconnects;
 pub(super) mod drain;
 pub(super) mod full_disk;
 pub(super) mod nodes;

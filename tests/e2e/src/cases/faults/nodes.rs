@@ -9,8 +9,8 @@ use crate::wait::{ensure, wait_until};
 use harness::Outcome;
 use std::time::{Duration, Instant};
 
-/// The longest time without an acknowledged write, in seconds. Followers notice a missing leader only
-/// after `syncLimit`. The Service may route clients to its pod for 20 s, until Kubernetes notices.
+/// The longest time without an acknowledged write, in seconds. The Service may route clients to the
+/// lost pod for 20 s, until Kubernetes notices.
 const GAP_MAX: f64 = 40.0;
 
 struct Fault {
@@ -127,7 +127,7 @@ pub(super) fn move_operator(kube: &Kube, node: &str) -> Outcome {
 }
 
 /// Moves members until each of the three has its own node.
-fn spread(suite: &Suite) -> Outcome<Ensemble> {
+pub(super) fn spread(suite: &Suite) -> Outcome<Ensemble> {
     scale_to_old_voters(suite)?;
     wait_until("every member has its own node", READY_TIMEOUT, || {
         let ensemble = suite.wait_until_ready(NAME)?;
