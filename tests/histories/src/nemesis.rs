@@ -151,6 +151,7 @@ impl Nemesis {
             for _ in 0..count {
                 let fault = self.next_fault(ensemble);
                 faults.push(fault);
+                workload.request_pipelines();
                 self.inject(fault, ensemble).map_err(|error| format!("{fault:?}: {error}"))?;
                 *self.summary.faults.entry(fault).or_default() += 1;
                 let longest_ms = if self.random.chance(10) { 5_000 } else { 2_000 };

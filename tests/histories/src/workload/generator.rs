@@ -80,14 +80,14 @@ impl Generator {
                 let ephemeral = random.chance(30);
                 return Action::Invoke(vec![Request::CreateSequential { ephemeral }]);
             }
-            140..240 => return Action::Invoke(self.pipeline(random, shared)),
+            140..190 => return Action::Invoke(self.pipeline(random, shared)),
             _ => {}
         }
         let group = shared.pick_group(random);
         let request = |ops, watch, fence| Request::Registers { group, ops, watch, fence };
         let node = random.pick(&NODES);
         Action::Invoke(match roll {
-            240..500 => {
+            190..500 => {
                 let change = self.change(random, Register { group, node });
                 vec![request(vec![change], false, None)]
             }
@@ -114,7 +114,7 @@ impl Generator {
 
     /// Many writes and reads that do not wait for each other's replies. Few of them change registers,
     /// because each indeterminate change doubles the time to check linearizability.
-    fn pipeline(&mut self, random: &mut Rng, shared: &Shared) -> Vec<Request> {
+    pub(super) fn pipeline(&mut self, random: &mut Rng, shared: &Shared) -> Vec<Request> {
         let group = shared.pick_group(random);
         let request = |ops, watch| Request::Registers { group, ops, watch, fence: None };
         let mut requests = Vec::new();

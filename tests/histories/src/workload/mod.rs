@@ -75,6 +75,8 @@ struct Shared {
     /// The sessions of idle clients.
     idle_sessions: Mutex<BTreeSet<i64>>,
     acknowledged_writes: AtomicU64,
+    /// The number of next actions, of any clients, that are pipelines without a pause.
+    due_pipelines: AtomicUsize,
     /// Operations so far on the groups of each slot.
     group_uses: [AtomicU64; GROUPS],
 }
@@ -93,6 +95,11 @@ impl Shared {
         let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
         let index = random.usize(..members.len());
         (index, members[index])
+    }
+
+    fn take_due_pipeline(&self) -> bool {
+        let take = |due: usize| due.checked_sub(1);
+        self.due_pipelines.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
 
     fn is_member(&self, address: SocketAddr) -> bool {
@@ -141,6 +148,7 @@ impl Workload {
             phase: AtomicUsize::new(RUNNING),
             idle_sessions: Mutex::default(),
             acknowledged_writes: AtomicU64::new(0),
+            due_pipelines: AtomicUsize::new(0),
             group_uses: Default::default(),
         });
         let workers = (0..settings.clients)
@@ -156,6 +164,11 @@ impl Workload {
     pub fn set_members(&self, members: Vec<SocketAddr>) {
         let known = self.shared.members.write();
         *known.unwrap_or_else(PoisonError::into_inner) = members;
+    }
+
+    /// Begins the next burst with pipelines, so that a fault finds many requests in flight.
+    pub fn request_pipelines(&self) {
+        self.shared.due_pipelines.store(3 * self.workers.len(), Ordering::Relaxed);
     }
 
     /// The number of writes acknowledged so far.

@@ -72,6 +72,11 @@ impl Worker {
             if !self.ensure_connected() {
                 continue;
             }
+            if self.shared.take_due_pipeline() {
+                let requests = self.generator.pipeline(&mut self.random, &self.shared);
+                self.invoke(requests);
+                continue;
+            }
             match self.generator.next(&mut self.random, &self.shared) {
                 Action::Invoke(requests) => self.invoke(requests),
                 Action::InvokeAndReconnect(request) => {

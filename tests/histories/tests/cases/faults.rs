@@ -54,6 +54,7 @@ pub(crate) fn cut_off_leaders(environment: &Environment) -> Outcome<String> {
     let workload = Workload::start(ensemble.client_addresses(), Settings::new(CLIENTS, 1))?;
     for resets in [false, true] {
         (0..50).try_for_each(|_| workload.wait_for_write().map(drop))?;
+        workload.request_pipelines();
         sync_at_deposed_leader(&ensemble, resets)?;
     }
     let (history, report) = finish(environment, &ensemble, workload)?;

@@ -8,6 +8,7 @@ use super::timeline;
 use harness::random::{self, Rng, RngExt as _};
 use harness::{Context as _, Outcome};
 use histories::reconfigurer::{Members as _, Reconfigurer};
+use histories::workload::Workload;
 use simulated_linux::{Access, Crash, DiskFaults, Host, Link, now};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -135,13 +136,13 @@ impl Nemesis {
     }
 
     /// Runs all rounds. Fails if the ensemble does not recover.
-    pub(super) fn run(&mut self, ensemble: &mut Ensemble) -> Outcome {
+    pub(super) fn run(&mut self, ensemble: &mut Ensemble, workload: &Workload) -> Outcome {
         for _ in 0..self.plan.rounds {
             // The clients reconnect, and TCP repeats its last lost packets.
             sleep(self.plan.lease() + self.ticks(2, 4));
             let leader = ensemble.wait_until_all_serve()?;
             if self.plan.voters >= 2 && self.random.chance(30) {
-                self.run_leader_loss_round(ensemble)?;
+                self.run_leader_loss_round(ensemble, workload)?;
             } else if self.plan.voters >= 3 && self.random.bool() {
                 self.run_minority_round(ensemble, leader)?;
             } else {
@@ -230,14 +231,16 @@ impl Nemesis {
     }
 
     /// Short faults hit requests in flight. Further ones follow while members hold their connections.
-    fn run_leader_loss_round(&mut self, ensemble: &mut Ensemble) -> Outcome {
+    fn run_leader_loss_round(&mut self, ensemble: &mut Ensemble, workload: &Workload) -> Outcome {
         timeline::record("ROUND in which members lose their leader");
         let count = ensemble.members.len();
         for _ in 0..self.random.u32(2..=4) {
             let leader = ensemble.current_leader().filter(|_| self.random.chance(70));
             let mut member = leader.unwrap_or_else(|| self.random.usize(..count));
-            let mut at = now() + self.plan.workload.until_burst();
-            let (mut delay_us, mut end) = (0..5_000, at);
+            sleep(self.plan.workload.until_burst());
+            workload.request_pipelines();
+            let mut at = now();
+            let (mut delay_us, mut end) = (0..8_000, at);
             for _ in 0..self.random.pick(&[1, 1, 2, 3]) {
                 at += Duration::from_micros(self.random.u64(delay_us));
                 let fault = self.random.pick(&Fault::OF_LEADER_LOSS);

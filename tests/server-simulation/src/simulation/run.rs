@@ -58,7 +58,7 @@ pub(super) fn run(plan: &Plan) -> Outcome<(History, Summary)> {
     let workload = start_workload(plan, &ensemble)?;
     let clients = Clients::start(plan, &ensemble);
     let mut nemesis = Nemesis::new(plan);
-    nemesis.run(&mut ensemble)?;
+    nemesis.run(&mut ensemble, &workload)?;
 
     timeline::record("the clients end");
     clients.kill();
